@@ -18,7 +18,9 @@ RUN python3 -m venv /opt/orderwright \
     && /opt/orderwright/bin/pip install --quiet --require-hashes --no-deps --only-binary :all: -r /build/wheels/image.lock
 COPY pyproject.toml README.md LICENSE CHANGELOG.md /build/
 COPY src /build/src
+COPY application /build/application
 COPY domain /build/domain
+COPY entrypoints /build/entrypoints
 COPY infrastructure /build/infrastructure
 COPY migrations /build/migrations
 COPY workers /build/workers

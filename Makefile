@@ -80,7 +80,7 @@ simulate: venv-dev ## run the pipeline under simulated faults, thousands of seed
 	@$(BIN)/python -m tests.simulation --seeds $(or $(SEEDS),10000) $(ARGS)
 
 .PHONY: migration
-migration: venv-dev ## make the next migration from the changed files of sql_functions (NAME=what_it_does)
+migration: venv-dev ## make the next migration from the changed files of migrations/functions (NAME=what_it_does)
 	@$(BIN)/python -m tools.migration "$(NAME)"
 
 .PHONY: reference

@@ -19,22 +19,23 @@ from typing import Any, LiteralString
 import psycopg
 
 from benchmarks.processors import Meter, peak_mb, postmaster_of
+from orderwright.application.ports.encryption import unsealed
+from orderwright.application.ports.store import AppendRequest, Meta
+from orderwright.application.settings.model import load
 from orderwright.domain import order as orders
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.order import OrderPlaced, ShippingPolicy
-from orderwright.domain.personal import Person, Who
-from orderwright.domain.ports import Meta, Unit
+from orderwright.domain.personal import CustomerIdentity, Person
 from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.values import Address, Money, OrderLine
+from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.embedded import EmbeddedPostgres
+from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
+from orderwright.infrastructure.encryption.master_key import MasterKeys
+from orderwright.infrastructure.encryption.person_key import PersonKey
 from orderwright.infrastructure.postgres import migrate
 from orderwright.infrastructure.postgres.store import PostgresStore
-from orderwright.infrastructure.sealing.master import MasterKeys
-from orderwright.infrastructure.sealing.person_key import PersonKey, unsealed
-from orderwright.infrastructure.sealing.safe import Safe
-from orderwright.infrastructure.settings import load
-from orderwright.workers.bootstrap import Runtime
 
 SKUS = 50
 CUSTOMERS = 1000
@@ -133,8 +134,8 @@ def _order_id(number: int) -> str:
 @cache
 def _keys(store: PostgresStore) -> Sequence[PersonKey]:
     """Those of all customers."""
-    safe = Safe(store.person_keys, MasterKeys([]))
-    return safe.keys_of([Who(customer_id=f"C{number}") for number in range(CUSTOMERS)])
+    safe = EnvelopeKeyStore(store.person_keys, MasterKeys([]))
+    return safe.keys_of([CustomerIdentity(customer_id=f"C{number}") for number in range(CUSTOMERS)])
 
 
 def _placed(number: int, store: PostgresStore, *, sealed: bool) -> OrderPlaced:
@@ -167,7 +168,7 @@ def _stock_up(store: PostgresStore) -> None:
         stream = processes.stock_stream("MAIN", f"SKU{number}")
         event = stocks.StockReceived(quantity=10_000_000, delivery="bench", at=at)
         meta = Meta(command_id=f"receive:{number}")
-        units.append(Unit(lock=stream, expected={stream: 0}, events=[(stream, event)], meta=meta))
+        units.append(AppendRequest(lock=stream, expected={stream: 0}, events=[(stream, event)], meta=meta))
     store.append(units)
 
 
@@ -178,12 +179,12 @@ def _accept_all(store: PostgresStore, numbers: Sequence[int], *, sealed: bool = 
     return time.monotonic() - started
 
 
-def _place(number: int, store: PostgresStore, *, sealed: bool = True) -> Unit:
+def _place(number: int, store: PostgresStore, *, sealed: bool = True) -> AppendRequest:
     placed = _placed(number, store, sealed=sealed)
     stream = processes.order_stream(placed.order_id)
     events: Sequence[orders.OrderEvent] = [placed]
     view = processes.extend(OrderView(order_id=placed.order_id), stream, events)
-    return Unit(
+    return AppendRequest(
         lock=placed.order_id,
         expected={stream: 0},
         events=[(stream, placed)],
@@ -231,7 +232,7 @@ def _simulator(latency_ms: int) -> Iterator[str]:
             str(latency_ms),
         ]
         process = subprocess.Popen(
-            [sys.executable, "-m", "orderwright.workers.simulator", *options],
+            [sys.executable, "-m", "orderwright.infrastructure.simulator", *options],
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
         )

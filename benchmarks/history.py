@@ -15,15 +15,15 @@ from datetime import datetime
 import psycopg
 
 from benchmarks.flow import ADDRESS, Case, _end, _worker, fresh_database
+from orderwright.application.ports.encryption import unsealed
+from orderwright.application.ports.store import AppendRequest, Meta
+from orderwright.application.settings.model import load
 from orderwright.domain import process as processes
 from orderwright.domain.order import OrderPlaced, ShippingPolicy
 from orderwright.domain.personal import Person
-from orderwright.domain.ports import Meta, Unit
 from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.values import Money, OrderLine
-from orderwright.infrastructure.sealing.person_key import unsealed
-from orderwright.infrastructure.settings import load
-from orderwright.workers.bootstrap import Runtime
+from orderwright.entrypoints.bootstrap import Runtime
 
 ARTICLES = 2_000
 LINES = 26
@@ -124,7 +124,7 @@ def _pause(started: float) -> None:
     time.sleep(0.1)
 
 
-def _place(order_id: str, number: int, at: datetime) -> Unit:
+def _place(order_id: str, number: int, at: datetime) -> AppendRequest:
     articles = [(number * LINES + line) % ARTICLES for line in range(LINES)]
     placed = OrderPlaced(
         order_id=order_id,
@@ -141,7 +141,7 @@ def _place(order_id: str, number: int, at: datetime) -> Unit:
     )
     stream = processes.order_stream(order_id)
     view = processes.extend(OrderView(order_id=order_id), stream, [placed])
-    return Unit(
+    return AppendRequest(
         lock=order_id,
         expected={stream: 0},
         events=[(stream, placed)],

@@ -9,8 +9,8 @@ import psycopg
 from benchmarks.flow import Case, _row, _stock_up, _worker, fresh_database
 from benchmarks.processors import Meter, postmaster_of
 from benchmarks.sizing import _role, _wait_until
-from orderwright.infrastructure.settings import load
-from orderwright.workers.bootstrap import Runtime
+from orderwright.application.settings.model import load
+from orderwright.entrypoints.bootstrap import Runtime
 
 SETTLED_S = 45.0
 """By then every connection has prepared what it asks now and then; each first time is a transaction of its own."""

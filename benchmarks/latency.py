@@ -10,8 +10,8 @@ from statistics import quantiles
 import psycopg
 
 from benchmarks.flow import Case, _order_id, _place, _simulator, _stock_up, _wait_until_done, _worker, fresh_database
-from orderwright.infrastructure.settings import load
-from orderwright.workers.bootstrap import Runtime
+from orderwright.application.settings.model import load
+from orderwright.entrypoints.bootstrap import Runtime
 
 RATE = 5.0
 WARM = 10  # the first orders of a worker that has just started are not counted

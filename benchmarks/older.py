@@ -6,8 +6,8 @@ from contextlib import contextmanager
 import psycopg
 
 from benchmarks.flow import Case, _stock_up, carry, fresh_database
-from orderwright.infrastructure.settings import load
-from orderwright.workers.bootstrap import Runtime
+from orderwright.application.settings.model import load
+from orderwright.entrypoints.bootstrap import Runtime
 
 SEEDS = 200  # orders that were really carried, and are then copied
 FREE = 2 * SEEDS  # the next number of an order

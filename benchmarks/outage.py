@@ -26,11 +26,11 @@ from typing import Literal
 import psycopg
 
 from benchmarks.flow import _accept, _order_id, _place, fresh_database
-from orderwright.domain.breaker import State, Transition
+from orderwright.application.breakers.model import State, Transition
+from orderwright.application.settings.model import load
+from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.postgres.breakers import PostgresBreakers
 from orderwright.infrastructure.postgres.database import Database
-from orderwright.infrastructure.settings import load
-from orderwright.workers.bootstrap import Runtime
 
 SERVICES = {
     "risk": ("risk",),
@@ -240,7 +240,7 @@ class Simulator:
         port_file = self._folder / "port"
         port_file.unlink(missing_ok=True)
         options = [f"--ledger={self.ledger}", f"--port-file={port_file}", f"--latency-ms={self._latency_ms}"]
-        command = [sys.executable, "-m", "orderwright.workers.simulator", *options, f"--port={self._port}"]
+        command = [sys.executable, "-m", "orderwright.infrastructure.simulator", *options, f"--port={self._port}"]
         with (self._folder / "simulator.log").open("ab") as log:
             self._process = subprocess.Popen(command, stdout=log, stderr=log)
         deadline = time.monotonic() + 20

@@ -26,14 +26,14 @@ from psycopg.sql import SQL, Composed, Identifier
 from benchmarks.flow import fresh_database
 from benchmarks.machine import describe
 from benchmarks.processors import Meter, postmaster_of
-from orderwright.domain.personal import Who
+from orderwright.application.settings.model import load
+from orderwright.domain.personal import CustomerIdentity
+from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.bootstrap.web_users import web_users
+from orderwright.entrypoints.web.dashboard.passwords import hashed
 from orderwright.infrastructure.postgres.projections import PostgresProjector
 from orderwright.infrastructure.postgres.projections.models import OrderSummaries
-from orderwright.infrastructure.settings import load
-from orderwright.workers.bootstrap import Runtime
-from orderwright.workers.bootstrap.web_users import web_users
-from orderwright.workers.web.pages.passwords import hashed
-from tests.infrastructure.projections.histories import company, store_events
+from tests.application.projections.histories import company, store_events
 
 SAMPLE = 6000
 CUSTOMERS = 20_000
@@ -176,7 +176,7 @@ def fill(dsn: str, orders: int) -> int:
         pass
     projector.close()
     with Runtime(load({"database_url": dsn}, environment={})[0]) as runtime:
-        people = [Who(customer_id=f"c{n}", email=f"c{n}@example.com") for n in range(CUSTOMERS)]
+        people = [CustomerIdentity(customer_id=f"c{n}", email=f"c{n}@example.com") for n in range(CUSTOMERS)]
         customers = [key.owner for key in runtime.storage.safe().keys_of(people)]
         web_users(runtime).add("bench", "operate", hashed(PASSWORD))
     numbers = {"orders": orders, "events": EVENTS, "articles": ARTICLES, "customers": customers, "people": CUSTOMERS}

@@ -23,13 +23,13 @@ from psycopg.conninfo import make_conninfo
 
 from benchmarks.flow import fresh_database
 from benchmarks.machine import describe
-from orderwright.infrastructure import logs
+from orderwright.application.leases.balancer import PartitionBalancer
+from orderwright.application.leases.manager import Leases
+from orderwright.application.support import logs
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.projections import READ_MODELS, PostgresProjector, partition
-from orderwright.workers.leases.leases import Leases
-from orderwright.workers.leases.shares import Shares
 from orderwright.workers.projector.projector import Projector
-from tests.infrastructure.projections.histories import Company, store_events
+from tests.application.projections.histories import Company, store_events
 
 DEADLINE_S = 600.0
 LOOK_S = 0.01
@@ -59,7 +59,7 @@ def work(dsn: str, name: str) -> None:
     logs.configure(pretty=False, level="error")
     leases = Leases(PostgresLeases(dsn), name, timedelta(seconds=10))
     projections = PostgresProjector(dsn, guard=leases.table.guard)
-    Projector(projections, Shares(leases, "projector", projections.names)).run()
+    Projector(projections, PartitionBalancer(leases, "projector", projections.names)).run()
 
 
 def measure(server: str, template: str, case: Case) -> float:

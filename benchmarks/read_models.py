@@ -17,7 +17,7 @@ from benchmarks.flow import fresh_database
 from benchmarks.machine import describe
 from benchmarks.processors import Meter, postmaster_of
 from orderwright.infrastructure.postgres.projections import READ_MODELS, PostgresProjector
-from tests.infrastructure.projections.histories import company, store_events
+from tests.application.projections.histories import company, store_events
 
 BATCH = 500
 OLD = ("order_summary", "stock_levels")

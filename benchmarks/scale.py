@@ -27,8 +27,8 @@ from benchmarks.fairness import Fairness, check_order, measure_fairness
 from benchmarks.flow import Case, _accept, _end, _order_id, _place, _worker, fresh_database
 from benchmarks.machine import describe
 from benchmarks.processors import Meter, postmaster_of
-from orderwright.infrastructure.settings import load
-from orderwright.workers.bootstrap import DEAD_QUEUE, QUEUES, Runtime
+from orderwright.application.settings.model import load
+from orderwright.entrypoints.bootstrap import DEAD_QUEUE, QUEUES, Runtime
 from tests.faults.rabbitmq import pid_of
 from tests.servers.rabbitmq import RabbitNode, find_server_script
 from tests.servers.simulator import Simulator

@@ -21,9 +21,9 @@ from uuid import uuid4
 
 from benchmarks.flow import fresh_database
 from benchmarks.machine import describe
-from orderwright.domain.configuration import SettingsStore
-from orderwright.infrastructure.settings import load
-from orderwright.workers.bootstrap.coordination import settings_store
+from orderwright.application.ports.settings_store import SettingsStore
+from orderwright.application.settings.model import load
+from orderwright.entrypoints.bootstrap.coordination import settings_store
 from tests.servers.etcd import EtcdCluster, find_etcd
 from tests.waiting import await_that
 

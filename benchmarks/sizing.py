@@ -22,8 +22,8 @@ from psycopg.conninfo import make_conninfo
 
 from benchmarks.flow import SKUS, Case, _accept, _order_id, _worker, fresh_database
 from benchmarks.machine import describe
-from orderwright.infrastructure.settings import load
-from orderwright.workers.bootstrap import Runtime
+from orderwright.application.settings.model import load
+from orderwright.entrypoints.bootstrap import Runtime
 
 ROLES = ("relay", "projector", "intake", "keeper")
 PATIENCE_S = 300.0

@@ -13,9 +13,9 @@ import psycopg
 
 from benchmarks.flow import Case, _order_id, _place, _wait_until_closed, _worker, fresh_database, measure
 from benchmarks.processors import Meter, peak_mb, postmaster_of
+from orderwright.application.settings.model import load
 from orderwright.domain import stock as stocks
-from orderwright.infrastructure.settings import load
-from orderwright.workers.bootstrap import Runtime
+from orderwright.entrypoints.bootstrap import Runtime
 
 PATIENCE_S = 600.0
 

@@ -9,10 +9,10 @@ import resource
 import signal
 import sys
 
-from orderwright.infrastructure import logs
+from orderwright.application.settings.model import load
+from orderwright.application.support import logs
+from orderwright.entrypoints.bootstrap import Runtime, roles
 from orderwright.infrastructure.gateways.inprocess import StatelessWorld
-from orderwright.infrastructure.settings import load
-from orderwright.workers.bootstrap import Runtime, roles
 
 SECRETS = ("DATABASE_URL", "ORDERWRIGHT_BROKER_URL")
 

@@ -35,7 +35,7 @@ def checked(text: str, field: str = "key") -> str:
     raise CommandRefused(RULE, field=field)
 
 
-def inside(text: str) -> str:
+def encode_id(text: str) -> str:
     """The inner form of a checked key, or of the beginning of one."""
     if not text or _PLAIN.fullmatch(text):
         return text
@@ -47,14 +47,14 @@ def amid(text: str) -> str:
     return _encoded(text, _KEPT)
 
 
-def written(name: str) -> str:
+def decode_id(name: str) -> str:
     """The text of an inner form; also of a name that is made of some, such as a stream's."""
     return _ENCODED.sub(_decoded, name) if "%" in name else name
 
 
 def in_a_shell(name: str) -> str:
     """The same as a word of a command line that somebody may copy."""
-    return shlex.quote(written(name))
+    return shlex.quote(decode_id(name))
 
 
 def _encoded(text: str, kept: frozenset[int]) -> str:

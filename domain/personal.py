@@ -59,7 +59,7 @@ def opened(person: Person | Sealed) -> Person:
     return person
 
 
-class Who(Struct, frozen=True, kw_only=True, gc=False):
+class CustomerIdentity(Struct, frozen=True, kw_only=True, gc=False):
     """Whom a key is for: a customer by the shop's own key, the guest of an order by the order's, or whoever is in a message that died."""
 
     customer_id: str = ""

@@ -1,5 +1,7 @@
-"""Adapters: each implements a port of the domain on one technology."""
+"""Adapters: each implements an application port with one technology."""
 
-# Imported by the name of this folder it holds only what the first release offered under that name, as the same objects.
+# Import paths of earlier releases resolve to the aliases in `former_names`.
 if __name__ == "infrastructure":
     __path__ = [f"{__path__[0]}/../src/orderwright/former_names/infrastructure"]
+else:
+    __path__.append(__path__[0].removesuffix("infrastructure") + "former_names/infrastructure")

@@ -8,7 +8,7 @@ That leaves the former primary, which was only frozen or cut off and knows of no
 promotion begins a new timeline, so we remember the newest that was seen behind the hosts of a DSN. A clone has the system's identifier as
 well, and timelines of its own; it lives elsewhere.
 
-    a connection to an older timeline is refused (`PassedOver`), and one that was open before is not used any more (`is_passed_over`)
+    a connection to an older timeline is refused (`StalePrimary`), and one that was open before is not used any more (`is_passed_over`)
     the host that answered last is asked first, so a silent one before it in the DSN does not cost every connection its time-out
 
 It protects whoever has met the new primary once. Who meets the old one only cannot know: that takes an old primary that is switched off for
@@ -25,8 +25,8 @@ import psycopg
 from psycopg import errors as pg
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from orderwright.infrastructure.deadline import watchdog
-from orderwright.infrastructure.secret_files import current
+from orderwright.application.support.deadline import watchdog
+from orderwright.application.support.secret_files import current
 
 Connection = psycopg.Connection[Any]
 
@@ -46,7 +46,7 @@ _UNTOLD = (pg.InsufficientPrivilege, pg.UndefinedFunction, pg.FeatureNotSupporte
 Host = tuple[str, str]
 
 
-class PassedOver(psycopg.OperationalError):
+class StalePrimary(psycopg.OperationalError):
     """The server was the primary once; another has been promoted since."""
 
 
@@ -133,7 +133,7 @@ def address(dsn: str, defaults: Mapping[str, str], *, writable: bool = True) -> 
 
 
 def greet(connection: Connection, dsn: str) -> None:
-    """Remember who answered. Raises `PassedOver` if somebody else has been promoted since; says nothing where the server tells nothing."""
+    """Remember who answered. Raises `StalePrimary` if somebody else has been promoted since; says nothing where the server tells nothing."""
     history: tuple[int, int] | None = None
     with suppress(*_UNTOLD):
         history = connection.execute(_HISTORY).fetchone()
@@ -142,7 +142,7 @@ def greet(connection: Connection, dsn: str) -> None:
     connection.__dict__["places"] = places = _memory.unite(_places(hosts))
     if history is not None and not _memory.observe(*history, places):
         connection.close()
-        raise PassedOver(f"timeline {history[1]} is over: another server was promoted")
+        raise StalePrimary(f"timeline {history[1]} is over: another server was promoted")
     if len(hosts) > 1:
         _memory.answered[tuple(sorted(hosts))] = (connection.info.host, str(connection.info.port))
 
@@ -159,10 +159,10 @@ def unite(one: str, other: str) -> None:
 
 
 def refuse_passed_over(connection: Connection) -> None:
-    """Close a connection that leads to a former primary. Raises `PassedOver` if it was one."""
+    """Close a connection that leads to a former primary. Raises `StalePrimary` if it was one."""
     if is_passed_over(connection):
         connection.close()
-        raise PassedOver("another server was promoted")
+        raise StalePrimary("another server was promoted")
 
 
 def history_of(connection: Connection) -> tuple[int, int] | None:

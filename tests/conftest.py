@@ -30,7 +30,7 @@ settings.register_profile("quick", deadline=None, max_examples=30, suppress_heal
 settings.register_profile("thorough", deadline=None, max_examples=1000, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "quick"))
 
-pytest_plugins = ["tests.servers.simulator", "tests.servers.stripe"]
+pytest_plugins = ["tests.servers.simulator", "tests.servers.stripe", "tests.support.fixtures"]
 
 REQUIRE_PGBOUNCER = "ORDERWRIGHT_REQUIRE_PGBOUNCER"
 REQUIRE_ETCD = "ORDERWRIGHT_REQUIRE_ETCD"

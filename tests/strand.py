@@ -4,10 +4,10 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from typing import Any
 
-from orderwright.infrastructure.strands import Strands
+from orderwright.application.support.greenlets import GreenletScheduler
 
 
-def begun(strands: Strands, work: Callable[[], Any]) -> Future[Any]:
+def begun(strands: GreenletScheduler, work: Callable[[], Any]) -> Future[Any]:
     result: Future[Any] = Future()
 
     def strand() -> None:

@@ -21,6 +21,6 @@ fi
 (cd "$room" && venv/bin/orderwright demo)
 # Old libraries on new ones of others warn of what will go; that is no fault of ours.
 "$python" -m pytest -q -p no:cacheprovider -W default::DeprecationWarning \
-    tests/infrastructure/test_codec.py tests/infrastructure/test_settings.py tests/infrastructure/test_logs.py tests/infrastructure/intake \
+    tests/infrastructure/serialization/test_codec.py tests/application/settings/test_model.py tests/application/support/test_logs.py tests/application/submission \
     tests/infrastructure/gateways tests/infrastructure/messaging/test_memory_broker.py tests/infrastructure/postgres/test_pooler.py \
-    tests/workers/cli/test_help.py tests/workers/web/pages/test_door.py tests/workers/web/pages/test_looking.py
+    tests/entrypoints/cli/test_help.py tests/entrypoints/web/dashboard/test_auth.py tests/entrypoints/web/dashboard/test_looking.py

@@ -1,6 +1,6 @@
 """Makes the next migration from the files of the functions: `make migration NAME=what_it_does`.
 
-`sql_functions` says how each function of the database is to be; the present migrations say how it is. What differs goes into the new
+`migrations/functions` says how each function of the database is to be; the present migrations say how it is. What differs goes into the new
 migration whole. That is tried on a database first, so whatever CREATE OR REPLACE cannot do is refused, with a word on what to do instead.
 """
 
@@ -15,7 +15,7 @@ import psycopg
 from tests.servers.postgres import postgres_server_in
 
 ROOT = Path(__file__).parents[1]
-FUNCTIONS = ROOT / "sql_functions"
+FUNCTIONS = ROOT / "migrations/functions"
 MIGRATIONS = ROOT / "migrations"
 WHY_IS_MISSING = "-- (Say here what changes and why, and what it means for processes of the release before.)"
 ANY_ORDER = "SET LOCAL check_function_bodies = off; -- they may call each other\n\n"

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from orderwright.infrastructure.intake.submission import OrderSubmission
+from orderwright.application.submission.schema import OrderSubmission
 
 PAGE = Path(__file__).parents[1] / "docs" / "orders.md"
 PLACE = re.compile(r"(<!-- reference: (\w+) -->\n).*?(<!-- end -->)", re.DOTALL)

@@ -14,7 +14,7 @@ from contextlib import ExitStack, contextmanager
 from itertools import islice
 from pathlib import Path
 
-from orderwright.workers.demo import northwind, scenario
+from orderwright.entrypoints.demo import northwind, scenario
 from tests.browser.person import Person
 from tests.e2e.program import Program
 from tests.servers.chromium import chromium, find_chromium

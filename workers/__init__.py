@@ -1,5 +1,7 @@
-"""The imperative shell: a room for each job, the long-running roles, and the command line."""
+"""Long-running loops: step worker, relay, projector, intake, webhooks, alerts and the dead-letter consumer."""
 
-# Imported by the name of this folder it holds only what the first release offered under that name, as the same objects.
+# Import paths of earlier releases resolve to the aliases in `former_names`.
 if __name__ == "workers":
     __path__ = [f"{__path__[0]}/../src/orderwright/former_names/workers"]
+else:
+    __path__.append(__path__[0].removesuffix("workers") + "former_names/workers")

@@ -3,8 +3,8 @@
 from collections.abc import Iterator, Sequence
 
 from orderwright.infrastructure.etcd.address import Access
+from orderwright.infrastructure.etcd.json_encoding import Answer, Json, Reply, answer, end_of, number, text
 from orderwright.infrastructure.etcd.transport import Refused, Transport
-from orderwright.infrastructure.etcd.wire import Answer, Json, Reply, answer, end_of, number, text
 
 NOT_FOUND = 5
 DEADLINE_S = 5.0

@@ -27,11 +27,11 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from uuid import uuid4
 
+from orderwright.application.ports.leases import Grant, LeaseLost, LeaseRow
+from orderwright.application.ports.store import Holder
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.lease import Grant, LeaseLost, LeaseRow
-from orderwright.domain.ports import Holder
 from orderwright.infrastructure.etcd.client import Etcd
-from orderwright.infrastructure.etcd.wire import (
+from orderwright.infrastructure.etcd.json_encoding import (
     Answer,
     Json,
     Kept,
@@ -79,7 +79,7 @@ class _Member:
 
 
 class EtcdLeases:
-    """`domain.lease.LeaseTable`. Thread-safe."""
+    """`application.ports.leases.LeaseTable`. Thread-safe."""
 
     def __init__(self, client: Etcd, fences: Fences, *, clock: Callable[[], float] = steady) -> None:
         self._client = client
@@ -91,7 +91,7 @@ class EtcdLeases:
         self._ends: dict[int, datetime] = {}
 
     def enter(self, name: str, time: timedelta) -> Holder:
-        """See `domain.lease.LeaseTable.enter`."""
+        """See `application.ports.leases.LeaseTable.enter`."""
         asked_at = self._clock()
         lease = self._client.grant(_seconds(time))
         key, value = self._client.key("holders", f"{lease:x}"), json.dumps({"name": name}).encode()
@@ -104,7 +104,7 @@ class EtcdLeases:
         return Holder(id=lease, epoch=changed)
 
     def take(self, name: str, holder: Holder, time: timedelta, *, outside: bool = False) -> Grant | None:
-        """See `domain.lease.LeaseTable.take`."""
+        """See `application.ports.leases.LeaseTable.take`."""
         member = self._members.get(holder.id)
         if member is None:
             raise StoreUnavailable("this holder is none any more")
@@ -123,7 +123,7 @@ class EtcdLeases:
         return grant if self._fenced(grant, mine) else None
 
     def renew(self, holder: Holder, time: timedelta) -> frozenset[int] | None:
-        """See `domain.lease.LeaseTable.renew`."""
+        """See `application.ports.leases.LeaseTable.renew`."""
         member = self._members.get(holder.id)
         if member is None:
             return None
@@ -139,24 +139,24 @@ class EtcdLeases:
         return frozenset(grant.epoch for grant, key in held.items() if key.key in kept)
 
     def is_lit(self, holder: Holder) -> bool:
-        """See `domain.lease.LeaseTable.is_lit`; there is no beacon, but a time after which nobody believes us."""
+        """See `application.ports.leases.LeaseTable.is_lit`; there is no beacon, but a time after which nobody believes us."""
         member = self._members.get(holder.id)
         return member is not None and self._clock() < member.key.until
 
     def guard(self, transaction: Connection, grant: Grant) -> None:
-        """See `domain.lease.LeaseTable.guard`; the transaction is a connection to Postgres with one open."""
+        """See `application.ports.leases.LeaseTable.guard`; the transaction is a connection to Postgres with one open."""
         key = self._grants.get(grant)
         if key is None or grant.holder not in self._members or self._clock() >= key.until:
             raise LeaseLost(grant.name, grant.epoch)
         fences.guard(transaction, grant, key.time)
 
     def release(self, grant: Grant) -> bool:
-        """See `domain.lease.LeaseTable.release`."""
+        """See `application.ports.leases.LeaseTable.release`."""
         key = self._grants.pop(grant, None)
         return key is not None and self._clock() < key.until and self._delete(key)
 
     def leave(self, holder: Holder) -> None:
-        """See `domain.lease.LeaseTable.leave`."""
+        """See `application.ports.leases.LeaseTable.leave`."""
         member = self._members.get(holder.id)
         mine = [grant for grant in self._grants.copy() if grant.holder == holder.id]
         try:
@@ -169,13 +169,13 @@ class EtcdLeases:
             self.forget(holder)
 
     def forget(self, holder: Holder) -> None:
-        """See `domain.lease.LeaseTable.forget`."""
+        """See `application.ports.leases.LeaseTable.forget`."""
         self._members.pop(holder.id, None)
         for grant in [grant for grant in self._grants.copy() if grant.holder == holder.id]:
             self._grants.pop(grant, None)
 
     def rows(self) -> Sequence[LeaseRow]:
-        """See `domain.lease.LeaseTable.rows`. What has run out is not there any more."""
+        """See `application.ports.leases.LeaseTable.rows`. What has run out is not there any more."""
         found = self._client.below(self._key_of(""))
         leases = {kept.lease for kept in found.kept}
         self._ends = {lease: self._ends.get(lease) or self._end_of(lease, found.at) for lease in leases}

@@ -1,4 +1,4 @@
-"""The settings that change while the program runs, in etcd: `domain.configuration.SettingsStore`.
+"""The settings that change while the program runs, in etcd: `application.ports.settings_store.SettingsStore`.
 
     <prefix>/settings/current               the version in force, with who, why and when
     <prefix>/settings/changes/<number>      every version
@@ -18,10 +18,10 @@ import time
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 
-from orderwright.domain.configuration import Change, Revision, StaleVersion, Value, document
+from orderwright.application.ports.settings_store import Change, Revision, StaleVersion, Value, document
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.infrastructure.etcd.client import Etcd
-from orderwright.infrastructure.etcd.wire import Answer, Kept, absent, put, read, unchanged
+from orderwright.infrastructure.etcd.json_encoding import Answer, Kept, absent, put, read, unchanged
 
 SILENCE_S = 1.0
 BREATH_S = 0.05
@@ -38,11 +38,11 @@ class EtcdSettings:
         self._closed = threading.Event()
 
     def read(self) -> Revision:
-        """See `domain.configuration.SettingsStore.read`."""
+        """See `application.ports.settings_store.SettingsStore.read`."""
         return _revision(self._newest(self._look()))
 
     def change(self, expected: int, values: Mapping[str, Value], *, who: str, why: str, request: str) -> Revision:
-        """See `domain.configuration.SettingsStore.change`."""
+        """See `application.ports.settings_store.SettingsStore.change`."""
         text = document(values, who=who, why=why, request=request)
         found = self._look()
         newest = self._newest(found)
@@ -70,7 +70,7 @@ class EtcdSettings:
         return self._by_request(request) or _stale(newest.version, self._newest(done).version)
 
     def history(self, *, limit: int = 50, before: int | None = None) -> Sequence[Change]:
-        """See `domain.configuration.SettingsStore.history`."""
+        """See `application.ports.settings_store.SettingsStore.history`."""
         if limit <= 0 or (before is not None and before <= 1):
             return []
         end = self._key_of(before) if before is not None else self._client.key("settings", "changes0")
@@ -78,7 +78,7 @@ class EtcdSettings:
         return [_change(kept) for kept in found.kept]
 
     def wait(self, after: int, timeout_s: float) -> Revision | None:
-        """See `domain.configuration.SettingsStore.wait`."""
+        """See `application.ports.settings_store.SettingsStore.wait`."""
         until = time.monotonic() + timeout_s
         while not self._closed.is_set():
             found = self._look()
@@ -92,7 +92,7 @@ class EtcdSettings:
         return None
 
     def close(self) -> None:
-        """See `domain.configuration.SettingsStore.close`."""
+        """See `application.ports.settings_store.SettingsStore.close`."""
         self._closed.set()
         self._client.close()
 

@@ -24,11 +24,11 @@ import urllib3
 from urllib3.exceptions import HTTPError, SSLError
 from urllib3.exceptions import TimeoutError as Timeout
 
+from orderwright.application.support.backoff import Backoff
+from orderwright.application.support.randomness import chance
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
-from orderwright.infrastructure.backoff import Backoff
-from orderwright.infrastructure.chance import chance
 from orderwright.infrastructure.etcd.address import Access, Endpoint
-from orderwright.infrastructure.etcd.wire import Json, Reply
+from orderwright.infrastructure.etcd.json_encoding import Json, Reply
 
 TRY_S = 1.0
 BREATH_S = 0.1

@@ -9,7 +9,7 @@ import re
 
 from pydantic_core import PydanticCustomError
 
-from orderwright.infrastructure.intake.cards import holds_card_number
+from orderwright.application.submission.card_detection import holds_card_number
 
 CARD_NUMBER = "card_number"
 

@@ -20,7 +20,7 @@ from pydantic import TypeAdapter, ValidationError
 from orderwright.domain.errors import Incident, OutcomeUnknown, Poison, RateLimited, Transient
 from orderwright.infrastructure.gateways.card_numbers import CARD_NUMBER, without_card_numbers
 from orderwright.infrastructure.gateways.connection import HttpAnswer
-from orderwright.infrastructure.gateways.wire import Problem
+from orderwright.infrastructure.gateways.responses import Problem
 
 M = TypeVar("M")
 

@@ -2,7 +2,7 @@
 
 Why not an HTTP library: the fate of money hangs on knowing whether a request may have been sent, and libraries blur it (they
 reconnect, follow, unpack, and report one error for both). Here `connect` ends before the first byte of a request leaves, and
-`exchange` begins with it. While it waits, other calls of the same thread may go on (`infrastructure.strands`).
+`exchange` begins with it. While it waits, other calls of the same thread may go on (`application.support.greenlets`).
 
 The parser is llhttp by way of httptools, as strict as it comes; head and body are bounded; there are no redirects, no proxies, no
 decompression. It also takes about half the processor time of urllib3 for a call.
@@ -20,8 +20,8 @@ from typing import Any
 
 import httptools
 
-from orderwright.infrastructure.deadline import Limit
-from orderwright.infrastructure.strands import READABLE, WRITABLE, until_ready
+from orderwright.application.support.deadline import Limit
+from orderwright.application.support.greenlets import READABLE, WRITABLE, until_ready
 
 MAX_HEAD = 131_072
 MAX_BODY = 1_048_576

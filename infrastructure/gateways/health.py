@@ -6,13 +6,13 @@ from contextlib import closing
 from pydantic import ValidationError
 
 from orderwright.domain.errors import Misconfigured, Transient
-from orderwright.infrastructure.gateways.channel import Channel
-from orderwright.infrastructure.gateways.wire import Health
+from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
+from orderwright.infrastructure.gateways.responses import Health
 
 
 def health(url: str, *, headers: Mapping[str, str] | None = None, timeout_s: float = 3.0) -> Health:
     """What `GET /healthz` says. Raises `Misconfigured` if we are not taken, `Transient` if it is not answered well."""
-    with closing(Channel(url, threads=1, deadline_s=timeout_s, headers=headers)) as channel:
+    with closing(ConnectionPool(url, threads=1, deadline_s=timeout_s, headers=headers)) as channel:
         answer = channel.get("/healthz")
     if answer.status in {401, 403}:
         raise Misconfigured("it refuses our token (service_token)" if headers else "it wants a token (service_token)")

@@ -10,19 +10,19 @@ from datetime import UTC, datetime
 from orderwright.domain import keys, outside
 from orderwright.domain.personal import opened
 from orderwright.domain.values import Address
-from orderwright.infrastructure.gateways import asked, protocol
-from orderwright.infrastructure.gateways.channel import Channel
+from orderwright.infrastructure.gateways import protocol, requests
 from orderwright.infrastructure.gateways.classify import parse, says
-from orderwright.infrastructure.gateways.outside import OutsideWorld
+from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
+from orderwright.infrastructure.gateways.router import GatewayRouter
 
 
 class HttpRiskAssessor:
-    def __init__(self, channel: Channel) -> None:
+    def __init__(self, channel: ConnectionPool) -> None:
         self._channel = channel
 
     def assess(self, request: outside.AssessRisk) -> outside.RiskVerdict:
-        body = asked.Assess(
-            order_id=keys.written(request.order_id),
+        body = requests.Assess(
+            order_id=keys.decode_id(request.order_id),
             customer_id=opened(request.person).customer_id,
             amount=request.total.amount,
             currency=request.total.currency,
@@ -32,14 +32,14 @@ class HttpRiskAssessor:
 
 
 class HttpPaymentGateway:
-    def __init__(self, channel: Channel) -> None:
+    def __init__(self, channel: ConnectionPool) -> None:
         self._channel = channel
 
     def authorize(
         self, request: outside.AuthorizePayment
     ) -> outside.PaymentAuthorized | outside.PaymentCaptured | outside.PaymentDeclined | outside.Pending:
-        body = asked.Authorize(
-            order_id=keys.written(request.order_id),
+        body = requests.Authorize(
+            order_id=keys.decode_id(request.order_id),
             amount=request.amount.amount,
             currency=request.amount.currency,
             token=request.token,
@@ -47,18 +47,18 @@ class HttpPaymentGateway:
         return protocol.AUTHORIZE.ask(self._channel, request.key, body).meaning()
 
     def capture(self, request: outside.CapturePayment) -> outside.PaymentCaptured | outside.Refused | outside.Pending:
-        body = asked.Capture(
+        body = requests.Capture(
             authorization=request.authorization, amount=request.amount.amount, currency=request.amount.currency
         )
         return protocol.CAPTURE.ask(self._channel, request.key, body).meaning()
 
     def void(self, request: outside.VoidPayment) -> outside.PaymentVoided | outside.Refused | outside.Pending:
-        body = asked.Void(authorization=request.authorization)
+        body = requests.Void(authorization=request.authorization)
         return protocol.VOID.ask(self._channel, request.key, body).meaning()
 
     def refund(self, request: outside.RefundPayment) -> outside.PaymentRefunded | outside.Refused | outside.Pending:
         """Not every gateway can: then people give the money back."""
-        body = asked.Refund(
+        body = requests.Refund(
             authorization=request.authorization,
             capture=request.capture,
             amount=request.amount.amount,
@@ -75,12 +75,12 @@ class HttpPaymentGateway:
 
 
 class HttpCarrier:
-    def __init__(self, channel: Channel) -> None:
+    def __init__(self, channel: ConnectionPool) -> None:
         self._channel = channel
 
     def buy_label(self, request: outside.BuyLabel) -> outside.LabelBought | outside.Refused | outside.Pending:
-        body = asked.BuyLabel(
-            fulfillment_id=keys.written(request.fulfillment_id),
+        body = requests.BuyLabel(
+            fulfillment_id=keys.decode_id(request.fulfillment_id),
             warehouse=request.warehouse,
             ship_to=_ship_to(opened(request.person).ship_to),
             units=request.units,
@@ -89,11 +89,13 @@ class HttpCarrier:
 
     def refund_label(self, request: outside.RefundLabel) -> outside.LabelRefunded | outside.Refused | outside.Pending:
         return protocol.REFUND_LABEL.ask(
-            self._channel, request.key, asked.RefundLabel(tracking=request.tracking)
+            self._channel, request.key, requests.RefundLabel(tracking=request.tracking)
         ).meaning()
 
     def hand_over(self, request: outside.HandOverParcel) -> outside.ParcelAccepted | outside.Refused | outside.Pending:
-        return protocol.HAND_OVER.ask(self._channel, request.key, asked.HandOver(tracking=request.tracking)).meaning()
+        return protocol.HAND_OVER.ask(
+            self._channel, request.key, requests.HandOver(tracking=request.tracking)
+        ).meaning()
 
     def track(self, request: outside.TrackParcel) -> outside.ParcelStatus:
         answer = protocol.TRACK.get(self._channel, request.tracking)
@@ -107,18 +109,18 @@ class HttpCarrier:
 
 
 class HttpWarehouse:
-    def __init__(self, channel: Channel) -> None:
+    def __init__(self, channel: ConnectionPool) -> None:
         self._channel = channel
 
     def pick(
         self, request: outside.PickParcel
     ) -> outside.PickAccepted | outside.PickShort | outside.Refused | outside.Pending:
-        body = asked.Pick(
-            fulfillment_id=keys.written(request.fulfillment_id),
+        body = requests.Pick(
+            fulfillment_id=keys.decode_id(request.fulfillment_id),
             warehouse=request.warehouse,
             ship_to=_ship_to(opened(request.person).ship_to),
             units=[
-                asked.PickUnits(line=some.line, sku=keys.written(some.sku), quantity=some.quantity)
+                requests.PickUnits(line=some.line, sku=keys.decode_id(some.sku), quantity=some.quantity)
                 for some in request.units
             ],
             service=request.service,
@@ -132,7 +134,7 @@ class HttpWarehouse:
 
     def stand_down(self, request: outside.StandDownPick) -> outside.PickStoodDown | outside.Refused | outside.Pending:
         return protocol.STAND_DOWN.ask(
-            self._channel, request.key, asked.StandDown(reference=request.reference)
+            self._channel, request.key, requests.StandDown(reference=request.reference)
         ).meaning()
 
     def inquire(self, request: outside.PickRequest) -> outside.PickAnswer | None:
@@ -141,13 +143,13 @@ class HttpWarehouse:
 
 
 class HttpNotifier:
-    def __init__(self, channel: Channel) -> None:
+    def __init__(self, channel: ConnectionPool) -> None:
         self._channel = channel
 
     def notify(self, request: outside.NotifyCustomer) -> outside.CustomerNotified | outside.Refused:
         """In the form of the first release, for a letter may be repeated after an upgrade: without the carrier's name."""
-        body = asked.Notify(
-            order_id=keys.written(request.order_id),
+        body = requests.Notify(
+            order_id=keys.decode_id(request.order_id),
             customer_id=opened(request.person).customer_id,
             template=request.template,
             facts={name: text for name, text in request.facts if name != "carrier"},
@@ -155,15 +157,15 @@ class HttpNotifier:
         return protocol.NOTIFY.ask(self._channel, request.key, body).meaning()
 
 
-def http_world(base_url: str, *, threads: int, deadline_s: float, warehouse_url: str | None = None) -> OutsideWorld:
+def http_world(base_url: str, *, threads: int, deadline_s: float, warehouse_url: str | None = None) -> GatewayRouter:
     """The services behind one URL, as the simulator plays them, each with its own bounded pool; a warehouse only if it is named.
 
     0 threads: one caller makes all calls itself, and needs one connection.
     """
     urls = [base_url] * 4 + ([warehouse_url] if warehouse_url else [])
-    channels = [Channel(url, threads=max(1, threads), deadline_s=deadline_s) for url in urls]
+    channels = [ConnectionPool(url, threads=max(1, threads), deadline_s=deadline_s) for url in urls]
     risk, payments, carrier, mail, *warehouse = channels
-    return OutsideWorld(
+    return GatewayRouter(
         risk=HttpRiskAssessor(risk),
         payments=HttpPaymentGateway(payments),
         carrier=HttpCarrier(carrier),
@@ -174,8 +176,8 @@ def http_world(base_url: str, *, threads: int, deadline_s: float, warehouse_url:
     )
 
 
-def _ship_to(to: Address) -> asked.Address:
-    address = asked.Address(
+def _ship_to(to: Address) -> requests.Address:
+    address = requests.Address(
         name=to.name,
         street=to.street,
         city=to.city,

@@ -7,10 +7,10 @@ from typing import Any
 from pydantic import TypeAdapter
 from pydantic.json_schema import GenerateJsonSchema
 
-from orderwright.domain.hints import KEY_OF_A_REQUEST
-from orderwright.infrastructure.gateways import wire
-from orderwright.infrastructure.gateways.channel import LONGEST_KEY
-from orderwright.infrastructure.gateways.protocol import OPERATIONS, Act, Look, Operation
+from orderwright.application.ports.webhooks import KEY_OF_A_REQUEST
+from orderwright.infrastructure.gateways import responses
+from orderwright.infrastructure.gateways.connection_pool import LONGEST_KEY
+from orderwright.infrastructure.gateways.protocol import OPERATIONS, Mutation, Operation, Query
 
 Part = dict[str, Any]
 
@@ -86,7 +86,7 @@ def document(service: str = "") -> Part:
     paths: dict[str, Part] = {"/healthz": {"get": _health(schemas["health"])}}
     for name, operations in chosen.items():
         for one in operations:
-            method = "post" if isinstance(one, Act) else "get"
+            method = "post" if isinstance(one, Mutation) else "get"
             paths.setdefault(one.path, {})[method] = {"tags": [name], **_operation(one, schemas)}
     return {
         "openapi": "3.1.0",
@@ -117,7 +117,7 @@ def _operation(one: Operation, schemas: Mapping[str, Part]) -> Part:
         "402": {"description": "The same, for whoever gives refusals a status of their own", **answer},
     }
     told = {"summary": one.about, "operationId": one.path.strip("/}").replace("/{", "_by_").replace("/", "_")}
-    if isinstance(one, Act):
+    if isinstance(one, Mutation):
         return {
             **told,
             "parameters": [_KEY],
@@ -139,7 +139,7 @@ def _operation(one: Operation, schemas: Mapping[str, Part]) -> Part:
     }
 
 
-def _word(one: Look[Any], problem: Part) -> Part:
+def _word(one: Query[Any], problem: Part) -> Part:
     if one.word is None:
         return {}
     status, error, about = one.word
@@ -176,10 +176,13 @@ class _Untitled(GenerateJsonSchema):
 
 def _schemas(operations: Sequence[Operation]) -> tuple[dict[str, Part], Part]:
     """Of every body and answer by its place, and the parts that they name."""
-    wanted: dict[str, TypeAdapter[Any]] = {"health": TypeAdapter(wire.Health), "problem": TypeAdapter(wire.Problem)}
+    wanted: dict[str, TypeAdapter[Any]] = {
+        "health": TypeAdapter(responses.Health),
+        "problem": TypeAdapter(responses.Problem),
+    }
     for one in operations:
         wanted[f"answer {one.path}"] = one.answers
-        if isinstance(one, Act):
+        if isinstance(one, Mutation):
             wanted[f"body {one.path}"] = TypeAdapter(one.body)
     found, common = TypeAdapter.json_schemas(
         [(place, "validation", adapter) for place, adapter in wanted.items()],

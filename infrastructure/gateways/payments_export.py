@@ -5,12 +5,12 @@ from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from pathlib import Path
 
+from orderwright.application.support.text_files import TextLines
+from orderwright.application.support.text_tables import read_table
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.exported_payments import ExportedPayment
+from orderwright.domain.reconciliation.exported_payments import ExportedPayment
 from orderwright.domain.values import Money
-from orderwright.infrastructure.text_files import TextLines
-from orderwright.infrastructure.text_tables import read_table
 
 _NEEDED = ("id", "amount", "currency", "status", "captured")
 _OTHERS = ("created", "created_date", "amount_refunded", "paymentintent_id", "description")

@@ -8,10 +8,10 @@ from urllib.parse import quote
 import orjson
 from pydantic import TypeAdapter
 
-from orderwright.infrastructure.gateways import asked, wire
-from orderwright.infrastructure.gateways.channel import Channel
+from orderwright.infrastructure.gateways import requests, responses
 from orderwright.infrastructure.gateways.classify import parse, parse_inquiry
 from orderwright.infrastructure.gateways.connection import HttpAnswer
+from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 
 B = TypeVar("B")
 M = TypeVar("M")
@@ -34,7 +34,7 @@ NOT_SCANNED = Word(409, "not_accepted", "The parcel has left, and nobody at the 
 
 
 @dataclass(frozen=True, slots=True)
-class Act(Generic[B, M]):
+class Mutation(Generic[B, M]):
     """Changes something outside, under an idempotency key."""
 
     about: str
@@ -42,17 +42,17 @@ class Act(Generic[B, M]):
     body: type[B]
     answers: TypeAdapter[M]
 
-    def ask(self, channel: Channel, key: str, body: B) -> M:
+    def ask(self, channel: ConnectionPool, key: str, body: B) -> M:
         """Raises what `classify` makes of an answer that is none."""
         return parse(self.send(channel, key, body), self.answers)
 
-    def send(self, channel: Channel, key: str, body: B) -> HttpAnswer:
+    def send(self, channel: ConnectionPool, key: str, body: B) -> HttpAnswer:
         """The answer as it came."""
         return channel.post(self.path, key=key, body=orjson.dumps(body))
 
 
 @dataclass(frozen=True, slots=True)
-class Look(Generic[M]):
+class Query(Generic[M]):
     """Reads how things are; the path ends with a name in braces."""
 
     about: str
@@ -60,54 +60,59 @@ class Look(Generic[M]):
     answers: TypeAdapter[M]
     word: Word | None = None
 
-    def get(self, channel: Channel, name: str) -> HttpAnswer:
+    def get(self, channel: ConnectionPool, name: str) -> HttpAnswer:
         """As it came."""
         return channel.get(self.path[: self.path.index("{")] + quote(name, safe=""))
 
-    def ask(self, channel: Channel, name: str) -> M:
+    def ask(self, channel: ConnectionPool, name: str) -> M:
         """Raises what `classify` makes of an answer that is none."""
         return parse(self.get(channel, name), self.answers)
 
 
-class Inquiry(Look[M]):
+class Inquiry(Query[M]):
     """Asks what became of a key."""
 
     __slots__ = ()
 
-    def find(self, channel: Channel, key: str) -> M | None:
+    def find(self, channel: ConnectionPool, key: str) -> M | None:
         """None: the service has never seen it."""
         return parse_inquiry(self.get(channel, key), self.answers)
 
 
-ASSESS = Act("Judge an order", "/risk/assessments", asked.Assess, wire.ASSESSED)
+ASSESS = Mutation("Judge an order", "/risk/assessments", requests.Assess, responses.ASSESSED)
 
-AUTHORIZE = Act("Hold money", "/payments/authorizations", asked.Authorize, wire.AUTHORIZED)
-CAPTURE = Act("Take held money", "/payments/captures", asked.Capture, wire.CAPTURED)
-VOID = Act("Set free what is still held", "/payments/voids", asked.Void, wire.VOIDED)
-REFUND = Act("Give back taken money", "/payments/refunds", asked.Refund, wire.MONEY_REFUNDED)
-PAYMENT = Inquiry("What became of a payment request", "/payments/operations/{key}", wire.PAYMENT, UNKNOWN_KEY)
-MOVEMENTS = Look(
+AUTHORIZE = Mutation("Hold money", "/payments/authorizations", requests.Authorize, responses.AUTHORIZED)
+CAPTURE = Mutation("Take held money", "/payments/captures", requests.Capture, responses.CAPTURED)
+VOID = Mutation("Set free what is still held", "/payments/voids", requests.Void, responses.VOIDED)
+REFUND = Mutation("Give back taken money", "/payments/refunds", requests.Refund, responses.MONEY_REFUNDED)
+PAYMENT = Inquiry("What became of a payment request", "/payments/operations/{key}", responses.PAYMENT, UNKNOWN_KEY)
+MOVEMENTS = Query(
     "The books, page by page, for `orderwright reconcile`; the first cursor is `start`",
     "/payments/movements/{cursor}",
-    wire.MOVEMENTS,
+    responses.MOVEMENTS,
 )
 
-BUY_LABEL = Act("Sell a label", "/carrier/labels", asked.BuyLabel, wire.BOUGHT)
-REFUND_LABEL = Act("Take a label back", "/carrier/label-refunds", asked.RefundLabel, wire.REFUNDED)
-HAND_OVER = Act(
-    "Accept a parcel; asked only without a `warehouse_service`", "/carrier/handovers", asked.HandOver, wire.ACCEPTED
+BUY_LABEL = Mutation("Sell a label", "/carrier/labels", requests.BuyLabel, responses.BOUGHT)
+REFUND_LABEL = Mutation("Take a label back", "/carrier/label-refunds", requests.RefundLabel, responses.REFUNDED)
+HAND_OVER = Mutation(
+    "Accept a parcel; asked only without a `warehouse_service`",
+    "/carrier/handovers",
+    requests.HandOver,
+    responses.ACCEPTED,
 )
-TRACK = Look("Where a parcel is", "/carrier/parcels/{tracking}", wire.TRACKED, NOT_SCANNED)
-PARCEL = Inquiry("What became of a carrier request", "/carrier/operations/{key}", wire.PARCEL, UNKNOWN_KEY)
+TRACK = Query("Where a parcel is", "/carrier/parcels/{tracking}", responses.TRACKED, NOT_SCANNED)
+PARCEL = Inquiry("What became of a carrier request", "/carrier/operations/{key}", responses.PARCEL, UNKNOWN_KEY)
 
-PICK = Act("Send a parcel", "/warehouse/picks", asked.Pick, wire.PICK_ASKED)
-STAND_DOWN = Act("Do not send a parcel, if it has not left", "/warehouse/stand-downs", asked.StandDown, wire.STOOD_DOWN)
-FOLLOW = Look("Whether a parcel has left", "/warehouse/picks/{reference}", wire.PICK_FOLLOWED)
-PICKING = Inquiry("What became of a warehouse request", "/warehouse/operations/{key}", wire.PICK, UNKNOWN_KEY)
+PICK = Mutation("Send a parcel", "/warehouse/picks", requests.Pick, responses.PICK_ASKED)
+STAND_DOWN = Mutation(
+    "Do not send a parcel, if it has not left", "/warehouse/stand-downs", requests.StandDown, responses.STOOD_DOWN
+)
+FOLLOW = Query("Whether a parcel has left", "/warehouse/picks/{reference}", responses.PICK_FOLLOWED)
+PICKING = Inquiry("What became of a warehouse request", "/warehouse/operations/{key}", responses.PICK, UNKNOWN_KEY)
 
-NOTIFY = Act("Write to a customer", "/mail/messages", asked.Notify, wire.SENT)
+NOTIFY = Mutation("Write to a customer", "/mail/messages", requests.Notify, responses.SENT)
 
-Operation = Act[Any, Any] | Look[Any]
+Operation = Mutation[Any, Any] | Query[Any]
 OPERATIONS: Mapping[str, Sequence[Operation]] = {
     "payment": (AUTHORIZE, CAPTURE, VOID, REFUND, PAYMENT, MOVEMENTS),
     "carrier": (BUY_LABEL, REFUND_LABEL, HAND_OVER, TRACK, PARCEL),

@@ -16,12 +16,12 @@ from pathlib import Path
 
 from pydantic import ValidationError
 
+from orderwright.application.support.json_documents import EndlessLineError, NumberedLine, read_documents
+from orderwright.application.support.text_files import CHUNK, UnreadableTextError, as_utf8
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.reconciliation import Movement
-from orderwright.infrastructure.gateways import protocol, wire
-from orderwright.infrastructure.gateways.channel import Channel
-from orderwright.infrastructure.json_documents import EndlessLineError, NumberedLine, read_documents
-from orderwright.infrastructure.text_files import CHUNK, UnreadableTextError, as_utf8
+from orderwright.domain.reconciliation.ledgers import Movement
+from orderwright.infrastructure.gateways import protocol, responses
+from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 
 PAGE = 1000
 LONGEST = 8 * 1_048_576  # a page of 10,000 movements
@@ -32,7 +32,7 @@ def pages_over_http(
     base_url: str, *, deadline_s: float, headers: Mapping[str, str] | None = None
 ) -> Iterator[Sequence[Movement]]:
     """All pages. Raises what any call to a gateway raises."""
-    with closing(Channel(base_url, threads=1, deadline_s=deadline_s, headers=headers)) as channel:
+    with closing(ConnectionPool(base_url, threads=1, deadline_s=deadline_s, headers=headers)) as channel:
         cursor: str | None = "start"
         while cursor is not None:
             page = protocol.MOVEMENTS.ask(channel, cursor)
@@ -62,8 +62,8 @@ def _movements(path: Path, document: NumberedLine) -> Sequence[Movement]:
         raise CommandRefused(f"longer than {LONGEST} bytes", field=place)
     try:
         if _PAGE.match(document.raw):
-            return [moved.meaning() for moved in wire.MOVEMENTS.validate_json(document.raw).movements]
-        return [wire.MOVED.validate_json(document.raw).meaning()]
+            return [moved.meaning() for moved in responses.MOVEMENTS.validate_json(document.raw).movements]
+        return [responses.MOVED.validate_json(document.raw).meaning()]
     except ValidationError as error:
         first = error.errors(include_url=False, include_input=False)[0]
         where = ".".join(map(str, first["loc"]))

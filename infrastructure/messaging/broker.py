@@ -4,22 +4,22 @@ import logging
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from orderwright.domain.messaging import Inbound
-from orderwright.infrastructure.messaging.amqp_wire import AmqpWire
+from orderwright.application.ports.messaging import Inbound
+from orderwright.infrastructure.messaging.amqp_connection import AmqpConnection
+from orderwright.infrastructure.messaging.connection import BrokerConnection
 from orderwright.infrastructure.messaging.consumer import KombuConsumer
 from orderwright.infrastructure.messaging.hardening import Check, json_only
-from orderwright.infrastructure.messaging.memory_wire import MemoryWire
-from orderwright.infrastructure.messaging.pgmq_wire import PgmqWire
+from orderwright.infrastructure.messaging.memory_connection import MemoryConnection
+from orderwright.infrastructure.messaging.pgmq_connection import PgmqConnection
 from orderwright.infrastructure.messaging.publisher import KombuPublisher
 from orderwright.infrastructure.messaging.settings import BrokerSettings, check_nodes
 from orderwright.infrastructure.messaging.signing import Keyring
-from orderwright.infrastructure.messaging.wire import Wire
 
 log = logging.getLogger(__name__)
 
 _warned: set[str] = set()
 
-wires: dict[str, type[Wire]] = {"amqp": AmqpWire, "memory": MemoryWire, "pgmq": PgmqWire}
+wires: dict[str, type[BrokerConnection]] = {"amqp": AmqpConnection, "memory": MemoryConnection, "pgmq": PgmqConnection}
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +63,7 @@ class Broker:
         with self.publisher() as publisher:
             publisher.declare([*queues, self.settings.dead_queue])
 
-    def _wire(self, *, consuming: bool) -> Wire:
+    def _wire(self, *, consuming: bool) -> BrokerConnection:
         return wires[self.settings.kind](self.settings, consuming=consuming)
 
 

@@ -5,14 +5,14 @@ import threading
 from collections.abc import Callable, Iterable, Sequence
 from time import monotonic
 
-from orderwright.domain.messaging import Inbound
-from orderwright.infrastructure.backoff import Backoff
-from orderwright.infrastructure.failpoints import reach
+from orderwright.application.ports.messaging import Inbound
+from orderwright.application.support.backoff import Backoff
+from orderwright.application.support.failpoints import reach
+from orderwright.application.support.waker import Waker
+from orderwright.infrastructure.messaging.connection import BrokerConnection
+from orderwright.infrastructure.messaging.consumer_session import Handlers, Session
 from orderwright.infrastructure.messaging.hardening import Check
-from orderwright.infrastructure.messaging.session import Handlers, Session
 from orderwright.infrastructure.messaging.settings import checked_queues
-from orderwright.infrastructure.messaging.wire import Wire
-from orderwright.infrastructure.waker import Waker
 
 log = logging.getLogger(__name__)
 
@@ -24,7 +24,7 @@ class KombuConsumer:
 
     def __init__(
         self,
-        new_wire: Callable[[], Wire],
+        new_wire: Callable[[], BrokerConnection],
         *,
         queues: Sequence[str],
         prefetch: int,
@@ -38,7 +38,7 @@ class KombuConsumer:
         self._check = check
         self._stopping = threading.Event()
         self._waker = Waker()
-        self._wire: Wire | None = None
+        self._wire: BrokerConnection | None = None
         self._thread: threading.Thread | None = None
         self._paused: frozenset[str] = frozenset()
         self.connected = False

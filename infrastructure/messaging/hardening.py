@@ -9,7 +9,7 @@ from collections.abc import Callable
 import kombu.compression
 import kombu.serialization
 
-from orderwright.domain.messaging import Inbound
+from orderwright.application.ports.messaging import Inbound
 
 MALFORMED = "application/x-malformed-envelope"
 COMPRESSED = {"gzip", "x-gzip", "compress", "deflate", "zlib", "br", "bz2", "bzip2", "xz", "lzma", "zstd"}

@@ -15,7 +15,7 @@ from typing import Literal
 import amqp
 
 from orderwright.domain.errors import BrokerUnavailable
-from orderwright.infrastructure.messaging.amqp_wire import AmqpWire
+from orderwright.infrastructure.messaging.amqp_connection import AmqpConnection
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.messaging.tls import place_of
 from orderwright.infrastructure.messaging.topology import GROUP_SIZE, declared_well, queue_arguments, with_group_size
@@ -41,7 +41,7 @@ class Checked:
 def inspect_amqp(settings: BrokerSettings, queues: Sequence[str]) -> Iterator[Checked]:
     """The nodes, every queue, and the way of a dead letter. Raises `BrokerUnavailable` if no node can be asked."""
     yield from _nodes(settings)
-    wire = AmqpWire(settings, consuming=False)
+    wire = AmqpConnection(settings, consuming=False)
     try:
         wire.open()
         for queue in queues:
@@ -55,7 +55,7 @@ def inspect_amqp(settings: BrokerSettings, queues: Sequence[str]) -> Iterator[Ch
 
 def _nodes(settings: BrokerSettings) -> Iterator[Checked]:
     for node in settings.nodes:
-        wire = AmqpWire(replace(settings, url=node), consuming=False)
+        wire = AmqpConnection(replace(settings, url=node), consuming=False)
         try:
             wire.open()
             yield Checked(what=f"node {place_of(node)}", state="ok", why=_product(wire))
@@ -66,12 +66,12 @@ def _nodes(settings: BrokerSettings) -> Iterator[Checked]:
             wire.close()
 
 
-def _product(wire: AmqpWire) -> str:
+def _product(wire: AmqpConnection) -> str:
     told = wire.server_properties
     return f"{told.get('product', '?')} {told.get('version', '?')}, cluster {told.get('cluster_name', '?')}"
 
 
-def _queue(wire: AmqpWire, queue: str) -> Checked:
+def _queue(wire: AmqpConnection, queue: str) -> Checked:
     try:
         waiting = wire.look(queue)
     except amqp.exceptions.AccessRefused:
@@ -103,7 +103,7 @@ def _different(queue: str, as_ours: str, as_bare: str) -> Checked:
     return Checked(what=queue, state=state, why=why, fix=fix)
 
 
-def _declare_in_any_size(wire: AmqpWire, queue: str, arguments: dict[str, object]) -> None:
+def _declare_in_any_size(wire: AmqpConnection, queue: str, arguments: dict[str, object]) -> None:
     try:
         _declare(wire, queue, arguments)
     except amqp.exceptions.PreconditionFailed as error:
@@ -114,13 +114,13 @@ def _declare_in_any_size(wire: AmqpWire, queue: str, arguments: dict[str, object
         _declare(wire, queue, with_group_size(arguments, int(size[0]) if size else None))
 
 
-def _declare(wire: AmqpWire, queue: str, arguments: dict[str, object]) -> None:
+def _declare(wire: AmqpConnection, queue: str, arguments: dict[str, object]) -> None:
     channel = wire.new_channel()  # a refusal costs the channel
     channel.queue_declare(queue=queue, durable=True, auto_delete=False, arguments=arguments)
     channel.close()
 
 
-def _dead_letter(wire: AmqpWire) -> Checked:
+def _dead_letter(wire: AmqpConnection) -> Checked:
     """Sends a message the way that a refused one goes, between two queues of its own: nobody else may take it."""
     probe = f"ow_check_{secrets.token_hex(4)}"
     settings = replace(wire.settings, dead_queue=f"{probe}_dead")

@@ -20,12 +20,12 @@ from pgmq import PGMQueue
 from psycopg.sql import SQL, Identifier, Literal
 from psycopg.types.json import Jsonb
 
+from orderwright.application.ports.messaging import TEMPORARY_REPLIES
 from orderwright.domain.errors import Misconfigured
-from orderwright.domain.messaging import TEMPORARY_REPLIES
 from orderwright.infrastructure.messaging.hardening import MALFORMED
-from orderwright.infrastructure.messaging.pgmq_link import Link
+from orderwright.infrastructure.messaging.pgmq_database import Link
 from orderwright.infrastructure.messaging.untyped import Untyped
-from orderwright.infrastructure.messaging.virtual import PromptTransport
+from orderwright.infrastructure.messaging.virtual_transport import PromptTransport
 
 EXISTS = "SELECT to_regclass(format('pgmq.%%I', 'q_' || %s::text)) IS NOT NULL"
 # `pgmq.read` takes the oldest messages, but returns them as its UPDATE met them: in no order that Postgres promises.

@@ -5,12 +5,12 @@ from collections.abc import Callable, Sequence
 from types import TracebackType
 from typing import Self, TypeVar
 
+from orderwright.application.ports.messaging import Outbound
+from orderwright.application.support.failpoints import passing, reach
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured, Poison
-from orderwright.domain.messaging import Outbound
-from orderwright.infrastructure.failpoints import passing, reach
+from orderwright.infrastructure.messaging.connection import BrokerConnection, Silent
 from orderwright.infrastructure.messaging.settings import checked_queues
 from orderwright.infrastructure.messaging.signing import Keyring
-from orderwright.infrastructure.messaging.wire import Silent, Wire
 
 T = TypeVar("T")
 
@@ -30,10 +30,10 @@ class KombuPublisher:
     a fresh one. A time-out is not tried again: the caller's patience is used up.
     """
 
-    def __init__(self, new_wire: Callable[[], Wire], *, keyring: Keyring | None = None) -> None:
+    def __init__(self, new_wire: Callable[[], BrokerConnection], *, keyring: Keyring | None = None) -> None:
         self._new_wire = new_wire
         self._keyring = keyring
-        self._wire: Wire | None = None
+        self._wire: BrokerConnection | None = None
         self._lock = threading.Lock()
 
     def publish(self, messages: Sequence[Outbound]) -> None:
@@ -84,7 +84,7 @@ class KombuPublisher:
     ) -> None:
         self.close()
 
-    def _do(self, work: Callable[[Wire], T]) -> T:
+    def _do(self, work: Callable[[BrokerConnection], T]) -> T:
         with self._lock:
             try:
                 return self._attempt(work)
@@ -93,7 +93,7 @@ class KombuPublisher:
                     raise
             return self._attempt(work)
 
-    def _attempt(self, work: Callable[[Wire], T]) -> T:
+    def _attempt(self, work: Callable[[BrokerConnection], T]) -> T:
         was_open = False
         try:
             wire = self._connected()
@@ -106,7 +106,7 @@ class KombuPublisher:
             silent = isinstance(error, (Silent, TimeoutError, BlockingIOError))
             raise Broken(f"{type(error).__name__}: {error}", may_be_tried_again=was_open and not silent) from error
 
-    def _connected(self) -> Wire:
+    def _connected(self) -> BrokerConnection:
         if self._wire is None:
             self._wire = self._new_wire()
             self._wire.open()

@@ -11,9 +11,9 @@ from urllib.parse import urlsplit
 from psycopg import ProgrammingError
 from psycopg.conninfo import conninfo_to_dict
 
+from orderwright.application.ports.messaging import LONGEST_BODY, QUEUE_NAME
+from orderwright.application.support.secret_files import current
 from orderwright.domain.errors import Misconfigured
-from orderwright.domain.messaging import LONGEST_BODY, QUEUE_NAME
-from orderwright.infrastructure.secret_files import current
 
 type_of_scheme: dict[str, Literal["amqp", "memory", "pgmq"]] = {
     "amqp": "amqp",

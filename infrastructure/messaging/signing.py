@@ -22,9 +22,9 @@ from time import monotonic
 
 import orjson
 
+from orderwright.application.ports.messaging import Inbound, Outbound
+from orderwright.application.support.text_files import UnreadableTextError, read_text
 from orderwright.domain.errors import Misconfigured
-from orderwright.domain.messaging import Inbound, Outbound
-from orderwright.infrastructure.text_files import UnreadableTextError, read_text
 
 log = logging.getLogger(__name__)
 

@@ -16,7 +16,7 @@ import secrets
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from orderwright.domain.messaging import REPLIES
+from orderwright.application.ports.messaging import REPLIES
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 
 Arguments = dict[str, object]

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable
 
-from orderwright.domain.messaging import Outbound, Publisher
-from orderwright.infrastructure.messaging.frames import encode_frame, frames
+from orderwright.application.ports.messaging import Outbound, Publisher
+from orderwright.infrastructure.messaging.wakeup_codec import encode_wakeups, frames
 
 
 def queue_of(step: str) -> str:
@@ -23,7 +23,7 @@ class WakeUps:
         for step, order_id in pairs:
             by_step.setdefault(step, {})[order_id] = None
         messages = [
-            Outbound(queue=queue_of(step), body=encode_frame(frame))
+            Outbound(queue=queue_of(step), body=encode_wakeups(frame))
             for step, orders in by_step.items()
             for frame in frames(step, orders)
         ]

@@ -1,4 +1,4 @@
-"""The breakers of the fleet in Postgres: `domain.breaker.Board` on a row a dependency.
+"""The breakers of the fleet in Postgres: `application.breakers.model.BreakerStore` on a row a dependency.
 
 A change is written only over the version that it was made from; the record of it is in the same transaction, so there is no change of
 state without its reason. The clock is the database's.
@@ -8,9 +8,9 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any
 
-from orderwright.domain.breaker import Breaker, Changed, Permit, State, Transition
-from orderwright.domain.outliers import Failing
-from orderwright.domain.work import Step
+from orderwright.application.breakers.model import Breaker, Changed, Permit, State, Transition
+from orderwright.application.breakers.outliers import FailingOrder
+from orderwright.domain.process.runs import Step
 from orderwright.infrastructure.postgres.database import Database, transaction
 from orderwright.infrastructure.postgres.queries import load
 
@@ -24,20 +24,20 @@ _TEXT_LIMIT = 1000
 
 
 class PostgresBreakers:
-    """`domain.breaker.Board`. Thread-safe."""
+    """`application.breakers.model.BreakerStore`. Thread-safe."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
 
     def read(self) -> tuple[datetime, Mapping[str, Breaker]]:
-        """See `domain.breaker.Board.read`."""
+        """See `application.breakers.model.BreakerStore.read`."""
         with self._database.connection() as connection:
             rows = connection.execute(_SQL["read"], binary=True).fetchall()
         found = [_breaker(row) for _, *row in rows if row[0] is not None]
         return rows[0][0], {breaker.dependency: breaker for breaker in found}
 
     def change(self, after: Breaker, changes: Sequence[Changed], *, process: str) -> bool:
-        """See `domain.breaker.Board.change`."""
+        """See `application.breakers.model.BreakerStore.change`."""
         statement = _SQL["insert" if after.version == 0 else "update"]
         with self._database.connection() as connection, transaction(connection):
             if connection.execute(statement, _arguments(after)).rowcount == 0:
@@ -47,7 +47,7 @@ class PostgresBreakers:
         return True
 
     def count(self, calls: Mapping[tuple[str, int], int], *, slot_s: float) -> None:
-        """See `domain.breaker.Board.count`."""
+        """See `application.breakers.model.BreakerStore.count`."""
         names, slots = [name for name, _ in calls], [slot for _, slot in calls]
         arguments = {"dependencies": names, "slots": slots, "calls": list(calls.values())}
         with self._database.connection() as connection:
@@ -55,19 +55,19 @@ class PostgresBreakers:
             connection.execute(_SQL["forget_calls"], {"before": max(slots) - int(_KEPT_S / slot_s)})
 
     def normal_rate(self, dependency: str, *, slot_s: float) -> float:
-        """See `domain.breaker.Board.normal_rate`."""
+        """See `application.breakers.model.BreakerStore.normal_rate`."""
         with self._database.connection() as connection:
             row = connection.execute(_SQL["normal_calls"], {"dependency": dependency, "slot_s": slot_s}).fetchone()
         return float(row[0]) / slot_s if row else 0.0
 
     def waiting(self, steps: Sequence[Step], limit: int) -> int:
-        """See `domain.breaker.Board.waiting`."""
+        """See `application.breakers.model.BreakerStore.waiting`."""
         with self._database.connection() as connection:
             row = connection.execute(_SQL["waiting"], {"steps": list(steps), "limit": limit}).fetchone()
         return int(row[0]) if row else 0
 
     def transitions(self, dependency: str | None = None, limit: int = 100) -> Sequence[Transition]:
-        """See `domain.breaker.Board.transitions`."""
+        """See `application.breakers.model.BreakerStore.transitions`."""
         with self._database.connection() as connection:
             rows = connection.execute(_SQL["transitions"], {"dependency": dependency, "limit": limit}).fetchall()
         return [
@@ -85,7 +85,9 @@ def _breaker(row: Sequence[Any]) -> Breaker:
     return Breaker(
         **{**values, "state": State(values["state"])},
         permits=tuple(Permit(id=number, holder=holder, expires_at=until) for number, holder, until in permits),
-        failing=tuple(Failing(order_id=order_id, passed=passed, times=times) for order_id, passed, times in failing),
+        failing=tuple(
+            FailingOrder(order_id=order_id, passed=passed, times=times) for order_id, passed, times in failing
+        ),
     )
 
 

@@ -1,4 +1,4 @@
-"""What is left of each dependency's rate, for the whole fleet: `workers.breakers.rationing.CallRates` on a row a dependency.
+"""What is left of each dependency's rate, for the whole fleet: `application.breakers.rate_limiter.CallRates` on a row a dependency.
 
 The row says up to when the rate has been given out. Whoever asks gets what has accrued since, at most that of a short while, so that a
 quiet hour is not made up for in one moment. The clock is the database's.
@@ -18,7 +18,7 @@ class PostgresCallRates:
         self._database = database
 
     def take(self, dependency: str, wanted: int, rate: float) -> int:
-        """See `workers.breakers.rationing.CallRates.take`."""
+        """See `application.breakers.rate_limiter.CallRates.take`."""
         burst_s = max(BURST_S, 1.0 / rate)  # one at least
         arguments = {"dependency": dependency, "wanted": wanted, "rate": rate, "burst_s": burst_s}
         with self._database.connection() as connection:
@@ -29,6 +29,6 @@ class PostgresCallRates:
         return int(row[0]) if row else 0
 
     def give_back(self, dependency: str, count: int, rate: float) -> None:
-        """See `workers.breakers.rationing.CallRates.give_back`."""
+        """See `application.breakers.rate_limiter.CallRates.give_back`."""
         with self._database.connection() as connection:
             connection.execute(_SQL["give_back"], {"dependency": dependency, "seconds": count / rate})

@@ -27,11 +27,11 @@ from psycopg import errors as pg
 from psycopg.conninfo import conninfo_to_dict
 from psycopg_pool import ConnectionPool, PoolTimeout
 
+from orderwright.application.support.deadline import watchdog
+from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import Misconfigured, OrderwrightError, Poison, StoreUnavailable
 from orderwright.infrastructure import primary
-from orderwright.infrastructure.deadline import watchdog
-from orderwright.infrastructure.failpoints import reach
-from orderwright.infrastructure.plain import warn_of_database
+from orderwright.infrastructure.tls_warning import warn_of_database
 
 log = structlog.get_logger()
 
@@ -62,7 +62,7 @@ WHERE pg_backend_pid() = %s"""
 _LOCAL = "SELECT set_config(s.name, s.value, true) FROM unnest(%s::text[], %s::text[]) AS s(name, value)"
 _POOLED = "SET timezone TO 'UTC'"
 _IDENTITY = "SELECT system_identifier, current_database() FROM pg_control_system()"
-_OF_THIS_RELEASE = "of_this_release"  # see sql_functions/end_older_processes.sql
+_OF_THIS_RELEASE = "of_this_release"  # see migrations/functions/end_older_processes.sql
 _COLLISIONS = (pg.DeadlockDetected, pg.SerializationFailure, pg.LockNotAvailable, pg.UniqueViolation)
 
 

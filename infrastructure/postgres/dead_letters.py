@@ -14,16 +14,25 @@ import orjson
 from psycopg.sql import SQL, Composed
 from psycopg.types.json import Jsonb
 
-from orderwright.domain.personal import Sealed, Who
-from orderwright.domain.ports import Holder, RecordedEvent, Unit, Verdict
-from orderwright.domain.review import BODY_LIMIT, Filter, Group, Letter, LetterState, Message, Note, Term
-from orderwright.domain.work import RunKey, Step
+from orderwright.application.ports.dead_letters import (
+    BODY_LIMIT,
+    DeadLetterRecord,
+    DeadLetterState,
+    Filter,
+    Group,
+    Message,
+    Note,
+    Term,
+)
+from orderwright.application.ports.store import AppendRequest, AppendResult, Holder, RecordedEvent
+from orderwright.domain.personal import CustomerIdentity, Sealed
+from orderwright.domain.process.runs import RunKey, Step
+from orderwright.infrastructure.encryption.key_store import ERASED, SEALED, EnvelopeKeyStore
+from orderwright.infrastructure.encryption.person_key import PersonKey
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.person_keys import NotAllowed
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.store import PostgresStore, PostgresTransaction
-from orderwright.infrastructure.sealing.person_key import PersonKey
-from orderwright.infrastructure.sealing.safe import ERASED, SEALED, Safe
 
 _SQL = load("letters")
 _COLUMN = {
@@ -54,14 +63,14 @@ class PlainNote(NamedTuple):
 
 
 class PostgresDeadLetters:
-    """`domain.review.Letters`. Without a `safe` nothing is sealed: for trials that hold no real people."""
+    """`application.ports.dead_letters.Letters`. Without a `safe` nothing is sealed: for trials that hold no real people."""
 
-    def __init__(self, store: PostgresStore, safe: Safe | None = None) -> None:
+    def __init__(self, store: PostgresStore, safe: EnvelopeKeyStore | None = None) -> None:
         self._store = store
         self._safe = safe
 
     def keep(self, message: Message) -> int:
-        """See `domain.review.Letters.keep`."""
+        """See `application.ports.dead_letters.Letters.keep`."""
         origin = message.origin[:100]
         key = _key_of(self._safe, origin, message.message_id, message.sha256)
         arguments = {
@@ -76,8 +85,10 @@ class PostgresDeadLetters:
         with self._connection() as connection:
             return int(_one(connection, "keep", arguments)[0])
 
-    def page(self, wanted: Filter, *, after: int = 0, limit: int = 100, newest: bool = False) -> Sequence[Letter]:
-        """See `domain.review.Letters.page`."""
+    def page(
+        self, wanted: Filter, *, after: int = 0, limit: int = 100, newest: bool = False
+    ) -> Sequence[DeadLetterRecord]:
+        """See `application.ports.dead_letters.Letters.page`."""
         down = newest and after
         border = SQL("d.id < %s") if down else SQL("d.id > %s")
         order = SQL("ORDER BY d.id DESC LIMIT %s") if newest else SQL("ORDER BY d.id LIMIT %s")
@@ -91,14 +102,14 @@ class PostgresDeadLetters:
             return [_letter(row, None) for row in rows]
 
     def count(self, wanted: Filter) -> int:
-        """See `domain.review.Letters.count`."""
+        """See `application.ports.dead_letters.Letters.count`."""
         where, arguments = _where(wanted)
         with self._connection() as connection:
             row = connection.execute(SQL("SELECT count(*) FROM dead_letters d {}").format(where), arguments).fetchone()
         return int(row[0]) if row else 0
 
     def groups(self, wanted: Filter, *, limit: int = 100) -> Sequence[Group]:
-        """See `domain.review.Letters.groups`."""
+        """See `application.ports.dead_letters.Letters.groups`."""
         where, arguments = _where(wanted)
         tail = SQL("GROUP BY d.cause_hash ORDER BY count(*) DESC, d.cause_hash LIMIT %s")
         largest = SQL("({}) AS g").format(SQL(" ").join([_fragment("groups"), where, tail]))
@@ -107,8 +118,8 @@ class PostgresDeadLetters:
         with self._connection() as connection:
             return [_group(row) for row in connection.execute(statement, [*arguments, limit])]
 
-    def get(self, ids: Sequence[int]) -> Sequence[Letter]:
-        """See `domain.review.Letters.get`."""
+    def get(self, ids: Sequence[int]) -> Sequence[DeadLetterRecord]:
+        """See `application.ports.dead_letters.Letters.get`."""
         with self._connection() as connection:
             rows = connection.execute(_SQL["whole"], {"ids": list(ids)}).fetchall()
         return _letters(self._safe, rows)
@@ -151,7 +162,7 @@ class PostgresDeadLetters:
 
     @contextmanager
     def deciding(self) -> Iterator["PostgresDecision"]:
-        """See `domain.review.Letters.deciding`."""
+        """See `application.ports.dead_letters.Letters.deciding`."""
         with self._store.transaction() as transaction:
             yield PostgresDecision(transaction, self._safe)
 
@@ -162,32 +173,32 @@ class PostgresDeadLetters:
 
 
 class PostgresDecision:
-    """`domain.review.Decision`."""
+    """`application.ports.dead_letters.Decision`."""
 
-    def __init__(self, transaction: PostgresTransaction, safe: Safe | None) -> None:
+    def __init__(self, transaction: PostgresTransaction, safe: EnvelopeKeyStore | None) -> None:
         self._transaction = transaction
         self._connection = transaction.connection
         self._safe = safe
 
     def lock(self, keys: Sequence[str], streams: Mapping[str, int] | None = None) -> Sequence[RecordedEvent]:
-        """See `domain.ports.Transaction.lock`."""
+        """See `application.ports.store.Transaction.lock`."""
         return self._transaction.lock(keys, streams)
 
     def read(self, streams: Mapping[str, int]) -> Sequence[RecordedEvent]:
-        """See `domain.ports.Transaction.read`."""
+        """See `application.ports.store.Transaction.read`."""
         return self._transaction.read(streams)
 
-    def append(self, units: Sequence[Unit], *, holder: Holder | None = None) -> Sequence[Verdict]:
-        """See `domain.ports.Transaction.append`."""
+    def append(self, units: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
+        """See `application.ports.store.Transaction.append`."""
         return self._transaction.append(units, holder=holder)
 
-    def take(self, ids: Sequence[int]) -> Mapping[int, Letter]:
-        """See `domain.review.Decision.take`."""
+    def take(self, ids: Sequence[int]) -> Mapping[int, DeadLetterRecord]:
+        """See `application.ports.dead_letters.Decision.take`."""
         rows = self._connection.execute(_SQL["take"], {"ids": list(ids)}).fetchall()
         return {letter.id: letter for letter in _letters(self._safe, rows)}
 
     def note(self, notes: Sequence[Note]) -> None:
-        """See `domain.review.Decision.note`."""
+        """See `application.ports.dead_letters.Decision.note`."""
         arguments = {
             "ids": [note.letter_id for note in notes],
             "states": [note.state.value for note in notes],
@@ -196,8 +207,8 @@ class PostgresDecision:
         }
         self._connection.execute(_SQL["note"], arguments)
 
-    def copy(self, original: Letter, body: bytes, sha256: str, note: Note) -> int:
-        """See `domain.review.Decision.copy`."""
+    def copy(self, original: DeadLetterRecord, body: bytes, sha256: str, note: Note) -> int:
+        """See `application.ports.dead_letters.Decision.copy`."""
         message_id = f"letter-{original.id}-{sha256[:8]}"
         key = _key_of(self._safe, original.origin, message_id, sha256)
         [owner], [reason] = _said([note]).values()
@@ -206,9 +217,9 @@ class PostgresDecision:
         return int(_one(self._connection, "copy", arguments)[0])
 
 
-def _key_of(safe: Safe | None, origin: str, message_id: str, sha256: str) -> PersonKey | None:
+def _key_of(safe: EnvelopeKeyStore | None, origin: str, message_id: str, sha256: str) -> PersonKey | None:
     """The same for a message that is brought again."""
-    return safe.keys_of([Who(message=f"{origin} {message_id} {sha256}")])[0] if safe else None
+    return safe.keys_of([CustomerIdentity(message=f"{origin} {message_id} {sha256}")])[0] if safe else None
 
 
 def _closed(key: PersonKey | None, body: bytes, headers: Mapping[str, object]) -> dict[str, Any]:
@@ -255,19 +266,19 @@ def _condition(term: Term) -> Any:  # noqa: ANN401 - SQL or Composed
     return SQL(f"NOT ({form})" if term.negated else form).format(_COLUMN[term.field])
 
 
-def _letters(safe: Safe | None, rows: Sequence[Sequence[Any]]) -> list[Letter]:
+def _letters(safe: EnvelopeKeyStore | None, rows: Sequence[Sequence[Any]]) -> list[DeadLetterRecord]:
     """Opened with the keys of all of them, for which there is one question."""
     owners = {owner for row in rows for owner in row[-2:] if owner}
     keys = safe.fetch(owners) if safe and owners else {}
     return [_letter(row, keys) for row in rows]
 
 
-def _letter(row: Sequence[Any], keys: Keys | None) -> Letter:
+def _letter(row: Sequence[Any], keys: Keys | None) -> DeadLetterRecord:
     run = None if row[3] is None else RunKey(row[2], Step(row[3]), row[4], row[5])
     headers, body = _opened(row[22], row[23], row[24], keys)
-    return Letter(
+    return DeadLetterRecord(
         id=row[0],
-        state=LetterState(row[1]),
+        state=DeadLetterState(row[1]),
         run=run,
         attempts=row[6],
         deaths=row[7],

@@ -4,11 +4,11 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import Any, NamedTuple
 
-from orderwright.domain.work import RunKey, Step
+from orderwright.application.projections.order_stages import STAGES
+from orderwright.domain.process.runs import RunKey, Step
 from orderwright.infrastructure.postgres.database import Connection, connect, is_pooled, translated, watched
 from orderwright.infrastructure.postgres.migration_files import newest_migration
 from orderwright.infrastructure.postgres.queries import load
-from orderwright.infrastructure.projections.order_stages import STAGES
 
 _SQL = load("diagnosis")
 OPEN = [stage for stage in STAGES if stage not in {"closed", "cancelled"}]

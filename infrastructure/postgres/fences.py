@@ -9,7 +9,7 @@ the other table forgets (wiped, restored)                fences do not, and tell
 from datetime import timedelta
 from typing import Any
 
-from orderwright.domain.lease import Grant, LeaseLost
+from orderwright.application.ports.leases import Grant, LeaseLost
 from orderwright.infrastructure.postgres.database import Connection, connect, translated
 from orderwright.infrastructure.postgres.queries import load
 

@@ -12,11 +12,11 @@ from collections.abc import Sequence
 from datetime import timedelta
 from typing import Any
 
+from orderwright.application.ports.leases import Grant, LeaseLost, LeaseRow
+from orderwright.application.ports.store import Holder
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.lease import Grant, LeaseLost, LeaseRow
-from orderwright.domain.ports import Holder
-from orderwright.infrastructure.postgres.beacon import Beacon
 from orderwright.infrastructure.postgres.database import Connection, connect, translated
+from orderwright.infrastructure.postgres.liveness_lock import LivenessLock
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("leases")
@@ -24,26 +24,26 @@ _WORK = load("work")
 
 
 class PostgresLeases:
-    """`domain.lease.LeaseTable`. Thread-safe. The DSN should lead past a pooler, else there is no beacon."""
+    """`application.ports.leases.LeaseTable`. Thread-safe. The DSN should lead past a pooler, else there is no beacon."""
 
     def __init__(self, dsn: str) -> None:
         self._dsn = dsn
-        self._beacons: dict[int, Beacon] = {}
+        self._beacons: dict[int, LivenessLock] = {}
 
     def enter(self, name: str, time: timedelta) -> Holder:
-        """See `domain.lease.LeaseTable.enter`."""
-        beacon = Beacon(self._dsn, name, time)
+        """See `application.ports.leases.LeaseTable.enter`."""
+        beacon = LivenessLock(self._dsn, name, time)
         self._beacons[beacon.holder.id] = beacon
         return beacon.holder
 
     def take(self, name: str, holder: Holder, time: timedelta, *, outside: bool = False) -> Grant | None:
-        """See `domain.lease.LeaseTable.take`."""
+        """See `application.ports.leases.LeaseTable.take`."""
         arguments = {"name": name, "holder": holder.id, "time": time, "outside": outside}
         [(epoch,)] = self._beacon(holder).rows(_SQL["take"], arguments)
         return None if epoch is None else Grant(name=name, holder=holder.id, epoch=epoch)
 
     def renew(self, holder: Holder, time: timedelta) -> frozenset[int] | None:
-        """See `domain.lease.LeaseTable.renew`."""
+        """See `application.ports.leases.LeaseTable.renew`."""
         beacon = self._beacons.get(holder.id)
         if beacon is None or beacon.is_out:
             return None
@@ -51,16 +51,16 @@ class PostgresLeases:
         return frozenset(epoch for _, epoch in rows if epoch is not None) if rows else None
 
     def is_lit(self, holder: Holder) -> bool:
-        """See `domain.lease.LeaseTable.is_lit`."""
+        """See `application.ports.leases.LeaseTable.is_lit`."""
         beacon = self._beacons.get(holder.id)
         return beacon is not None and beacon.is_burning
 
     def guard(self, transaction: Connection, grant: Grant) -> None:
-        """See `domain.lease.LeaseTable.guard`; the transaction is a connection with one open."""
+        """See `application.ports.leases.LeaseTable.guard`; the transaction is a connection with one open."""
         guard(transaction, grant)
 
     def release(self, grant: Grant) -> bool:
-        """See `domain.lease.LeaseTable.release`."""
+        """See `application.ports.leases.LeaseTable.release`."""
         arguments = {"name": grant.name, "epoch": grant.epoch, "holder": grant.holder}
         beacon = self._beacons.get(grant.holder)
         if beacon is None or not beacon.is_burning:
@@ -68,7 +68,7 @@ class PostgresLeases:
         return bool(beacon.rows(_SQL["release"], arguments))
 
     def leave(self, holder: Holder) -> None:
-        """See `domain.lease.LeaseTable.leave`."""
+        """See `application.ports.leases.LeaseTable.leave`."""
         try:
             self._beacon(holder).rows(_SQL["release_all"], {"holder": holder.id})
             self._beacon(holder).run(_WORK["unregister"], {"holder": holder.id})
@@ -76,13 +76,13 @@ class PostgresLeases:
             self.forget(holder)
 
     def forget(self, holder: Holder) -> None:
-        """See `domain.lease.LeaseTable.forget`."""
+        """See `application.ports.leases.LeaseTable.forget`."""
         beacon = self._beacons.pop(holder.id, None)
         if beacon is not None:
             beacon.put_out()
 
     def rows(self) -> Sequence[LeaseRow]:
-        """See `domain.lease.LeaseTable.rows`."""
+        """See `application.ports.leases.LeaseTable.rows`."""
         return [
             LeaseRow(
                 name=name,
@@ -104,7 +104,7 @@ class PostgresLeases:
                 return beacon.rows(_SQL["rows"], {})
         return self._rows("rows", {})
 
-    def _beacon(self, holder: Holder) -> Beacon:
+    def _beacon(self, holder: Holder) -> LivenessLock:
         beacon = self._beacons.get(holder.id)
         if beacon is None or beacon.is_out:
             raise StoreUnavailable("the connection of this holder has ended")

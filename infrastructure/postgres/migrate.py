@@ -23,10 +23,10 @@ import psycopg
 from psycopg import sql
 from psycopg.errors import InsufficientPrivilege
 
+from orderwright.application.support.backoff import Backoff
+from orderwright.application.support.failpoints import reach
+from orderwright.application.support.randomness import chance
 from orderwright.domain.errors import Misconfigured, StoreUnavailable, Transient
-from orderwright.infrastructure.backoff import Backoff
-from orderwright.infrastructure.chance import chance
-from orderwright.infrastructure.failpoints import reach
 from orderwright.infrastructure.postgres import pgmq_install
 from orderwright.infrastructure.postgres.migration_files import Migration, read_migrations
 from orderwright.infrastructure.postgres.migration_lock import (

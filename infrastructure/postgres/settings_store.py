@@ -1,4 +1,4 @@
-"""The settings that change while the program runs, in Postgres: `domain.configuration.SettingsStore` on a row a version.
+"""The settings that change while the program runs, in Postgres: `application.ports.settings_store.SettingsStore` on a row a version.
 
 A change is one INSERT of the next version. Two at once meet on the primary key, and the second does nothing; whether that was because
 somebody was faster or because it is a repetition of a change whose answer was lost, the request's own row tells.
@@ -18,13 +18,13 @@ import psycopg
 from psycopg.conninfo import conninfo_to_dict
 from psycopg.pq import TransactionStatus
 
-from orderwright.domain.configuration import Change, Revision, StaleVersion, Value, document
+from orderwright.application.ports.settings_store import Change, Revision, StaleVersion, Value, document
+from orderwright.application.support.waker import Waker
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.infrastructure.postgres.bell import await_word
+from orderwright.infrastructure.postgres.append_notifier import await_word
 from orderwright.infrastructure.postgres.database import Connection, connect, is_pooled, translated, watched
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.primary import is_passed_over
-from orderwright.infrastructure.waker import Waker
 
 LOOK_S = 0.5
 PORT = "5432"
@@ -44,12 +44,12 @@ class PostgresSettings:
         self._sleepers: set[Waker] = set()
 
     def read(self) -> Revision:
-        """See `domain.configuration.SettingsStore.read`."""
+        """See `application.ports.settings_store.SettingsStore.read`."""
         with self._connection() as connection:
             return _newest(connection)
 
     def change(self, expected: int, values: Mapping[str, Value], *, who: str, why: str, request: str) -> Revision:
-        """See `domain.configuration.SettingsStore.change`."""
+        """See `application.ports.settings_store.SettingsStore.change`."""
         text = document(values, who=who, why=why, request=request)
         arguments = {"expected": expected, "document": text, "who": who, "why": why, "request": request}
         with self._connection() as connection, watched(connection, _CALL_S):
@@ -60,7 +60,7 @@ class PostgresSettings:
             raise StaleVersion(expected, _newest(connection).version)
 
     def history(self, *, limit: int = 50, before: int | None = None) -> Sequence[Change]:
-        """See `domain.configuration.SettingsStore.history`."""
+        """See `application.ports.settings_store.SettingsStore.history`."""
         with self._connection() as connection, watched(connection, _CALL_S):
             rows = connection.execute(_SQL["history"], {"limit": limit, "before": before}).fetchall()
         return [
@@ -69,7 +69,7 @@ class PostgresSettings:
         ]
 
     def wait(self, after: int, timeout_s: float) -> Revision | None:
-        """See `domain.configuration.SettingsStore.wait`."""
+        """See `application.ports.settings_store.SettingsStore.wait`."""
         until = time.monotonic() + timeout_s
         with self._connection() as connection, self._sleeper() as waker:
             self._say(connection, after)
@@ -85,7 +85,7 @@ class PostgresSettings:
             return dict(connection.execute(_SQL["followers"]).fetchall())
 
     def close(self) -> None:
-        """See `domain.configuration.SettingsStore.close`."""
+        """See `application.ports.settings_store.SettingsStore.close`."""
         with self._lock:
             self._closed = True
             for waker in self._sleepers:

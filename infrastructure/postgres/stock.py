@@ -1,4 +1,4 @@
-"""`domain.ports.StockStore` on Postgres.
+"""`application.ports.store.StockStore` on Postgres.
 
 Snapshots are a help and no truth: where their table is gone, or may not be used yet, everything is read from the first event.
 """
@@ -13,9 +13,9 @@ import structlog
 from psycopg import errors as pg
 
 from orderwright.domain.stock import Stock, StockEvent
-from orderwright.infrastructure import codec, stock_state
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.queries import load
+from orderwright.infrastructure.serialization import codec, stock_snapshot
 
 log = structlog.get_logger()
 _SQL = load("stock")
@@ -29,21 +29,21 @@ class PostgresStock:
         self._connection = connection
 
     def snapshots(self, streams: Sequence[str]) -> Mapping[str, tuple[Stock, int]]:
-        """See `domain.ports.StockStore.snapshots`."""
-        rows = self._ask("snapshots", {"streams": list(streams), "format": stock_state.FORMAT})
-        return {stream: (stock_state.decode(state), version) for stream, version, state in rows}
+        """See `application.ports.store.StockStore.snapshots`."""
+        rows = self._ask("snapshots", {"streams": list(streams), "format": stock_snapshot.FORMAT})
+        return {stream: (stock_snapshot.decode(state), version) for stream, version, state in rows}
 
     def keep(self, stocks: Mapping[str, tuple[Stock, int]]) -> None:
-        """See `domain.ports.StockStore.keep`."""
+        """See `application.ports.store.StockStore.keep`."""
         columns = {
             "streams": list(stocks),
             "versions": [version for _, version in stocks.values()],
-            "states": [stock_state.encode(stock).decode() for stock, _ in stocks.values()],
+            "states": [stock_snapshot.encode(stock).decode() for stock, _ in stocks.values()],
         }
-        self._ask("keep", {**columns, "format": stock_state.FORMAT})
+        self._ask("keep", {**columns, "format": stock_snapshot.FORMAT})
 
     def events(self, after: Mapping[str, int], most: int) -> Mapping[str, Sequence[StockEvent]]:
-        """See `domain.ports.StockStore.events`."""
+        """See `application.ports.store.StockStore.events`."""
         arguments = {"streams": list(after), "after": list(after.values()), "most": most}
         with self._connection() as connection:
             rows = connection.execute(_SQL["events"], arguments, binary=True).fetchall()
@@ -56,7 +56,8 @@ class PostgresStock:
     def known(self, after: str, limit: int) -> Sequence[str]:
         """The streams that have a snapshot, in their order, from behind `after` on."""
         return [
-            stream for (stream,) in self._ask("known", {"after": after, "limit": limit, "format": stock_state.FORMAT})
+            stream
+            for (stream,) in self._ask("known", {"after": after, "limit": limit, "format": stock_snapshot.FORMAT})
         ]
 
     def _ask(self, name: str, arguments: Mapping[str, Any]) -> list[tuple[Any, ...]]:

@@ -7,18 +7,18 @@ from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+from orderwright.application.ports.store import AppendRequest, AppendResult, Holder, RecordedEvent
+from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.ports import Holder, RecordedEvent, Unit, Verdict
-from orderwright.infrastructure.failpoints import reach
-from orderwright.infrastructure.postgres.bell import Ringer
+from orderwright.infrastructure.postgres.append_notifier import AppendNotifier
 from orderwright.infrastructure.postgres.database import Collision, Connection, Database, transaction
-from orderwright.infrastructure.postgres.hints import PostgresHints
+from orderwright.infrastructure.postgres.event_rows import AppendCall, recorded
+from orderwright.infrastructure.postgres.job_queue import WorkQueries
 from orderwright.infrastructure.postgres.person_keys import PostgresPersonKeys
 from orderwright.infrastructure.postgres.queries import load
-from orderwright.infrastructure.postgres.rows import AppendCall, recorded
 from orderwright.infrastructure.postgres.stock import PostgresStock
 from orderwright.infrastructure.postgres.watermark import LowWaterMark
-from orderwright.infrastructure.postgres.work import WorkQueries
+from orderwright.infrastructure.postgres.webhook_inbox import PostgresWebhookInbox
 from orderwright.infrastructure.primary import history_of
 
 _SQL = load("events")
@@ -26,7 +26,7 @@ _APPEND_TRIES = 4
 
 
 class PostgresStore(WorkQueries):
-    """`domain.ports.EventStore` and `domain.ports.WorkList`. Thread-safe. `direct` is a DSN past a pooler, for the beacons."""
+    """`application.ports.store.EventStore` and `application.ports.store.WorkList`. Thread-safe. `direct` is a DSN past a pooler, for the beacons."""
 
     def __init__(self, dsn: str, *, application: str = "orderwright", size: int = 4, direct: str | None = None) -> None:
         self._database = Database(dsn, application=application, size=size)
@@ -35,14 +35,14 @@ class PostgresStore(WorkQueries):
         self._history: tuple[int, int] | None = None
         self._mark_lock = threading.Lock()
         self._clock = _DatabaseClock()
-        self._bell = Ringer()
+        self._bell = AppendNotifier()
         self.stock = PostgresStock(self._connection)
         self.person_keys = PostgresPersonKeys(self._connection)
-        self.hints = PostgresHints(self._connection)
+        self.hints = PostgresWebhookInbox(self._connection)
         super().__init__(self._database, self._clock.note, direct=direct or dsn)
 
-    def append(self, units: Sequence[Unit], *, holder: Holder | None = None) -> Sequence[Verdict]:
-        """See `domain.ports.EventStore.append`. What lost against another transaction is tried again."""
+    def append(self, units: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
+        """See `application.ports.store.EventStore.append`. What lost against another transaction is tried again."""
         call = AppendCall(units, holder)
         for attempt in range(1, _APPEND_TRIES + 1):
             try:
@@ -66,19 +66,19 @@ class PostgresStore(WorkQueries):
             self._bell.ring(connection)
 
     def read(self, streams: Mapping[str, int]) -> Sequence[RecordedEvent]:
-        """See `domain.ports.Reader.read`."""
+        """See `application.ports.store.Reader.read`."""
         with self._database.connection() as connection:
             return self._read(connection, streams)
 
     def read_orders(self, order_ids: Sequence[str]) -> Sequence[RecordedEvent]:
-        """See `domain.ports.Reader.read_orders`."""
+        """See `application.ports.store.Reader.read_orders`."""
         with self._connection() as connection:
             return recorded(connection.execute(_SQL["read_orders"], {"orders": list(set(order_ids))}, binary=True))
 
     def read_all(
         self, *, after: int, up_to: int | None = None, limit: int = 1000, category: str | None = None
     ) -> Sequence[RecordedEvent]:
-        """See `domain.ports.Reader.read_all`."""
+        """See `application.ports.store.Reader.read_all`."""
         safe = self.low_water_mark() if up_to is None or up_to > self._mark.safe else up_to
         arguments = {
             "after": after,
@@ -91,7 +91,7 @@ class PostgresStore(WorkQueries):
             return recorded(connection.execute(statement, arguments, binary=True))
 
     def low_water_mark(self) -> int:
-        """See `domain.ports.Reader.low_water_mark`."""
+        """See `application.ports.store.Reader.low_water_mark`."""
         with self._mark_lock, self._database.connection() as connection:
             if (history := history_of(connection)) != self._mark_history:
                 self._mark, self._mark_history = LowWaterMark(), history  # positions may begin anew behind the old mark
@@ -100,12 +100,12 @@ class PostgresStore(WorkQueries):
             return self._mark.observe(head, holders)
 
     def head(self) -> int:
-        """See `domain.ports.Reader.head`."""
+        """See `application.ports.store.Reader.head`."""
         with self._database.connection() as connection:
             return int(_scalar(connection, "head"))
 
     def now(self) -> datetime:
-        """See `domain.ports.EventStore.now`."""
+        """See `application.ports.store.EventStore.now`."""
         if not self._clock.is_fresh():
             with self._database.connection() as connection:
                 self._clock.note(_scalar(connection, "now"))
@@ -126,13 +126,13 @@ class PostgresStore(WorkQueries):
                 raise StoreUnavailable("the database has begun a new history")
             yield connection
 
-    def _append(self, connection: Connection, call: AppendCall) -> Sequence[Verdict]:
-        refused: dict[int, Verdict] = {}
+    def _append(self, connection: Connection, call: AppendCall) -> Sequence[AppendResult]:
+        refused: dict[int, AppendResult] = {}
         for unit, outcome, stream, expected, current, at in connection.execute(
             _SQL["append"], call.arguments(), binary=True
         ):
             if unit >= 0:
-                refused[unit] = Verdict(outcome=outcome, stream=stream, expected=expected, current=current)
+                refused[unit] = AppendResult(outcome=outcome, stream=stream, expected=expected, current=current)
             else:
                 self._clock.note(at)
         return call.verdicts(refused)
@@ -143,14 +143,14 @@ class PostgresStore(WorkQueries):
 
 
 class PostgresTransaction:
-    """`domain.ports.Transaction` on one connection."""
+    """`application.ports.store.Transaction` on one connection."""
 
     def __init__(self, store: PostgresStore, connection: Connection) -> None:
         self._store = store
         self.connection = connection
 
     def lock(self, keys: Sequence[str], streams: Mapping[str, int] | None = None) -> Sequence[RecordedEvent]:
-        """See `domain.ports.Transaction.lock`."""
+        """See `application.ports.store.Transaction.lock`."""
         seen = streams or {}
         arguments = {"keys": list(keys), "streams": list(seen), "after": list(seen.values())}
         return recorded(self.connection.execute(_SQL["lock"], arguments, binary=True))
@@ -159,7 +159,7 @@ class PostgresTransaction:
         """As the store's `read`, seeing what was committed before the locks were granted."""
         return self._store._read(self.connection, streams)  # noqa: SLF001 - the store's own other half
 
-    def append(self, units: Sequence[Unit], *, holder: Holder | None = None) -> Sequence[Verdict]:
+    def append(self, units: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
         """As the store's `append`, committed with the transaction."""
         return self._store._append(self.connection, AppendCall(units, holder))  # noqa: SLF001 - as above
 

@@ -27,7 +27,7 @@ class ListedUser(NamedTuple):
     made_at: datetime
 
 
-class Opening(NamedTuple):
+class DataAccessRecord(NamedTuple):
     """Somebody has opened personal data."""
 
     at: datetime
@@ -98,9 +98,9 @@ class WebUsers:
         """Record whose personal data he opened."""
         self._change("opened", who=who, whats=list(whats))
 
-    def openings(self, limit: int) -> list[Opening]:
+    def openings(self, limit: int) -> list[DataAccessRecord]:
         """What was recorded, the latest first."""
-        return [Opening(*row) for row in self._rows("openings", limit=limit)]
+        return [DataAccessRecord(*row) for row in self._rows("openings", limit=limit)]
 
     def _change(self, statement: str, /, **arguments: Any) -> bool:  # noqa: ANN401 - columns
         with self._database.connection() as connection:

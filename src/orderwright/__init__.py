@@ -12,6 +12,8 @@ Nothing is loaded before it is asked for, so importing this package costs next t
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
+    from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
+    from orderwright.application.submission import FieldError, Refusal
     from orderwright.domain.errors import (
         BrokerUnavailable,
         CommandRefused,
@@ -22,10 +24,8 @@ if TYPE_CHECKING:
         StoreUnavailable,
         Transient,
     )
-    from orderwright.infrastructure.intake import FieldError, Refusal
-    from orderwright.workers.intake.accept import Accepted, AlreadyKnown, Outcome, Refused
-    from orderwright.workers.order_desk import OrderDesk
-    from orderwright.workers.producer.order_producer import OrderProducer
+    from orderwright.entrypoints.client.order_desk import OrderDesk
+    from orderwright.entrypoints.client.order_producer import OrderProducer
 
 __all__ = [
     "Accepted",
@@ -51,10 +51,10 @@ _HOMES = {
         *("BrokerUnavailable", "CommandRefused", "IntakeClosed", "Misconfigured", "OrderwrightError", "OutcomeUnknown"),
         *("StoreUnavailable", "Transient"),
     ),
-    "infrastructure.intake": ("FieldError", "Refusal"),
-    "workers.intake.accept": ("Accepted", "AlreadyKnown", "Outcome", "Refused"),
-    "workers.order_desk": ("OrderDesk",),
-    "workers.producer.order_producer": ("OrderProducer",),
+    "application.submission": ("FieldError", "Refusal"),
+    "application.intake.accept": ("Accepted", "AlreadyKnown", "Outcome", "Refused"),
+    "entrypoints.client.order_desk": ("OrderDesk",),
+    "entrypoints.client.order_producer": ("OrderProducer",),
 }
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-PRODUCT = {"orderwright", "domain", "infrastructure", "workers", "migrations"}
+PRODUCT = {"orderwright", "domain", "application", "infrastructure", "workers", "entrypoints", "migrations"}
 ALLOWED = {"cryptography", "psycopg", "pytest", "tests", *sys.stdlib_module_names}
 FILES = sorted((ROOT / "tests" / "checker").glob("*.py"))
 

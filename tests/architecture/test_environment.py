@@ -37,6 +37,7 @@ for found in pkgutil.walk_packages(orderwright.__path__, "orderwright."):
 loaded = [one for name, one in list(sys.modules.items()) if name not in ("domain", "infrastructure", "workers")]
 files = [os.path.realpath(one.__file__) for one in loaded if getattr(one, "__file__", None)]
 ours = [file for file in files if file.startswith(os.getcwd() + os.sep) and ".venv" not in file]
+ours = [file for file in ours if "former_names" not in file]  # aliases define nothing
 print(len(ours), *{file for file in ours if ours.count(file) > 1})
 """
     seen = subprocess.run(

@@ -9,8 +9,8 @@ from typing import Any
 import psycopg
 
 from orderwright import OrderProducer
-from orderwright.infrastructure.settings import load
-from orderwright.workers.bootstrap import Runtime
+from orderwright.application.settings.model import load
+from orderwright.entrypoints.bootstrap import Runtime
 from tests.e2e.program import Program, order_line
 from tests.servers.simulator import Simulator
 from tests.waiting import await_that

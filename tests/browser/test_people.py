@@ -6,9 +6,9 @@ import pytest
 from selenium.webdriver import Chrome, Keys
 from typer.testing import CliRunner
 
-from orderwright.workers.cli.commands import app
-from orderwright.workers.web.pages.roles import Role
-from orderwright.workers.web.pages.routes import ROUTES
+from orderwright.entrypoints.cli.registry import app
+from orderwright.entrypoints.web.dashboard.roles import Role
+from orderwright.entrypoints.web.dashboard.routes import ROUTES
 from tests.browser.person import Person
 from tests.browser.shop import GATEWAY_MISCOUNTS, RISK_IS_DOWN, Shop, open_shop
 from tests.servers.chromium import chromium, required_chromium
@@ -43,7 +43,7 @@ def person(browser: Chrome, shop: Shop) -> Person:
 @pytest.fixture
 def sign_in(shop: Shop, person: Person, monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[[Role], None]]:
     """As somebody who is called by his role. When he is gone, the printed address opens again."""
-    monkeypatch.setattr("orderwright.infrastructure.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.logs.configure", lambda **_: None)
     added: list[Role] = []
 
     def users(*arguments: str) -> None:

@@ -18,7 +18,7 @@ from pathlib import Path
 from threading import Lock
 from time import monotonic
 
-from orderwright.infrastructure.failpoints import POINTS
+from orderwright.application.support.failpoints import POINTS
 from tests.chaos.matrix import Outcome, Row, load_rows, place, select
 from tests.chaos.proofs import run_proofs
 from tests.chaos.rows_in_group import run_group

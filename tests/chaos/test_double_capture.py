@@ -11,7 +11,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from orderwright.domain.work import Step
+from orderwright.domain.process.runs import Step
 from tests.chaos.processes import CommandLine, Role, Supervisor, environment_of
 from tests.servers.postgres import FORGETFUL
 from tests.servers.simulator import Simulator

@@ -16,7 +16,7 @@ import pytest
 from psycopg import sql
 from psycopg.conninfo import conninfo_to_dict
 
-from orderwright.infrastructure.settings import Settings
+from orderwright.application.settings.model import Settings
 from tests.chaos.groups import FAST, QUIET
 from tests.chaos.load import make_orders
 from tests.chaos.services import Services, real_services

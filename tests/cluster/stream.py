@@ -6,8 +6,8 @@ from time import monotonic
 from types import TracebackType
 from typing import Self
 
+from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.domain.errors import BrokerUnavailable
-from orderwright.domain.messaging import Inbound, Outbound
 from orderwright.infrastructure.messaging.broker import Broker
 from tests.waiting import await_that, comes_true
 

@@ -8,13 +8,13 @@ from time import perf_counter
 
 import pytest
 
+from orderwright.application.ports.messaging import TEMPORARY_REPLIES, Inbound, Outbound
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured, UndecodableMessage
-from orderwright.domain.messaging import TEMPORARY_REPLIES, Inbound, Outbound
 from orderwright.infrastructure.messaging.broker import Broker
-from orderwright.infrastructure.messaging.dead import DeadLetterSender
-from orderwright.infrastructure.messaging.frames import decode_frame
+from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSender
 from orderwright.infrastructure.messaging.hardening import anything
 from orderwright.infrastructure.messaging.publisher import KombuPublisher
+from orderwright.infrastructure.messaging.wakeup_codec import decode_wakeups
 from tests.contracts.inbox import PATIENCE_S, Inbox, consuming, nothing_refused, receiving, resident_bytes, send_raw
 from tests.contracts.strangers import JSON, honest_labels, unreadable_frames, unreadable_labels
 from tests.waiting import await_that
@@ -231,7 +231,7 @@ class BrokerContract:
         inbox = Inbox()
 
         def decode(inbound: Inbound) -> None:
-            decode_frame(inbound.body)
+            decode_wakeups(inbound.body)
             inbox.take(inbound)
 
         with consuming(broker, queue, decode, inbox.refuse):

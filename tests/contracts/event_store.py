@@ -1,4 +1,4 @@
-"""The contract of `domain.ports.EventStore`: whatever keeps events passes it.
+"""The contract of `application.ports.store.EventStore`: whatever keeps events passes it.
 
 An adapter's module subclasses `AppendingContract`, `TogetherContract` and `ReadingContract` and brings a fixture `store`.
 """
@@ -7,10 +7,10 @@ from datetime import UTC, timedelta
 
 import pytest
 
+from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain.errors import Poison
 from orderwright.domain.order import HoldPlaced
-from orderwright.domain.ports import Meta, Unit
-from orderwright.domain.work import Want
+from orderwright.domain.process.runs import DesiredRun
 from tests.contracts.stores import AT, Store, meta, note, outcomes, run_key, texts, unit
 
 
@@ -23,7 +23,9 @@ class AppendingContract:
 
     def test_an_event_is_read_back_with_all_that_is_known_of_it(self, store: Store) -> None:
         known = Meta(command_id="c-1", causation_id="run-1", correlation_id="o1", actor="clerk")
-        store.append([Unit(lock="o1", expected={"order-o1": 0}, events=[("order-o1", note("ä€😀"))], meta=known)])
+        store.append(
+            [AppendRequest(lock="o1", expected={"order-o1": 0}, events=[("order-o1", note("ä€😀"))], meta=known)]
+        )
         [event] = store.read({"order-o1": 0})
         assert event.event == note("ä€😀")
         assert event.meta == known
@@ -61,15 +63,15 @@ class AppendingContract:
 
     def test_streams_that_are_written_together_are_written_together_or_not_at_all(self, store: Store) -> None:
         store.append([unit({}, ("payment-o1", "a"))])
-        refused = unit({"payment-o1": 0}, ("order-o1", "b"), ("payment-o1", "b"), wanted=[Want(run_key())])
+        refused = unit({"payment-o1": 0}, ("order-o1", "b"), ("payment-o1", "b"), wanted=[DesiredRun(run_key())])
         assert outcomes(store.append([refused])) == ["conflict"]
         assert store.read({"order-o1": 0}) == []
         assert store.runs() == []
 
     def test_a_repeated_command_appends_nothing_and_says_so(self, store: Store) -> None:
-        command = unit({}, ("order-o1", "a"), command="c-1", wanted=[Want(run_key())])
+        command = unit({}, ("order-o1", "a"), command="c-1", wanted=[DesiredRun(run_key())])
         assert outcomes(store.append([command])) == ["appended"]
-        again = unit({"order-o1": 1}, ("order-o1", "a"), command="c-1", wanted=[Want(run_key(part=7))])
+        again = unit({"order-o1": 1}, ("order-o1", "a"), command="c-1", wanted=[DesiredRun(run_key(part=7))])
         assert outcomes(store.append([command])) == ["repeated"]
         assert outcomes(store.append([again])) == ["repeated"]
         assert texts(store.read({"order-o1": 0})) == ["a"]
@@ -94,7 +96,7 @@ class AppendingContract:
     def test_what_cannot_be_stored_is_poison_and_nothing_of_the_call_is_written(
         self, store: Store, event: HoldPlaced | str
     ) -> None:
-        poison = Unit(lock="o2", expected={"order-o2": 0}, events=[("order-o2", event)], meta=meta())
+        poison = AppendRequest(lock="o2", expected={"order-o2": 0}, events=[("order-o2", event)], meta=meta())
         with pytest.raises(Poison):
             store.append([unit({}, ("order-o1", "good")), poison])
         assert store.read_all(after=0) == []
@@ -107,7 +109,9 @@ class AppendingContract:
     def test_metadata_that_cannot_be_stored_is_poison(self, store: Store, actor: str) -> None:
         known = Meta(command_id="c-1", actor=actor)
         with pytest.raises(Poison):
-            store.append([Unit(lock="o1", expected={"order-o1": 0}, events=[("order-o1", note("a"))], meta=known)])
+            store.append(
+                [AppendRequest(lock="o1", expected={"order-o1": 0}, events=[("order-o1", note("a"))], meta=known)]
+            )
 
     def test_the_clock_is_aware_and_does_not_go_back(self, store: Store) -> None:
         before = store.now()

@@ -17,6 +17,7 @@ from uuid import uuid4
 import pytest
 from msgspec.structs import replace
 
+from orderwright.application.conformance import PROMISES, Check, CheckRunner
 from orderwright.domain.errors import OutcomeUnknown, Poison, RateLimited
 from orderwright.domain.outside import (
     Answer,
@@ -51,8 +52,7 @@ from orderwright.domain.outside import (
 )
 from orderwright.domain.personal import Person
 from orderwright.domain.values import Address, Money, Units
-from orderwright.infrastructure.gateways.outside import OutsideWorld
-from orderwright.workers.promises import PROMISES, Promise, Trial
+from orderwright.infrastructure.gateways.router import GatewayRouter
 from tests.waiting import await_that
 
 ADDRESS = Address(name="Ada Lovelace", street="12 St James's Square", city="London", country="GB")
@@ -65,7 +65,7 @@ def eur(amount: int) -> Money:
 class Harness(ABC):
     """An adapter under test, and the strings by which a test pulls the world behind it."""
 
-    outside: OutsideWorld
+    outside: GatewayRouter
 
     @abstractmethod
     def behave(self, **changes: Any) -> None:
@@ -164,7 +164,7 @@ def mail(order_id: str) -> NotifyCustomer:
 class Listener:
     """Between a trial and the world that it asks: hears what is told."""
 
-    def __init__(self, outside: OutsideWorld) -> None:
+    def __init__(self, outside: GatewayRouter) -> None:
         self._outside = outside
         self.heard: set[Answer] = set()
 
@@ -197,10 +197,10 @@ _BOOKS: dict[type[Answer], str] = {
 }
 
 
-def keep(promise: Promise, harness: Harness, **trial: Any) -> set[Answer]:
+def keep(promise: Check, harness: Harness, **trial: Any) -> set[Answer]:
     """It is kept, and the books say what was told: money that moved twice under one answer would be seen here."""
     listener = Listener(harness.outside)
-    change = harness.change(lambda: promise.keep(Trial(outside=listener, **trial)))
+    change = harness.change(lambda: promise.keep(CheckRunner(outside=listener, **trial)))
     told = listener.books()
     assert {name: change[name] for name in told} == told
     return listener.heard
@@ -222,7 +222,7 @@ class GatewayContract:
         [one for promises in PROMISES.values() for one in promises if one.words not in UNTRIED],
         ids=lambda promise: promise.words,
     )
-    def test_the_promise_is_kept(self, harness: Harness, promise: Promise) -> None:
+    def test_the_promise_is_kept(self, harness: Harness, promise: Check) -> None:
         keep(promise, harness)
 
     def test_a_refusal_says_why(self, harness: Harness) -> None:

@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
-from orderwright.domain.messaging import Inbound
+from orderwright.application.ports.messaging import Inbound
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.consumer import KombuConsumer
 from tests.waiting import await_that, comes_true

@@ -1,4 +1,4 @@
-"""What every table of leases promises: `domain.lease.LeaseTable`.
+"""What every table of leases promises: `application.ports.leases.LeaseTable`.
 
 Fixtures of an adapter: `table`; `advance` lets time pass for it; `write` runs a guarded transaction that does nothing else, and
 whatever is given to it in the midst of it. `vanish` lets a holder end as a killed process does, and its leases with it: at once where
@@ -11,9 +11,9 @@ from typing import Protocol
 
 import pytest
 
+from orderwright.application.ports.leases import Grant, LeaseLost, LeaseTable
+from orderwright.application.ports.store import Holder
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.lease import Grant, LeaseLost, LeaseTable
-from orderwright.domain.ports import Holder
 from tests.contracts.stores import Advance
 from tests.waiting import await_that
 

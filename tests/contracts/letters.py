@@ -11,9 +11,18 @@ from typing import Any
 
 import pytest
 
-from orderwright.domain.ports import Holder
-from orderwright.domain.review import Decision, Filter, Letter, Letters, LetterState, Message, Note, Term
-from orderwright.domain.work import RunKey, Step
+from orderwright.application.ports.dead_letters import (
+    DeadLetterRecord,
+    DeadLetterState,
+    Decision,
+    Filter,
+    Letters,
+    Message,
+    Note,
+    Term,
+)
+from orderwright.application.ports.store import Holder
+from orderwright.domain.process.runs import RunKey, Step
 from tests.contracts.stores import Advance, Store, claim, meta, run_key, settle, unit, want
 from tests.contracts.work_list import WorkFixtures
 
@@ -43,7 +52,7 @@ def die(store: Store, holder: Holder, key: RunKey, reason: str) -> None:
     settle(store, claim(store, key, holder), "dead", error=reason)
 
 
-def ids(found: Sequence[Letter]) -> list[int]:
+def ids(found: Sequence[DeadLetterRecord]) -> list[int]:
     return [letter.id for letter in found]
 
 
@@ -61,7 +70,7 @@ class LettersContract(WorkFixtures):
         die(store, holder, run_key("o1", Step.CAPTURE), "OutcomeUnknown: no answer in 5 s")
         [letter] = letters.page(ALL)
         assert (letter.run, letter.kind, letter.place) == (run_key("o1", Step.CAPTURE), "run", "capture")
-        assert (letter.state, letter.attempts, letter.deaths) == (LetterState.OPEN, 1, 1)
+        assert (letter.state, letter.attempts, letter.deaths) == (DeadLetterState.OPEN, 1, 1)
         assert (letter.cause, letter.reason) == ("OutcomeUnknown", "OutcomeUnknown: no answer in 5 s")
         assert letter.first_tried_at is not None
         assert letter.first_tried_at <= letter.first_died_at <= letter.died_at
@@ -73,11 +82,11 @@ class LettersContract(WorkFixtures):
         die(store, holder, key, "first")
         [letter] = letters.page(ALL)
         with letters.deciding() as decision:
-            decision.note([Note(letter_id=letter.id, state=LetterState.RETRIED, by="ada", reason="again")])
+            decision.note([Note(letter_id=letter.id, state=DeadLetterState.RETRIED, by="ada", reason="again")])
             decision.append([unit({}, revived=[key])])
         settle(store, claim(store, key, holder), "dead", error="second")
         [again] = letters.page(ALL)
-        assert (again.id, again.state, again.deaths, again.reason) == (letter.id, LetterState.OPEN, 2, "second")
+        assert (again.id, again.state, again.deaths, again.reason) == (letter.id, DeadLetterState.OPEN, 2, "second")
         assert again.first_died_at == letter.first_died_at <= again.died_at
 
     def test_the_letter_of_a_dead_run_that_its_order_does_not_want_any_more_is_obsolete(
@@ -111,10 +120,10 @@ class LettersContract(WorkFixtures):
     def test_a_message_that_dies_again_opens_its_letter(self, letters: Letters) -> None:
         first = letters.keep(message(copy_id="c1"))
         with letters.deciding() as decision:
-            decision.note([Note(letter_id=first, state=LetterState.RETRIED, by="ada", reason="again")])
+            decision.note([Note(letter_id=first, state=DeadLetterState.RETRIED, by="ada", reason="again")])
         assert letters.keep(message(copy_id="c2", reason="still no JSON")) == first
         [letter] = letters.page(ALL)
-        assert (letter.state, letter.deaths, letter.reason) == (LetterState.OPEN, 2, "still no JSON")
+        assert (letter.state, letter.deaths, letter.reason) == (DeadLetterState.OPEN, 2, "still no JSON")
 
     @pytest.mark.parametrize("other", [{"message_id": "m2"}, {"origin": "ow_label"}, {"sha256": "0" * 64}])
     def test_another_message_is_another_letter(self, letters: Letters, other: dict[str, Any]) -> None:
@@ -173,9 +182,9 @@ class LettersContract(WorkFixtures):
 
     def test_what_a_decision_writes_is_seen_together(self, store: Store, letters: Letters, three: list[int]) -> None:
         with letters.deciding() as decision:
-            assert decision.take(three)[three[2]].state is LetterState.OPEN
+            assert decision.take(three)[three[2]].state is DeadLetterState.OPEN
             decision.append([unit({}, ("letter-9", "noted"))])
-            decision.note([Note(letter_id=three[2], state=LetterState.DISCARDED, by="ada", reason="rubbish")])
+            decision.note([Note(letter_id=three[2], state=DeadLetterState.DISCARDED, by="ada", reason="rubbish")])
         [letter] = letters.page(where("state", "discarded"))
         assert (letter.noted_by, letter.noted_reason) == ("ada", "rubbish")
         assert len(store.read({"letter-9": 0})) == 1
@@ -187,7 +196,7 @@ class LettersContract(WorkFixtures):
         assert list(store.read({"letter-9": 0})) == []
 
     def test_who_decides_later_sees_what_was_decided(self, letters: Letters, three: list[int]) -> None:
-        seen: list[LetterState] = []
+        seen: list[DeadLetterState] = []
 
         def look() -> None:
             with letters.deciding() as decision:
@@ -197,13 +206,13 @@ class LettersContract(WorkFixtures):
             decision.take(three[:1])
             other = threading.Thread(target=look)
             other.start()
-            decision.note([Note(letter_id=three[0], state=LetterState.DISCARDED, by="ada", reason="")])
+            decision.note([Note(letter_id=three[0], state=DeadLetterState.DISCARDED, by="ada", reason="")])
         other.join(10)
-        assert seen == [LetterState.DISCARDED]
+        assert seen == [DeadLetterState.DISCARDED]
 
     def test_a_copy_is_a_letter_of_its_own(self, letters: Letters, three: list[int]) -> None:
         [original] = letters.get([three[2]])
-        note = Note(letter_id=original.id, state=LetterState.EDITED, by="ada", reason="comma")
+        note = Note(letter_id=original.id, state=DeadLetterState.EDITED, by="ada", reason="comma")
         digest = hashlib.sha256(b"{}").hexdigest()
         with letters.deciding() as decision:
             made = decision.copy(original, b"{}", digest, note)
@@ -215,5 +224,5 @@ class LettersContract(WorkFixtures):
 
 def _decide_and_fail(decision: Decision, letter_id: int) -> None:
     decision.append([unit({}, ("letter-9", "noted"))])
-    decision.note([Note(letter_id=letter_id, state=LetterState.DISCARDED, by="ada", reason="")])
+    decision.note([Note(letter_id=letter_id, state=DeadLetterState.DISCARDED, by="ada", reason="")])
     raise RuntimeError(meta().command_id)

@@ -1,4 +1,4 @@
-"""What every store of settings promises: `domain.configuration.SettingsStore`.
+"""What every store of settings promises: `application.ports.settings_store.SettingsStore`.
 
 Fixtures of an adapter: `store`, and `other`, which leads to the same place by connections of its own. A place may have a history
 already, so every test counts from the version that it finds.
@@ -14,7 +14,7 @@ from uuid import uuid4
 
 import pytest
 
-from orderwright.domain.configuration import DOCUMENT_LIMIT, Revision, SettingsStore, StaleVersion, Value
+from orderwright.application.ports.settings_store import DOCUMENT_LIMIT, Revision, SettingsStore, StaleVersion, Value
 from orderwright.domain.errors import CommandRefused
 from tests.checker.configuration import wrongs
 from tests.contracts.recording import Recorded

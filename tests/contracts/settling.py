@@ -5,8 +5,8 @@ An adapter's module subclasses `SettlingContract` and brings the fixtures `store
 
 import pytest
 
-from orderwright.domain.ports import Holder, Settled
-from orderwright.domain.work import Run, Step, Want
+from orderwright.application.ports.store import Holder, RunDisposition
+from orderwright.domain.process.runs import DesiredRun, Run, Step
 from tests.contracts.stores import HOUR, Advance, Store, claim, outcomes, row, run_key, settle, state, unit, want, work
 from tests.contracts.work_list import ALL, LONG, WorkFixtures
 
@@ -113,8 +113,10 @@ class SettlingContract(WorkFixtures):
     def test_who_has_not_the_epoch_changes_nothing(self, store: Store, run: Run, into: str) -> None:
         want(store, run_key("o2"))
         before = store.runs()
-        stranger = Settled(key=run.key, epoch=run.epoch + 1000, state=into)  # type: ignore[arg-type]
-        late = unit({}, ("order-o1", "late"), settled=[stranger], wanted=[Want(run_key("o3"))], dropped=[run_key("o2")])
+        stranger = RunDisposition(key=run.key, epoch=run.epoch + 1000, state=into)  # type: ignore[arg-type]
+        late = unit(
+            {}, ("order-o1", "late"), settled=[stranger], wanted=[DesiredRun(run_key("o3"))], dropped=[run_key("o2")]
+        )
         assert outcomes(store.append([late])) == ["fenced"]
         assert store.runs() == before
         assert store.read_all(after=0) == []
@@ -124,16 +126,16 @@ class SettlingContract(WorkFixtures):
         want(store, run_key("o2"))
         second = claim(store, run_key("o2"), holder)
         settle(store, second, "ready")
-        both = [Settled(key=one.key, epoch=one.epoch, state="done") for one in (run, second)]
+        both = [RunDisposition(key=one.key, epoch=one.epoch, state="done") for one in (run, second)]
         assert outcomes(store.append([work(settled=both)])) == ["fenced"]
         assert state(store, run.key) == "running"
 
     def test_a_fence_counts_more_than_a_stale_version(self, store: Store, run: Run) -> None:
-        stranger = Settled(key=run.key, epoch=run.epoch + 1000, state="done")
+        stranger = RunDisposition(key=run.key, epoch=run.epoch + 1000, state="done")
         assert outcomes(store.append([unit({"order-o1": 7}, settled=[stranger])])) == ["fenced"]
 
     def test_what_builds_on_a_fenced_unit_is_refused(self, store: Store, run: Run) -> None:
-        stranger = Settled(key=run.key, epoch=run.epoch + 1000, state="done")
+        stranger = RunDisposition(key=run.key, epoch=run.epoch + 1000, state="done")
         fenced = unit({}, ("order-o1", "a"), settled=[stranger])
         built_on_it = unit({"order-o1": 1}, ("order-o1", "b"))
         alone = unit({}, ("order-o2", "c"), lock="o2")
@@ -145,20 +147,20 @@ class SettlingContract(WorkFixtures):
         assert settle(store, run, into) == "fenced"
 
     def test_a_stale_unit_settles_nothing(self, store: Store, run: Run) -> None:
-        done = Settled(key=run.key, epoch=run.epoch, state="done")
+        done = RunDisposition(key=run.key, epoch=run.epoch, state="done")
         assert outcomes(store.append([unit({"order-o1": 3}, settled=[done])])) == ["conflict"]
         assert state(store, run.key) == "running"
 
     def test_units_with_runs_are_guarded_by_their_epochs_not_by_their_commands(self, store: Store, run: Run) -> None:
-        still = [Settled(key=run.key, epoch=run.epoch, state="running")]
+        still = [RunDisposition(key=run.key, epoch=run.epoch, state="running")]
         first = unit({}, ("order-o1", "a"), command="c-1", settled=still)
         second = unit({"order-o1": 1}, ("order-o1", "b"), command="c-1", settled=still)
         assert outcomes(store.append([first])) == ["appended"]
         assert outcomes(store.append([second])) == ["appended"]
 
     def test_what_is_done_may_be_wanted_again_at_once(self, store: Store, run: Run) -> None:
-        done = Settled(key=run.key, epoch=run.epoch, state="done")
-        store.append([work(settled=[done], wanted=[Want(run.key)])])
+        done = RunDisposition(key=run.key, epoch=run.epoch, state="done")
+        store.append([work(settled=[done], wanted=[DesiredRun(run.key)])])
         found = row(store, run.key)
         assert found is not None
         assert (found.state, found.attempts) == ("ready", 0)
@@ -167,7 +169,7 @@ class SettlingContract(WorkFixtures):
         dead, ready = run_key(part=8), run_key(part=9)
         want(store, dead, ready)
         settle(store, claim(store, dead, holder), "dead", error="no")
-        store.append([work(wanted=[Want(ready)])])
+        store.append([work(wanted=[DesiredRun(ready)])])
         store.append([work(dropped=[dead, run_key("nobody")])])
         assert state(store, dead) is None
         assert len(store.dead_letters()) == 1

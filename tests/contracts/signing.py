@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.domain.messaging import Outbound
+from orderwright.application.ports.messaging import Outbound
 from orderwright.infrastructure.messaging import signing
 from orderwright.infrastructure.messaging.broker import Broker, connect
-from orderwright.infrastructure.messaging.dead import DeadLetterSender
+from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSender
 from orderwright.infrastructure.messaging.hardening import anything
 from tests.contracts.inbox import PATIENCE_S, Inbox, receiving
 

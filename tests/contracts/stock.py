@@ -1,8 +1,8 @@
-"""The contract of `domain.ports.StockStore`. An adapter's module subclasses `StockContract` and brings a fixture `store`."""
+"""The contract of `application.ports.store.StockStore`. An adapter's module subclasses `StockContract` and brings a fixture `store`."""
 
 from typing import Protocol
 
-from orderwright.domain.ports import StockStore, Unit
+from orderwright.application.ports.store import AppendRequest, StockStore
 from orderwright.domain.stock import Stock, StockAllocated, StockBackordered, StockEvent, StockReceived, fold
 from tests.contracts.stores import AT, Store, meta
 
@@ -19,7 +19,9 @@ class StoreWithStock(Store, Protocol):
 
 def happen(store: Store, stream: str, *events: StockEvent) -> Stock:
     """Append the first events of a stock; returns what they come to."""
-    store.append([Unit(lock=stream, expected={stream: 0}, events=[(stream, event) for event in events], meta=meta())])
+    store.append(
+        [AppendRequest(lock=stream, expected={stream: 0}, events=[(stream, event) for event in events], meta=meta())]
+    )
     return fold(events)
 
 

@@ -21,9 +21,9 @@ from hypothesis.stateful import (
     run_state_machine_as_test,
 )
 
-from orderwright.domain.ports import Holder, Settled, Unit
+from orderwright.application.ports.store import AppendRequest, Holder, RunDisposition
 from orderwright.domain.process import order_stream, payment_stream, stock_stream
-from orderwright.domain.work import RunKey, Step, Want
+from orderwright.domain.process.runs import DesiredRun, RunKey, Step
 from tests.contracts.store_model import StoreModel
 from tests.contracts.stores import HOUR, Advance, Store, meta, note
 
@@ -70,7 +70,7 @@ class StoreMachine(RuleBasedStateMachine):
         orders = [f"{self.prefix}{order}" for order in ORDERS]
         return [*map(order_stream, orders), *map(payment_stream, orders), stock_stream(self.prefix, "sku")]
 
-    def _unit(self, data: st.DataObject, seen: dict[str, int], dues: dict[RunKey, float]) -> Unit:
+    def _unit(self, data: st.DataObject, seen: dict[str, int], dues: dict[RunKey, float]) -> AppendRequest:
         """Draw a unit that has seen the versions `seen`, or now and then others."""
         streams = data.draw(st.lists(st.sampled_from(self._streams()), max_size=3))
         read = data.draw(st.lists(st.sampled_from(self._streams()), max_size=1))
@@ -83,7 +83,7 @@ class StoreMachine(RuleBasedStateMachine):
             self.count += 1
             events.append((stream, note(f"{self.prefix}{self.count}")))
             seen[stream] += 1
-        return Unit(
+        return AppendRequest(
             lock=f"{self.prefix}{data.draw(st.sampled_from(ORDERS))}",
             expected=expected,
             events=events,
@@ -105,18 +105,18 @@ class StoreMachine(RuleBasedStateMachine):
             "due_now": data.draw(st.lists(st.sampled_from([f"{self.prefix}{order}" for order in ORDERS]), max_size=1)),
         }
 
-    def _draw_want(self, data: st.DataObject, key: RunKey, dues: dict[RunKey, float]) -> Want:
+    def _draw_want(self, data: st.DataObject, key: RunKey, dues: dict[RunKey, float]) -> DesiredRun:
         if key in dues or data.draw(st.booleans()):
-            return Want(key)
+            return DesiredRun(key)
         dues[key] = self.model.now + 0.5
-        return Want(key, self.store.now() + HOUR / 2)
+        return DesiredRun(key, self.store.now() + HOUR / 2)
 
-    def _settlements(self, data: st.DataObject) -> list[Settled]:
+    def _settlements(self, data: st.DataObject) -> list[RunDisposition]:
         running = sorted((k for k, row in self.model.rows.items() if row.state == "running"), key=str)
         if not running:
             return []
         return [
-            Settled(
+            RunDisposition(
                 key=key,
                 epoch=(self.model.rows[key].epoch or 0) + data.draw(st.sampled_from([0, 0, 0, 0, 1_000_000])),
                 state=data.draw(st.sampled_from(["ready", "answered", "running", "dead", "done"])),

@@ -6,8 +6,8 @@ Time is a number of hours. The model does not foresee verdicts; it checks that t
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
-from orderwright.domain.ports import Holder, Settled, Unit, Verdict
-from orderwright.domain.work import Run, RunKey, Step
+from orderwright.application.ports.store import AppendRequest, AppendResult, Holder, RunDisposition
+from orderwright.domain.process.runs import Run, RunKey, Step
 from tests.contracts.stores import HOUR, Store, texts
 
 SUSPECT = 2
@@ -43,12 +43,16 @@ class StoreModel:
     def version(self, stream: str) -> int:
         return len(self.streams.get(stream, []))
 
-    def is_ours(self, settled: Settled) -> bool:
+    def is_ours(self, settled: RunDisposition) -> bool:
         row = self.rows.get(settled.key)
         return row is not None and row.state == "running" and row.epoch == settled.epoch
 
     def append(
-        self, units: Sequence[Unit], verdicts: Sequence[Verdict], holder: Holder, dues: dict[RunKey, float]
+        self,
+        units: Sequence[AppendRequest],
+        verdicts: Sequence[AppendResult],
+        holder: Holder,
+        dues: dict[RunKey, float],
     ) -> None:
         """Check each verdict, then do what the accepted units say; `dues` are the hours of the wanted timers."""
         assert len(verdicts) == len(units)
@@ -70,7 +74,7 @@ class StoreModel:
             self._hasten(order_id)
 
     def _check(
-        self, units: Sequence[Unit], verdicts: Sequence[Verdict], place: int, ours: bool, before: set[str]
+        self, units: Sequence[AppendRequest], verdicts: Sequence[AppendResult], place: int, ours: bool, before: set[str]
     ) -> None:
         unit, verdict = units[place], verdicts[place]
         match verdict.outcome:
@@ -93,10 +97,10 @@ class StoreModel:
                 assert unit.settled or unit.meta.command_id not in before
                 assert self._is_stale(verdict) or _leans_on_a_refused_one(units, verdicts, place)
 
-    def _is_stale(self, verdict: Verdict) -> bool:
+    def _is_stale(self, verdict: AppendResult) -> bool:
         return verdict.stream != "" and verdict.current != verdict.expected
 
-    def _settle(self, settlements: Iterable[Settled]) -> None:
+    def _settle(self, settlements: Iterable[RunDisposition]) -> None:
         for settled in settlements:
             row = self.rows[settled.key]
             if settled.state == "done":
@@ -109,7 +113,7 @@ class StoreModel:
                 self.rows[settled.key] = Row(state=state, due=due, soonest=due, wake=due, attempts=attempts)
                 self.letters |= {settled.key} if settled.state == "dead" else set()
 
-    def _want(self, unit: Unit, holder: Holder, dues: dict[RunKey, float]) -> None:
+    def _want(self, unit: AppendRequest, holder: Holder, dues: dict[RunKey, float]) -> None:
         for want in unit.wanted:
             if want.key in self.rows:
                 continue
@@ -170,7 +174,7 @@ class StoreModel:
             assert [event.version for event in events] == list(range(1, len(expected) + 1))
 
 
-def _leans_on_a_refused_one(units: Sequence[Unit], verdicts: Sequence[Verdict], place: int) -> bool:
+def _leans_on_a_refused_one(units: Sequence[AppendRequest], verdicts: Sequence[AppendResult], place: int) -> bool:
     """Another unit was refused, and the two look at a common stream or are one command."""
     unit = units[place]
     return any(

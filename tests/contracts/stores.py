@@ -9,19 +9,19 @@ from datetime import UTC, datetime, timedelta
 from itertools import count
 from typing import Any, Protocol
 
-from orderwright.domain.order import HoldPlaced, HoldReason
-from orderwright.domain.ports import (
+from orderwright.application.ports.store import (
+    AppendRequest,
+    AppendResult,
     EventStore,
     Holder,
     Meta,
     RecordedEvent,
-    Settled,
+    RunDisposition,
     Transaction,
-    Unit,
-    Verdict,
     WorkList,
 )
-from orderwright.domain.work import DeadLetter, Run, RunKey, RunRow, Step, Want
+from orderwright.domain.order import HoldPlaced, HoldReason
+from orderwright.domain.process.runs import DeadLetter, DesiredRun, Run, RunKey, RunRow, Step
 
 AT = datetime(2026, 1, 31, 12, 0, 0, 123456, tzinfo=UTC)
 HOUR = timedelta(hours=1)
@@ -37,7 +37,7 @@ class Store(EventStore, WorkList, Protocol):
 
     def dead_letters(self) -> Sequence[DeadLetter]: ...
 
-    def want(self, wants: Iterable[Want]) -> int: ...
+    def want(self, wants: Iterable[DesiredRun]) -> int: ...
 
     def disown(self, holder: int, held: Iterable[tuple[RunKey, int]]) -> int: ...
 
@@ -64,20 +64,22 @@ def meta(command_id: str | None = None) -> Meta:
     return Meta(command_id=command_id or f"command-{next(_numbers)}")
 
 
-def unit(expected: Mapping[str, int], *events: tuple[str, str], command: str | None = None, **rest: Any) -> Unit:
+def unit(
+    expected: Mapping[str, int], *events: tuple[str, str], command: str | None = None, **rest: Any
+) -> AppendRequest:
     """Make a unit that appends the texts and has seen `expected`; a stream that is written but not named is new."""
     looked_at = {**{stream: 0 for stream, _ in events}, **expected}
     written = [(stream, note(text)) for stream, text in events]
     rest.setdefault("lock", "o1")
-    return Unit(expected=looked_at, events=written, meta=meta(command), **rest)
+    return AppendRequest(expected=looked_at, events=written, meta=meta(command), **rest)
 
 
-def work(**rest: Any) -> Unit:
+def work(**rest: Any) -> AppendRequest:
     """Make a unit that changes nothing but the work list."""
     return unit({}, **rest)
 
 
-def outcomes(verdicts: Iterable[Verdict]) -> list[str]:
+def outcomes(verdicts: Iterable[AppendResult]) -> list[str]:
     return [verdict.outcome for verdict in verdicts]
 
 
@@ -87,7 +89,7 @@ def run_key(order_id: str = "o1", step: Step = Step.LABEL, part: int = 0, ordina
 
 def want(store: Store, *keys: RunKey, due: datetime | None = None) -> None:
     """Put ready runs on the list."""
-    assert outcomes(store.append([work(wanted=[Want(key, due) for key in keys])])) == ["appended"]
+    assert outcomes(store.append([work(wanted=[DesiredRun(key, due) for key in keys])])) == ["appended"]
 
 
 def claim(store: Store, key: RunKey, holder: Holder) -> Run:
@@ -98,7 +100,7 @@ def claim(store: Store, key: RunKey, holder: Holder) -> Run:
 
 def settle(store: Store, run: Run, state: str, **rest: Any) -> str:
     """Settle a claimed run; returns the outcome."""
-    settled = Settled(key=run.key, epoch=run.epoch, state=state, **rest)  # type: ignore[arg-type]
+    settled = RunDisposition(key=run.key, epoch=run.epoch, state=state, **rest)  # type: ignore[arg-type]
     [verdict] = store.append([work(settled=[settled])])
     return verdict.outcome
 

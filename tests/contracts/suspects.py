@@ -1,12 +1,12 @@
-"""The contract of `domain.ports.WorkList` about runs whose holders vanished, attempts that are given back, and rows that are missing."""
+"""The contract of `application.ports.store.WorkList` about runs whose holders vanished, attempts that are given back, and rows that are missing."""
 
 from datetime import timedelta
 from typing import Any
 
 import pytest
 
-from orderwright.domain.ports import Holder
-from orderwright.domain.work import Run, RunKey, Step, Want
+from orderwright.application.ports.store import Holder
+from orderwright.domain.process.runs import DesiredRun, Run, RunKey, Step
 from tests.contracts.stores import HOUR, Advance, Store, claim, row, run_key, settle, want
 from tests.contracts.work_list import ALL, WorkFixtures
 
@@ -126,11 +126,11 @@ class MendingContract(WorkFixtures):
         want(store, run_key("o1"))
         claim(store, run_key("o1"), holder)
         before = store.runs()
-        timer = Want(run_key("o3"), store.now() + HOUR)
-        assert store.want([Want(run_key("o1")), Want(run_key("o2")), timer]) == 2
+        timer = DesiredRun(run_key("o3"), store.now() + HOUR)
+        assert store.want([DesiredRun(run_key("o1")), DesiredRun(run_key("o2")), timer]) == 2
         assert store.runs("o1") == before
-        assert store.want([Want(run_key("o2"))]) == 0
+        assert store.want([DesiredRun(run_key("o2"))]) == 0
 
     def test_what_is_inserted_is_announced_at_once(self, store: Store) -> None:
-        store.want([Want(run_key("o1")), Want(run_key("o2"), store.now() + HOUR)])
+        store.want([DesiredRun(run_key("o1")), DesiredRun(run_key("o2"), store.now() + HOUR)])
         assert list(store.wake(9, ALL)) == [(Step.LABEL, "o1")]

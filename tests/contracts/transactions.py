@@ -1,4 +1,4 @@
-"""The contract of `domain.ports.Transaction` and of appending from several threads.
+"""The contract of `application.ports.store.Transaction` and of appending from several threads.
 
 An adapter's module subclasses `TransactionContract` and brings a fixture `store`.
 """
@@ -8,8 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from orderwright.domain.ports import Settled
-from orderwright.domain.work import Run, Want
+from orderwright.application.ports.store import RunDisposition
+from orderwright.domain.process.runs import DesiredRun, Run
 from tests.contracts.stores import HOUR, Store, outcomes, run_key, texts, unit
 
 DEADLINE_S = 60.0
@@ -29,7 +29,7 @@ class TransactionContract:
         with store.transaction() as transaction:
             transaction.lock(["o1", "stock-w+s"])
             assert transaction.read({"stock-w+s": 0}) == []
-            transaction.append([unit({}, ("stock-w+s", "a"), wanted=[Want(run_key())])])
+            transaction.append([unit({}, ("stock-w+s", "a"), wanted=[DesiredRun(run_key())])])
         assert texts(store.read({"stock-w+s": 0})) == ["a"]
         assert len(store.runs("o1")) == 1
 
@@ -47,7 +47,7 @@ class TransactionContract:
         assert texts(store.read({"order-o1": 0})) == ["a", "b"]
 
     def test_a_transaction_that_fails_leaves_nothing(self, store: Store) -> None:
-        store.append([unit({}, ("order-o1", "before"), wanted=[Want(run_key())])])
+        store.append([unit({}, ("order-o1", "before"), wanted=[DesiredRun(run_key())])])
         holder = store.register("test", lease=HOUR)
         [run] = store.claim(["o1"], [run_key().step], holder)
         before = (store.runs(), texts(store.read_all(after=0)))
@@ -114,8 +114,8 @@ class _Interrupted(Exception):
 
 
 def _append_and_fail(store: Store, run: Run) -> None:
-    done = [Settled(key=run.key, epoch=run.epoch, state="done")]
-    late = unit({"order-o1": 1}, ("order-o1", "late"), settled=done, wanted=[Want(run_key(part=2))])
+    done = [RunDisposition(key=run.key, epoch=run.epoch, state="done")]
+    late = unit({"order-o1": 1}, ("order-o1", "late"), settled=done, wanted=[DesiredRun(run_key(part=2))])
     with store.transaction() as transaction:
         assert outcomes(transaction.append([late])) == ["appended"]
         assert outcomes(transaction.append([unit({}, ("order-o2", "x"), command="c-9")])) == ["appended"]

@@ -1,4 +1,4 @@
-"""The contract of `domain.ports.WorkList`, with the part of `append` that changes it.
+"""The contract of `application.ports.store.WorkList`, with the part of `append` that changes it.
 
 An adapter's module subclasses `ClaimingContract`, `AnnouncingContract`, `HoldingContract`, those of
 `suspects` and `settling.SettlingContract`, and brings the fixtures `store`
@@ -10,9 +10,9 @@ from datetime import timedelta
 
 import pytest
 
-from orderwright.domain.partitions import Portion, partition_of
-from orderwright.domain.ports import Holder
-from orderwright.domain.work import Run, RunKey, Step, Want
+from orderwright.application.ports.partitions import PartitionSet, partition_of
+from orderwright.application.ports.store import Holder
+from orderwright.domain.process.runs import DesiredRun, Run, RunKey, Step
 from tests.contracts.stores import HOUR, Advance, Store, claim, row, run_key, settle, state, want, work
 from tests.contracts.transactions import in_threads
 
@@ -82,7 +82,7 @@ class ClaimingContract(WorkFixtures):
         assert len(store.claim(["o1"], ALL, holder)) == 1
 
     def test_what_the_appender_carries_on_runs_at_once_under_his_epoch(self, store: Store, holder: Holder) -> None:
-        wanted = [Want(run_key("o1")), Want(run_key("o2"))]
+        wanted = [DesiredRun(run_key("o1")), DesiredRun(run_key("o2"))]
         carried = frozenset({run_key("o1")})
         store.append([work(wanted=wanted, carried=carried)], holder=holder)
         found = row(store, run_key("o1"))
@@ -93,7 +93,7 @@ class ClaimingContract(WorkFixtures):
 
     def test_who_carries_runs_on_must_say_who_he_is(self, store: Store) -> None:
         with pytest.raises(ValueError, match="who"):
-            store.append([work(wanted=[Want(run_key())], carried=frozenset({run_key()}))])
+            store.append([work(wanted=[DesiredRun(run_key())], carried=frozenset({run_key()}))])
 
     def test_every_claim_has_an_epoch_of_its_own(self, store: Store, holder: Holder, other: Holder) -> None:
         want(store, run_key("o1"), run_key("o2"))
@@ -169,7 +169,7 @@ class AnnouncingContract(WorkFixtures):
         announced = [
             order_id
             for mine in ({0, 2}, {1})
-            for _, order_id in store.wake(99, ALL, portion=Portion(partitions=3, mine=mine, patience=HOUR))
+            for _, order_id in store.wake(99, ALL, portion=PartitionSet(partitions=3, mine=mine, patience=HOUR))
         ]
         assert Counter(announced) == dict.fromkeys(orders, 1)
 
@@ -177,8 +177,8 @@ class AnnouncingContract(WorkFixtures):
         self, store: Store, advance: Advance
     ) -> None:
         want(store, *map(run_key, ("o1", "o2", "o3")))
-        portion = Portion(partitions=64, mine={partition_of("o2", 64)}, patience=HOUR)
-        nothing = Portion(partitions=64, mine=frozenset(), patience=HOUR)
+        portion = PartitionSet(partitions=64, mine={partition_of("o2", 64)}, patience=HOUR)
+        nothing = PartitionSet(partitions=64, mine=frozenset(), patience=HOUR)
         advance(timedelta(seconds=20))
         assert list(store.wake(9, ALL, portion=nothing)) == []
         assert list(store.wake(9, ALL, portion=portion)) == [(Step.LABEL, "o2")]
@@ -244,7 +244,7 @@ class HoldingContract(WorkFixtures):
 
     def test_what_was_carried_on_becomes_an_orphan_too(self, store: Store, advance: Advance) -> None:
         lost = store.register("slow worker", HOUR)
-        store.append([work(wanted=[Want(run_key())], carried=frozenset({run_key()}))], holder=lost)
+        store.append([work(wanted=[DesiredRun(run_key())], carried=frozenset({run_key()}))], holder=lost)
         advance(2 * HOUR)
         assert store.orphans() == 1
         assert settle(store, Run(run_key(), 1, lost.epoch), "done") == "fenced"
@@ -300,7 +300,7 @@ class HoldingContract(WorkFixtures):
     def test_a_holder_who_leaves_gives_back_what_he_has(self, store: Store, holder: Holder, other: Holder) -> None:
         want(store, run_key("o1"), run_key("o2"), run_key("o3"))
         mine, his = claim(store, run_key("o1"), holder), claim(store, run_key("o2"), other)
-        store.append([work(wanted=[Want(run_key("o4"))], carried=frozenset({run_key("o4")}))], holder=holder)
+        store.append([work(wanted=[DesiredRun(run_key("o4"))], carried=frozenset({run_key("o4")}))], holder=holder)
         assert store.release(holder) == 2
         assert sorted(order_id for _, order_id in store.wake(9, ALL)) == ["o1", "o4"]
         assert settle(store, mine, "done") == "fenced"

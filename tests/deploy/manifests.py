@@ -11,8 +11,8 @@ from typing import Any
 import typer.main
 import yaml
 
-from orderwright.infrastructure.settings import Settings
-from orderwright.workers.cli.commands import app
+from orderwright.application.settings.model import Settings
+from orderwright.entrypoints.cli.registry import app
 
 ROOT = Path(__file__).parents[2]
 BASE = ROOT / "deploy" / "kubernetes" / "base"

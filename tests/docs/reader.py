@@ -18,7 +18,7 @@ import psycopg
 import pytest
 from typer.testing import CliRunner
 
-from orderwright.workers.cli.commands import app
+from orderwright.entrypoints.cli.registry import app
 from tests.docs.page import Page
 from tests.waiting import await_that
 
@@ -37,7 +37,7 @@ class Reader:
         patch.chdir(folder)
         patch.setenv("DATABASE_URL", database)
         # logs would go on to a stream that ends with its call
-        patch.setattr("orderwright.infrastructure.logs.configure", lambda **_: None)
+        patch.setattr("orderwright.application.support.logs.configure", lambda **_: None)
 
     def read(self, *pages: Page) -> str:
         """Do what they say; returns what was printed."""

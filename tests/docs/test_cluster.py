@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from orderwright.infrastructure.settings import load
+from orderwright.application.settings.model import load
 from tests.docs.page import ROOT, Page
 from tests.drill.__main__ import main
 from tests.drill.schedule import KINDS

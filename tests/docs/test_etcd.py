@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
-from orderwright.infrastructure.settings import load
-from orderwright.workers.bootstrap.coordination import etcd
-from orderwright.workers.cli.commands import app
+from orderwright.application.settings.model import load
+from orderwright.entrypoints.bootstrap.coordination import etcd
+from orderwright.entrypoints.cli.registry import app
 from tests.docs.page import Page
 
 PAGE = Page("docs/operations/etcd.md")

@@ -1,7 +1,7 @@
 """The reference of an order is what the schema says, and its examples are orders. The manual's test submits them."""
 
-from orderwright.infrastructure.intake import parse_order
-from orderwright.infrastructure.intake.submission import Line, OrderSubmission
+from orderwright.application.submission import parse_order
+from orderwright.application.submission.schema import Line, OrderSubmission
 from tests.docs.page import Page
 from tools.order_reference import renewed
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.infrastructure.settings import load
+from orderwright.application.settings.model import load
 from tests.docs.page import ROOT, Page, type_in
 from tests.servers.ports import lasting_port
 

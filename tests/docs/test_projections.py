@@ -7,10 +7,10 @@ import pytest
 
 from orderwright.infrastructure.postgres.projections import status, verify
 from orderwright.infrastructure.postgres.projections.status import ProjectionStatus
+from tests.application.projections.histories import company, store_events
 from tests.docs.page import Page
 from tests.docs.reader import reader
-from tests.infrastructure.projections.histories import company, store_events
-from tests.infrastructure.projections.read_side import execute
+from tests.infrastructure.postgres.projections.read_side import execute
 
 PAGE = Page("docs/operations/projections.md")
 

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.infrastructure.settings import PREFIX, Settings
-from orderwright.workers.bootstrap import broker_definitions
-from orderwright.workers.bootstrap.broker_admin import read_passwords
+from orderwright.application.settings.model import PREFIX, Settings
+from orderwright.entrypoints.bootstrap import broker_definitions
+from orderwright.entrypoints.bootstrap.broker_admin import read_passwords
 from tests.docs.page import Page, type_in
 
 PAGE = Page("docs/operations/rabbitmq.md")

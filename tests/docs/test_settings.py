@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-from orderwright.infrastructure.settings import PREFIX, load
+from orderwright.application.settings.model import PREFIX, load
 from tests.docs.page import Page
 from tests.docs.reader import reader
 

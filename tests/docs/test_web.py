@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from orderwright.infrastructure.gateways.stripe.client import VERSION
-from orderwright.infrastructure.gateways.stripe.events import hint_of
+from orderwright.infrastructure.gateways.stripe.webhook_events import hint_of
 from tests.docs.page import Page, type_in
 
 PAGE = Page("docs/web.md")

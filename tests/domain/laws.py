@@ -7,7 +7,6 @@ from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
-from orderwright.domain.pricing import value_handed_over
 from orderwright.domain.process import (
     OrderView,
     Policy,
@@ -17,6 +16,7 @@ from orderwright.domain.process import (
     payment_stream,
     stock_stream,
 )
+from orderwright.domain.process.pricing import value_handed_over
 
 PICKING = (fulfillments.LabelStarted, fulfillments.HandOverStarted)
 STARTED = (payments.AuthorizationStarted, payments.CaptureStarted, payments.VoidStarted, payments.RefundStarted)

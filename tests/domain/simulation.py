@@ -10,18 +10,18 @@ from datetime import UTC, datetime, timedelta
 from random import Random
 
 from orderwright.domain import order as orders
-from orderwright.domain import outside, steps
+from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process import OrderView, Policy, is_stuck, react
-from orderwright.domain.routing import Warehouse
-from orderwright.domain.steps import losses, refunds, unpaid
-from orderwright.domain.steps.conclusion import refused_refund
-from orderwright.domain.steps.turn import on_payment
+from orderwright.domain.process import OrderView, Policy, is_stuck, react, steps
+from orderwright.domain.process.routing import Warehouse
+from orderwright.domain.process.runs import DesiredRun, Run, RunKey, Step
+from orderwright.domain.process.steps import refunds, stock_losses, unpaid_parcels
+from orderwright.domain.process.steps.context import on_payment
+from orderwright.domain.process.steps.manual_resolution import refused_refund
 from orderwright.domain.values import Units
-from orderwright.domain.work import Run, RunKey, Step, Want
 from tests.domain.examples import ada
 from tests.domain.laws import check_change, check_order, check_stock
 from tests.domain.outside_world import WITHOUT_INTENT, OutsideWorld
@@ -40,7 +40,7 @@ class Call:
     """A request under way: the run is claimed, its intent recorded, the answer not there yet."""
 
     run: Run
-    turn: steps.Turn
+    turn: steps.StepResult
 
     @property
     def request(self) -> outside.Request:
@@ -70,7 +70,7 @@ class Pipeline:
 
     # --- what the shell does ---
 
-    def wants(self, order_id: str) -> frozenset[Want]:
+    def wants(self, order_id: str) -> frozenset[DesiredRun]:
         return react(self.views[order_id], self.policy)
 
     def due(self, order_id: str) -> list[RunKey]:
@@ -96,7 +96,7 @@ class Pipeline:
         if turn.request is None:
             self._must_be_over(key, turn)
             return
-        if wanted == {Want(key)}:
+        if wanted == {DesiredRun(key)}:
             assert self.wants(key.order_id) == wanted, f"{key}: asking changed what is wanted"
         self._check_intent(key, turn, lost)
         self.calls[key] = Call(run, turn)
@@ -182,10 +182,10 @@ class Pipeline:
         taken = key.step is Step.AUTHORIZE and isinstance(answer, outside.PaymentCaptured)
         turn = steps.by_hand(view, key, happened, reference_of(answer), self._context(needed), taken=taken)
         self._append(key.order_id, turn)
-        self._must_be_over(key, steps.Turn())
+        self._must_be_over(key, steps.StepResult())
         self.dead.discard(key)
 
-    def _check_intent(self, key: RunKey, turn: steps.Turn, lost: Call | None) -> None:
+    def _check_intent(self, key: RunKey, turn: steps.StepResult, lost: Call | None) -> None:
         """What may have been asked before is inquired; what is begun again changes nothing and asks the same."""
         if key.step not in WITH_INTENT:
             return
@@ -197,11 +197,11 @@ class Pipeline:
             assert turn.inquire, f"{key}: a former holder may have asked"
         view = self.views[key.order_id]
         again = steps.begin(view, Run(key, 2, 2), self._context(set()))
-        assert again == steps.Turn(request=turn.request, inquire=True, act=turn.act, act_within=again.act_within)
+        assert again == steps.StepResult(request=turn.request, inquire=True, act=turn.act, act_within=again.act_within)
         assert (again.act_within is not None) == turn.act, f"{key}: a repeat that is bounded by nothing"
         assert key in {want.key for want in self.wants(key.order_id)}, f"{key}: a recorded intent is not wanted"
 
-    def _must_be_over(self, key: RunKey, turn: steps.Turn) -> None:
+    def _must_be_over(self, key: RunKey, turn: steps.StepResult) -> None:
         if turn.again_after is not None:
             self.later[key] = self.now + turn.again_after
             return
@@ -211,7 +211,7 @@ class Pipeline:
         book = steps.StockBook({stream: (self.stock(stream), len(self.log[stream])) for stream in needed})
         return steps.Context(now=self.now, policy=self.policy, warehouses=WAREHOUSES, stock=book)
 
-    def _append(self, order_id: str, turn: steps.Turn) -> None:
+    def _append(self, order_id: str, turn: steps.StepResult) -> None:
         for stream, events in turn.changes:
             assert events, f"{stream}: an empty change"
             self._append_to(order_id, stream, events)
@@ -287,10 +287,10 @@ class Pipeline:
         """Something was sent and is not paid: ask the gateway again, or do not."""
         view, by = self.views[order_id], {"by": "ann", "note": "", "now": self.now}
         try:
-            changes = unpaid.ask_again(view, **by) if how is None else unpaid.settle(view, how, **by)
+            changes = unpaid_parcels.ask_again(view, **by) if how is None else unpaid_parcels.settle(view, how, **by)
         except CommandRefused:
             return
-        self._append(order_id, steps.Turn(changes=changes))
+        self._append(order_id, steps.StepResult(changes=changes))
 
     def refund(self, order_id: str, **what: object) -> None:
         """The customer gets money back."""
@@ -298,7 +298,7 @@ class Pipeline:
             changes = refunds.promise(self.views[order_id], reason="goodwill", by="ann", note="", now=self.now, **what)
         except CommandRefused:
             return
-        self._append(order_id, steps.Turn(changes=changes))
+        self._append(order_id, steps.StepResult(changes=changes))
 
     def bounce(self, order_id: str, reference: str) -> None:
         """The account is closed; the money comes back to us."""
@@ -307,7 +307,7 @@ class Pipeline:
         for event in changes[0][1]:
             receipt = self.views[order_id].payment.receipts[event.fulfillment_id]  # type: ignore[union-attr]
             self.world.refunded[receipt.authorization] -= event.amount.amount  # type: ignore[union-attr]
-        self._append(order_id, steps.Turn(changes=changes))
+        self._append(order_id, steps.StepResult(changes=changes))
 
     def report(self, order_id: str, number: int, what: Callable[..., steps.Changes], **said: object) -> None:
         """The warehouse, or a person who is it, tells what became of a parcel."""
@@ -317,23 +317,23 @@ class Pipeline:
             changes = what(view, number, context=self._context(streams), by="joe", **said)
         except CommandRefused:
             return
-        self._append(order_id, steps.Turn(changes=changes))
+        self._append(order_id, steps.StepResult(changes=changes))
 
     def lose(self, stream: str, quantity: int) -> None:
         """Goods are gone, whoever they were promised to."""
         loss = stocks.Adjust(quantity=-quantity, reason="fire", by="eve", at=self.now)
         stock = self.stock(stream)
-        spared = {one for one in stock.allocations if losses.is_spared(*self._parcel(one))}
+        spared = {one for one in stock.allocations if stock_losses.is_spared(*self._parcel(one))}
         try:
-            losers = losses.losers(stock, loss, spared)
+            losers = stock_losses.losers(stock, loss, spared)
         except CommandRefused:
             return
         context = self._context({stream})
         for fulfillment_id, fewer in losers.items():
             view, number = self._parcel(fulfillment_id)
             sku = stream.rpartition("+")[2]
-            changes = losses.short_pick(view, number, sku, fewer, loss, context)
-            self._append(view.order_id, steps.Turn(changes=changes))
+            changes = stock_losses.short_pick(view, number, sku, fewer, loss, context)
+            self._append(view.order_id, steps.StepResult(changes=changes))
         self.log[stream].extend(stocks.decide(loss, context.stock[stream]))
 
     def _parcel(self, fulfillment_id: str) -> tuple[OrderView, int]:

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from orderwright.domain import keys
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.order_view import fulfillment_stream
+from orderwright.domain.process.order_view import fulfillment_stream
 
 INNER = re.compile(r"[A-Za-z0-9%][A-Za-z0-9%._-]*")
 plain = st.from_regex(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}", fullmatch=True)
@@ -36,8 +36,8 @@ def written() -> st.SearchStrategy[str]:
 @example("..")
 @example("\U0001f381" * 64)
 def test_a_key_comes_back_as_it_went_in(text: str) -> None:
-    inner = keys.inside(text)
-    assert keys.written(inner) == text
+    inner = keys.encode_id(text)
+    assert keys.decode_id(inner) == text
     assert INNER.fullmatch(inner)
     assert len(inner) <= keys.LONGEST_INSIDE
 
@@ -46,13 +46,13 @@ def test_a_key_comes_back_as_it_went_in(text: str) -> None:
 @example("A", "A+1")
 @example("%2F", "/")
 def test_two_keys_have_two_inner_forms(one: str, other: str) -> None:
-    assert (keys.inside(one) == keys.inside(other)) == (one == other)
+    assert (keys.encode_id(one) == keys.encode_id(other)) == (one == other)
 
 
 @given(plain)
 @example("A2F")
 def test_a_key_of_the_first_release_is_its_own_inner_form(key: str) -> None:
-    assert keys.inside(keys.checked(key)) == key == keys.written(key)
+    assert keys.encode_id(keys.checked(key)) == key == keys.decode_id(key)
 
 
 @given(st.text())
@@ -74,15 +74,15 @@ def test_endless_marks_cost_nothing() -> None:
 
 
 def test_names_that_are_made_of_keys_are_shown_with_them() -> None:
-    assert keys.written(fulfillment_stream(keys.inside("#1001+2"), 1)) == "fulfillment-#1001+2+1"
+    assert keys.decode_id(fulfillment_stream(keys.encode_id("#1001+2"), 1)) == "fulfillment-#1001+2+1"
 
 
 @given(written())
 def test_a_key_can_be_copied_into_a_shell(text: str) -> None:
-    assert shlex.split(keys.in_a_shell(keys.inside(text))) == [text]
+    assert shlex.split(keys.in_a_shell(keys.encode_id(text))) == [text]
 
 
 @given(written(), st.integers(1, 64))
 def test_the_beginning_of_a_key_is_the_beginning_of_its_inner_form(text: str, length: int) -> None:
-    assert keys.inside(text).startswith(keys.inside(text[:length]))
-    assert keys.amid(text[length:]) in keys.inside(text)
+    assert keys.encode_id(text).startswith(keys.encode_id(text[:length]))
+    assert keys.amid(text[length:]) in keys.encode_id(text)

@@ -7,8 +7,8 @@ from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain import process as processes
 from orderwright.domain.process import OrderView, Policy, react
+from orderwright.domain.process.runs import DesiredRun, Step
 from orderwright.domain.values import Money
-from orderwright.domain.work import Step, Want
 from tests.domain.examples import NOON, an_order, eur
 
 POLICY = Policy()
@@ -98,5 +98,5 @@ def wanted(view: OrderView) -> set[tuple[Step, int, int]]:
     return {(want.key.step, want.key.part, want.key.ordinal) for want in wants(view)}
 
 
-def wants(view: OrderView) -> frozenset[Want]:
+def wants(view: OrderView) -> frozenset[DesiredRun]:
     return react(view, POLICY)

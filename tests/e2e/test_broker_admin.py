@@ -10,18 +10,18 @@ import amqp
 import pytest
 from kombu import Connection
 
+from orderwright.application.doctor import installation
+from orderwright.application.ports.messaging import Inbound, Outbound
+from orderwright.application.settings.model import load
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured
-from orderwright.domain.messaging import Inbound, Outbound
-from orderwright.infrastructure.messaging.amqp_wire import AmqpWire
+from orderwright.entrypoints.bootstrap import Runtime, broker_definitions
+from orderwright.entrypoints.bootstrap.broker_admin import WORK, read_passwords
+from orderwright.infrastructure.messaging.amqp_connection import AmqpConnection
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.hardening import anything
 from orderwright.infrastructure.messaging.inspection import Checked
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.messaging.topology import rights
-from orderwright.infrastructure.settings import load
-from orderwright.workers.bootstrap import Runtime, broker_definitions
-from orderwright.workers.bootstrap.broker_admin import WORK, read_passwords
-from orderwright.workers.doctor import installation
 from tests.contracts.inbox import PATIENCE_S, Inbox
 from tests.e2e.program import Program
 from tests.faults.rabbitmq import control
@@ -155,7 +155,7 @@ def test_a_role_may_do_what_it_does_and_no_more(defined: RabbitNode, role: str) 
 @pytest.fixture(params=["before 4.2.6", "4.3.0", "4.3.1"])
 def version(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> str:
     """Whom RabbitMQ lets look at a queue, as the release notes of 4.2.6, 4.2.7, 4.3.0 and 4.3.1 say; the node here is older and lets everybody."""
-    new_channel = AmqpWire.new_channel
+    new_channel = AmqpConnection.new_channel
     granted = rights(BrokerSettings(url="amqp://localhost"), WORK, "ow_orders")
 
     def may_look(role: str, queue: str) -> bool:
@@ -163,7 +163,7 @@ def version(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> 
         needed = [one.configure] if request.param == "4.3.0" else [one.configure, one.write, one.read]
         return request.param == "before 4.2.6" or any(re.search(names, queue) for names in needed)
 
-    def strict_channel(wire: AmqpWire) -> Any:
+    def strict_channel(wire: AmqpConnection) -> Any:
         channel = new_channel(wire)
         declare = channel.queue_declare
 
@@ -176,7 +176,7 @@ def version(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> 
         channel.queue_declare = queue_declare
         return channel
 
-    monkeypatch.setattr(AmqpWire, "new_channel", strict_channel)
+    monkeypatch.setattr(AmqpConnection, "new_channel", strict_channel)
     return str(request.param)
 
 

@@ -11,7 +11,7 @@ import amqp
 import psycopg
 import pytest
 
-from orderwright.domain.review import Letter
+from orderwright.application.ports.dead_letters import DeadLetterRecord
 from orderwright.infrastructure.postgres.store import PostgresStore
 from tests.corpus import REFUSED
 from tests.e2e.program import Program, order_line
@@ -57,7 +57,7 @@ class Site:
         await_that(enough, within_s=PATIENCE_S)
         return heard
 
-    def letters(self, count: int) -> list[Letter]:
+    def letters(self, count: int) -> list[DeadLetterRecord]:
         """Opened."""
         await_that(lambda: len(self.ask(LETTERS)) >= count, within_s=PATIENCE_S)
         store = PostgresStore(self.dsn)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from orderwright.domain.messaging import Outbound
+from orderwright.application.ports.messaging import Outbound
 from orderwright.infrastructure.messaging.broker import connect
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from tests.e2e.program import Program, order_line

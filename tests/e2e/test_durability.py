@@ -9,9 +9,9 @@ from psycopg.conninfo import make_conninfo
 from structlog.testing import capture_logs
 
 from orderwright.domain.errors import Misconfigured
+from orderwright.entrypoints.bootstrap.durability import require_durability, tell
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.postgres.store import PostgresStore
-from orderwright.workers.bootstrap.durability import insist, tell
 from tests.e2e.program import Program, order_line
 
 pytestmark = pytest.mark.e2e
@@ -21,7 +21,7 @@ DURABLE = {"fsync": "on", "synchronous_commit": "on", "full_page_writes": "on"}
 
 def asked(dsn: str, *, accept: bool = False) -> dict[str, str]:
     with closing(PostgresStore(dsn)) as store:
-        return dict(insist(store, accept_data_loss=accept))
+        return dict(require_durability(store, accept_data_loss=accept))
 
 
 def test_a_durable_server_is_taken_and_a_session_that_does_not_wait_for_the_disk_is_not(

@@ -14,8 +14,8 @@ import pytest
 from amqp.exceptions import MessageNacked
 from psycopg.types.json import Jsonb
 
-from orderwright.domain.work import Step
-from orderwright.infrastructure.sealing.person_key import OVERHEAD
+from orderwright.domain.process.runs import Step
+from orderwright.infrastructure.encryption.person_key import OVERHEAD
 from tests.corpus.messages import ORDERS, RISK, Odd, messages
 from tests.e2e.program import Program, Running, order_line
 from tests.e2e.strangers import amqp_connection

@@ -7,9 +7,9 @@ from contextlib import ExitStack
 import pytest
 
 from orderwright.infrastructure.postgres.projections import partition, status, verify
+from tests.application.projections.histories import company, store_events
 from tests.e2e.program import Program, order_file
-from tests.infrastructure.projections.histories import company, store_events
-from tests.infrastructure.projections.read_side import execute
+from tests.infrastructure.postgres.projections.read_side import execute
 from tests.servers.simulator import Simulator
 from tests.waiting import await_that
 

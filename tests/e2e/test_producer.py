@@ -11,10 +11,10 @@ import psycopg
 import pytest
 from psycopg.conninfo import conninfo_to_dict
 
-from orderwright.infrastructure.intake import Refusal
-from orderwright.workers.intake.accept import Accepted, AlreadyKnown, Refused
-from orderwright.workers.producer.doors import BrokerDoor
-from orderwright.workers.producer.order_producer import OrderProducer
+from orderwright.application.intake.accept import Accepted, AlreadyKnown, Refused
+from orderwright.application.submission import Refusal
+from orderwright.entrypoints.client.order_producer import OrderProducer
+from orderwright.entrypoints.client.transports import BrokerTransport
 from tests.corpus import document
 from tests.e2e.program import ROOT, Program
 from tests.e2e.strangers import amqp_connection
@@ -64,7 +64,7 @@ def test_a_program_submits_with_a_url_and_nothing_else(
         reply_to = getattr(producer._door, "_reply_to", None)
     assert [type(outcome) for outcome in outcomes] == [AlreadyKnown, *[Accepted] * 149, Refused]
     assert sorted(stored(database)) == sorted(f"P-{number}" for number in range(1, 151))
-    assert isinstance(producer._door, BrokerDoor) == (reply_to is not None)
+    assert isinstance(producer._door, BrokerTransport) == (reply_to is not None)
     assert not is_there(reply_to, url, database)
     assert list(elsewhere.iterdir()) == [], "no server was started for a program that needs none"
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from orderwright.domain.work import Step
+from orderwright.domain.process.runs import Step
 from tests.e2e.program import Program, order_line
 from tests.e2e.strangers import INTAKE, amqp_stranger
 from tests.faults import rabbitmq

@@ -36,20 +36,23 @@ ROOT = Path(__file__).parents[2]
 START_S = 60.0
 PRELOADED = (
     *(
-        "orderwright.workers.cli.commands",
-        "orderwright.workers.bootstrap",
-        "orderwright.workers.intake.submit",
-        "orderwright.workers.intake.accept",
+        "orderwright.entrypoints.cli.registry",
+        "orderwright.entrypoints.bootstrap",
+        "orderwright.application.intake.submit",
+        "orderwright.application.intake.accept",
         "orderwright.workers.intake.consumer",
     ),
     *(
-        "orderwright.workers.simulator.server",
-        "orderwright.workers.deciding.work_list",
-        "orderwright.workers.doctor",
+        "orderwright.infrastructure.simulator.server",
+        "orderwright.application.engine.job_queue_repair",
+        "orderwright.application.doctor",
         "orderwright.infrastructure.postgres.projections",
     ),
-    *("orderwright.infrastructure.postgres.projections.rebuild", "orderwright.infrastructure.messaging.amqp_wire"),
-    *("orderwright.infrastructure.messaging.pgmq_wire", "rich.progress", "tests.checker.watch"),
+    *(
+        "orderwright.infrastructure.postgres.projections.rebuild",
+        "orderwright.infrastructure.messaging.amqp_connection",
+    ),
+    *("orderwright.infrastructure.messaging.pgmq_connection", "rich.progress", "tests.checker.watch"),
 )
 
 
@@ -249,7 +252,7 @@ def main() -> None:
 
         sys.argv = wanted["argv"]
         sys.exit(watch())
-    from orderwright.workers.cli import main as run
+    from orderwright.entrypoints.cli import main as run
 
     run()
 

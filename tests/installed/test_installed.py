@@ -47,7 +47,7 @@ def test_the_wheel_holds_one_package_with_all_its_data(wheel: Path) -> None:
     assert {name.split("/")[0] for name in found} == {"orderwright", "zz_orderwright_former_names.pth"}
     data = {
         f"orderwright/{path.relative_to(ROOT)}"
-        for folder in ("domain", "infrastructure", "workers", "migrations")
+        for folder in ("domain", "application", "infrastructure", "workers", "entrypoints", "migrations")
         for path in (ROOT / folder).rglob("*")
         if path.suffix in {".sql", ".json", ".jsonl"}
     }

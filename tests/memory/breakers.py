@@ -1,4 +1,4 @@
-"""The breakers of the fleet in memory: `domain.breaker.Board`."""
+"""The breakers of the fleet in memory: `application.breakers.model.BreakerStore`."""
 
 import threading
 from collections import Counter
@@ -6,8 +6,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 
-from orderwright.domain.breaker import Breaker, Changed, Transition
-from orderwright.domain.work import Step
+from orderwright.application.breakers.model import Breaker, Changed, Transition
+from orderwright.domain.process.runs import Step
 
 _LEAST_SLOTS = 3
 _REMEMBERED_S = 3600
@@ -27,12 +27,12 @@ class MemoryBreakers:
         self._calls: Counter[tuple[str, int]] = Counter()
 
     def read(self) -> tuple[datetime, Mapping[str, Breaker]]:
-        """See `domain.breaker.Board.read`."""
+        """See `application.breakers.model.BreakerStore.read`."""
         with self._lock:
             return self._clock(), dict(self._breakers)
 
     def change(self, after: Breaker, changes: Sequence[Changed], *, process: str) -> bool:
-        """See `domain.breaker.Board.change`."""
+        """See `application.breakers.model.BreakerStore.change`."""
         name = after.dependency
         with self._lock:
             current = self._breakers.get(name)
@@ -54,12 +54,12 @@ class MemoryBreakers:
             return True
 
     def count(self, calls: Mapping[tuple[str, int], int], *, slot_s: float) -> None:
-        """See `domain.breaker.Board.count`."""
+        """See `application.breakers.model.BreakerStore.count`."""
         with self._lock:
             self._calls.update(calls)
 
     def normal_rate(self, dependency: str, *, slot_s: float) -> float:
-        """See `domain.breaker.Board.normal_rate`."""
+        """See `application.breakers.model.BreakerStore.normal_rate`."""
         this = int(self._clock().timestamp() // slot_s)
         with self._lock:
             seen = sorted(
@@ -72,10 +72,10 @@ class MemoryBreakers:
         return seen[(len(seen) - 1) // 2] / slot_s
 
     def waiting(self, steps: Sequence[Step], limit: int) -> int:
-        """See `domain.breaker.Board.waiting`."""
+        """See `application.breakers.model.BreakerStore.waiting`."""
         return min(self._waiting(steps, limit), limit)
 
     def transitions(self, dependency: str | None = None, limit: int = 100) -> Sequence[Transition]:
-        """See `domain.breaker.Board.transitions`."""
+        """See `application.breakers.model.BreakerStore.transitions`."""
         with self._lock:
             return [one for one in reversed(self._transitions) if dependency in (None, one.dependency)][:limit]

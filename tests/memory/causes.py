@@ -1,6 +1,6 @@
 """What makes two dead letters cases of one cause: the class of the error and its words without what varies from case to case.
 
-The twin of `letter_cause`, `letter_words` and `letter_group` in `sql_functions/`; one test compares the two.
+The twin of `letter_cause`, `letter_words` and `letter_group` in `migrations/functions/`; one test compares the two.
 """
 
 import hashlib

@@ -7,7 +7,7 @@ refuse.
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 
-from orderwright.domain.ports import NO_STREAM, Meta, RecordedEvent
+from orderwright.application.ports.store import NO_STREAM, Meta, RecordedEvent
 from tests.memory.changes import Changes
 
 

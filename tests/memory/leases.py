@@ -11,9 +11,9 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from itertools import count
 
+from orderwright.application.ports.leases import Grant, LeaseLost, LeaseRow
+from orderwright.application.ports.store import Holder
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.lease import Grant, LeaseLost, LeaseRow
-from orderwright.domain.ports import Holder
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -25,7 +25,7 @@ class _Held:
 
 
 class MemoryLeases:
-    """`domain.lease.LeaseTable`. Thread-safe."""
+    """`application.ports.leases.LeaseTable`. Thread-safe."""
 
     def __init__(self, clock: Callable[[], datetime]) -> None:
         self._clock = clock
@@ -35,14 +35,14 @@ class MemoryLeases:
         self._held: dict[str, _Held] = {}
 
     def enter(self, name: str, time: timedelta) -> Holder:
-        """See `domain.lease.LeaseTable.enter`."""
+        """See `application.ports.leases.LeaseTable.enter`."""
         with self._lock:
             number = next(self._numbers)
             self._holders[number] = name, self._clock() + time
             return Holder(id=number, epoch=next(self._numbers))
 
     def take(self, name: str, holder: Holder, time: timedelta, *, outside: bool = False) -> Grant | None:
-        """See `domain.lease.LeaseTable.take`."""
+        """See `application.ports.leases.LeaseTable.take`."""
         with self._lock:
             if holder.id not in self._holders:
                 raise StoreUnavailable("this holder is none any more")
@@ -53,7 +53,7 @@ class MemoryLeases:
             return grant
 
     def renew(self, holder: Holder, time: timedelta) -> frozenset[int] | None:
-        """See `domain.lease.LeaseTable.renew`."""
+        """See `application.ports.leases.LeaseTable.renew`."""
         with self._lock:
             now = self._clock()
             name, expires_at = self._holders.get(holder.id, ("", now))
@@ -65,7 +65,7 @@ class MemoryLeases:
             return frozenset(one.grant.epoch for one in kept)
 
     def is_lit(self, holder: Holder) -> bool:
-        """See `domain.lease.LeaseTable.is_lit`."""
+        """See `application.ports.leases.LeaseTable.is_lit`."""
         return holder.id in self._holders
 
     @contextmanager
@@ -75,14 +75,14 @@ class MemoryLeases:
             yield
 
     def guard(self, transaction: object, grant: Grant) -> None:
-        """See `domain.lease.LeaseTable.guard`."""
+        """See `application.ports.leases.LeaseTable.guard`."""
         with self._lock:
             held = self._held.get(grant.name)
             if held is None or held.grant != grant or held.expires_at <= self._clock():
                 raise LeaseLost(grant.name, grant.epoch)
 
     def release(self, grant: Grant) -> bool:
-        """See `domain.lease.LeaseTable.release`."""
+        """See `application.ports.leases.LeaseTable.release`."""
         with self._lock:
             held = self._held.get(grant.name)
             if held is None or held.grant != grant:
@@ -91,18 +91,18 @@ class MemoryLeases:
             return True
 
     def leave(self, holder: Holder) -> None:
-        """See `domain.lease.LeaseTable.leave`."""
+        """See `application.ports.leases.LeaseTable.leave`."""
         with self._lock:
             self._held = {name: one for name, one in self._held.items() if one.grant.holder != holder.id}
             self.forget(holder)
 
     def forget(self, holder: Holder) -> None:
-        """See `domain.lease.LeaseTable.forget`."""
+        """See `application.ports.leases.LeaseTable.forget`."""
         with self._lock:
             self._holders.pop(holder.id, None)
 
     def rows(self) -> Sequence[LeaseRow]:
-        """See `domain.lease.LeaseTable.rows`."""
+        """See `application.ports.leases.LeaseTable.rows`."""
         with self._lock:
             return [self._row(self._held[name]) for name in sorted(self._held)]
 

@@ -5,8 +5,8 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime
 
-from orderwright.domain.review import BODY_LIMIT, Letter, LetterState, Message, Note
-from orderwright.domain.work import RunKey, RunRow
+from orderwright.application.ports.dead_letters import BODY_LIMIT, DeadLetterRecord, DeadLetterState, Message, Note
+from orderwright.domain.process.runs import RunKey, RunRow
 from tests.memory.causes import cause_of, group_of
 from tests.memory.changes import Changes
 
@@ -17,13 +17,13 @@ class LetterTable:
     def __init__(self, changes: Changes, clock: Callable[[], datetime]) -> None:
         self._changes = changes
         self._clock = clock
-        self._rows: dict[int, Letter] = {}
+        self._rows: dict[int, DeadLetterRecord] = {}
         self._copies: dict[int, str] = {}
 
-    def all(self) -> list[Letter]:
+    def all(self) -> list[DeadLetterRecord]:
         return list(self._rows.values())
 
-    def get(self, ids: Iterable[int]) -> list[Letter]:
+    def get(self, ids: Iterable[int]) -> list[DeadLetterRecord]:
         return [self._rows[one] for one in sorted(set(ids)) if one in self._rows]
 
     def run_died(self, row: RunRow, reason: str, first_tried_at: datetime | None) -> None:
@@ -37,8 +37,8 @@ class LetterTable:
     def run_is_not_wanted(self, key: RunKey) -> None:
         """The order went another way: nobody has to decide about its letter any more."""
         for letter in self.all():
-            if letter.run == key and letter.state is LetterState.OPEN:
-                self._put(replace(letter, state=LetterState.OBSOLETE))
+            if letter.run == key and letter.state is DeadLetterState.OPEN:
+                self._put(replace(letter, state=DeadLetterState.OBSOLETE))
 
     def keep(self, message: Message) -> int:
         identity = (message.origin, message.message_id, message.sha256)
@@ -60,11 +60,11 @@ class LetterTable:
                 replace(letter, state=note.state, noted_by=note.by, noted_reason=note.reason, noted_at=self._clock())
             )
 
-    def copy(self, original: Letter, body: bytes, sha256: str, note: Note) -> int:
+    def copy(self, original: DeadLetterRecord, body: bytes, sha256: str, note: Note) -> int:
         copy = replace(
             self._rows[original.id],
             id=self._next_id(),
-            state=LetterState.OPEN,
+            state=DeadLetterState.OPEN,
             body=body,
             size=len(body),
             sha256=sha256,
@@ -78,13 +78,13 @@ class LetterTable:
             noted_at=self._clock(),
         )
         known = next((one for one in self._rows.values() if _identity(one) == _identity(copy)), None)
-        self._put(replace(known, state=LetterState.OPEN) if known else copy)
+        self._put(replace(known, state=DeadLetterState.OPEN) if known else copy)
         return known.id if known else copy.id
 
-    def _die_again(self, letter: Letter, reason: str, *, attempts: int) -> None:
+    def _die_again(self, letter: DeadLetterRecord, reason: str, *, attempts: int) -> None:
         again = replace(
             letter,
-            state=LetterState.OPEN,
+            state=DeadLetterState.OPEN,
             attempts=attempts,
             deaths=letter.deaths + 1,
             reason=reason,
@@ -94,7 +94,7 @@ class LetterTable:
         )
         self._put(again)
 
-    def _message(self, message: Message) -> Letter:
+    def _message(self, message: Message) -> DeadLetterRecord:
         return replace(
             self._new(message.reason[:2000], None, message.origin),
             message_id=message.message_id,
@@ -104,11 +104,11 @@ class LetterTable:
             headers=dict(message.headers),
         )
 
-    def _new(self, reason: str, run: RunKey | None, origin: str = "") -> Letter:
+    def _new(self, reason: str, run: RunKey | None, origin: str = "") -> DeadLetterRecord:
         now = self._clock()
-        return Letter(
+        return DeadLetterRecord(
             id=self._next_id(),
-            state=LetterState.OPEN,
+            state=DeadLetterState.OPEN,
             run=run,
             attempts=0,
             deaths=1,
@@ -126,7 +126,7 @@ class LetterTable:
     def _next_id(self) -> int:
         return len(self._rows) + 1
 
-    def _put(self, letter: Letter) -> None:
+    def _put(self, letter: DeadLetterRecord) -> None:
         before = self._rows.get(letter.id)
         if before is None:
             self._changes.note(lambda: self._rows.pop(letter.id))
@@ -135,5 +135,5 @@ class LetterTable:
         self._rows[letter.id] = letter
 
 
-def _identity(letter: Letter) -> tuple[str, str, str]:
+def _identity(letter: DeadLetterRecord) -> tuple[str, str, str]:
     return letter.origin, letter.message_id, letter.sha256

@@ -1,4 +1,4 @@
-"""The settings that change while the program runs, in memory: `domain.configuration.SettingsStore`."""
+"""The settings that change while the program runs, in memory: `application.ports.settings_store.SettingsStore`."""
 
 import json
 import threading
@@ -7,7 +7,7 @@ from copy import deepcopy
 from datetime import datetime
 from time import monotonic
 
-from orderwright.domain.configuration import Change, Revision, StaleVersion, Value, document
+from orderwright.application.ports.settings_store import Change, Revision, StaleVersion, Value, document
 
 
 class MemorySettings:
@@ -21,12 +21,12 @@ class MemorySettings:
         self._closed = False
 
     def read(self) -> Revision:
-        """See `domain.configuration.SettingsStore.read`."""
+        """See `application.ports.settings_store.SettingsStore.read`."""
         with self._changed:
             return self._revision(len(self._changes))
 
     def change(self, expected: int, values: Mapping[str, Value], *, who: str, why: str, request: str) -> Revision:
-        """See `domain.configuration.SettingsStore.change`."""
+        """See `application.ports.settings_store.SettingsStore.change`."""
         copy = json.loads(document(values, who=who, why=why, request=request))
         with self._changed:
             if request in self._requests:
@@ -40,13 +40,13 @@ class MemorySettings:
             return self._revision(found + 1)
 
     def history(self, *, limit: int = 50, before: int | None = None) -> Sequence[Change]:
-        """See `domain.configuration.SettingsStore.history`."""
+        """See `application.ports.settings_store.SettingsStore.history`."""
         with self._changed:
             older = self._changes if before is None else self._changes[: max(0, before - 1)]
             return deepcopy(older[::-1][:limit])
 
     def wait(self, after: int, timeout_s: float) -> Revision | None:
-        """See `domain.configuration.SettingsStore.wait`."""
+        """See `application.ports.settings_store.SettingsStore.wait`."""
         until = monotonic() + timeout_s
         with self._changed:
             while len(self._changes) <= after and not self._closed:
@@ -55,7 +55,7 @@ class MemorySettings:
             return self._revision(len(self._changes)) if len(self._changes) > after else None
 
     def close(self) -> None:
-        """See `domain.configuration.SettingsStore.close`."""
+        """See `application.ports.settings_store.SettingsStore.close`."""
         with self._changed:
             self._closed = True
             self._changed.notify_all()

@@ -1,10 +1,10 @@
-"""`domain.ports.StockStore` in memory."""
+"""`application.ports.store.StockStore` in memory."""
 
 from collections.abc import Callable, Mapping, Sequence
 
-from orderwright.domain.ports import RecordedEvent
+from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain.stock import Stock, StockEvent
-from orderwright.infrastructure import stock_state
+from orderwright.infrastructure.serialization import stock_snapshot
 
 
 class MemoryStock:
@@ -15,20 +15,22 @@ class MemoryStock:
         self._snapshots: dict[str, tuple[bytes, int]] = {}
 
     def snapshots(self, streams: Sequence[str]) -> Mapping[str, tuple[Stock, int]]:
-        """See `domain.ports.StockStore.snapshots`."""
+        """See `application.ports.store.StockStore.snapshots`."""
         found = {stream: self._snapshots[stream] for stream in streams if stream in self._snapshots}
         return {
-            stream: (stock_state.decode(state), version)
+            stream: (stock_snapshot.decode(state), version)
             for stream, (state, version) in found.items()
             if self._read({stream: version - 1})
         }
 
     def keep(self, stocks: Mapping[str, tuple[Stock, int]]) -> None:
-        """See `domain.ports.StockStore.keep`."""
-        self._snapshots |= {stream: (stock_state.encode(stock), version) for stream, (stock, version) in stocks.items()}
+        """See `application.ports.store.StockStore.keep`."""
+        self._snapshots |= {
+            stream: (stock_snapshot.encode(stock), version) for stream, (stock, version) in stocks.items()
+        }
 
     def events(self, after: Mapping[str, int], most: int) -> Mapping[str, Sequence[StockEvent]]:
-        """See `domain.ports.StockStore.events`."""
+        """See `application.ports.store.StockStore.events`."""
         found: dict[str, list[StockEvent]] = {}
         for recorded in self._read(after):
             if recorded.version <= after[recorded.stream] + most:

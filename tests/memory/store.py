@@ -1,6 +1,6 @@
 """The event store and the work list in memory, in one object because they change in one transaction.
 
-It keeps the promises of `domain.ports` with one lock: whoever holds it sees everything and nobody else anything, so consistency keys need no
+It keeps the promises of `application.ports.store` with one lock: whoever holds it sees everything and nobody else anything, so consistency keys need no
 locks of their own and the low-water mark is the last position. A transaction holds the lock until its end; a thread that waits inside one
 for another thread of the same store waits in vain.
 """
@@ -10,10 +10,10 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import datetime
 
+from orderwright.application.ports.store import AppendRequest, AppendResult, Holder, RecordedEvent
+from orderwright.application.support.randomness import chance
 from orderwright.domain.errors import Poison
-from orderwright.domain.ports import Holder, RecordedEvent, Unit, Verdict
-from orderwright.infrastructure import codec
-from orderwright.infrastructure.chance import chance
+from orderwright.infrastructure.serialization import codec
 from tests.memory.changes import Changes
 from tests.memory.event_log import EventLog
 from tests.memory.stock import MemoryStock
@@ -25,7 +25,7 @@ _NUL = re.compile(rb"(?<!\\)(?:\\\\)*\\u0000")  # the escape itself, not a text 
 
 
 class MemoryStore(MemoryWorkList):
-    """`domain.ports.EventStore` and `domain.ports.WorkList`. Thread-safe."""
+    """`application.ports.store.EventStore` and `application.ports.store.WorkList`. Thread-safe."""
 
     def __init__(self, clock: Callable[[], datetime], random: Callable[[], float] = chance.random) -> None:
         changes = Changes()
@@ -33,8 +33,8 @@ class MemoryStore(MemoryWorkList):
         self._log = EventLog(changes, clock)
         self.stock = MemoryStock(self.read)
 
-    def append(self, units: Sequence[Unit], *, holder: Holder | None = None) -> Sequence[Verdict]:
-        """See `domain.ports.EventStore.append`."""
+    def append(self, units: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
+        """See `application.ports.store.EventStore.append`."""
         _refuse_what_no_database_takes(units, holder)
         facts = Facts(version=self._log.version, is_done=self._log.is_done, is_ours=self._work.is_ours)
         with self._changes.block():
@@ -52,40 +52,40 @@ class MemoryStore(MemoryWorkList):
             yield MemoryTransaction(self)
 
     def read(self, streams: Mapping[str, int]) -> Sequence[RecordedEvent]:
-        """See `domain.ports.Reader.read`."""
+        """See `application.ports.store.Reader.read`."""
         with self._changes.block():
             return self._log.read(streams)
 
     def read_orders(self, order_ids: Sequence[str]) -> Sequence[RecordedEvent]:
-        """See `domain.ports.Reader.read_orders`."""
+        """See `application.ports.store.Reader.read_orders`."""
         with self._changes.block():
             return self._log.read_orders(order_ids)
 
     def read_all(
         self, *, after: int, up_to: int | None = None, limit: int = 1000, category: str | None = None
     ) -> Sequence[RecordedEvent]:
-        """See `domain.ports.Reader.read_all`."""
+        """See `application.ports.store.Reader.read_all`."""
         with self._changes.block():
             return self._log.read_all(after, up_to, limit, category)
 
     def low_water_mark(self) -> int:
-        """See `domain.ports.Reader.low_water_mark`."""
+        """See `application.ports.store.Reader.low_water_mark`."""
         with self._changes.block():
             return self._log.last_position()
 
     def head(self) -> int:
-        """See `domain.ports.Reader.head`."""
+        """See `application.ports.store.Reader.head`."""
         return self.low_water_mark()
 
     def now(self) -> datetime:
-        """See `domain.ports.EventStore.now`."""
+        """See `application.ports.store.EventStore.now`."""
         return self._clock()
 
     def close(self) -> None:
         """Runs that were not released become orphans at once."""
         self.forget_all()
 
-    def _write(self, unit: Unit) -> None:
+    def _write(self, unit: AppendRequest) -> None:
         for stream, event in unit.events:
             self._log.append(stream, event, unit.meta)
         if not unit.settled:
@@ -93,7 +93,7 @@ class MemoryStore(MemoryWorkList):
 
 
 class MemoryTransaction:
-    """`domain.ports.Transaction`; the store's one lock is held already."""
+    """`application.ports.store.Transaction`; the store's one lock is held already."""
 
     def __init__(self, store: MemoryStore) -> None:
         self._store = store
@@ -107,12 +107,12 @@ class MemoryTransaction:
         """As the store's `read`, with what this transaction appended."""
         return self._store.read(streams)
 
-    def append(self, units: Sequence[Unit], *, holder: Holder | None = None) -> Sequence[Verdict]:
+    def append(self, units: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
         """As the store's `append`, kept or taken back with the transaction."""
         return self._store.append(units, holder=holder)
 
 
-def _refuse_what_no_database_takes(units: Sequence[Unit], holder: Holder | None) -> None:
+def _refuse_what_no_database_takes(units: Sequence[AppendRequest], holder: Holder | None) -> None:
     for unit in units:
         if unit.carried and holder is None:
             raise ValueError("who carries runs on must say who he is")

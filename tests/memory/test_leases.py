@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import pytest
 
-from orderwright.domain.lease import Grant
+from orderwright.application.ports.leases import Grant
 from tests.contracts import leases
 from tests.contracts.leases import Write
 from tests.contracts.stores import Advance

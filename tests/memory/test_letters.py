@@ -2,7 +2,7 @@
 
 import pytest
 
-from orderwright.domain.review import Letters
+from orderwright.application.ports.dead_letters import Letters
 from tests.contracts.letters import LettersContract
 from tests.contracts.stores import Advance
 from tests.memory.clock import Clock

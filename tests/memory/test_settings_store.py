@@ -4,7 +4,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from orderwright.domain.configuration import SettingsStore
+from orderwright.application.ports.settings_store import SettingsStore
 from tests.contracts import settings
 from tests.contracts.settings_machine import run_settings_machine
 from tests.memory.settings_store import MemorySettings

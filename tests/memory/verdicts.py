@@ -8,9 +8,9 @@ once; its repeat belongs to no group.
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from orderwright.domain.ports import Settled, Unit, Verdict, repeats_among
+from orderwright.application.ports.store import AppendRequest, AppendResult, RunDisposition, repeats_among
 
-APPENDED = Verdict(outcome="appended")
+APPENDED = AppendResult(outcome="appended")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -19,10 +19,10 @@ class Facts:
 
     version: Callable[[str], int]
     is_done: Callable[[str], bool]
-    is_ours: Callable[[Settled], bool]
+    is_ours: Callable[[RunDisposition], bool]
 
 
-def judge(units: Sequence[Unit], facts: Facts) -> list[Verdict]:
+def judge(units: Sequence[AppendRequest], facts: Facts) -> list[AppendResult]:
     """One verdict a unit. Fences come first: a run that is not ours forbids everything, whatever the versions are."""
     repeats = repeats_among(units)
     firsts = [(place, unit) for place, unit in enumerate(units) if place not in repeats]
@@ -30,35 +30,35 @@ def judge(units: Sequence[Unit], facts: Facts) -> list[Verdict]:
     verdicts = {place: _judge_alone(unit, written, facts) for place, unit in firsts}
     _refuse_groups(firsts, verdicts)
     for place, first in repeats.items():
-        verdicts[place] = Verdict(outcome="repeated") if verdicts[first] == APPENDED else verdicts[first]
+        verdicts[place] = AppendResult(outcome="repeated") if verdicts[first] == APPENDED else verdicts[first]
     return [verdicts[place] for place in range(len(units))]
 
 
-def _judge_alone(unit: Unit, written: dict[str, int], facts: Facts) -> Verdict:
+def _judge_alone(unit: AppendRequest, written: dict[str, int], facts: Facts) -> AppendResult:
     """The verdict if nobody else is refused; adds to `written` the versions after this unit."""
     stale = [
-        Verdict(outcome="conflict", stream=stream, expected=expected, current=current)
+        AppendResult(outcome="conflict", stream=stream, expected=expected, current=current)
         for stream, expected in unit.expected.items()
         if (current := written.get(stream, facts.version(stream))) != expected
     ]
     for stream, _ in unit.events:
         written[stream] = written.get(stream, unit.expected[stream]) + 1
     if not all(map(facts.is_ours, unit.settled)):
-        return Verdict(outcome="fenced")
+        return AppendResult(outcome="fenced")
     if not unit.settled and facts.is_done(unit.meta.command_id):
-        return Verdict(outcome="repeated")
+        return AppendResult(outcome="repeated")
     return stale[0] if stale else APPENDED
 
 
-def _refuse_groups(units: Sequence[tuple[int, Unit]], verdicts: dict[int, Verdict]) -> None:
+def _refuse_groups(units: Sequence[tuple[int, AppendRequest]], verdicts: dict[int, AppendResult]) -> None:
     groups = _groups(units)
     refused = {groups[place] for place, verdict in verdicts.items() if verdict != APPENDED}
     for place, verdict in verdicts.items():
         if verdict == APPENDED and groups[place] in refused:
-            verdicts[place] = Verdict(outcome="conflict")
+            verdicts[place] = AppendResult(outcome="conflict")
 
 
-def _groups(units: Sequence[tuple[int, Unit]]) -> dict[int, int]:
+def _groups(units: Sequence[tuple[int, AppendRequest]]) -> dict[int, int]:
     """A number for each unit, the same for units that build on one another, directly or by way of others."""
     groups: dict[int, int] = {}
     writer: dict[str, int] = {}

@@ -5,10 +5,10 @@ from datetime import datetime, timedelta
 from functools import partial
 from itertools import count
 
-from orderwright.domain.partitions import Portion
-from orderwright.domain.ports import Holder
-from orderwright.domain.review import dead_letter
-from orderwright.domain.work import DeadLetter, Run, RunKey, RunRow, Step, Want
+from orderwright.application.ports.dead_letters import dead_letter
+from orderwright.application.ports.partitions import PartitionSet
+from orderwright.application.ports.store import Holder
+from orderwright.domain.process.runs import DeadLetter, DesiredRun, Run, RunKey, RunRow, Step
 from tests.memory.changes import Changes
 from tests.memory.letter_table import LetterTable
 from tests.memory.work_table import WorkTable
@@ -17,7 +17,7 @@ KEEP_HOLDERS = timedelta(hours=1)
 
 
 class MemoryWorkList:
-    """The part of the store that implements `domain.ports.WorkList`."""
+    """The part of the store that implements `application.ports.store.WorkList`."""
 
     def __init__(self, changes: Changes, clock: Callable[[], datetime], random: Callable[[], float]) -> None:
         self._clock = clock
@@ -30,48 +30,50 @@ class MemoryWorkList:
         self._random = random
 
     def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: Holder) -> Sequence[Run]:
-        """See `domain.ports.WorkList.claim`."""
+        """See `application.ports.store.WorkList.claim`."""
         with self._changes.block():
             rows = [row for order_id in dict.fromkeys(order_ids) for row in self._work.rows(order_id)]
             return self._work.claim(self._work.due(rows, steps), holder)
 
     def claim_due(self, limit: int, steps: Sequence[Step], holder: Holder) -> Sequence[Run]:
-        """See `domain.ports.WorkList.claim_due`."""
+        """See `application.ports.store.WorkList.claim_due`."""
         with self._changes.block():
             return self._work.claim(self._work.overdue(limit, steps), holder)
 
     def claim_oldest(self, limit: int, steps: Sequence[Step], holder: Holder) -> Sequence[Run]:
-        """See `domain.ports.WorkList.claim_oldest`."""
+        """See `application.ports.store.WorkList.claim_oldest`."""
         with self._changes.block():
             rows = sorted(self._work.due(self._work.rows(), steps), key=lambda row: row.wake_at)
             return self._work.claim(rows[:limit], holder)
 
     def claim_suspect(self, steps: Sequence[Step], holder: Holder) -> Run | None:
-        """See `domain.ports.WorkList.claim_suspect`."""
+        """See `application.ports.store.WorkList.claim_suspect`."""
         with self._changes.block():
             rows = sorted(self._work.suspects(steps), key=lambda row: row.due_at)
             return next(iter(self._work.claim(rows[:1], holder)), None)
 
     def suspects_wait(self, steps: Sequence[Step], patience: timedelta) -> bool:
-        """See `domain.ports.WorkList.suspects_wait`."""
+        """See `application.ports.store.WorkList.suspects_wait`."""
         with self._changes.block():
             long_ago = self._clock() - patience
             return any(row.due_at <= long_ago for row in self._work.suspects(steps))
 
     def forgive(self, steps: Sequence[Step], since: datetime) -> int:
-        """See `domain.ports.WorkList.forgive`."""
+        """See `application.ports.store.WorkList.forgive`."""
         with self._changes.block():
             rows = [row for row in self._work.rows() if row.state != "dead" and row.key.step in steps]
             return sum(self._work.forgive(row, since) for row in rows)
 
     def overlook(self, steps: Sequence[Step], began: datetime, ended: datetime) -> int:
-        """See `domain.ports.WorkList.overlook`."""
+        """See `application.ports.store.WorkList.overlook`."""
         with self._changes.block():
             rows = [row for row in self._work.rows() if row.state != "dead" and row.key.step in steps]
             return sum(self._work.overlook(row, began, ended) for row in rows)
 
-    def wake(self, limit: int, steps: Sequence[Step], *, portion: Portion | None = None) -> Sequence[tuple[Step, str]]:
-        """See `domain.ports.WorkList.wake`."""
+    def wake(
+        self, limit: int, steps: Sequence[Step], *, portion: PartitionSet | None = None
+    ) -> Sequence[tuple[Step, str]]:
+        """See `application.ports.store.WorkList.wake`."""
         with self._changes.block():
             rows = self._work.overdue(limit, steps, portion)
             for row in rows:
@@ -79,7 +81,7 @@ class MemoryWorkList:
             return [(row.key.step, row.key.order_id) for row in rows]
 
     def orphans(self, *, thorough: bool = False) -> int:
-        """See `domain.ports.WorkList.orphans`. Here every look is thorough."""
+        """See `application.ports.store.WorkList.orphans`. Here every look is thorough."""
         del thorough
         with self._changes.block():
             now = self._clock()
@@ -91,14 +93,14 @@ class MemoryWorkList:
             return len(lost)
 
     def register(self, name: str, lease: timedelta) -> Holder:
-        """See `domain.ports.WorkList.register`."""
+        """See `application.ports.store.WorkList.register`."""
         with self._changes.block():
             holder = Holder(id=next(self._holder_ids), epoch=self._next_epoch())
             self._leases[holder.id] = self._clock() + lease
             return holder
 
     def renew(self, holder: Holder, lease: timedelta) -> bool:
-        """See `domain.ports.WorkList.renew`."""
+        """See `application.ports.store.WorkList.renew`."""
         with self._changes.block():
             now = self._clock()
             if self._leases.get(holder.id, now) <= now:
@@ -107,13 +109,13 @@ class MemoryWorkList:
             return True
 
     def release(self, holder: Holder) -> int:
-        """See `domain.ports.WorkList.release`."""
+        """See `application.ports.store.WorkList.release`."""
         with self._changes.block():
             self._leases.pop(holder.id, None)
             return self._set_free(lambda row: row.holder == holder.id, keep_attempt=False)
 
     def excuse(self, former: Holder) -> int:
-        """See `domain.ports.WorkList.excuse`."""
+        """See `application.ports.store.WorkList.excuse`."""
         with self._changes.block():
             return self.release(former) + self._work.excuse(former.id)
 
@@ -155,7 +157,7 @@ class MemoryWorkList:
         with self._changes.block():
             return [dead_letter(letter) for letter in self.letters.all()]
 
-    def want(self, wants: Iterable[Want]) -> int:
+    def want(self, wants: Iterable[DesiredRun]) -> int:
         """Insert the rows that are missing, as `work rebuild` does; returns how many were."""
         with self._changes.block():
             return sum(self._work.want(want) for want in wants)

@@ -10,9 +10,9 @@ from datetime import datetime, timedelta
 from itertools import chain
 from typing import TypeVar
 
-from orderwright.domain.partitions import Portion, partition_of
-from orderwright.domain.ports import Holder, Settled, Unit
-from orderwright.domain.work import Run, RunKey, RunRow, Step, Want
+from orderwright.application.ports.partitions import PartitionSet, partition_of
+from orderwright.application.ports.store import AppendRequest, Holder, RunDisposition
+from orderwright.domain.process.runs import DesiredRun, Run, RunKey, RunRow, Step
 from tests.memory.changes import Changes
 from tests.memory.letter_table import LetterTable
 
@@ -42,12 +42,12 @@ class WorkTable:
         orders = self._orders.values() if order_id is None else [self._orders.get(order_id, {})]
         return (row for order in list(orders) for row in list(order.values()))
 
-    def is_ours(self, settled: Settled) -> bool:
+    def is_ours(self, settled: RunDisposition) -> bool:
         """Whether the run is still claimed under the epoch of who settles it."""
         row = self._row(settled.key)
         return row is not None and row.state == "running" and row.epoch == settled.epoch
 
-    def change(self, units: Sequence[Unit], holder: Holder | None) -> None:
+    def change(self, units: Sequence[AppendRequest], holder: Holder | None) -> None:
         """What the accepted units do, in this order: settle, drop, revive, want, hasten."""
         for settled in chain.from_iterable(unit.settled for unit in units):
             self._settle(settled)
@@ -69,7 +69,7 @@ class WorkTable:
         """The suspects of these steps that are ready and due."""
         return [row for row in self._ready(self.rows(), steps) if row.crashes >= SUSPECT]
 
-    def overdue(self, limit: int, steps: Sequence[Step], portion: Portion | None = None) -> list[RunRow]:
+    def overdue(self, limit: int, steps: Sequence[Step], portion: PartitionSet | None = None) -> list[RunRow]:
         """The due rows that somebody should have announced or claimed by now, the longest waiting first."""
         now = self._clock()
         waiting = [row for row in self.due(self.rows(), steps) if row.wake_at <= now and _is_in(row, portion, now)]
@@ -87,7 +87,7 @@ class WorkTable:
             runs.append(run)
         return runs
 
-    def want(self, want: Want, *, carrier: Holder | None = None, grace: timedelta = timedelta(0)) -> bool:
+    def want(self, want: DesiredRun, *, carrier: Holder | None = None, grace: timedelta = timedelta(0)) -> bool:
         """Insert the run if it is missing; claimed at once for who carries it on. Tells whether it was missing."""
         if self._row(want.key) is not None:
             return False
@@ -142,7 +142,7 @@ class WorkTable:
         now = self._clock()
         return [row for row in rows if row.state == "ready" and row.due_at <= now and row.key.step in steps]
 
-    def _settle(self, settled: Settled) -> None:
+    def _settle(self, settled: RunDisposition) -> None:
         row = self._row(settled.key)
         if row is None or settled.state == "running":
             return
@@ -226,7 +226,7 @@ class WorkTable:
             self._changes.note(lambda: self._first_tried.update({key: tried}))
 
 
-def _is_in(row: RunRow, portion: Portion | None, now: datetime) -> bool:
+def _is_in(row: RunRow, portion: PartitionSet | None, now: datetime) -> bool:
     if portion is None or row.wake_at <= now - portion.patience:
         return True
     return partition_of(row.key.order_id, portion.partitions) in portion.mine

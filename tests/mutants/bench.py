@@ -13,7 +13,7 @@ from threading import Lock
 import kombu
 import psycopg
 
-from orderwright.domain.work import Step
+from orderwright.domain.process.runs import Step
 from tests.checker.judging import judge
 from tests.checker.sources import record
 from tests.checker.verdict import Verdict
@@ -25,7 +25,7 @@ from tests.servers.rabbitmq import RabbitNode, find_server_script
 
 SHOWN = 6
 ON_RABBITMQ = {"queue_gone"}
-IN_THE_DATABASE = "sql_functions"
+IN_THE_DATABASE = "migrations/functions"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -145,7 +145,7 @@ class Bench:
 
 
 def _texts(mutant: Mutant, *, in_database: bool) -> dict[Path, str]:
-    return {path: text for path, text in mutant.texts().items() if (path.parts[0] == IN_THE_DATABASE) is in_database}
+    return {path: text for path, text in mutant.texts().items() if path.is_relative_to(IN_THE_DATABASE) is in_database}
 
 
 @contextmanager

@@ -3,10 +3,10 @@
 from tests.mutants.patch import Edit, Mutant
 
 WORK_SQL = "infrastructure/postgres/queries/work.sql"
-WORK = "infrastructure/postgres/work.py"
-APPEND = "sql_functions/append_units.sql"
-CLAIMS = "sql_functions/claim_runs.sql"
-LOCKS = "sql_functions/lock_keys.sql"
+WORK = "infrastructure/postgres/job_queue.py"
+APPEND = "migrations/functions/append_units.sql"
+CLAIMS = "migrations/functions/claim_runs.sql"
+LOCKS = "migrations/functions/lock_keys.sql"
 
 
 def _mutant(name: str, bug: str, run: str, caught_by: str, *edits: Edit) -> Mutant:
@@ -67,7 +67,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M8", "messages are published without `mandatory`", "queue_gone", "K18 K35"),
         Edit(
-            "infrastructure/messaging/wire.py",
+            "infrastructure/messaging/connection.py",
             "routing_key=message.queue, mandatory=is_queue)",
             "routing_key=message.queue)",
         ),
@@ -83,7 +83,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M10", "what cannot be decoded is acknowledged and dropped", "unreadable", "K21 K22"),
         Edit(
-            "infrastructure/messaging/session.py",
+            "infrastructure/messaging/consumer_session.py",
             "            self._handlers.on_unreadable(inbound, reason)",
             "            inbound.settle()",
         ),
@@ -106,7 +106,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M12", "a cancellation does not release the goods", "cancelled", "K13 K14"),
         Edit(
-            "domain/steps/ends.py",
+            "domain/process/steps/termination.py",
             "                changes += on_stock(context, stream, stocks.Release(fulfillment_id=identity))",
             "                pass",
         ),
@@ -114,12 +114,12 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M13", "stock is checked outside the lock", "scarce", "K13"),
         Edit(
-            "workers/deciding/stock_memory.py",
+            "application/engine/stock_cache.py",
             "if old := [stream for stream in set(streams)",
             "if old := [stream for stream in set()",
         ),
         Edit(
-            "workers/deciding/stock_memory.py",
+            "application/engine/stock_cache.py",
             "versions):\n            self._ledgers[recorded.stream].apply(recorded.event)",
             "versions):\n            self._ledgers[recorded.stream].version += 1",
         ),
@@ -149,19 +149,19 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M16", "every process has a breaker of its own", "outage", "K25"),
         Edit(
-            "workers/breakers/fleet.py",
+            "application/breakers/fleet.py",
             "            self._look()\n",
             "            self._look() if self._time[0] == NEVER else None\n",
         ),
         Edit(
-            "workers/breakers/fleet.py",
+            "application/breakers/fleet.py",
             "not self._board.change(after, changes, process=self._process):",
             "self._board.change(after, changes, process=self._process) is None:",
         ),
     ),
     _mutant(
         *("M17", "a dead letter is kept without its bytes", "unreadable", "K21"),
-        Edit("workers/keeper.py", "        body=inbound.body[:BODY_LIMIT],", '        body=b"",'),
+        Edit("workers/dead_letter_consumer.py", "        body=inbound.body[:BODY_LIMIT],", '        body=b"",'),
     ),
     _mutant(
         *("M18", "leases expire by the clock of whoever looks", "hasty_relay", "K24"),
@@ -175,7 +175,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M19", "money is stored as a float", "rough", "K6 K37"),
         Edit(
-            "infrastructure/postgres/rows.py",
+            "infrastructure/postgres/event_rows.py",
             "name, schema, data = codec.encode(event)",
             "name, schema, data = codec.encode(event)\n"
             "            if name == 'Captured':\n"
@@ -189,7 +189,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M21", "an order is stored with its names in plain text", "cancelled", "K38"),
         Edit(
-            "infrastructure/intake/placing.py",
+            "application/submission/to_event.py",
             "person=key.seal_person(person) if key else unsealed(person),",
             "person=unsealed(person),",
         ),
@@ -197,7 +197,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M22", "orders are sealed with keys that nobody has stored", "cancelled", "K39"),
         Edit(
-            "infrastructure/sealing/safe.py",
+            "infrastructure/encryption/key_store.py",
             "rows = {**rows, **self._table.add(missing)}",
             "rows = {**rows, **{row.lookup: row for row in missing}}",
         ),
@@ -205,7 +205,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M23", "a parcel whose money was refused counts as paid", "unpaid", "K10"),
         Edit(
-            "domain/payment_state.py",
+            "domain/payment/state.py",
             "return fulfillment_id in self.captured or fulfillment_id in self.settled",
             "return fulfillment_id in {*self.captured, *self.settled, *self.capture_failed}",
         ),
@@ -213,7 +213,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M24", "a refund is begun again under a new key after a time-out", "given_back", "K40"),
         Edit(
-            "domain/steps/refunds.py",
+            "domain/process/steps/refunds.py",
             "key=intent(changes, asked.key if asked else None),",
             "key=intent(changes, f'{asked.key}:{context.now.timestamp()}' if asked else None),",
         ),
@@ -221,7 +221,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M25", "a promised refund reserves nothing", "given_back", "K40"),
         Edit(
-            "domain/payment_state.py",
+            "domain/payment/state.py",
             "return self.captured[fulfillment_id].amount - promised",
             "return self.captured[fulfillment_id].amount",
         ),
@@ -229,16 +229,16 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M26", "an answer that is pending counts as a success", "given_back", "K10 K40"),
         Edit(
-            "domain/steps/__init__.py",
-            "return Turn(again_after=min(max(answer.after, _SOONEST), _LATEST))",
+            "domain/process/steps/__init__.py",
+            "return StepResult(again_after=min(max(answer.after, _SOONEST), _LATEST))",
             "return by_hand(view, run.key, True, answer.reference, context)",
         ),
     ),
     _mutant(
         *("M27", "a cancellation does not wait for the warehouse's word", "sent_by_a_warehouse", "K41"),
-        Edit("domain/process.py", "any(f.open or _must_stand_down(view, f) for f in", "any(f.open for f in"),
+        Edit("domain/process/manager.py", "any(f.open or _must_stand_down(view, f) for f in", "any(f.open for f in"),
         Edit(
-            "domain/process.py",
+            "domain/process/manager.py",
             "    if _must_stand_down(view, parcel):\n        return _want(view, Step.STAND_DOWN",
             "    if view.order.holds:\n        return _want(view, Step.STAND_DOWN",
         ),
@@ -246,7 +246,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M28", "a warehouse is asked for a parcel under a new key at every attempt", "sent_by_a_warehouse", "K41"),
         Edit(
-            "domain/steps/picking.py",
+            "domain/process/steps/picking.py",
             "        key=intent(changes, parcel.open_key),\n        fulfillment_id",
             "        key=intent(changes, f'{parcel.open_key}:{context.now.timestamp()}'),\n        fulfillment_id",
         ),
@@ -254,7 +254,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M29", "goods that are not on the shelf stay in stock", "sent_by_a_warehouse", "K13"),
         Edit(
-            "domain/steps/picking.py",
+            "domain/process/steps/picking.py",
             "        changes += on_stock(context, stream, gone)",
             "        del gone",
         ),
@@ -262,7 +262,7 @@ MUTANTS: tuple[Mutant, ...] = (
     _mutant(
         *("M30", "a second parcel leaves on an authorization that was captured once", "spent", "K8 K35"),
         Edit(
-            "domain/steps/money.py",
+            "domain/process/steps/payments.py",
             "    if payment.remainder() > 0 and payment.drawn_on and (",
             "    if not payment and (",
         ),

@@ -15,8 +15,8 @@ from typing import Any
 
 
 def main() -> None:
-    import orderwright.workers.bootstrap  # noqa: F401 - what every command needs, before the fork
-    from orderwright.workers.cli import commands  # noqa: F401 - as above
+    import orderwright.entrypoints.bootstrap  # noqa: F401 - what every command needs, before the fork
+    from orderwright.entrypoints.cli import registry  # noqa: F401 - as above
 
     running: dict[int, str] = {}
     rest = b""
@@ -67,7 +67,7 @@ def _child(order: dict[str, Any]) -> int:
         time.time = lambda: true_time() + skew_s
     code = 1
     try:
-        from orderwright.workers.cli import main as command
+        from orderwright.entrypoints.cli import main as command
 
         command()
         code = 0

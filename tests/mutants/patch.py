@@ -5,7 +5,15 @@ from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
-FOLDERS = ("domain", "infrastructure", "workers", "migrations", "src")  # the last links to the others
+FOLDERS = (
+    "domain",
+    "application",
+    "infrastructure",
+    "workers",
+    "entrypoints",
+    "migrations",
+    "src",
+)  # the last links to the others
 
 
 class Gone(Exception):

@@ -26,12 +26,12 @@ def test_a_bug_can_be_seeded_and_leaves_code_that_runs(mutant: Mutant) -> None:
 
 
 def test_no_bug_is_seeded_into_a_migration() -> None:
-    """A later one that makes the function anew would mend it. The files of `sql_functions` say what runs."""
-    assert [edit for mutant in MUTANTS for edit in mutant.edits if edit.path.startswith("migrations")] == []
+    """A later one that makes the function anew would mend it. The files of `migrations/functions` say what runs."""
+    assert [edit for mutant in MUTANTS for edit in mutant.edits if Path(edit.path).parent.name == "migrations"] == []
 
 
 @pytest.mark.parametrize(
-    "mutant", [one for one in MUTANTS if "sql_functions" in str(one.edits)], ids=lambda one: one.name
+    "mutant", [one for one in MUTANTS if "migrations/functions" in str(one.edits)], ids=lambda one: one.name
 )
 def test_a_function_with_a_bug_takes_the_place_of_the_right_one(
     mutant: Mutant, postgres_server: PostgresServer, tmp_path: Path
@@ -39,7 +39,7 @@ def test_a_function_with_a_bug_takes_the_place_of_the_right_one(
     right, wrong = (_functions(Bench(postgres_server, tmp_path, None), one) for one in (None, mutant))
     assert right.keys() == wrong.keys()
     assert {name for name in right if right[name] != wrong[name]} == {
-        Path(edit.path).stem for edit in mutant.edits if edit.path.startswith("sql_functions")
+        Path(edit.path).stem for edit in mutant.edits if edit.path.startswith("migrations/functions")
     }
 
 

@@ -13,7 +13,7 @@ from random import Random
 import psycopg
 import pytest
 
-from orderwright.domain.work import Step
+from orderwright.domain.process.runs import Step
 from orderwright.infrastructure.embedded.account import choose_account
 from orderwright.infrastructure.embedded.binaries import find_binaries
 from orderwright.infrastructure.messaging.broker import connect as connect_broker

@@ -9,9 +9,9 @@ import psycopg
 import pytest
 from psycopg.conninfo import make_conninfo
 
+from orderwright.application.ports.messaging import Outbound
+from orderwright.application.ports.store import Holder
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.messaging import Outbound
-from orderwright.domain.ports import Holder
 from orderwright.infrastructure.messaging.broker import connect as connect_broker
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.postgres import migrate

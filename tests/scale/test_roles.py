@@ -12,16 +12,16 @@ from psycopg import sql
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from orderwright.domain.errors import Misconfigured
+from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.postgres import grants, migrate
 from orderwright.infrastructure.postgres.diagnosis import Diagnosis
 from orderwright.infrastructure.postgres.projections import PostgresRebuild, verify
 from orderwright.infrastructure.postgres.store import PostgresStore
-from orderwright.infrastructure.sealing.safe import Safe
 from orderwright.workers.projector.replay import Replay
+from tests.application.projections.histories import company, store_events
 from tests.e2e.program import Program, order_file
+from tests.infrastructure.postgres.projections.read_side import catch_up, execute, row_versions
 from tests.infrastructure.postgres.stores import safe_of
-from tests.infrastructure.projections.histories import company, store_events
-from tests.infrastructure.projections.read_side import catch_up, execute, row_versions
 from tests.servers.simulator import Simulator
 from tests.waiting import await_that
 
@@ -145,7 +145,7 @@ def test_without_a_role_for_the_keys_of_people_the_writer_has_them(logins: Login
 
 
 @contextmanager
-def _safe(dsn: str) -> Iterator[Safe]:
+def _safe(dsn: str) -> Iterator[EnvelopeKeyStore]:
     store = PostgresStore(dsn)
     yield safe_of(store)
     store.close()

@@ -9,12 +9,12 @@ import pytest
 from psycopg.conninfo import make_conninfo
 from structlog.testing import capture_logs
 
+from orderwright.application.support.secret_files import FileText
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.infrastructure import plain
+from orderwright.infrastructure import tls_warning
 from orderwright.infrastructure.embedded.account import choose_account
 from orderwright.infrastructure.embedded.binaries import Binaries, inspect
 from orderwright.infrastructure.postgres.database import Database, connect, readable
-from orderwright.infrastructure.secret_files import FileText
 from tests.faults.postgres import Cluster
 from tests.servers.certificates import Certificates, find_openssl
 
@@ -107,7 +107,7 @@ def _user(database: Database) -> str:
     ],
 )
 def test_an_unprotected_way_to_another_machine_is_said_loudly_and_once(dsn: str, *, loud: bool) -> None:
-    plain._warn.cache_clear()
+    tls_warning._warn.cache_clear()
     with capture_logs() as logs:
         readable(dsn)
         readable(dsn)

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.infrastructure import json_documents, secret_files, text_files
+from orderwright.application.submission import errors, parse, schema
+from orderwright.application.support import json_documents, secret_files, text_files
 from orderwright.infrastructure.gateways import classify, connection
-from orderwright.infrastructure.intake import parse, refusal, submission
-from orderwright.infrastructure.messaging import frames
+from orderwright.infrastructure.messaging import wakeup_codec
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from tests.e2e.program import Program
 
@@ -30,7 +30,7 @@ def test_sql_is_never_put_together_from_text() -> None:
     lint = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["tool"]["ruff"]["lint"]
     assert lint["select"] == ["ALL"]
     assert not {"S", "S6", "S608"} & set(lint["ignore"])
-    for folder in ("domain", "infrastructure", "workers", "migrations"):
+    for folder in ("domain", "application", "infrastructure", "workers", "entrypoints", "migrations"):
         assert not {"S", "S608"} & set(lint.get("per-file-ignores", {}).get(f"{folder}/**", []))
         for path in (ROOT / folder).rglob("*.py"):
             assert "S608" not in path.read_text(encoding="utf-8"), path
@@ -39,10 +39,10 @@ def test_sql_is_never_put_together_from_text() -> None:
 @pytest.mark.parametrize(
     ("door", "limits"),
     [
-        ("an order's document", [parse.MAX_BYTES, parse.MAX_VALUES, submission.MAX_LINES]),
-        ("quantity of a line", [submission.MAX_QUANTITY]),
-        ("refusal of one document", [refusal.MAX_ERRORS]),
-        ("a wake-up frame", [frames.MAX_BYTES, frames.MAX_ORDERS]),
+        ("an order's document", [parse.MAX_BYTES, parse.MAX_VALUES, schema.MAX_LINES]),
+        ("quantity of a line", [schema.MAX_QUANTITY]),
+        ("refusal of one document", [errors.MAX_ERRORS]),
+        ("a wake-up frame", [wakeup_codec.MAX_BYTES, wakeup_codec.MAX_ORDERS]),
         ("a broker message", [BrokerSettings(url="memory://").body_limit]),
         ("an answer of a gateway", [connection.MAX_HEAD, connection.MAX_BODY]),
         ("`Retry-After` of a gateway", [int(classify.MAX_RETRY_AFTER_S)]),

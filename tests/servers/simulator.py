@@ -86,7 +86,7 @@ class Simulator:
         port_file.unlink(missing_ok=True)
         with (self.folder / "simulator.log").open("ab") as log:
             self.process = subprocess.Popen(
-                [sys.executable, "-m", "orderwright.workers.simulator", *self._arguments(port, port_file)],
+                [sys.executable, "-m", "orderwright.infrastructure.simulator", *self._arguments(port, port_file)],
                 cwd=ROOT,
                 stdin=subprocess.DEVNULL,
                 stdout=log,

@@ -19,8 +19,8 @@ from urllib.request import Request, urlopen
 import pytest
 import stripe
 
-from orderwright.workers.simulator.stripe.memory import Reply
-from orderwright.workers.simulator.stripe.server import StripeServer
+from orderwright.infrastructure.simulator.stripe.idempotency import Reply
+from orderwright.infrastructure.simulator.stripe.server import StripeServer
 
 SECRET_KEY = "sk_test_of_nobody"
 WEBHOOK_SECRET = "whsec_of_nobody"

@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from random import Random
 from typing import Protocol
 
+from orderwright.application.ports.messaging import Outbound
 from orderwright.domain.errors import BrokerUnavailable
-from orderwright.domain.messaging import Outbound
-from orderwright.infrastructure.messaging.frames import decode_frame
+from orderwright.infrastructure.messaging.wakeup_codec import decode_wakeups
 from tests.simulation.agenda import Agenda
 from tests.simulation.trace import Trace
 
@@ -46,7 +46,7 @@ class Bus:
         self._waiting: dict[Message, None] = {}
 
     def publish(self, messages: Sequence[Outbound]) -> None:
-        """See `domain.messaging.Publisher`."""
+        """See `application.ports.messaging.Publisher`."""
         if self.away:
             raise BrokerUnavailable("the broker is away")
         for message in messages:
@@ -101,7 +101,7 @@ class Bus:
         self._chance.shuffle(takers)
         for taker in takers:
             message.taken_by = taker.name
-            if taker.take(decode_frame(message.body).orders, lambda: self._settle(message)):
+            if taker.take(decode_wakeups(message.body).orders, lambda: self._settle(message)):
                 return
         message.taken_by = ""
         self._send(message, NOBODY_S)

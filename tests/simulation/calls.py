@@ -7,10 +7,10 @@ asks, over the worker's own unreliable connection.
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
+from orderwright.application.engine.order_runner import Call
 from orderwright.domain.errors import Unavailable
 from orderwright.domain.outside import Answer, Request
-from orderwright.domain.work import DEPENDENCY, Run
-from orderwright.workers.deciding.turns import Call
+from orderwright.domain.process.runs import DEPENDENCY, Run
 from orderwright.workers.step_worker.calls import CallThreads
 from tests.memory.breakers import MemoryBreakers
 from tests.simulation.database import Connection, Killed

@@ -3,8 +3,8 @@
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from orderwright.workers.deciding import refunds
-from orderwright.workers.deciding.changes import collect
+from orderwright.application.commands import refunds
+from orderwright.application.commands.order_changes import collect
 
 if TYPE_CHECKING:
     from tests.simulation.world import World

@@ -12,9 +12,9 @@ from operator import attrgetter
 from random import Random
 from typing import Any, Protocol, TypeVar
 
+from orderwright.application.ports.store import AppendRequest, AppendResult, Holder, Transaction
 from orderwright.domain.errors import OrderwrightError, StoreUnavailable
-from orderwright.domain.ports import Holder, Transaction, Unit, Verdict
-from orderwright.domain.work import Run
+from orderwright.domain.process.runs import Run
 from tests.memory.store import MemoryStore
 from tests.simulation.agenda import Agenda
 from tests.simulation.trace import Trace
@@ -42,9 +42,9 @@ class Watched(MemoryStore):
 
     def __init__(self, clock: Callable[[], datetime], random: Callable[[], float]) -> None:
         super().__init__(clock, random)
-        self.judged: list[tuple[Unit, Verdict]] = []
+        self.judged: list[tuple[AppendRequest, AppendResult]] = []
 
-    def append(self, units: Sequence[Unit], *, holder: Holder | None = None) -> Sequence[Verdict]:
+    def append(self, units: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
         verdicts = super().append(units, holder=holder)
         self.judged += zip(units, verdicts, strict=True)
         return verdicts

@@ -7,11 +7,11 @@ from typing import Any, Literal
 
 from msgspec import structs
 
+from orderwright.application.breakers.fleet import FleetBreakers
 from orderwright.domain import process
 from orderwright.domain.payment import Payment
-from orderwright.domain.work import Step, Want
-from orderwright.infrastructure.gateways.outside import OutsideWorld
-from orderwright.workers.breakers.fleet import FleetBreakers
+from orderwright.domain.process.runs import DesiredRun, Step
+from orderwright.infrastructure.gateways.router import GatewayRouter
 from orderwright.workers.step_worker.calls import CallThreads
 from tests.memory import store
 from tests.memory.event_log import EventLog
@@ -46,7 +46,7 @@ def _key_for_every_attempt(ask: Any) -> Any:
 
 
 def _no_inquiry(call: Any) -> Any:
-    def blindly(self: OutsideWorld, request: Any, **_: Any) -> Any:
+    def blindly(self: GatewayRouter, request: Any, **_: Any) -> Any:
         return call(self, request, inquire_first=False)
 
     return blindly
@@ -54,7 +54,7 @@ def _no_inquiry(call: Any) -> Any:
 
 def _without(*steps: Step) -> Callable[[Any], Any]:
     def change(wants: Any) -> Any:
-        def fewer(*arguments: Any) -> frozenset[Want]:
+        def fewer(*arguments: Any) -> frozenset[DesiredRun]:
             return frozenset(want for want in wants(*arguments) if want.key.step not in steps)
 
         return fewer
@@ -82,7 +82,7 @@ MUTATIONS: Mapping[str, Mutation] = {
         frozenset({"freeze", "store slow", "commit comes late", "others in between"}),
     ),
     "act without asking what became of it": Mutation(
-        ((OutsideWorld, "call", _no_inquiry),),
+        ((GatewayRouter, "call", _no_inquiry),),
         frozenset({"answer lost", "outside away", "store away", "kill"}),
         SHORT_WINDOW_S,
     ),

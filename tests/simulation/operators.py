@@ -7,22 +7,22 @@ from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from orderwright.application.dead_letters import DeadLetterManager
+from orderwright.application.dead_letters.decision import Operator
+from orderwright.application.dead_letters.message_decisions import Messages
+from orderwright.application.ports.dead_letters import DeadLetterRecord, Filter
 from orderwright.domain import outside
 from orderwright.domain.errors import KeyExpired
-from orderwright.domain.review import Filter, Letter
-from orderwright.domain.steps.conclusion import is_payment
-from orderwright.domain.work import RunKey, Step
+from orderwright.domain.process.runs import RunKey, Step
+from orderwright.domain.process.steps.manual_resolution import is_payment
 from orderwright.infrastructure.messaging.wakeups import WakeUps
-from orderwright.workers.review import Review
-from orderwright.workers.review.messages import Messages
-from orderwright.workers.review.plan import Person
 from tests.memory.dead_letters import MemoryDeadLetters
 from tests.simulation.database import Connection
 
 if TYPE_CHECKING:
     from tests.simulation.world import World
 
-ANN = Person(by="ann", reason="mended")
+ANN = Operator(by="ann", reason="mended")
 REFERENCES = {
     outside.PaymentAuthorized: "reference",
     outside.PaymentCaptured: "reference",
@@ -57,7 +57,7 @@ class Operators:
         self._world = world
         connection = Connection(world.database, world.people)
         self._letters = MemoryDeadLetters(world.database.store)
-        self._review = Review(
+        self._review = DeadLetterManager(
             store=connection,
             letters=FlakyLetters(self._letters, connection),
             publisher=world.bus,  # type: ignore[arg-type]
@@ -67,7 +67,7 @@ class Operators:
             messages=Messages(queues=frozenset(), judge=lambda _: ""),
         )
 
-    def letters(self) -> Sequence[Letter]:
+    def letters(self) -> Sequence[DeadLetterRecord]:
         """All there are."""
         return self._letters.page(Filter(), limit=1000)
 
@@ -77,7 +77,7 @@ class Operators:
             if letter.run is not None and letter.state == "open":
                 self._world.people.persist(f"decides about {letter.run}", partial(self._decide, letter))
 
-    def _decide(self, letter: Letter) -> None:
+    def _decide(self, letter: DeadLetterRecord) -> None:
         run = letter.run
         assert run is not None
         if letter.reason.startswith(KeyExpired.__name__):

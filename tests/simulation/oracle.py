@@ -7,9 +7,9 @@ that agree with the parcels they were given for. What must hold at the end is in
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 
+from orderwright.application.ports.store import AppendRequest, AppendResult, RecordedEvent
 from orderwright.domain.errors import Poison, Unavailable
-from orderwright.domain.ports import RecordedEvent, Unit, Verdict
-from orderwright.domain.work import Run, RunKey
+from orderwright.domain.process.runs import Run, RunKey
 from tests.simulation import ledger, stock_ledger
 from tests.simulation.database import Database
 from tests.simulation.ledger import Order, Wrong
@@ -98,7 +98,7 @@ class Oracle:
         except Wrong as wrong:
             self.find(stream, f"{name} (version {recorded.version}): {wrong}")
 
-    def _judge(self, unit: Unit, verdict: Verdict) -> None:
+    def _judge(self, unit: AppendRequest, verdict: AppendResult) -> None:
         """An accepted unit was written by whoever had the last claim on its runs."""
         if verdict.outcome != "appended":
             return

@@ -13,7 +13,7 @@ from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Poison, RateLimited, Unavailable
 from orderwright.domain.personal import opened
 from orderwright.domain.values import Money
-from orderwright.infrastructure.gateways.outside import OutsideWorld
+from orderwright.infrastructure.gateways.router import GatewayRouter
 from tests.simulation.agenda import Agenda
 from tests.simulation.books import Authorization, Books, Capture, Label, Refund, Remembered
 from tests.simulation.chance import draw
@@ -44,9 +44,9 @@ class Outside:
     def now(self) -> float:
         return self._agenda.now
 
-    def ports(self) -> OutsideWorld:
+    def ports(self) -> GatewayRouter:
         """The services as the program sees them."""
-        return OutsideWorld(
+        return GatewayRouter(
             risk=Risk(self), payments=Gateway(self), carrier=Carrier(self), mail=Mail(self), warehouse=Warehouse(self)
         )
 

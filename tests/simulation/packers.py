@@ -6,7 +6,7 @@ A parcel leaves by their hands first. Until they have told, its order may be hel
 from random import Random
 from typing import TYPE_CHECKING
 
-from orderwright.workers.deciding import parcels
+from orderwright.application.commands import parcels
 from tests.simulation.books import Label
 
 if TYPE_CHECKING:

@@ -7,6 +7,9 @@ from collections.abc import Callable
 from random import Random
 from typing import TYPE_CHECKING, Any
 
+from orderwright.application.commands.handler import CommandHandler, Decision, Report, cancel, hold, release
+from orderwright.application.intake.accept import Accepted, AlreadyKnown, Intake, Refused
+from orderwright.application.submission.schema import OrderSubmission
 from orderwright.domain.errors import (
     BrokerUnavailable,
     CommandRefused,
@@ -16,10 +19,7 @@ from orderwright.domain.errors import (
 )
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.stock import Adjust, Receive
-from orderwright.infrastructure.intake.submission import OrderSubmission
 from orderwright.infrastructure.messaging.wakeups import WakeUps
-from orderwright.workers.deciding.handle import Decision, Handler, Report, cancel, hold, release
-from orderwright.workers.intake.accept import Accepted, AlreadyKnown, Intake, Refused
 from tests.simulation.chance import stream
 from tests.simulation.database import Connection, Killed
 
@@ -69,7 +69,7 @@ class People:
         connection: Any = Connection(world.database, self)
         wakeups = WakeUps(world.bus)  # type: ignore[arg-type]
         self._store = connection
-        self.handler = Handler(store=connection, announce=world.quietly(wakeups.announce), policy=world.policy)
+        self.handler = CommandHandler(store=connection, announce=world.quietly(wakeups.announce), policy=world.policy)
         clock = lambda: world.agenda.lived  # noqa: E731
         self._intake = Intake(connection, wakeups.announce, world.policy, safe=world.safe, clock=clock)
         self._commands = 0

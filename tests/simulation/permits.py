@@ -7,7 +7,7 @@ store, or was frozen, goes by what it knew. So runs in which that can happen are
 from collections import Counter
 from collections.abc import Callable
 
-from orderwright.domain.breaker import State
+from orderwright.application.breakers.model import State
 from tests.memory.breakers import MemoryBreakers
 from tests.simulation.shape import Shape
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 import structlog
 
-from orderwright.infrastructure import failpoints
+from orderwright.application.support import failpoints
 from tests.simulation.endings import judge_end
 from tests.simulation.people import SKUS
 from tests.simulation.planned import strike

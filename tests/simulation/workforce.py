@@ -9,19 +9,19 @@ from datetime import timedelta
 from random import Random
 from typing import TYPE_CHECKING
 
+from orderwright.application.breakers.fleet import FleetBreakers
+from orderwright.application.engine.wakeups import patiently
+from orderwright.application.support.backoff import Backoff
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
 from orderwright.domain.outside import Answer
-from orderwright.domain.work import Run
-from orderwright.infrastructure.backoff import Backoff
+from orderwright.domain.process.runs import Run
 from orderwright.infrastructure.messaging.wakeups import WakeUps
-from orderwright.workers.announce import patiently
-from orderwright.workers.breakers.fleet import FleetBreakers
 from orderwright.workers.relay.relay import Relay, RelaySettings
-from orderwright.workers.step_worker.conductor import Conductor
-from orderwright.workers.step_worker.holding import Holding
+from orderwright.workers.step_worker.dependencies import Dependencies
+from orderwright.workers.step_worker.lease import WorkerLease
+from orderwright.workers.step_worker.loop import WorkerLoop
 from orderwright.workers.step_worker.mailbox import Answered, Mailbox, Nudge, WakeUp
 from orderwright.workers.step_worker.settings import WorkerSettings
-from orderwright.workers.step_worker.tools import Tools
 from tests.simulation.calls import Calls, FlakyBoard
 from tests.simulation.database import Connection, Killed
 
@@ -116,7 +116,7 @@ class Worker(Process):
         )
         self.mailbox = Mailbox()
         lost = lambda: self.mailbox.put(Nudge())  # noqa: E731
-        self.holding = Holding(self.connection, self.name, settings.lease, lost, self.monotonic)
+        self.holding = WorkerLease(self.connection, self.name, settings.lease, lost, self.monotonic)
         self.breakers = FleetBreakers(
             FlakyBoard(world.board, self.connection),
             process=f"{self.name}.{self.life}",
@@ -125,7 +125,7 @@ class Worker(Process):
             clock=self.monotonic,
             random=self.chance.random,
         )
-        tools = Tools(
+        tools = Dependencies(
             store=self.connection,
             calls=Calls(self),
             announce=patiently(WakeUps(world.bus).announce, self.monotonic),  # type: ignore[arg-type]
@@ -136,7 +136,7 @@ class Worker(Process):
             clock=self.monotonic,
             random=self.chance.random,
         )
-        self.conductor = Conductor(tools, settings)
+        self.conductor = WorkerLoop(tools, settings)
         self.soon(self.chance.uniform(0, 0.1), "look", self._look, idle=True)
         self.soon(LEASE_S / 3, "renew", self._renew, idle=True)
 

@@ -5,14 +5,14 @@ from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime, timedelta
 from typing import Any, TypeVar
 
+from orderwright.application.engine.retry import RetryPolicy
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.domain.process import Policy
-from orderwright.domain.routing import Warehouse
-from orderwright.domain.work import RunRow, Step
-from orderwright.infrastructure.sealing.master import MasterKeys
-from orderwright.infrastructure.sealing.opening import OpeningWorld
-from orderwright.infrastructure.sealing.safe import Safe
-from orderwright.workers.deciding.retry import RetryPolicy
+from orderwright.domain.process.routing import Warehouse
+from orderwright.domain.process.runs import RunRow, Step
+from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
+from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
+from orderwright.infrastructure.encryption.master_key import MasterKeys
 from tests.memory.breakers import MemoryBreakers
 from tests.memory.person_keys import MemoryPersonKeys
 from tests.simulation.agenda import Agenda
@@ -74,8 +74,8 @@ class World:
         self.bus = Bus(agenda, trace, stream(seed, "bus"), self.strikes)
         self.outside = Outside(agenda, trace, stream(seed, "outside"), self.strikes, self.shape)
         self.outside.find = self.oracle.find
-        self.safe = Safe(MemoryPersonKeys(), MasterKeys([]))
-        self.ports = OpeningWorld(self.outside.ports(), self.safe)
+        self.safe = EnvelopeKeyStore(MemoryPersonKeys(), MasterKeys([]))
+        self.ports = DecryptingGateway(self.outside.ports(), self.safe)
 
     def _build_processes(self) -> None:
         seed = self.shape.seed

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 
 class Deaf:
-    """`workers.bell.Bell`."""
+    """`application.ports.append_listener.AppendListener`."""
 
     def listen(self, heard: Callable[[], None]) -> None:
         """Never calls."""

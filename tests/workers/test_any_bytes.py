@@ -9,13 +9,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from orderwright.application.ports.messaging import Inbound
+from orderwright.application.reconcile.stock_count import read_count
+from orderwright.application.settings.model import load
 from orderwright.domain.errors import CommandRefused, Misconfigured
-from orderwright.domain.messaging import Inbound
 from orderwright.infrastructure.gateways.payments_export import is_table, payments_of
 from orderwright.infrastructure.gateways.statement import pages_of_file
-from orderwright.infrastructure.settings import load
 from orderwright.workers.intake.consumer import INTAKE_QUEUE, open_message
-from orderwright.workers.reconcile.count import read_count
 from tests.corpus import GOOD
 
 MOVED = {

@@ -4,9 +4,9 @@ from contextlib import ExitStack
 
 import pytest
 
+from orderwright.application.settings.model import load
 from orderwright.domain.errors import Misconfigured
-from orderwright.infrastructure.settings import load
-from orderwright.workers.bootstrap.gateway import Gateway
+from orderwright.entrypoints.bootstrap.gateway import Gateway
 from tests.infrastructure.gateways.hostile import Peer, answer, hostile
 
 EMPTY = b'{"movements": [], "next": null}'

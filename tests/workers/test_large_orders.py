@@ -2,16 +2,16 @@
 
 from time import process_time
 
+from orderwright.application.intake.accept import Accepted, Intake
+from orderwright.application.ports.store import AppendRequest, Meta
+from orderwright.application.submission import encode_order, parse_order
+from orderwright.application.submission.schema import MAX_LINES
 from orderwright.domain import stock as stocks
-from orderwright.domain.ports import Meta, Unit
 from orderwright.domain.process import stock_stream
 from orderwright.domain.values import Money
-from orderwright.infrastructure.intake import encode_order, parse_order
-from orderwright.infrastructure.intake.submission import MAX_LINES
-from orderwright.workers.intake.accept import Accepted, Intake
 from tests.corpus import document
 from tests.domain.examples import NOON
-from tests.workers.shop import PostgresShop, drive
+from tests.support.shop import PostgresShop, drive
 
 SMALL = MAX_LINES // 10
 
@@ -21,7 +21,9 @@ def fill(shop: PostgresShop, articles: int) -> None:
     received = stocks.StockReceived(quantity=5, delivery="truck", at=NOON)
     streams = [stock_stream("north", f"ART-{number:05}") for number in range(articles)]
     units = [
-        Unit(lock=stream, expected={stream: 0}, events=[(stream, received)], meta=Meta(command_id=f"truck:{stream}"))
+        AppendRequest(
+            lock=stream, expected={stream: 0}, events=[(stream, received)], meta=Meta(command_id=f"truck:{stream}")
+        )
         for stream in streams
     ]
     for start in range(0, articles, 500):

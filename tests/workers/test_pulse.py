@@ -5,16 +5,16 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, Protocol
 
+from orderwright.application.ports.messaging import Inbound
+from orderwright.application.support.health import HeartbeatPort
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.messaging import Inbound
-from orderwright.workers.health import Pulse
+from orderwright.workers.dead_letter_consumer import DeadLetterConsumer
 from orderwright.workers.intake.consumer import IntakeConsumer
-from orderwright.workers.keeper import Keeper
 from orderwright.workers.projector.projector import Projector
 from orderwright.workers.relay.relay import Relay
+from tests.application.intake.world import Graveyard
+from tests.support.shop import Shop
 from tests.waiting import await_that
-from tests.workers.intake.world import Graveyard
-from tests.workers.shop import Shop
 
 
 class Seen:
@@ -67,7 +67,7 @@ class Role(Protocol):
 
 
 @contextmanager
-def running(make: Callable[[Pulse], Role]) -> Iterator[Seen]:
+def running(make: Callable[[HeartbeatPort], Role]) -> Iterator[Seen]:
     seen = Seen()
     role = make(seen)
     thread = threading.Thread(target=role.run, daemon=True)
@@ -113,7 +113,7 @@ class _Away:
 
 def test_a_keeper_tells_when_its_consumer_last_turned_and_whether_it_is_connected() -> None:
     queue = Queue(connected=False, turned_at=12.5)
-    with running(lambda pulse: Keeper(queue, lambda _message: 1, tidy_every_s=0.01, pulse=pulse)) as seen:
+    with running(lambda pulse: DeadLetterConsumer(queue, lambda _message: 1, tidy_every_s=0.01, pulse=pulse)) as seen:
         await_that(lambda: (False, 12.5) in seen.beats)
         queue.connected = True
         await_that(lambda: (True, 12.5) in seen.beats)

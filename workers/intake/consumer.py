@@ -18,11 +18,9 @@ from typing import Protocol
 
 import structlog
 
-from orderwright.domain.errors import BrokerUnavailable, IntakeClosed, StoreUnavailable
-from orderwright.domain.messaging import INTAKE_QUEUE, Consumer, Inbound
-from orderwright.infrastructure.backoff import Backoff
-from orderwright.infrastructure.failpoints import reach
-from orderwright.infrastructure.intake import (
+from orderwright.application.intake.accept import Outcome, Refused
+from orderwright.application.ports.messaging import INTAKE_QUEUE, Consumer, Inbound
+from orderwright.application.submission import (
     CARD_DATA,
     MAX_BYTES,
     OrderSubmission,
@@ -32,9 +30,11 @@ from orderwright.infrastructure.intake import (
     unreadable,
     without_digits,
 )
-from orderwright.infrastructure.text_files import UnreadableTextError, decoded
-from orderwright.workers.health import Pulse, Silent
-from orderwright.workers.intake.accept import Outcome, Refused
+from orderwright.application.support.backoff import Backoff
+from orderwright.application.support.failpoints import reach
+from orderwright.application.support.health import HeartbeatPort, NullHeartbeat
+from orderwright.application.support.text_files import UnreadableTextError, decoded
+from orderwright.domain.errors import BrokerUnavailable, IntakeClosed, StoreUnavailable
 from orderwright.workers.intake.replies import Replies, can_answer
 
 log = structlog.get_logger()
@@ -98,7 +98,7 @@ class IntakeConsumer:
         dead_letters: DeadLetters,
         *,
         is_open: Callable[[], bool] = lambda: True,
-        pulse: Pulse | None = None,
+        pulse: HeartbeatPort | None = None,
     ) -> None:
         self._consumer = consumer
         self._intake = intake
@@ -108,7 +108,7 @@ class IntakeConsumer:
         self._is_open = is_open
         self._is_paused = False
         self._stop = threading.Event()
-        self._pulse = pulse or Silent()
+        self._pulse = pulse or NullHeartbeat()
 
     def stop(self) -> None:
         """Ask for the end; safe in a signal handler."""

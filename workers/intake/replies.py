@@ -14,11 +14,11 @@ from typing import NamedTuple
 
 import structlog
 
-from orderwright.domain.messaging import OURS, REPLIES, Inbound, Outbound, Publisher
-from orderwright.infrastructure.backoff import Backoff
-from orderwright.infrastructure.failpoints import reach
-from orderwright.workers.intake.accept import Outcome
-from orderwright.workers.intake.outcomes import encode_outcome
+from orderwright.application.intake.accept import Outcome
+from orderwright.application.intake.outcomes import encode_outcome
+from orderwright.application.ports.messaging import OURS, REPLIES, Inbound, Outbound, Publisher
+from orderwright.application.support.backoff import Backoff
+from orderwright.application.support.failpoints import reach
 
 log = structlog.get_logger()
 

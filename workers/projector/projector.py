@@ -2,7 +2,7 @@
 
 Between rounds that found something it rests as long as the round took, at least 10 ms, so the batch grows with the load and the
 projector never takes more than half a core; when there is nothing to do the pause doubles up to 250 ms. When nobody has appended anything
-for a while it sleeps until the bell rings (`workers/bell.py`), a few seconds at most. `wake` ends a pause at once. A lost database costs
+for a while it sleeps until the bell rings (`application/ports/append_listener.py`), a few seconds at most. `wake` ends a pause at once. A lost database costs
 time only: the round was one transaction, and the next one begins with a new connection.
 
 Of several projectors each keeps those partitions of read models up to date whose leases it has, about as many as every other; one that
@@ -18,12 +18,12 @@ from typing import Protocol
 
 import structlog
 
+from orderwright.application.leases.balancer import PartitionBalancer
+from orderwright.application.ports.append_listener import SLEEP_S, AppendListener, NullAppendListener
+from orderwright.application.ports.leases import Grant
+from orderwright.application.support.backoff import Backoff
+from orderwright.application.support.health import HeartbeatPort, NullHeartbeat
 from orderwright.domain.errors import Transient
-from orderwright.domain.lease import Grant
-from orderwright.infrastructure.backoff import Backoff
-from orderwright.workers.bell import SLEEP_S, Bell, NoBell
-from orderwright.workers.health import Pulse, Silent
-from orderwright.workers.leases.shares import Shares
 
 log = structlog.get_logger()
 
@@ -93,19 +93,19 @@ class Projector:
     def __init__(
         self,
         projections: Projections,
-        shares: Shares | None = None,
-        pulse: Pulse | None = None,
-        bell: Bell | None = None,
+        shares: PartitionBalancer | None = None,
+        pulse: HeartbeatPort | None = None,
+        bell: AppendListener | None = None,
     ) -> None:
         self._projections = projections
         self._shares = shares
         self._stopping = False
-        self._bell = bell or NoBell()
+        self._bell = bell or NullAppendListener()
         self._woken: SimpleQueue[None] = SimpleQueue()  # unlike an Event, safe to fill from a signal handler
         self._pause_s = BUSY_S
         self._backoff = Backoff()
         self._failed_at = float("-inf")
-        self._pulse = pulse or Silent()
+        self._pulse = pulse or NullHeartbeat()
 
     def run(self) -> None:
         """Work until told to stop; a round that has begun is finished."""

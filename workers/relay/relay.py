@@ -2,13 +2,13 @@
 
 It announces what is due and was not claimed: retries and timers whose time has come, runs whose first announcement was lost with a
 crash or a wiped broker. It makes the runs of vanished holders ready again. Any number of relays may run; they share out the due work by
-the hash of the order's id, and one of them looks after vanished holders (`workers/relay/share.py`).
+the hash of the order's id, and one of them looks after vanished holders (`workers/relay/assignment.py`).
 
 When a step's queue already holds many frames, its workers are behind and more wake-ups would only pile up: its rows are left for
 later, those of other steps are not. Rows of steps whose breaker is not closed, or that are paused, wait for it.
 
 It looks four times a second while anything is under way or due. Otherwise it sleeps until the next run is due or the bell tells that there is
-something new (`workers/bell.py`), a few seconds at most.
+something new (`application/ports/append_listener.py`), a few seconds at most.
 """
 
 import threading
@@ -19,17 +19,17 @@ from typing import Protocol
 
 import structlog
 
+from orderwright.application.breakers.interfaces import AllClosed, Breakers, without
+from orderwright.application.engine.wakeups import SendWakeUps
+from orderwright.application.ports.append_listener import SLEEP_S, AppendListener, NullAppendListener
+from orderwright.application.ports.store import WorkList
+from orderwright.application.support.backoff import Backoff
+from orderwright.application.support.failpoints import reach
+from orderwright.application.support.health import HeartbeatPort, NullHeartbeat
+from orderwright.application.support.randomness import chance
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
-from orderwright.domain.ports import WorkList
-from orderwright.domain.work import Step
-from orderwright.infrastructure.backoff import Backoff
-from orderwright.infrastructure.chance import chance
-from orderwright.infrastructure.failpoints import reach
-from orderwright.workers.announce import Announce
-from orderwright.workers.bell import SLEEP_S, Bell, NoBell
-from orderwright.workers.breakers.port import AllClosed, Breakers, without
-from orderwright.workers.health import Pulse, Silent
-from orderwright.workers.relay.share import Mine, everything
+from orderwright.domain.process.runs import Step
+from orderwright.workers.relay.assignment import Assignment, everything
 
 log = structlog.get_logger()
 
@@ -63,14 +63,14 @@ class Relay:
     def __init__(  # noqa: PLR0913 - all but three can be left out
         self,
         store: RelayStore,
-        announce: Announce,
+        announce: SendWakeUps,
         backlog: Callable[[str], int | None],
         settings: RelaySettings | None = None,
         *,
         breakers: Breakers | None = None,
-        share: Callable[[], Mine] = everything,
-        bell: Bell | None = None,
-        pulse: Pulse | None = None,
+        share: Callable[[], Assignment] = everything,
+        bell: AppendListener | None = None,
+        pulse: HeartbeatPort | None = None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._store = store
@@ -82,12 +82,12 @@ class Relay:
         self._clock = clock
         self._stopping = False
         self._woken = threading.Event()
-        self._bell = bell or NoBell()
+        self._bell = bell or NullAppendListener()
         self._orphans_at = float("-inf")
         self._tidied_at = float("-inf")
         self._spared_at = float("-inf")
         self.announced = 0
-        self._pulse = pulse or Silent()
+        self._pulse = pulse or NullHeartbeat()
         self._share = share
         self._paused: frozenset[Step] = frozenset()
 
@@ -146,7 +146,7 @@ class Relay:
         self._busy = bool(due) or len(free) < len(open_steps)
         return len(due) == self._settings.limit
 
-    def _sweep(self, mine: Mine) -> None:
+    def _sweep(self, mine: Assignment) -> None:
         """Runs of the vanished; now and then what only a thorough look finds, and rows of holders that are long gone."""
         now, seldom = self._clock(), 0.0 if mine.sweeps else self._settings.spare_every_s
         tidy = now - self._tidied_at >= max(self._settings.tidy_every_s, 12 * seldom)
@@ -160,7 +160,7 @@ class Relay:
             self._tidied_at = now
             self._store.forget_holders()
 
-    def _leaves_it_to_others(self, mine: Mine) -> bool:
+    def _leaves_it_to_others(self, mine: Assignment) -> bool:
         """A relay without a partition only looks now and then whether something was left lying."""
         if not mine.stands_by:
             return False

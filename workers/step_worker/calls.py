@@ -1,4 +1,4 @@
-"""Calls to the outside, made side by side by a bounded number of callers for each dependency (`workers.step_worker.lanes`).
+"""Calls to the outside, made side by side by a bounded number of callers for each dependency (`workers.step_worker.call_pools`).
 
 A slow dependency uses up its own callers and nobody else's (a bulkhead). Answers and errors go to one mailbox as they come; before
 and after each call the breaker is asked and told. A world that answers without waiting (the in-process one) is called on the spot:
@@ -17,14 +17,14 @@ from typing import Protocol
 
 import structlog
 
+from orderwright.application.breakers.interfaces import AllClosed, Gate
+from orderwright.application.engine.order_runner import Call
+from orderwright.application.support.failpoints import reach
+from orderwright.application.support.greenlets import GreenletScheduler
 from orderwright.domain.errors import OutcomeUnknown, StepPaused, Unavailable
 from orderwright.domain.outside import Answer, Request
-from orderwright.domain.work import DEPENDENCY, Run, Step
-from orderwright.infrastructure.failpoints import reach
-from orderwright.infrastructure.strands import Strands
-from orderwright.workers.breakers.port import AllClosed, Gate
-from orderwright.workers.deciding.turns import Call
-from orderwright.workers.step_worker.lanes import Caller, HandedOver, Lane, StrandLane, ThreadLane
+from orderwright.domain.process.runs import DEPENDENCY, Run, Step
+from orderwright.workers.step_worker.call_pools import Caller, CallPool, GreenletCallPool, HandedOver, ThreadCallPool
 
 log = structlog.get_logger()
 
@@ -84,7 +84,7 @@ class CallThreads:
         self._spent_s = 0.0
         self._looked_at = float("-inf")
         self._was_stuck = False
-        self._strands = Strands(fail) if together else None
+        self._strands = GreenletScheduler(fail) if together else None
         self._lanes = {name: self._lane(name, together) for name in sorted(set(DEPENDENCY.values()))}
         self.resize(threads)
 
@@ -139,12 +139,12 @@ class CallThreads:
             self._make(self._left.popleft(), Caller())
             self._spent_s += self._clock() - began
 
-    def _lane(self, dependency: str, together: frozenset[str]) -> Lane:
+    def _lane(self, dependency: str, together: frozenset[str]) -> CallPool:
         if self._strands and dependency in together:
-            return StrandLane(dependency, self._work, self._strands)
-        return ThreadLane(dependency, self._work)
+            return GreenletCallPool(dependency, self._work, self._strands)
+        return ThreadCallPool(dependency, self._work)
 
-    def _work(self, lane: Lane, caller: Caller) -> None:
+    def _work(self, lane: CallPool, caller: Caller) -> None:
         try:
             while (handed_over := lane.next_for(caller)) is not None:
                 self._make(handed_over, caller)
@@ -212,7 +212,7 @@ class CallThreads:
         self._breakers.report(dependency, run, answer if isinstance(answer, Exception) else None, elapsed_s)
         self._deliver(run, answer)
 
-    def _write_off(self, lane: Lane, caller: Caller, now: float) -> None:
+    def _write_off(self, lane: CallPool, caller: Caller, now: float) -> None:
         elapsed_s = now - caller.since
         call = caller.lose(now - self._limit_s)
         if call is None:

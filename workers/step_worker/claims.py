@@ -2,7 +2,7 @@
 
 A frame is acknowledged once the claim of its orders has committed; from then on the rows remember the work. Steps whose dependency
 has all the room that it may have, or whose breaker is not closed, are left out: the rows wait. Of a limited dependency so many
-runs are claimed as the fleet grants, the oldest first. Suspects are another matter (`workers.step_worker.suspects`).
+runs are claimed as the fleet grants, the oldest first. Suspects are another matter (`workers.step_worker.poison_runs`).
 
 A frame that finds no room for a while is let go: its rows remember, and the relay announces them again. Kept longer, a broker
 without an end to its patience (pgmq) would give it out again and again, and take it for one that kills its consumers.
@@ -11,17 +11,17 @@ without an end to its patience (pgmq) would give it out again and again, and tak
 from collections import Counter, deque
 from collections.abc import Callable, Sequence
 
+from orderwright.application.breakers.interfaces import steps_of, without
+from orderwright.application.engine.order_runner import Inputs
+from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.work import Run, Step
-from orderwright.infrastructure.failpoints import reach
-from orderwright.workers.breakers.port import steps_of, without
-from orderwright.workers.deciding.turns import Inputs
-from orderwright.workers.step_worker.desk import Desk
+from orderwright.domain.process.runs import Run, Step
+from orderwright.workers.step_worker.bulkhead import Bulkhead
+from orderwright.workers.step_worker.dependencies import Dependencies
+from orderwright.workers.step_worker.in_flight import InFlightRuns
 from orderwright.workers.step_worker.mailbox import WakeUp
-from orderwright.workers.step_worker.room import Room
+from orderwright.workers.step_worker.poison_runs import SuspectedPoisonRuns
 from orderwright.workers.step_worker.settings import Counters, WorkerSettings
-from orderwright.workers.step_worker.suspects import Suspects
-from orderwright.workers.step_worker.tools import Tools
 
 ASK_AGAIN_S = 0.1
 ASK_IDLE_S = 1.0
@@ -31,12 +31,12 @@ KEEP_FRAMES_S = 10.0
 class Claims:
     """Used by one thread. Whatever raises `StoreUnavailable` may have claimed something that we do not know of."""
 
-    def __init__(self, tools: Tools, settings: WorkerSettings, desk: Desk, counters: Counters) -> None:
+    def __init__(self, tools: Dependencies, settings: WorkerSettings, desk: InFlightRuns, counters: Counters) -> None:
         self._tools = tools
         self._settings = settings
         self._desk = desk
         self._counters = counters
-        self._suspects = Suspects(tools, settings, desk)
+        self._suspects = SuspectedPoisonRuns(tools, settings, desk)
         self._pending: deque[tuple[float, WakeUp]] = deque()  # with the time of arrival
         self._short: set[str] = set()  # dependencies for which there was no room
         self._ask_at: dict[str, float] = {}
@@ -85,8 +85,8 @@ class Claims:
         room.refused = self._short
         return room.take
 
-    def _room(self, inputs: dict[str, Inputs] | None = None) -> Room:
-        return Room(self._desk, self._settings.in_flight, inputs)
+    def _room(self, inputs: dict[str, Inputs] | None = None) -> Bulkhead:
+        return Bulkhead(self._desk, self._settings.in_flight, inputs)
 
     def _places(self) -> int:
         """How many runs may be claimed now: what the next turn can take beside what waits for it, if there is room.

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from queue import Empty, SimpleQueue
 
 from orderwright.domain.outside import Answer
-from orderwright.domain.work import Run
+from orderwright.domain.process.runs import Run
 
 
 @dataclass(frozen=True, slots=True)

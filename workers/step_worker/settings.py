@@ -3,10 +3,10 @@
 from dataclasses import dataclass, field
 from datetime import timedelta
 
+from orderwright.application.engine.retry import Retries, RetryPolicy
 from orderwright.domain.process import Policy
-from orderwright.domain.routing import Warehouse
-from orderwright.domain.work import Step
-from orderwright.workers.deciding.retry import Retries, RetryPolicy
+from orderwright.domain.process.routing import Warehouse
+from orderwright.domain.process.runs import Step
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,6 +1,6 @@
 """The step worker: receive, claim, load, decide, call, append, settle, over batches.
 
-One thread conducts (`workers.step_worker.conductor`). Other threads only fill its mailbox: the consumer, the call threads, the lease. `run`
+One thread conducts (`workers.step_worker.loop`). Other threads only fill its mailbox: the consumer, the call threads, the lease. `run`
 itself waits for the end and watches: a store that does not answer cannot keep a stopping process beyond its grace time, a thread
 that ends by an error ends the process, and so does a round that never ends. Half a worker is worse than none: it would hold runs
 under a lease that goes on being renewed. What such a process leaves behind is taken over, and counted as a crash.
@@ -16,20 +16,20 @@ from dataclasses import asdict
 
 import structlog
 
+from orderwright.application.breakers.interfaces import AllClosed, Breakers, Grants
+from orderwright.application.engine.wakeups import SendWakeUps
+from orderwright.application.support.backoff import Backoff
+from orderwright.application.support.health import HeartbeatPort, NullHeartbeat
 from orderwright.domain.errors import OrderwrightError, StoreUnavailable
 from orderwright.domain.outside import Request
-from orderwright.infrastructure.backoff import Backoff
-from orderwright.workers.announce import Announce
-from orderwright.workers.breakers.port import AllClosed, Breakers, Grants
-from orderwright.workers.health import Pulse, Silent
 from orderwright.workers.step_worker.calls import CallThreads, World
 from orderwright.workers.step_worker.claims import ASK_AGAIN_S
-from orderwright.workers.step_worker.conductor import Conductor
-from orderwright.workers.step_worker.frames import AnyFrames, Frames
-from orderwright.workers.step_worker.holding import Holding
+from orderwright.workers.step_worker.dependencies import Dependencies, WorkerStore
+from orderwright.workers.step_worker.lease import WorkerLease
+from orderwright.workers.step_worker.loop import WorkerLoop
 from orderwright.workers.step_worker.mailbox import Answered, Mailbox, Nudge
 from orderwright.workers.step_worker.settings import Counters, WorkerSettings
-from orderwright.workers.step_worker.tools import Tools, WorkerStore
+from orderwright.workers.step_worker.wakeup_queues import UnfilteredWakeUps, WakeUpSource
 
 log = structlog.get_logger()
 
@@ -56,21 +56,21 @@ class StepWorker:
         self,
         store: WorkerStore,
         world: World,
-        announce: Announce,
+        announce: SendWakeUps,
         settings: WorkerSettings,
         *,
         breakers: Breakers | None = None,
         grants: Grants | None = None,
-        frames: Frames | None = None,
-        pulse: Pulse | None = None,
+        frames: WakeUpSource | None = None,
+        pulse: HeartbeatPort | None = None,
         prepare: Callable[[Iterable[Request]], object] = lambda _requests: None,
         together: frozenset[str] = frozenset(),
     ) -> None:
         breakers = breakers or AllClosed()
         self._grants = grants or breakers
-        self._pulse = pulse or Silent()
+        self._pulse = pulse or NullHeartbeat()
         self.mailbox = Mailbox()
-        self.holding = Holding(store, settings.name, settings.lease, lambda: self.mailbox.put(Nudge()))
+        self.holding = WorkerLease(store, settings.name, settings.lease, lambda: self.mailbox.put(Nudge()))
         self.calls = CallThreads(
             world,
             lambda run, answer: self.mailbox.put(Answered(run, answer)),
@@ -82,7 +82,7 @@ class StepWorker:
             lease=self.holding.in_force,
             together=together,
         )
-        tools = Tools(
+        tools = Dependencies(
             store=store,
             calls=self.calls,
             announce=announce,
@@ -90,10 +90,10 @@ class StepWorker:
             holding=self.holding,
             breakers=breakers,
             grants=self._grants,
-            frames=frames or AnyFrames(),
+            frames=frames or UnfilteredWakeUps(),
             prepare=prepare,
         )
-        self.conductor = Conductor(tools, settings)
+        self.conductor = WorkerLoop(tools, settings)
         self._settings = settings
         self._told = settings
         self._over: Future[bool] = Future()

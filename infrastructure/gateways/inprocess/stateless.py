@@ -36,7 +36,7 @@ from orderwright.domain.outside import (
     VoidPayment,
 )
 from orderwright.domain.values import Money
-from orderwright.infrastructure.gateways.outside import OutsideWorld
+from orderwright.infrastructure.gateways.router import GatewayRouter
 
 _AUTHORIZED_FOR = timedelta(days=7)
 _LABEL = Money(amount=450, currency="EUR")
@@ -45,8 +45,8 @@ _LABEL = Money(amount=450, currency="EUR")
 class StatelessWorld:
     """All services at once."""
 
-    def outside(self) -> OutsideWorld:
-        return OutsideWorld(risk=self, payments=self, carrier=self, mail=self, warehouse=self)
+    def outside(self) -> GatewayRouter:
+        return GatewayRouter(risk=self, payments=self, carrier=self, mail=self, warehouse=self)
 
     def assess(self, request: AssessRisk) -> RiskVerdict:
         return RiskVerdict(decision="approve", score=0)

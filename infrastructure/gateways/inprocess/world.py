@@ -10,7 +10,7 @@ from orderwright.infrastructure.gateways.inprocess.memory import World
 from orderwright.infrastructure.gateways.inprocess.payments import InProcessPaymentGateway
 from orderwright.infrastructure.gateways.inprocess.people import InProcessNotifier, InProcessRiskAssessor
 from orderwright.infrastructure.gateways.inprocess.warehouse import InProcessWarehouse
-from orderwright.infrastructure.gateways.outside import OutsideWorld
+from orderwright.infrastructure.gateways.router import GatewayRouter
 
 
 def _now() -> datetime:
@@ -36,8 +36,8 @@ class InProcessWorld:
     def behaviour(self, behaviour: InProcessBehaviour) -> None:
         self._world.behaviour = behaviour
 
-    def outside(self) -> OutsideWorld:
-        return OutsideWorld(
+    def outside(self) -> GatewayRouter:
+        return GatewayRouter(
             risk=self.risk, payments=self.payments, carrier=self.carrier, mail=self.mail, warehouse=self.warehouse
         )
 

@@ -11,8 +11,8 @@ from email.message import EmailMessage
 from email.policy import SMTP, SMTPUTF8
 from hashlib import sha256
 
-from orderwright.infrastructure.gateways.mail.letters import Letter
-from orderwright.infrastructure.gateways.mail.mailbox import Mailbox, Sender
+from orderwright.infrastructure.gateways.mail.addresses import Mailbox, Sender
+from orderwright.infrastructure.gateways.mail.rendering import RenderedEmail
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -26,7 +26,7 @@ class Message:
     needs_utf8: bool
 
 
-def compose(letter: Letter, *, key: str, sender: Sender, to: Mailbox) -> Message:
+def compose(letter: RenderedEmail, *, key: str, sender: Sender, to: Mailbox) -> Message:
     mark = sha256(key.encode()).hexdigest()[:40]
     needs_utf8 = not to.local_part.isascii()
     mail = EmailMessage(policy=SMTPUTF8 if needs_utf8 else SMTP)

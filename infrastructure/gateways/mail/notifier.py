@@ -12,21 +12,21 @@ from orderwright.domain import keys
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.outside import CustomerNotified, NotifyCustomer, Refused
 from orderwright.domain.personal import opened
-from orderwright.infrastructure.gateways.mail.flaws import flaws
-from orderwright.infrastructure.gateways.mail.letters import ENGLISH, Letters
-from orderwright.infrastructure.gateways.mail.mailbox import Sender, mailbox
-from orderwright.infrastructure.gateways.mail.mailbox import sender as read_sender
+from orderwright.infrastructure.gateways.mail.addresses import Sender, mailbox
+from orderwright.infrastructure.gateways.mail.addresses import sender as read_sender
 from orderwright.infrastructure.gateways.mail.message import compose
-from orderwright.infrastructure.gateways.mail.server import mail_server
-from orderwright.infrastructure.gateways.mail.sessions import Sessions
+from orderwright.infrastructure.gateways.mail.rendering import ENGLISH, EmailRenderer
+from orderwright.infrastructure.gateways.mail.smtp_config import mail_server
+from orderwright.infrastructure.gateways.mail.smtp_pool import Sessions
 from orderwright.infrastructure.gateways.mail.template_files import template_files
-from orderwright.infrastructure.gateways.mail.tracking import TrackingLinks
+from orderwright.infrastructure.gateways.mail.template_validation import flaws
+from orderwright.infrastructure.gateways.mail.tracking_links import TrackingLinks
 
 
 class SmtpNotifier:
     """Safe for use by many threads."""
 
-    def __init__(self, sessions: Sessions, letters: Letters, sender: Sender) -> None:
+    def __init__(self, sessions: Sessions, letters: EmailRenderer, sender: Sender) -> None:
         self._sessions = sessions
         self._letters = letters
         self._sender = sender
@@ -40,7 +40,7 @@ class SmtpNotifier:
             return Refused(code="bad_address")
         customer = (person.bill_to or person.ship_to).name  # a present goes to somebody else
         letter = self._letters.write(
-            request.template, dict(request.facts), order=keys.written(request.order_id), to=customer
+            request.template, dict(request.facts), order=keys.decode_id(request.order_id), to=customer
         )
         message = compose(letter, key=request.key, sender=self._sender, to=to)
         return self._sessions.hand_over(message) or CustomerNotified(message_id=message.message_id)
@@ -76,9 +76,9 @@ def smtp_notifier(  # noqa: PLR0913 - one parameter a setting
     )
 
 
-def _letters(folder: Path | None, *, shop: str, language: str, links: TrackingLinks) -> Letters:
+def _letters(folder: Path | None, *, shop: str, language: str, links: TrackingLinks) -> EmailRenderer:
     templates = template_files(folder)
-    letters = Letters(templates, shop=shop, language=language, links=links)
+    letters = EmailRenderer(templates, shop=shop, language=language, links=links)
     found = (*templates.flaws, *flaws(letters))
     if found:
         raise Misconfigured("letters cannot be written:\n" + "\n".join(map(str, found)))

@@ -11,15 +11,15 @@ from importlib.resources import files
 from importlib.resources.abc import Traversable
 from pathlib import Path
 
-from orderwright.infrastructure.gateways.mail.facts import LETTERS
-from orderwright.infrastructure.gateways.mail.wording import locale
-from orderwright.infrastructure.text_files import UnreadableTextError, decoded
+from orderwright.application.support.text_files import UnreadableTextError, decoded
+from orderwright.infrastructure.gateways.mail.formatting import locale
+from orderwright.infrastructure.gateways.mail.template_context import LETTERS
 
 _KINDS = (".txt", ".html")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Flaw:
+class TemplateProblem:
     """Something in a folder of templates that would spoil a letter; line 0 is the file as a whole."""
 
     file: str
@@ -44,7 +44,7 @@ class TemplateFiles:
     """By their names, such as `de/refunded.txt`, with languages in small letters; and what could not be read."""
 
     files: Mapping[str, TemplateFile]
-    flaws: tuple[Flaw, ...] = ()
+    flaws: tuple[TemplateProblem, ...] = ()
 
 
 def template_files(own: Path | None) -> TemplateFiles:
@@ -52,23 +52,28 @@ def template_files(own: Path | None) -> TemplateFiles:
     if own is None:
         return TemplateFiles(files=_texts(found))
     if not own.is_dir():
-        return TemplateFiles(files=_texts(found), flaws=(Flaw(file=str(own), what="there is no such folder"),))
+        return TemplateFiles(
+            files=_texts(found), flaws=(TemplateProblem(file=str(own), what="there is no such folder"),)
+        )
     theirs = dict(_read(own, is_own=True))
-    flaws = tuple(file for file in theirs.values() if isinstance(file, Flaw))
+    flaws = tuple(file for file in theirs.values() if isinstance(file, TemplateProblem))
     return TemplateFiles(files=_texts({**found, **theirs}), flaws=flaws)
 
 
-def _texts(found: Mapping[str, TemplateFile | Flaw]) -> dict[str, TemplateFile]:
+def _texts(found: Mapping[str, TemplateFile | TemplateProblem]) -> dict[str, TemplateFile]:
     return {name: file for name, file in found.items() if isinstance(file, TemplateFile)}
 
 
-def _read(folder: Traversable, *, is_own: bool) -> Iterator[tuple[str, TemplateFile | Flaw]]:
+def _read(folder: Traversable, *, is_own: bool) -> Iterator[tuple[str, TemplateFile | TemplateProblem]]:
     for entry in _visible(folder):
         if not entry.is_dir():
             if entry.name.endswith(_KINDS):
                 yield entry.name, _file(entry, is_own=is_own)
         elif locale(entry.name) is None:
-            yield entry.name, Flaw(file=str(entry), what="the name of this folder is no language, such as de or pt-BR")
+            yield (
+                entry.name,
+                TemplateProblem(file=str(entry), what="the name of this folder is no language, such as de or pt-BR"),
+            )
         else:
             for file in _visible(entry):
                 name = f"{entry.name.lower().replace('_', '-')}/{file.name}"
@@ -87,13 +92,13 @@ def _is_known(name: str) -> bool:
     return dot + kind in _KINDS and (letter in LETTERS or letter.startswith("_"))
 
 
-def _stray(file: Traversable) -> Flaw:
+def _stray(file: Traversable) -> TemplateProblem:
     what = f"nothing uses this file: a letter is {', '.join(LETTERS)}, with .txt or .html; a piece begins with _"
-    return Flaw(file=str(file), what=what)
+    return TemplateProblem(file=str(file), what=what)
 
 
-def _file(file: Traversable, *, is_own: bool) -> TemplateFile | Flaw:
+def _file(file: Traversable, *, is_own: bool) -> TemplateFile | TemplateProblem:
     try:
         return TemplateFile(place=str(file), text=decoded(file.read_bytes()), is_own=is_own)
     except (OSError, UnreadableTextError) as error:
-        return Flaw(file=str(file), what=str(error))
+        return TemplateProblem(file=str(file), what=str(error))

@@ -4,17 +4,17 @@
 """
 
 from orderwright.domain.outside import CapturePayment, PaymentCaptured, Refused
-from orderwright.infrastructure.gateways.stripe import marks
+from orderwright.infrastructure.gateways.stripe import metadata
 from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_stripe
+from orderwright.infrastructure.gateways.stripe.business_errors import WRONG_STATE, refused
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path, key_of
-from orderwright.infrastructure.gateways.stripe.judge import ended
+from orderwright.infrastructure.gateways.stripe.intent_status import ended
 from orderwright.infrastructure.gateways.stripe.objects import Intent, Problem
-from orderwright.infrastructure.gateways.stripe.refusals import WRONG_STATE, refused
 
 
 def capture(client: Client, request: CapturePayment) -> PaymentCaptured | Refused:
     path, fields = intent_path(request.authorization), {"amount_to_capture": to_stripe(request.amount)}
-    more: dict[str, str | int] = {f"metadata[{marks.CAPTURE}]": _mark(request), **WITH_CHARGE}
+    more: dict[str, str | int] = {f"metadata[{metadata.CAPTURE}]": _mark(request), **WITH_CHARGE}
     if not request.last:
         held = client.find(path, Intent, WITH_CHARGE)
         if (known := outcome(held, request)) is not None:
@@ -34,7 +34,7 @@ def find(client: Client, request: CapturePayment) -> PaymentCaptured | Refused |
 
 def outcome(intent: Intent, request: CapturePayment) -> PaymentCaptured | Refused | None:
     """What became of the capture; None: it was not made, or that cannot be told."""
-    if intent.metadata.get(marks.CAPTURE) != _mark(request) or not intent.amount_received:
+    if intent.metadata.get(metadata.CAPTURE) != _mark(request) or not intent.amount_received:
         return _over(intent)  # a mark alone proves nothing, for a capture that is refused may leave one
     if intent.status == "canceled" or intent.amount_received < to_stripe(request.amount):
         return None
@@ -43,7 +43,7 @@ def outcome(intent: Intent, request: CapturePayment) -> PaymentCaptured | Refuse
 
 def _over(intent: Intent) -> Refused | None:
     """Why there is nothing to capture any more."""
-    if intent.status == "succeeded" and marks.CAPTURE not in intent.metadata:
+    if intent.status == "succeeded" and metadata.CAPTURE not in intent.metadata:
         return Refused(code="captured_elsewhere")
     return Refused(code=ended(intent)) if intent.status in {"canceled", "succeeded"} else None
 

@@ -13,7 +13,7 @@ from uuid import uuid4
 from pydantic import BaseModel
 
 from orderwright.domain.errors import OutcomeUnknown, Poison, Transient
-from orderwright.infrastructure.gateways.channel import Channel
+from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.stripe.classify import parse
 from orderwright.infrastructure.gateways.stripe.objects import Page, Problem, T
 from orderwright.infrastructure.gateways.stripe.secret_key import is_live
@@ -33,7 +33,7 @@ class Client:
 
     def __init__(self, secret_key: str, *, base_url: str, threads: int, deadline_s: float) -> None:
         self.is_live = is_live(secret_key)
-        self._channel = Channel(
+        self._channel = ConnectionPool(
             base_url,
             threads=threads,
             deadline_s=deadline_s,

@@ -4,8 +4,8 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Literal, assert_never
 
+from orderwright.application.ports.webhooks import PaymentStatus, WebhookEvent
 from orderwright.domain.errors import Misconfigured
-from orderwright.domain.hints import Hint, PaymentSeen
 from orderwright.domain.outside import (
     AuthorizePayment,
     CapturePayment,
@@ -19,14 +19,14 @@ from orderwright.domain.outside import (
     Refused,
     VoidPayment,
 )
-from orderwright.infrastructure.gateways.stripe import capture, events, refund, void
+from orderwright.infrastructure.gateways.stripe import capture, refund, void, webhook_events
+from orderwright.infrastructure.gateways.stripe.checkout_payments import CheckoutPayments
 from orderwright.infrastructure.gateways.stripe.classify import KeyRefused
 from orderwright.infrastructure.gateways.stripe.client import Client
-from orderwright.infrastructure.gateways.stripe.handed_over import HandedOver
-from orderwright.infrastructure.gateways.stripe.judge import Authorization
-from orderwright.infrastructure.gateways.stripe.means import Stored, means_of
+from orderwright.infrastructure.gateways.stripe.intent_status import Authorization
 from orderwright.infrastructure.gateways.stripe.objects import Mention, Page
-from orderwright.infrastructure.gateways.stripe.stored import StoredMeans
+from orderwright.infrastructure.gateways.stripe.payment_token import Stored, means_of
+from orderwright.infrastructure.gateways.stripe.saved_payment_methods import SavedPaymentMethods
 
 API = "https://api.stripe.com"
 
@@ -40,8 +40,8 @@ class StripeGateway:
 
     def __init__(self, client: Client, *, now: Callable[[], datetime] = _now) -> None:
         self._client = client
-        self._handed_over = HandedOver(client, now)
-        self._stored = StoredMeans(client, now)
+        self._handed_over = CheckoutPayments(client, now)
+        self._stored = SavedPaymentMethods(client, now)
 
     def authorize(self, request: AuthorizePayment) -> Authorization:
         means = means_of(request.token)
@@ -72,9 +72,9 @@ class StripeGateway:
             case _:
                 assert_never(request)
 
-    def look_again(self, hint: Hint) -> PaymentSeen:
+    def look_again(self, hint: WebhookEvent) -> PaymentStatus:
         """What a hint of Stripe's was about, as it is now."""
-        return events.look_again(self._client, hint)
+        return webhook_events.look_again(self._client, hint)
 
     def check(self) -> Literal["live", "test"]:
         """The mode of the secret key. Raises `Misconfigured` if Stripe refuses it, `Transient` if Stripe cannot be asked."""

@@ -7,7 +7,7 @@ before the order came. In which currencies an account may charge depends on its 
 from orderwright.domain.errors import CommandRefused, Poison
 from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways.stripe.amounts import step_of, to_stripe
-from orderwright.infrastructure.gateways.stripe.means import Stored, means_of
+from orderwright.infrastructure.gateways.stripe.payment_token import Stored, means_of
 
 DIGITS = 8
 _MORE_DIGITS = {"COP": 12, "HUF": 12, "IDR": 12, "INR": 9, "JPY": 10, "LBP": 14}

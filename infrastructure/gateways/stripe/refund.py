@@ -3,11 +3,11 @@
 from datetime import timedelta
 
 from orderwright.domain.outside import PaymentRefunded, Pending, RefundPayment, Refused
-from orderwright.infrastructure.gateways.stripe import marks
+from orderwright.infrastructure.gateways.stripe import metadata
 from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_stripe
+from orderwright.infrastructure.gateways.stripe.business_errors import refused
 from orderwright.infrastructure.gateways.stripe.client import Client, Fields, key_of
 from orderwright.infrastructure.gateways.stripe.objects import Page, Problem, Refund
-from orderwright.infrastructure.gateways.stripe.refusals import refused
 
 _LATER = timedelta(hours=6)
 
@@ -16,7 +16,7 @@ def refund(client: Client, request: RefundPayment) -> PaymentRefunded | Refused 
     fields: Fields = {
         "payment_intent": request.authorization,
         "amount": to_stripe(request.amount),
-        f"metadata[{marks.KEY}]": key_of(request.key),
+        f"metadata[{metadata.KEY}]": key_of(request.key),
     }
     answer = client.send("refunds", key_of(request.key), fields, Refund)
     return refused(answer) if isinstance(answer, Problem) else _outcome(answer)
@@ -25,7 +25,7 @@ def refund(client: Client, request: RefundPayment) -> PaymentRefunded | Refused 
 def find(client: Client, request: RefundPayment) -> PaymentRefunded | Refused | Pending | None:
     """Refunds that people made in the dashboard have no mark of ours."""
     for made in client.list("refunds", Page[Refund], {"payment_intent": request.authorization}):
-        if made.metadata.get(marks.KEY) == key_of(request.key):
+        if made.metadata.get(metadata.KEY) == key_of(request.key):
             return _outcome(made)
     return None
 

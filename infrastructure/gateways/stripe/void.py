@@ -2,9 +2,9 @@
 
 from orderwright.domain.errors import Transient
 from orderwright.domain.outside import PaymentVoided, Refused, VoidPayment
+from orderwright.infrastructure.gateways.stripe.business_errors import WRONG_STATE
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, insist, intent_path, key_of
 from orderwright.infrastructure.gateways.stripe.objects import Intent, Problem
-from orderwright.infrastructure.gateways.stripe.refusals import WRONG_STATE
 
 
 def void(client: Client, request: VoidPayment) -> PaymentVoided | Refused:

@@ -8,6 +8,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from operator import attrgetter
 from typing import Any, Protocol, get_args
 
+from orderwright.application.projections import order_summary, stock_levels
+from orderwright.application.projections.envelope import ORDER_CATEGORIES, EventEnvelope
+from orderwright.application.projections.order_stages import STAGES
+from orderwright.application.projections.order_summary import OrderSummary
+from orderwright.application.projections.stock_levels import StockLevel, StockRows
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.stock import StockEvent
@@ -15,11 +20,6 @@ from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.projections.overview import Overview
 from orderwright.infrastructure.postgres.projections.tables import Table
 from orderwright.infrastructure.postgres.queries import load
-from orderwright.infrastructure.projections import order_summary, stock_levels
-from orderwright.infrastructure.projections.facts import ORDER_CATEGORIES, Fact
-from orderwright.infrastructure.projections.order_stages import STAGES
-from orderwright.infrastructure.projections.order_summary import OrderSummary
-from orderwright.infrastructure.projections.stock_levels import StockLevel, StockRows
 
 _SQL = load("read_models")
 
@@ -47,7 +47,7 @@ class ReadModel(Protocol):
     @property
     def mixed(self) -> bool: ...
 
-    def apply(self, connection: Connection, facts: Sequence[Fact]) -> None: ...
+    def apply(self, connection: Connection, facts: Sequence[EventEnvelope]) -> None: ...
 
 
 class OrderSummaries:
@@ -73,7 +73,7 @@ class OrderSummaries:
     counts = Table("pipeline_counts_v1", {"stage": "text", "orders": "int8"})
     tables = (summaries, counts)
 
-    def apply(self, connection: Connection, facts: Sequence[Fact]) -> None:
+    def apply(self, connection: Connection, facts: Sequence[EventEnvelope]) -> None:
         fresh = {fact.subject for fact in facts if fact.kind is OrderPlaced}
         known = {fact.subject for fact in facts} - fresh
         rows = self.read(connection, known) if known else {}
@@ -123,7 +123,7 @@ class StockLevels:
     )
     tables = (levels, backorders)
 
-    def apply(self, connection: Connection, facts: Sequence[Fact]) -> None:
+    def apply(self, connection: Connection, facts: Sequence[EventEnvelope]) -> None:
         changed = stock_levels.project(self._read(connection, facts), facts)
         self.levels.upsert(connection, map(attrgetter(*self.levels.columns), changed.levels.values()))
         gone = [place for place, quantity in changed.queued.items() if not quantity]
@@ -134,7 +134,7 @@ class StockLevels:
             self.backorders.upsert(connection, waiting)
 
     @staticmethod
-    def _read(connection: Connection, facts: Sequence[Fact]) -> StockRows:
+    def _read(connection: Connection, facts: Sequence[EventEnvelope]) -> StockRows:
         keys = _columns({stock_levels.stock_key(fact) for fact in facts}, "warehouses", "skus")
         levels = [StockLevel(*row) for row in connection.execute(_SQL["levels"], keys, binary=True)]
         rows = StockRows(levels={(level.warehouse, level.sku): level for level in levels})

@@ -10,8 +10,8 @@ from typing import Any
 
 from psycopg.sql import SQL, Composable, Composed, Literal
 
+from orderwright.application.projections.order_stages import FULFILLMENTS, OPEN, PAYMENTS, STAGES
 from orderwright.infrastructure.postgres.queries import load
-from orderwright.infrastructure.projections.order_stages import FULFILLMENTS, OPEN, PAYMENTS, STAGES
 
 MANY = 20_000
 """Where more orders than that have a number that begins like this, a page of them may be among the newest."""

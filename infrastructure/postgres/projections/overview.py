@@ -8,13 +8,13 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.domain.order import OrderClosed, OrderPlaced
 from orderwright.domain.process import StepFailed
-from orderwright.infrastructure import codec
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.projections.tables import Table
 from orderwright.infrastructure.postgres.queries import load
-from orderwright.infrastructure.projections.facts import Fact
+from orderwright.infrastructure.serialization import codec
 
 _SQL = load("read_models")
 PEOPLE = frozenset({"web", "cli"})
@@ -37,7 +37,7 @@ class Overview:
     )
     tables = (articles, rates, decisions)
 
-    def apply(self, connection: Connection, facts: Sequence[Fact]) -> None:
+    def apply(self, connection: Connection, facts: Sequence[EventEnvelope]) -> None:
         """The counts come last: other partitions change them as well, and wait for the commit."""
         if articles := {(line.sku, f.position) for f in facts if f.kind is OrderPlaced for line in f.event.lines}:
             self.articles.insert(connection, sorted(articles))
@@ -47,12 +47,12 @@ class Overview:
         self._count(connection, [fact for fact in facts if fact.kind in COUNTED])
 
     @staticmethod
-    def _count(connection: Connection, facts: Sequence[Fact]) -> None:
+    def _count(connection: Connection, facts: Sequence[EventEnvelope]) -> None:
         found = Counter((fact.at.replace(second=0, microsecond=0), COUNTED[fact.kind]) for fact in facts)
         if minutes := sorted({minute for minute, _ in found}):
             counts = {name: [found[minute, name] for minute in minutes] for name in COUNTED.values()}
             connection.execute(_SQL["add_rates"], {"minutes": minutes, **counts})
 
 
-def _decision(fact: Fact) -> tuple[Any, ...]:
+def _decision(fact: EventEnvelope) -> tuple[Any, ...]:
     return fact.position, fact.at, fact.event.by, fact.stream, fact.kind.__name__

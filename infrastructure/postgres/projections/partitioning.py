@@ -7,9 +7,9 @@ stand at one position already, as a single partition always does, it is changed 
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from orderwright.application.ports.partitions import MOST
 from orderwright.domain.errors import Misconfigured
-from orderwright.domain.partitions import MOST
-from orderwright.infrastructure.postgres.bell import Ringer
+from orderwright.infrastructure.postgres.append_notifier import AppendNotifier
 from orderwright.infrastructure.postgres.database import translated
 from orderwright.infrastructure.postgres.projections import checkpoints
 from orderwright.infrastructure.postgres.projections.models import read_models
@@ -35,5 +35,5 @@ def partition(dsn: str, partitions: int, names: Iterable[str] | None = None) -> 
             Partitioning(name=n, partitions=partitions, done=checkpoints.want_partitions(connection, n, partitions))
             for n in wanted
         ]
-        Ringer().ring(connection)
+        AppendNotifier().ring(connection)
     return found

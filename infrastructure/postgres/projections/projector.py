@@ -19,14 +19,14 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any
 
-from orderwright.domain.lease import Grant, LeaseLost
-from orderwright.infrastructure.failpoints import reach
+from orderwright.application.ports.leases import Grant, LeaseLost
+from orderwright.application.support.failpoints import reach
 from orderwright.infrastructure.postgres import leases
 from orderwright.infrastructure.postgres.database import Connection, transaction, translated, watched
 from orderwright.infrastructure.postgres.projections import checkpoints
+from orderwright.infrastructure.postgres.projections.catch_up import Advance, Round
+from orderwright.infrastructure.postgres.projections.event_pages import Pages
 from orderwright.infrastructure.postgres.projections.models import ReadModel, read_models
-from orderwright.infrastructure.postgres.projections.pages import Pages
-from orderwright.infrastructure.postgres.projections.rounds import Advance, Round
 from orderwright.infrastructure.postgres.projections.session import connect, garbage_collector_paused
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.watermark import LowWaterMark

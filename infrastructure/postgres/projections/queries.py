@@ -6,14 +6,14 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, NamedTuple
 
+from orderwright.application.projections import order_timeline
+from orderwright.application.projections.envelope import of
+from orderwright.application.projections.order_stages import STAGES
+from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.infrastructure.postgres.database import Connection, Database
+from orderwright.infrastructure.postgres.event_rows import recorded
 from orderwright.infrastructure.postgres.projections.order_list import OrderFilter, statements
 from orderwright.infrastructure.postgres.queries import load
-from orderwright.infrastructure.postgres.rows import recorded
-from orderwright.infrastructure.projections import order_timeline
-from orderwright.infrastructure.projections.facts import of
-from orderwright.infrastructure.projections.order_stages import STAGES
-from orderwright.infrastructure.projections.order_summary import OrderSummary
 
 _SQL = load("read_models")
 

@@ -18,14 +18,14 @@ import psycopg
 from psycopg import errors as pg
 from psycopg.sql import SQL
 
+from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
-from orderwright.infrastructure.failpoints import reach
 from orderwright.infrastructure.postgres.database import Connection, translated
 from orderwright.infrastructure.postgres.projections import checkpoints
-from orderwright.infrastructure.postgres.projections.aside import BUILD, Aside, put_first
+from orderwright.infrastructure.postgres.projections.event_pages import Pages
 from orderwright.infrastructure.postgres.projections.models import ReadModel, read_models
-from orderwright.infrastructure.postgres.projections.pages import Pages
 from orderwright.infrastructure.postgres.projections.session import connect_alone, garbage_collector_paused
+from orderwright.infrastructure.postgres.projections.shadow_tables import BUILD, ShadowTables, put_first
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.watermark import LowWaterMark
 
@@ -55,7 +55,7 @@ class PostgresRebuild:
         self._pages = Pages(size=page, models=self._models)
         self._mark = LowWaterMark()
         self._connection: Connection | None = None
-        self._builds: list[Aside] = []
+        self._builds: list[ShadowTables] = []
 
     def __enter__(self) -> Self:
         self._connection = connection = connect_alone(self._dsn, application="orderwright replay")
@@ -103,10 +103,10 @@ class PostgresRebuild:
         return self._connection
 
     @staticmethod
-    def _reserve(connection: Connection, model: ReadModel) -> Aside:
+    def _reserve(connection: Connection, model: ReadModel) -> ShadowTables:
         if connection.execute(_SQL["reserve_rebuild"], {"name": model.name}).fetchone() != (True,):
             raise CommandRefused(f"the projection {model.name} is being rebuilt by somebody else")
-        build = Aside(connection, model, schema=BUILD)
+        build = ShadowTables(connection, model, schema=BUILD)
         build.create()
         return build
 
@@ -115,7 +115,7 @@ class PostgresRebuild:
         holders = {row[0] for row in connection.execute(_EVENTS["appenders"])}
         return self._mark.observe(head[0], holders)
 
-    def _finish(self, build: Aside) -> Rebuilt:
+    def _finish(self, build: ShadowTables) -> Rebuilt:
         name = build.model.name
         if build.stop is None:
             self._switch_patiently(build)
@@ -128,7 +128,7 @@ class PostgresRebuild:
         )
         return Rebuilt(name=name, position=build.position, rows=rows[0])
 
-    def _switch_patiently(self, build: Aside) -> None:
+    def _switch_patiently(self, build: ShadowTables) -> None:
         """A reader of the old table may be slow, and everybody would queue behind our wish to drop it."""
         deadline = time.monotonic() + self._switch_timeout_s
         position = build.position
@@ -142,7 +142,7 @@ class PostgresRebuild:
                         f"{build.model.name} is being read or written without a pause; nothing was switched"
                     ) from error
 
-    def _switch(self, build: Aside) -> None:
+    def _switch(self, build: ShadowTables) -> None:
         connection, name = self._connected(), build.model.name
         with connection.transaction():
             connection.execute("SET LOCAL lock_timeout = '500ms'")

@@ -14,10 +14,10 @@ from typing import Any, Literal
 from psycopg.sql import SQL
 
 from orderwright.infrastructure.postgres.database import Connection, translated
-from orderwright.infrastructure.postgres.projections.aside import TEMPORARY, Aside, put_first
+from orderwright.infrastructure.postgres.projections.event_pages import Pages, Some
 from orderwright.infrastructure.postgres.projections.models import read_models
-from orderwright.infrastructure.postgres.projections.pages import Pages, Some
 from orderwright.infrastructure.postgres.projections.session import connect_alone, garbage_collector_paused
+from orderwright.infrastructure.postgres.projections.shadow_tables import TEMPORARY, ShadowTables, put_first
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("projections")
@@ -50,7 +50,7 @@ def verify(
     with connect_alone(dsn, application="orderwright verify") as connection, translated():
         put_first(connection, TEMPORARY)
         for model in read_models(names):
-            fold = Aside(connection, model, schema=TEMPORARY)
+            fold = ShadowTables(connection, model, schema=TEMPORARY)
             fold.create()
             connection.read_only = True
             with garbage_collector_paused():
@@ -61,7 +61,7 @@ def verify(
 
 
 def _verify(
-    connection: Connection, fold: Aside, pages: Pages, on_progress: Callable[[int, int], object], limit: int
+    connection: Connection, fold: ShadowTables, pages: Pages, on_progress: Callable[[int, int], object], limit: int
 ) -> list[Difference]:
     target = min(_positions(connection, fold).values())
     while fold.fill(pages, up_to=target):
@@ -77,13 +77,13 @@ def _verify(
         return _compare(connection, fold, limit)
 
 
-def _positions(connection: Connection, fold: Aside) -> dict[Some, int]:
+def _positions(connection: Connection, fold: ShadowTables) -> dict[Some, int]:
     rows = connection.execute(_SQL["positions"], {"name": fold.model.name}).fetchall()
     found = {Some(partitions=partitions, mine=(number,)): position for position, partitions, number in rows}
     return found or {Some(partitions=1, mine=(0,)): 0}
 
 
-def _compare(connection: Connection, fold: Aside, limit: int) -> list[Difference]:
+def _compare(connection: Connection, fold: ShadowTables, limit: int) -> list[Difference]:
     name = fold.model.name
     found = []
     if fold.stop is not None:

@@ -3,7 +3,7 @@
 import json
 from collections.abc import Sequence
 
-from orderwright.domain.messaging import Outbound
+from orderwright.application.ports.messaging import Outbound
 from orderwright.infrastructure.messaging.broker import connect
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from tests.chaos.load import Order, Submission

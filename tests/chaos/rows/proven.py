@@ -4,9 +4,9 @@ from tests.chaos.matrix import proven
 
 MIGRATE = "tests/infrastructure/postgres/test_migrate.py"
 LIFE = "tests/infrastructure/embedded/test_life.py"
-PROJECTOR = "tests/infrastructure/projections/test_projector.py"
-REBUILD = "tests/infrastructure/projections/test_rebuild.py"
-CODEC = "tests/infrastructure/test_codec.py"
+PROJECTOR = "tests/infrastructure/postgres/projections/test_projector.py"
+REBUILD = "tests/infrastructure/postgres/projections/test_rebuild.py"
+CODEC = "tests/infrastructure/serialization/test_codec.py"
 POOLER = "tests/infrastructure/postgres/test_pooler.py"
 MISBEHAVIOR = "tests/infrastructure/gateways/test_misbehavior.py"
 
@@ -22,7 +22,7 @@ proven(
     f"{MIGRATE}::test_a_killed_migrator_leaves_whole_files_and_the_next_one_goes_on",
     f"{MIGRATE}::test_two_migrators_at_once_apply_every_file_once",
     f"{MIGRATE}::test_who_waits_too_long_is_told_who_migrates",
-    "tests/infrastructure/test_failpoints.py::test_the_program_dies_at_a_fail_point_only_in_test_mode",
+    "tests/application/support/test_failpoints.py::test_the_program_dies_at_a_fail_point_only_in_test_mode",
 )
 proven(
     "F1b",
@@ -76,8 +76,8 @@ proven(
     f"{CODEC}::test_a_field_that_a_newer_program_added_is_ignored",
     f"{CODEC}::test_every_stored_example_still_loads",
     f"{PROJECTOR}::test_an_unknown_event_stops_the_projections_that_read_it_and_no_other",
-    "tests/infrastructure/messaging/test_frames.py::test_what_is_almost_a_frame_is_refused_without_repeating_it",
-    "tests/workers/live/test_live.py::test_what_this_version_does_not_understand_is_refused_and_the_last_good_one_stays",
+    "tests/infrastructure/messaging/test_wakeup_codec.py::test_what_is_almost_a_frame_is_refused_without_repeating_it",
+    "tests/application/settings/test_watcher.py::test_what_this_version_does_not_understand_is_refused_and_the_last_good_one_stays",
     f"{MIGRATE}::test_a_newer_database_is_refused",
     level="R",
 )

@@ -17,7 +17,7 @@ import pytest
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
 from orderwright.infrastructure.etcd.address import Access, Endpoint, access, read_url
 from orderwright.infrastructure.etcd.client import Etcd
-from orderwright.infrastructure.etcd.wire import absent, put, read, text
+from orderwright.infrastructure.etcd.json_encoding import absent, put, read, text
 from tests.conftest import REQUIRE_ETCD
 from tests.infrastructure.etcd.conftest import Connect
 from tests.servers.certificates import find_openssl
@@ -72,7 +72,7 @@ def test_files_that_cannot_be_read_are_known_at_the_start(tmp_path: Path) -> Non
 def test_without_its_package_etcd_is_a_matter_of_installation() -> None:
     code = (
         "import sys; sys.modules['urllib3'] = None\n"
-        "from orderwright.infrastructure.etcd.opening import connect; from orderwright.infrastructure.etcd.address import access\n"
+        "from orderwright.infrastructure.etcd.factory import connect; from orderwright.infrastructure.etcd.address import access\n"
         "connect(access('etcd://one'))"
     )
     done = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=False)
@@ -81,9 +81,9 @@ def test_without_its_package_etcd_is_a_matter_of_installation() -> None:
 
 def test_nothing_of_etcd_is_loaded_unless_it_is_wanted() -> None:
     code = (
-        "import sys\nimport orderwright.workers.bootstrap\n"
-        "from orderwright.workers.bootstrap.coordination import lease_table, settings_store\n"
-        "from orderwright.infrastructure.settings import Settings\nfrom contextlib import ExitStack\n"
+        "import sys\nimport orderwright.entrypoints.bootstrap\n"
+        "from orderwright.entrypoints.bootstrap.coordination import lease_table, settings_store\n"
+        "from orderwright.application.settings.model import Settings\nfrom contextlib import ExitStack\n"
         "lease_table(Settings(), 'host=nowhere', ExitStack()); settings_store(Settings(), 'host=nowhere')\n"
         "print([name for name in sys.modules if 'etcd' in name or name == 'urllib3'])"
     )

@@ -13,7 +13,7 @@ from uuid import uuid4
 
 import pytest
 
-from orderwright.domain.configuration import SettingsStore, StaleVersion
+from orderwright.application.ports.settings_store import SettingsStore, StaleVersion
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.etcd.settings_store import EtcdSettings
 from tests.checker.configuration import wrongs

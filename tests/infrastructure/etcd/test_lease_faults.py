@@ -14,18 +14,18 @@ from uuid import uuid4
 import psycopg
 import pytest
 
-from orderwright.domain.lease import LeaseLost
+from orderwright.application.leases.manager import Lease, Leases
+from orderwright.application.ports.leases import LeaseLost
 from orderwright.infrastructure.etcd.leases import EtcdLeases
 from orderwright.infrastructure.postgres import database as postgres
 from orderwright.infrastructure.postgres.fences import Fences
-from orderwright.workers.leases.leases import Lease, Leases
+from tests.application.leases.lease_holder import NAME, prepare
 from tests.faults import signals
 from tests.faults.proxy import Proxy
 from tests.infrastructure.etcd.conftest import Connect
 from tests.infrastructure.etcd.test_faults import FAULTS, OUTAGE_S, say
 from tests.servers.etcd import EtcdCluster
 from tests.waiting import await_that, comes_true
-from tests.workers.lease_holder import NAME, prepare
 
 ROOT = Path(__file__).parents[3]
 SHORT = timedelta(seconds=2)
@@ -56,7 +56,7 @@ class Holders:
         arguments = [
             sys.executable,
             "-m",
-            "tests.workers.lease_holder",
+            "tests.application.leases.lease_holder",
             dsn,
             str(SHORT.total_seconds()),
             url,

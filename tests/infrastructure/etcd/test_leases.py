@@ -9,9 +9,9 @@ import psycopg
 import pytest
 from psycopg.conninfo import make_conninfo
 
+from orderwright.application.ports.leases import Grant, LeaseLost
+from orderwright.application.ports.store import Holder
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.lease import Grant, LeaseLost
-from orderwright.domain.ports import Holder
 from orderwright.infrastructure.etcd.client import Etcd
 from orderwright.infrastructure.etcd.leases import EtcdLeases, steady
 from orderwright.infrastructure.postgres import database as postgres

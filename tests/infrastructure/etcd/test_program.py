@@ -13,9 +13,9 @@ import structlog
 from pydantic import SecretStr
 from typer.testing import CliRunner
 
-from orderwright.infrastructure.settings import Settings
-from orderwright.workers.bootstrap import Runtime, roles
-from orderwright.workers.cli.commands import app
+from orderwright.application.settings.model import Settings
+from orderwright.entrypoints.bootstrap import Runtime, roles
+from orderwright.entrypoints.cli.registry import app
 from tests.servers.etcd import EtcdCluster
 from tests.waiting import await_that
 
@@ -37,7 +37,7 @@ def settings(etcd: EtcdCluster, database: str, tmp_path: Path) -> Settings:
 @pytest.fixture
 def run(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Iterator[Run]:
     """A command's answer, as a program reads it; a command that fails says why. Logs of other threads stay out of the answer."""
-    monkeypatch.setattr("orderwright.infrastructure.logs.configure", lambda **_: None)
+    monkeypatch.setattr("orderwright.application.support.logs.configure", lambda **_: None)
     structlog.configure(logger_factory=structlog.PrintLoggerFactory(sys.stderr))
     assert settings.database_url is not None
     monkeypatch.setenv("DATABASE_URL", settings.database_url.get_secret_value())

@@ -10,12 +10,12 @@ import pytest
 from pydantic import SecretStr
 from structlog.testing import capture_logs
 
-from orderwright.domain.lease import Grant, LeaseLost
+from orderwright.application.ports.leases import Grant, LeaseLost
+from orderwright.application.settings.model import Settings
+from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.etcd.leases import EtcdLeases
 from orderwright.infrastructure.postgres import database as postgres
 from orderwright.infrastructure.postgres.fences import Fences
-from orderwright.infrastructure.settings import Settings
-from orderwright.workers.bootstrap import Runtime
 from tests.conftest import REQUIRE_ETCD
 from tests.contracts.leases import TIME, take
 from tests.contracts.settings import put
@@ -39,7 +39,7 @@ def snapshot(tmp_path: Path) -> Path:
 @pytest.fixture
 def runtime(etcd: EtcdCluster, database: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Runtime]:
     """A process that looks for lost versions often."""
-    monkeypatch.setattr("orderwright.workers.live.live.WAIT_S", 0.2)
+    monkeypatch.setattr("orderwright.application.settings.watcher.WAIT_S", 0.2)
     given = {"coordination_url": etcd.url, "etcd_prefix": uuid4().hex, "data_dir": tmp_path}
     with Runtime(Settings.model_validate({"database_url": SecretStr(database), **given})) as runtime:
         yield runtime

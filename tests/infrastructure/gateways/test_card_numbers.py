@@ -9,7 +9,14 @@ from orderwright.domain.errors import Incident, OrderwrightError
 from orderwright.infrastructure.gateways.card_numbers import shows_card_number, without_card_numbers
 from orderwright.infrastructure.gateways.classify import parse
 from orderwright.infrastructure.gateways.connection import HttpAnswer
-from orderwright.infrastructure.gateways.wire import ASSESSED, AUTHORIZED, BOUGHT, CAPTURED, MONEY_REFUNDED, TRACKED
+from orderwright.infrastructure.gateways.responses import (
+    ASSESSED,
+    AUTHORIZED,
+    BOUGHT,
+    CAPTURED,
+    MONEY_REFUNDED,
+    TRACKED,
+)
 
 CARD = "4111111111111111"
 HIDDEN = [

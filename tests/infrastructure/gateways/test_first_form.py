@@ -11,7 +11,7 @@ from orderwright.domain.personal import Person
 from orderwright.domain.values import Address, Money
 from orderwright.infrastructure.gateways.connection import HttpAnswer
 from orderwright.infrastructure.gateways.http import HttpCarrier, HttpNotifier, HttpPaymentGateway, HttpRiskAssessor
-from orderwright.infrastructure.gateways.outside import OutsideWorld
+from orderwright.infrastructure.gateways.router import GatewayRouter
 
 ADA = Person(
     customer_id="c",
@@ -63,9 +63,9 @@ class Recorder:
 
 
 @pytest.fixture
-def world() -> OutsideWorld:
+def world() -> GatewayRouter:
     channel: Any = Recorder()
-    return OutsideWorld(
+    return GatewayRouter(
         risk=HttpRiskAssessor(channel),
         payments=HttpPaymentGateway(channel),
         carrier=HttpCarrier(channel),
@@ -73,7 +73,7 @@ def world() -> OutsideWorld:
     )
 
 
-def test_a_label_names_the_company_and_the_floor(world: OutsideWorld) -> None:
+def test_a_label_names_the_company_and_the_floor(world: GatewayRouter) -> None:
     to = replace(ADA.ship_to, company="Bath Ltd", street2="Flat 2")
     label = outside.BuyLabel(key="k", fulfillment_id="o+1", warehouse="w", person=replace(ADA, ship_to=to), units=3)
     with pytest.raises(Sent, match='"company":"Bath Ltd","street2":"Flat 2"'):
@@ -82,14 +82,14 @@ def test_a_label_names_the_company_and_the_floor(world: OutsideWorld) -> None:
 
 @pytest.mark.parametrize(("request_", "path", "body"), FORMS)
 def test_a_request_has_the_form_of_the_first_release(
-    world: OutsideWorld, request_: Request, path: str, body: str
+    world: GatewayRouter, request_: Request, path: str, body: str
 ) -> None:
     with pytest.raises(Sent) as sent:
         world.call(request_, inquire_first=False)
     assert sent.value.args == (path, body)
 
 
-def test_an_inquiry_names_the_key_alone(world: OutsideWorld) -> None:
+def test_an_inquiry_names_the_key_alone(world: GatewayRouter) -> None:
     with pytest.raises(Sent) as sent:
         world.inquire(CAPTURE)
     assert sent.value.args == ("/payments/operations/o%2B1%3Acapture%3A1", "")
@@ -101,7 +101,7 @@ def test_an_adapter_of_the_first_release_is_still_asked_by_the_key() -> None:
             return outside.Refused(code=key)
 
     former: Any = Former()
-    world = OutsideWorld(risk=former, payments=former, carrier=former, mail=former)
+    world = GatewayRouter(risk=former, payments=former, carrier=former, mail=former)
     for request in (CAPTURE, outside.RefundLabel(key="k", tracking="t")):
         assert world.inquire(request) == outside.Refused(code=request.key)
 
@@ -114,5 +114,5 @@ def test_a_gateway_that_cannot_refund_refuses_to() -> None:
     former: Any = Former()
     refund = outside.RefundPayment(key="o+1:refund:1:1", authorization="a", capture="c", amount=EUR)
     for payments in (former, HttpPaymentGateway(former)):
-        world = OutsideWorld(risk=former, payments=payments, carrier=former, mail=former)
+        world = GatewayRouter(risk=former, payments=payments, carrier=former, mail=former)
         assert world.call(refund, inquire_first=False) == outside.Refused(code=outside.NOT_OFFERED)

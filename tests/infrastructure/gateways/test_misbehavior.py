@@ -14,6 +14,7 @@ from typing import Any
 
 import pytest
 
+from orderwright.application.support.greenlets import GreenletScheduler
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, RateLimited, Transient, Unavailable
 from orderwright.domain.outside import (
     Answer,
@@ -24,9 +25,8 @@ from orderwright.domain.outside import (
     PickParcel,
     Refused,
 )
-from orderwright.infrastructure.gateways.channel import Channel
+from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.http import HttpPaymentGateway, http_world
-from orderwright.infrastructure.strands import Strands
 from tests.contracts.gateways import authorization, capture, pick
 from tests.infrastructure.gateways.hostile import HostileServer, Peer, answer, answering, hostile, playing
 from tests.servers.certificates import Certificates
@@ -100,7 +100,7 @@ def made(call: Callable[[], Any]) -> Any:
     """What the call comes to, whoever makes it."""
     if MADE_BY == ["a thread"]:
         return call()
-    with closing(Strands(pytest.fail)) as strands:
+    with closing(GreenletScheduler(pytest.fail)) as strands:
         return begun(strands, call).result(60)
 
 
@@ -115,7 +115,7 @@ def call_url(url: str, deadline_s: float) -> Answer:
 
 @contextmanager
 def gateway(url: str) -> Iterator[HttpPaymentGateway]:
-    with closing(Channel(url, threads=1, deadline_s=20)) as channel:
+    with closing(ConnectionPool(url, threads=1, deadline_s=20)) as channel:
         yield HttpPaymentGateway(channel)
 
 
@@ -320,15 +320,15 @@ def test_nothing_was_sent_when_tls_does_not_come_about(script: Callable[[Peer], 
 @pytest.mark.parametrize("url", ["http://gateway.example", "ftp://127.0.0.1", "https://user:pw@gateway.example", "x"])
 def test_a_gateway_url_that_is_not_safe_is_refused_at_the_start(url: str) -> None:
     with pytest.raises(Misconfigured):
-        Channel(url, threads=1, deadline_s=1)
+        ConnectionPool(url, threads=1, deadline_s=1)
 
 
 def test_who_does_without_tls_to_another_machine_says_so_in_the_url() -> None:
-    Channel("http+insecure://simulator:8077", threads=1, deadline_s=1).close()
+    ConnectionPool("http+insecure://simulator:8077", threads=1, deadline_s=1).close()
 
 
 def test_a_key_that_could_smuggle_a_header_is_refused() -> None:
-    channel = Channel("http://127.0.0.1:9", threads=1, deadline_s=1)
+    channel = ConnectionPool("http://127.0.0.1:9", threads=1, deadline_s=1)
     with pytest.raises(Poison):
         channel.post("/x", key="a\r\nx: y", body=b"{}")
 
@@ -354,7 +354,7 @@ def test_strands_share_a_connection() -> None:
             peer.send(answer(CAPTURED))
 
     with hostile(script) as server, closing(http_world(server.url, threads=1, deadline_s=20)) as world:
-        with closing(Strands(pytest.fail)) as strands:
+        with closing(GreenletScheduler(pytest.fail)) as strands:
             calls = [begun(strands, lambda: world.call(REQUEST, inquire_first=False)) for _ in range(9)]
             assert len({call.result(30) for call in calls}) == 1
         assert server.connections == 1
@@ -363,7 +363,7 @@ def test_strands_share_a_connection() -> None:
 def test_a_caller_that_finds_no_free_connection_in_time_has_sent_nothing() -> None:
     with (
         hostile(answering(answer(CAPTURED))) as server,
-        closing(Channel(server.url, threads=1, deadline_s=0.1)) as channel,
+        closing(ConnectionPool(server.url, threads=1, deadline_s=0.1)) as channel,
     ):
         channel._slots.acquire()
         with pytest.raises(Unavailable):
@@ -395,7 +395,7 @@ def test_large_requests_and_answers_pass_whole(certificates: Certificates, over_
 
     with (
         hostile(script, theirs if over_tls else None) as server,
-        closing(Channel(server.url, threads=1, deadline_s=30, tls=ours)) as channel,
+        closing(ConnectionPool(server.url, threads=1, deadline_s=30, tls=ours)) as channel,
     ):
         for _ in range(2):
             assert made(lambda: channel.post("/x", key="k", body=sent)).body == said

@@ -8,13 +8,13 @@ import pytest
 from jsonschema import Draft202012Validator, FormatChecker
 from openapi_spec_validator import OpenAPIV31SpecValidator
 
-from orderwright.infrastructure.gateways.channel import Channel
+from orderwright.application.conformance import PROMISES, CheckRunner, examine
 from orderwright.infrastructure.gateways.connection import HttpAnswer
+from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.http import http_world
 from orderwright.infrastructure.gateways.openapi import document
 from orderwright.infrastructure.gateways.protocol import OPERATIONS
 from orderwright.infrastructure.gateways.statement import pages_over_http
-from orderwright.workers.promises import PROMISES, Trial, examine
 from tests.servers.simulator import Simulator
 
 DOCUMENT = document()
@@ -27,9 +27,9 @@ Exchange = tuple[str, str, dict[str, str], bytes, HttpAnswer]
 def recorded(monkeypatch: pytest.MonkeyPatch) -> list[Exchange]:
     """Every exchange of this process with a service, as its bytes are."""
     exchanges: list[Exchange] = []
-    exchange = Channel._exchange
+    exchange = ConnectionPool._exchange
 
-    def recording(channel: Channel, request: bytes) -> HttpAnswer:
+    def recording(channel: ConnectionPool, request: bytes) -> HttpAnswer:
         answer = exchange(channel, request)
         head, _, body = request.partition(b"\r\n\r\n")
         first, *lines = head.decode().split("\r\n")
@@ -37,7 +37,7 @@ def recorded(monkeypatch: pytest.MonkeyPatch) -> list[Exchange]:
         exchanges.append((method.lower(), path, dict(line.split(": ", 1) for line in lines), body, answer))
         return answer
 
-    monkeypatch.setattr(Channel, "_exchange", recording)
+    monkeypatch.setattr(ConnectionPool, "_exchange", recording)
     return exchanges
 
 
@@ -93,7 +93,7 @@ def test_all_that_our_client_and_the_simulator_say_is_in_the_document(
     simulator: Simulator, recorded: list[Exchange]
 ) -> None:
     world = http_world(simulator.url, threads=8, deadline_s=10, warehouse_url=simulator.url)
-    trial = Trial(outside=world, patience_s=0.1, pause=lambda _: None)
+    trial = CheckRunner(outside=world, patience_s=0.1, pause=lambda _: None)
     simulator.behave(pick_ms=3_600_000)  # parcels that have not left can be called back
     for promises in PROMISES.values():
         assert "fail" not in {found.state for found in examine(promises, trial)}

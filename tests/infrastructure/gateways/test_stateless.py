@@ -8,8 +8,8 @@ from orderwright.domain import outside
 from orderwright.domain.outside import Answer, Request
 from orderwright.infrastructure.gateways.inprocess import StatelessWorld
 from tests.contracts.gateways import authorization, capture, label, mail, pick, refund
-from tests.workers.faulty import FaultyMemory
-from tests.workers.shop import Shop, drive
+from tests.support.faulty_stores import FaultyMemory
+from tests.support.shop import Shop, drive
 
 
 class Scattered:

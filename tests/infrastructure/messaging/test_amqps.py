@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from orderwright.application.ports.messaging import Outbound
 from orderwright.domain.errors import BrokerUnavailable
-from orderwright.domain.messaging import Outbound
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from tests.contracts.inbox import PATIENCE_S, Inbox, receiving

@@ -7,8 +7,8 @@ import kombu.compression
 import kombu.serialization
 import pytest
 
+from orderwright.application.support.waker import Waker
 from orderwright.infrastructure.messaging.hardening import harden_kombu
-from orderwright.infrastructure.waker import Waker
 
 
 @pytest.mark.parametrize("name", ["gzip", "application/x-gzip", "bzip2", "lzma", "zstd"])

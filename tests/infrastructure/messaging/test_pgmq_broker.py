@@ -13,15 +13,15 @@ import pytest
 from psycopg import sql
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
+from orderwright.application.ports.messaging import TEMPORARY_REPLIES, Outbound
+from orderwright.application.support.waker import Waker
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured
-from orderwright.domain.messaging import TEMPORARY_REPLIES, Outbound
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.messaging.broker import Broker, connect
+from orderwright.infrastructure.messaging.consumer_session import Handlers, Session
 from orderwright.infrastructure.messaging.hardening import anything
-from orderwright.infrastructure.messaging.session import Handlers, Session
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.postgres import pgmq_install
-from orderwright.infrastructure.waker import Waker
 from tests.contracts.broker import BrokerContract
 from tests.contracts.inbox import PATIENCE_S, Inbox, receiving
 from tests.contracts.killers import KillersContract

@@ -8,9 +8,9 @@ from struct import pack
 import pytest
 from kombu import Connection
 
+from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.domain.errors import BrokerUnavailable
-from orderwright.domain.messaging import Inbound, Outbound
-from orderwright.infrastructure.messaging.amqp_wire import AmqpWire
+from orderwright.infrastructure.messaging.amqp_connection import AmqpConnection
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.hardening import anything
 from orderwright.infrastructure.messaging.publisher import KombuPublisher
@@ -38,7 +38,7 @@ def frozen(node: Node) -> Iterator[None]:
         node.thaw()
 
 
-class StuckWire(AmqpWire):
+class StuckWire(AmqpConnection):
     """Its first channel is refused for ever, as by a queue whose leader died at the wrong moment: it leads to a queue that is full."""
 
     def put(self, message: Outbound) -> None:

@@ -8,11 +8,11 @@ from urllib.parse import urlencode
 import pytest
 from psycopg.conninfo import conninfo_to_dict
 
+from orderwright.application.ports.messaging import Outbound
+from orderwright.application.support.secret_files import FileText
 from orderwright.domain.errors import BrokerUnavailable
-from orderwright.domain.messaging import Outbound
 from orderwright.infrastructure.messaging.broker import connect
 from orderwright.infrastructure.messaging.settings import BrokerSettings
-from orderwright.infrastructure.secret_files import FileText
 from tests.contracts.inbox import PATIENCE_S, Inbox
 from tests.waiting import await_that
 

@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.domain.errors import Misconfigured
-from orderwright.domain.messaging import Inbound, Outbound
 from orderwright.infrastructure.messaging.signing import Keyring, read_keys
 
 SECRET = "s" * 32

@@ -4,10 +4,10 @@ from datetime import timedelta
 
 import psycopg
 
+from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
+from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
 from orderwright.infrastructure.postgres.store import PostgresStore
-from orderwright.infrastructure.sealing.master import MasterKeys
-from orderwright.infrastructure.sealing.safe import Safe
 
 AGE = (
     "UPDATE step_runs SET due_at = due_at - %(time)s, wake_at = wake_at - %(time)s",
@@ -16,9 +16,9 @@ AGE = (
 )
 
 
-def safe_of(store: PostgresStore) -> Safe:
+def safe_of(store: PostgresStore) -> EnvelopeKeyStore:
     """As the program has it without a master key."""
-    return Safe(store.person_keys, MasterKeys([]))
+    return EnvelopeKeyStore(store.person_keys, MasterKeys([]))
 
 
 def letters_of(store: PostgresStore) -> PostgresDeadLetters:

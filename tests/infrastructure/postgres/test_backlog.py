@@ -8,7 +8,7 @@ from typing import Any
 import psycopg
 import pytest
 
-from orderwright.domain.work import Step
+from orderwright.domain.process.runs import Step
 from orderwright.infrastructure.postgres.store import PostgresStore
 from tests.contracts.stores import AT, claim, run_key, want
 

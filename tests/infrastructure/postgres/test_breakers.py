@@ -6,9 +6,9 @@ from datetime import timedelta
 import psycopg
 import pytest
 
-from orderwright.domain.breaker import Changed, State
+from orderwright.application.breakers.model import Changed, State
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.work import RunKey, Step, Want
+from orderwright.domain.process.runs import DesiredRun, RunKey, Step
 from orderwright.infrastructure.postgres.breakers import PostgresBreakers
 from orderwright.infrastructure.postgres.database import Database
 from orderwright.infrastructure.postgres.store import PostgresStore
@@ -33,8 +33,8 @@ class TestFleet(breakers.FleetContract):
 def test_due_runs_of_these_steps_that_nobody_has_are_waiting(board: PostgresBreakers, database: str) -> None:
     store = PostgresStore(database)
     later = store.now() + timedelta(hours=1)
-    wants = [Want(RunKey(f"o-{number}", Step.CAPTURE)) for number in range(5)]
-    store.want([*wants, Want(RunKey("o-1", Step.VOID), later), Want(RunKey("o-1", Step.NOTIFY))])
+    wants = [DesiredRun(RunKey(f"o-{number}", Step.CAPTURE)) for number in range(5)]
+    store.want([*wants, DesiredRun(RunKey("o-1", Step.VOID), later), DesiredRun(RunKey("o-1", Step.NOTIFY))])
     store.claim(["o-0"], [Step.CAPTURE], store.register("w", timedelta(seconds=30)))
     assert board.waiting([Step.CAPTURE, Step.VOID], 100) == 4
     assert board.waiting([Step.CAPTURE, Step.VOID], 2) == 2

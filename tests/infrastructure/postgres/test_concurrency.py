@@ -16,9 +16,9 @@ import psycopg
 import pytest
 from psycopg import sql
 
+from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.ports import RecordedEvent
-from orderwright.domain.work import Step, Want
+from orderwright.domain.process.runs import DesiredRun, Step
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.embedded.waiting import wait_until
 from orderwright.infrastructure.postgres import migrate
@@ -295,7 +295,7 @@ def test_new_stock_for_the_same_orders_in_any_order_never_deadlocks(store: Postg
     def hasten(number: int) -> None:
         order = random.Random(number)
         for _ in range(10):
-            waiting = [Want(key, store.now() + HOUR) for key in plans]
+            waiting = [DesiredRun(key, store.now() + HOUR) for key in plans]
             with store.transaction() as transaction:
                 transaction.append([work(dropped=plans, wanted=waiting, lock="plans")])
             with store.transaction() as transaction:

@@ -1,9 +1,9 @@
 """What the doctor asks of the events that no single order can see."""
 
+from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain import order as orders
 from orderwright.domain import process as processes
 from orderwright.domain.fulfillment import LabelPurchased
-from orderwright.domain.ports import Meta, Unit
 from orderwright.infrastructure.postgres.diagnosis import Diagnosis
 from orderwright.infrastructure.postgres.store import PostgresStore
 from tests.domain.examples import NOON, an_order, eur
@@ -14,7 +14,7 @@ def label(tracking: str) -> LabelPurchased:
 
 
 def append(store: PostgresStore, stream: str, event: orders.OrderPlaced | LabelPurchased) -> None:
-    unit = Unit(lock=stream, expected={stream: 0}, events=[(stream, event)], meta=Meta(command_id=stream))
+    unit = AppendRequest(lock=stream, expected={stream: 0}, events=[(stream, event)], meta=Meta(command_id=stream))
     assert store.append([unit])[0].outcome == "appended"
 
 

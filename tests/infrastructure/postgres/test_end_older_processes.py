@@ -6,10 +6,10 @@ from datetime import timedelta
 import psycopg
 import pytest
 
+from orderwright.application.ports.store import Holder
 from orderwright.domain.errors import Misconfigured
-from orderwright.domain.ports import Holder
-from orderwright.domain.work import RunKey, Step, Want
-from orderwright.infrastructure.postgres import beacon, diagnosis
+from orderwright.domain.process.runs import DesiredRun, RunKey, Step
+from orderwright.infrastructure.postgres import diagnosis, liveness_lock
 from orderwright.infrastructure.postgres.diagnosis import Diagnosis
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.migration_files import newest_migration
@@ -30,7 +30,7 @@ def store(database: str) -> Iterator[PostgresStore]:
 def holder(store: PostgresStore) -> Holder:
     """Of this release, with a run in hand."""
     holder = store.register("worker", LEASE)
-    store.want([Want(key=KEY)])
+    store.want([DesiredRun(key=KEY)])
     assert [run.key for run in store.claim_due(10, list(Step), holder)] == [KEY]
     return holder
 
@@ -45,7 +45,7 @@ def migrate_on(dsn: str) -> None:
 
 
 def test_an_older_process_cannot_hold_claim_or_register(database: str, store: PostgresStore, holder: Holder) -> None:
-    store.want([Want(key=RunKey("A-2", Step.RISK, 0, 1))])
+    store.want([DesiredRun(key=RunKey("A-2", Step.RISK, 0, 1))])
     migrate_on(database)
     assert not store.renew(holder, LEASE)
     for attempt in (
@@ -74,7 +74,7 @@ def test_its_leases_are_free_at_once(database: str, monkeypatch: pytest.MonkeyPa
     assert older.take("projector:orders", former, LEASE) is not None
     migrate_on(database)
     assert older.rows() == []
-    monkeypatch.setattr(beacon, "newest_migration", lambda: newest_migration() + 1)
+    monkeypatch.setattr(liveness_lock, "newest_migration", lambda: newest_migration() + 1)
     successor = newer.enter("newer", LEASE)
     assert newer.take("projector:orders", successor, LEASE) is not None
     older.forget(former)
@@ -85,8 +85,8 @@ def test_the_next_release_works_on_and_can_be_ended_like_this_one(
     database: str, store: PostgresStore, holder: Holder, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     migrate_on(database)
-    monkeypatch.setattr(beacon, "newest_migration", lambda: newest_migration() + 1)
-    store.want([Want(key=RunKey("A-2", Step.RISK, 0, 1))])
+    monkeypatch.setattr(liveness_lock, "newest_migration", lambda: newest_migration() + 1)
+    store.want([DesiredRun(key=RunKey("A-2", Step.RISK, 0, 1))])
     successor = store.register("worker", LEASE)
     assert len(store.claim(["A-2"], list(Step), successor)) == 1
     with psycopg.connect(database) as connection:

@@ -9,11 +9,11 @@ from typing import Any
 
 import pytest
 
-from orderwright.domain.ports import Holder, Settled
-from orderwright.domain.work import Step, Want
+from orderwright.application.ports.store import Holder, RunDisposition
+from orderwright.domain.process.runs import DesiredRun, Step
 from orderwright.infrastructure.postgres.database import Connection, connect
+from orderwright.infrastructure.postgres.event_rows import AppendCall
 from orderwright.infrastructure.postgres.queries import load
-from orderwright.infrastructure.postgres.rows import AppendCall
 from tests.contracts.stores import run_key, unit
 
 SQL = load("events") | load("work")
@@ -55,13 +55,13 @@ def read_orders(number: int) -> tuple[str, Mapping[str, Any]]:
 
 def want_a_run(number: int) -> tuple[str, Mapping[str, Any]]:
     key = run_key(f"mine{number}")
-    units = [unit({}, (f"order-mine{number}", "text"), lock=key.order_id, wanted=[Want(key)], carried=[key])]
+    units = [unit({}, (f"order-mine{number}", "text"), lock=key.order_id, wanted=[DesiredRun(key)], carried=[key])]
     return "append", AppendCall(units, HOLDER).arguments()
 
 
 def settle_a_run(number: int) -> tuple[str, Mapping[str, Any]]:
     key = run_key(f"mine{number}")
-    settled = [Settled(key=key, epoch=HOLDER.epoch, state="done")]
+    settled = [RunDisposition(key=key, epoch=HOLDER.epoch, state="done")]
     written = (f"order-mine{number}", "text")
     units = [unit({f"order-mine{number}": 1}, written, lock=key.order_id, settled=settled, due_now=["nobody"])]
     return "append", AppendCall(units, None).arguments()

@@ -9,7 +9,7 @@ from functools import partial
 import psycopg
 import pytest
 
-from orderwright.domain.lease import Grant
+from orderwright.application.ports.leases import Grant
 from orderwright.infrastructure.postgres.database import connect
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from tests.contracts import leases

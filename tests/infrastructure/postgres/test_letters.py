@@ -7,7 +7,7 @@ from functools import partial
 import psycopg
 import pytest
 
-from orderwright.domain.review import Filter, Letters, LetterState, Note, Term
+from orderwright.application.ports.dead_letters import DeadLetterState, Filter, Letters, Note, Term
 from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
 from orderwright.infrastructure.postgres.store import PostgresStore
 from tests.contracts.letters import LettersContract, message
@@ -109,7 +109,7 @@ def test_letters_of_earlier_releases_are_read_and_copied(store: PostgresStore) -
     [former] = letters.get([kept])
     assert (former.body, former.headers, former.owner) == (b"{", {"content-type": "text/plain"}, "")
     with letters.deciding() as decision:
-        note = Note(letter_id=kept, state=LetterState.EDITED, by="ada", reason="comma")
+        note = Note(letter_id=kept, state=DeadLetterState.EDITED, by="ada", reason="comma")
         copy = decision.copy(former, b"{}", hashlib.sha256(b"{}").hexdigest(), note)
     [edited] = letters.get([copy])
     assert (edited.body, edited.headers, edited.noted_reason) == (b"{}", former.headers, "comma")
@@ -121,7 +121,7 @@ def test_what_was_said_about_a_letter_is_stored_sealed(database: str, store: Pos
     kept = letters.keep(message())
     said = safe.note(letters.get([kept])[0].owner, "Mrs Lovelace called")
     with letters.deciding() as decision:
-        decision.note([Note(letter_id=kept, state=LetterState.DISCARDED, by="ada", reason=said)])
+        decision.note([Note(letter_id=kept, state=DeadLetterState.DISCARDED, by="ada", reason=said)])
     assert [letter.noted_reason for letter in letters.page(Filter())] == ["Mrs Lovelace called"]
     with psycopg.connect(database) as connection:
         assert "Lovelace" not in str(connection.execute("SELECT noted_reason FROM dead_letters").fetchall())

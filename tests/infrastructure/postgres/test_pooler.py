@@ -10,17 +10,17 @@ import psycopg
 import pytest
 from structlog.testing import capture_logs
 
+from orderwright.application.ports.leases import LeaseLost
 from orderwright.domain.errors import Misconfigured
-from orderwright.domain.lease import LeaseLost
-from orderwright.domain.work import Step
+from orderwright.domain.process.runs import Step
 from orderwright.infrastructure.postgres import migrate
 from orderwright.infrastructure.postgres.database import _say_pooled, connect, is_pooled, same_database
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.projections import PostgresProjector, PostgresRebuild, verify
 from orderwright.infrastructure.postgres.store import PostgresStore
+from tests.application.projections.histories import company, store_events
 from tests.contracts.stores import claim, outcomes, run_key, settle, unit, want
 from tests.infrastructure.postgres.test_leases import age
-from tests.infrastructure.projections.histories import company, store_events
 
 ROOT = Path(__file__).parents[3]
 TIME = timedelta(seconds=10)

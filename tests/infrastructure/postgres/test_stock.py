@@ -5,8 +5,8 @@ from collections.abc import Iterator
 import psycopg
 import pytest
 
+from orderwright.application.engine.stock_cache import RECENT, StockCache
 from orderwright.infrastructure.postgres.store import PostgresStore
-from orderwright.workers.deciding.stock_memory import RECENT, StockMemory
 from tests.contracts.stock import CUPS, TEN, happen
 
 
@@ -35,18 +35,18 @@ def test_a_stock_is_read_from_its_events_when_its_snapshot_is_no_help(
     store.stock.keep({CUPS: (state, 3)})
     with psycopg.connect(database) as connection:
         connection.execute(accident.encode())
-    memory = StockMemory(store.stock, store.now)
+    memory = StockCache(store.stock, store.now)
     memory.read([CUPS])
     assert memory.book([CUPS])[CUPS] == state
 
 
 def test_only_the_events_behind_a_snapshot_are_read(store: PostgresStore, monkeypatch: pytest.MonkeyPatch) -> None:
     state = happen(store, CUPS, *[TEN] * 250)
-    StockMemory(store.stock, store.now).read([CUPS])
+    StockCache(store.stock, store.now).read([CUPS])
     asked: list[int] = []
     events = store.stock.events
     monkeypatch.setattr(store.stock, "events", lambda after, most: asked.append(after[CUPS]) or events(after, most))
-    memory = StockMemory(store.stock, store.now)
+    memory = StockCache(store.stock, store.now)
     memory.read([CUPS])
     assert memory.book([CUPS])[CUPS] == state
     assert asked == [250]
@@ -57,7 +57,7 @@ def test_what_was_read_a_moment_ago_is_read_again_under_the_locks_alone(
 ) -> None:
     now, asked, events = [store.now()], list[int](), store.stock.events
     monkeypatch.setattr(store.stock, "events", lambda after, most: asked.append(after[CUPS]) or events(after, most))
-    memory = StockMemory(store.stock, lambda: now[0])
+    memory = StockCache(store.stock, lambda: now[0])
     memory.read([CUPS])
     state = happen(store, CUPS, TEN, TEN, TEN)
     memory.read([CUPS])

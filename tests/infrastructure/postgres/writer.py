@@ -11,7 +11,7 @@ from collections import defaultdict
 from collections.abc import Callable
 from contextlib import closing, suppress
 
-from orderwright.domain.ports import Unit
+from orderwright.application.ports.store import AppendRequest
 from orderwright.infrastructure.postgres.store import PostgresStore
 from tests.contracts.stores import meta, note
 
@@ -26,7 +26,7 @@ class _Undo(Exception):
 class Writer:
     """One thread's view of the streams; it learns their versions from its appends and its conflicts."""
 
-    def __init__(self, store: PostgresStore, name: str, say: Callable[[str, Unit], None]) -> None:
+    def __init__(self, store: PostgresStore, name: str, say: Callable[[str, AppendRequest], None]) -> None:
         self._store = store
         self._name = name
         self._say = say
@@ -42,7 +42,7 @@ class Writer:
             else:
                 self._append(units)
 
-    def _draw(self) -> Unit:
+    def _draw(self) -> AppendRequest:
         written = self._random.choices(STREAMS, k=self._random.randint(1, 4))
         looked_at = {*written, *self._random.choices(STREAMS, k=self._random.randint(0, 1))}
         events = []
@@ -51,9 +51,9 @@ class Writer:
             events.append((stream, note(f"{self._name}:{self._count}")))
         command = meta(f"{self._name}:{self._count}")
         expected = {stream: self._versions[stream] for stream in looked_at}
-        return Unit(lock=self._random.choice(STREAMS), expected=expected, events=events, meta=command)
+        return AppendRequest(lock=self._random.choice(STREAMS), expected=expected, events=events, meta=command)
 
-    def _append(self, units: list[Unit]) -> None:
+    def _append(self, units: list[AppendRequest]) -> None:
         for unit, verdict in zip(units, self._store.append(units), strict=True):
             if verdict.outcome == "appended":
                 for stream, _ in unit.events:
@@ -62,7 +62,7 @@ class Writer:
             elif verdict.stream:
                 self._versions[verdict.stream] = verdict.current
 
-    def _undo(self, units: list[Unit]) -> None:
+    def _undo(self, units: list[AppendRequest]) -> None:
         with suppress(_Undo), self._store.transaction() as transaction:
             transaction.append(units)
             raise _Undo
@@ -73,7 +73,7 @@ class Writer:
 def main(dsn: str, name: str) -> None:
     stop, lock = threading.Event(), threading.Lock()
 
-    def say(fate: str, unit: Unit) -> None:
+    def say(fate: str, unit: AppendRequest) -> None:
         with lock:
             sys.stdout.write("".join(f"{fate} {event.note}\n" for _, event in unit.events))
             sys.stdout.flush()

@@ -12,17 +12,17 @@ from pathlib import Path
 import pytest
 import structlog
 
+from orderwright.application.leases.balancer import PartitionBalancer
+from orderwright.application.leases.manager import Leases
+from orderwright.application.ports.append_listener import SLEEP_S
+from orderwright.application.ports.leases import Grant
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.lease import Grant
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.postgres import migrate
 from orderwright.infrastructure.postgres.projections import PostgresProjector, Round, Stopped, status, verify
-from orderwright.workers.bell import SLEEP_S
-from orderwright.workers.leases.leases import Leases
-from orderwright.workers.leases.shares import Shares
 from orderwright.workers.projector import projector as module
 from orderwright.workers.projector.projector import BUSY_S, IDLE_S, Projector
-from tests.infrastructure.projections.histories import company, store_events
+from tests.application.projections.histories import company, store_events
 from tests.memory.clock import Clock
 from tests.memory.leases import MemoryLeases
 from tests.waiting import await_that
@@ -148,7 +148,9 @@ def test_a_wake_up_ends_an_idle_pause() -> None:
 
 
 def test_a_projector_without_a_lease_stands_by_and_one_whose_lease_is_lost_gives_it_up() -> None:
-    shares = Shares(Leases(MemoryLeases(Clock()), "a", TIME), "projector", lambda: ["orders"], look_every_s=0.0)
+    shares = PartitionBalancer(
+        Leases(MemoryLeases(Clock()), "a", TIME), "projector", lambda: ["orders"], look_every_s=0.0
+    )
     script = Script([Round(lost=["orders"]), Round()])
     projector = Projector(script, shares)
     script.done = projector.stop
@@ -158,7 +160,9 @@ def test_a_projector_without_a_lease_stands_by_and_one_whose_lease_is_lost_gives
     assert epochs[0] < epochs[1] == epochs[2]
     other = Leases(table := MemoryLeases(Clock()), "b", TIME)
     assert other.take("projector:orders") is not None
-    idle = Projector(script, Shares(Leases(table, "a", TIME), "projector", lambda: ["orders"], look_every_s=0.0))
+    idle = Projector(
+        script, PartitionBalancer(Leases(table, "a", TIME), "projector", lambda: ["orders"], look_every_s=0.0)
+    )
     script.rounds, script.held = [Round()], []
     assert idle._round() == IDLE_S
     assert script.held == []

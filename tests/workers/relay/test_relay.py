@@ -7,16 +7,16 @@ from datetime import timedelta
 import pytest
 from structlog.testing import capture_logs
 
+from orderwright.application.engine.wakeups import patiently
+from orderwright.application.ports.append_listener import SLEEP_S
 from orderwright.domain import outside
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable, Transient
-from orderwright.domain.work import RunKey, Step, Want
-from orderwright.workers.announce import patiently
-from orderwright.workers.bell import SLEEP_S
+from orderwright.domain.process.runs import DesiredRun, RunKey, Step
 from orderwright.workers.relay import relay as module
 from orderwright.workers.relay.relay import Relay, RelaySettings
+from tests.support.shop import PostgresShop, drive, hasten, rounds_until
 from tests.waiting import await_that
 from tests.workers.deaf import Deaf
-from tests.workers.shop import PostgresShop, drive, hasten, rounds_until
 
 HOUR = timedelta(hours=1)
 OFTEN = RelaySettings(interval_s=0.001, orphans_every_s=0.0, tidy_every_s=0.0, limit=3)
@@ -68,7 +68,7 @@ def test_a_retry_is_announced_when_its_time_has_come(shop: PostgresShop) -> None
 
 def test_a_timer_is_announced_when_it_is_due(shop: PostgresShop) -> None:
     heard = Heard()
-    shop.store.want([Want(RunKey("o1", Step.EXPIRE), shop.store.now() + HOUR)])
+    shop.store.want([DesiredRun(RunKey("o1", Step.EXPIRE), shop.store.now() + HOUR)])
     relay(shop, heard).look()
     assert heard.pairs == []
     hasten(shop)
@@ -202,7 +202,7 @@ def test_where_there_is_nothing_to_announce_the_broker_is_left_alone() -> None:
 def test_it_sleeps_until_the_next_run_is_due(shop: PostgresShop) -> None:
     one = Relay(shop.store, Heard(), lambda _step: None, OFTEN, bell=Deaf())
     assert one._rest_s() == SLEEP_S, "there is nothing to do"
-    shop.store.want([Want(RunKey("o1", Step.EXPIRE), shop.store.now() + HOUR)])
+    shop.store.want([DesiredRun(RunKey("o1", Step.EXPIRE), shop.store.now() + HOUR)])
     assert one._rest_s() == SLEEP_S
     shop.store.sql("UPDATE step_runs SET wake_at = clock_timestamp() + interval '3 s'")
     assert one._rest_s() <= 3.0

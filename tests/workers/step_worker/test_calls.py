@@ -9,16 +9,16 @@ from typing import Any
 
 import pytest
 
+from orderwright.application.engine.order_runner import Call
+from orderwright.application.engine.retry import Retry, RetryDecider, RetryPolicy
+from orderwright.application.support.greenlets import aside
 from orderwright.domain import outside
 from orderwright.domain.errors import StepPaused, Transient, Unavailable
 from orderwright.domain.outside import Answer, Request
+from orderwright.domain.process.runs import DEPENDENCY, Run, RunKey, Step
 from orderwright.domain.values import Money
-from orderwright.domain.work import DEPENDENCY, Run, RunKey, Step
-from orderwright.infrastructure.strands import aside
-from orderwright.workers.deciding.retry import Again, Judge, RetryPolicy
-from orderwright.workers.deciding.turns import Call
+from orderwright.workers.step_worker.call_pools import Caller
 from orderwright.workers.step_worker.calls import CallsNeverEnd, CallThreads
-from orderwright.workers.step_worker.lanes import Caller
 from tests.domain.examples import ADA, NOON
 from tests.waiting import await_that
 
@@ -123,8 +123,8 @@ def test_a_call_of_a_paused_step_is_refused_and_its_run_keeps_its_attempt(
     assert world.inside == ["VoidPayment"]
     run, refused = post.answers[0]
     assert isinstance(refused, StepPaused)
-    fate = Judge(retries=RetryPolicy(attempts=1), random=lambda: 0.5).fate(refused, run, NOON)
-    assert isinstance(fate, Again)
+    fate = RetryDecider(retries=RetryPolicy(attempts=1), random=lambda: 0.5).fate(refused, run, NOON)
+    assert isinstance(fate, Retry)
     assert (fate.keep_attempt, fate.due_in.total_seconds(), fate.parked_on, fate.unknown) == (False, 0, "", False)
 
 

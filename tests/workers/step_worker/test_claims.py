@@ -5,15 +5,15 @@ from datetime import timedelta
 
 import pytest
 
-from orderwright.domain.work import RunKey, Step, Want
-from orderwright.workers.breakers.port import AllClosed
-from orderwright.workers.deciding.turns import Call
+from orderwright.application.breakers.interfaces import AllClosed
+from orderwright.application.engine.order_runner import Call
+from orderwright.domain.process.runs import DesiredRun, RunKey, Step
 from orderwright.workers.step_worker.claims import ASK_AGAIN_S, Claims
-from orderwright.workers.step_worker.desk import Desk
-from orderwright.workers.step_worker.holding import Holding
+from orderwright.workers.step_worker.dependencies import Dependencies
+from orderwright.workers.step_worker.in_flight import InFlightRuns
+from orderwright.workers.step_worker.lease import WorkerLease
 from orderwright.workers.step_worker.mailbox import Mailbox, WakeUp
 from orderwright.workers.step_worker.settings import Counters, WorkerSettings
-from orderwright.workers.step_worker.tools import Tools
 from tests.memory.clock import Clock
 from tests.memory.store import MemoryStore
 
@@ -52,11 +52,11 @@ class Worker:
     def __init__(self, *, in_flight: int = 1000) -> None:
         self.seconds = 0.0
         self.store = MemoryStore(Clock())
-        self.desk = Desk()
+        self.desk = InFlightRuns()
         self.breakers = PaymentLimited()
-        holding = Holding(self.store, "w", timedelta(seconds=30), lambda: None)
+        holding = WorkerLease(self.store, "w", timedelta(seconds=30), lambda: None)
         holding.acquire()
-        tools = Tools(
+        tools = Dependencies(
             store=self.store,
             calls=NoCalls(),
             announce=lambda _: None,
@@ -69,7 +69,7 @@ class Worker:
         self.claims = Claims(tools, WorkerSettings(name="w", in_flight=in_flight), self.desk, Counters())
 
     def want(self, step: Step, count: int) -> None:
-        self.store.want([Want(RunKey(f"{step}-{number:03}", step)) for number in range(count)])
+        self.store.want([DesiredRun(RunKey(f"{step}-{number:03}", step)) for number in range(count)])
 
     def look(self, times: int) -> Counter[str]:
         for _ in range(times):

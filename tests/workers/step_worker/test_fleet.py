@@ -2,12 +2,12 @@
 
 from datetime import timedelta
 
-from orderwright.domain.ports import Meta, Unit
+from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain.process import stock_stream
 from orderwright.domain.stock import StockReceived
 from tests.domain.examples import NOON
+from tests.support.shop import PostgresShop, drive, rounds_until, working
 from tests.waiting import await_that
-from tests.workers.shop import PostgresShop, drive, rounds_until, working
 
 WAITING = (
     "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"
@@ -55,7 +55,7 @@ def test_who_plans_waits_for_who_moves_the_same_stock_and_sees_what_he_did(shop:
     worker = shop.worker()
     stream = stock_stream("north", "cup")
     more = StockReceived(quantity=5, delivery="d2", at=NOON)
-    unit = Unit(lock=stream, expected={stream: 1}, events=[(stream, more)], meta=Meta(command_id="more"))
+    unit = AppendRequest(lock=stream, expected={stream: 1}, events=[(stream, more)], meta=Meta(command_id="more"))
     with working(worker):
         with shop.store.transaction() as transaction:
             transaction.lock([stream])

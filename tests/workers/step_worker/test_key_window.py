@@ -5,7 +5,7 @@ from datetime import timedelta
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown
 from orderwright.domain.process import Policy, StepFailed
-from tests.workers.shop import PostgresShop, drive
+from tests.support.shop import PostgresShop, drive
 
 
 def stock_up(shop: PostgresShop) -> None:

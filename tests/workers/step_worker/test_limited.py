@@ -7,15 +7,15 @@ from typing import Any
 
 import pytest
 
+from orderwright.application.breakers.interfaces import AllClosed
+from orderwright.application.breakers.rate_limiter import RateLimiter
 from orderwright.domain import outside
 from orderwright.domain.errors import BreakerOpen, OutcomeUnknown, RateLimited, Transient
-from orderwright.domain.work import Run, Step
-from orderwright.workers.breakers.port import AllClosed
-from orderwright.workers.breakers.rationing import Rationing
+from orderwright.domain.process.runs import Run, Step
 from orderwright.workers.relay.relay import Relay, RelaySettings
 from orderwright.workers.step_worker.calls import CallThreads
+from tests.support.shop import PostgresShop, drive, hasten, round_of, rounds_until, working
 from tests.waiting import await_that
-from tests.workers.shop import PostgresShop, drive, hasten, round_of, rounds_until, working
 from tests.workers.step_worker.test_calls import Post, SlowWorld, letter
 
 AT_ONCE = timedelta(0)
@@ -152,7 +152,7 @@ class Plenty:
 
 def test_a_failure_of_a_dependency_that_is_only_held_to_a_rate_uses_up_an_attempt(shop: PostgresShop) -> None:
     shop.place("o1")
-    rationing = Rationing(AllClosed(), Plenty())
+    rationing = RateLimiter(AllClosed(), Plenty())
     rationing.adopt({"risk": 5.0})
     worker = shop.worker(grants=rationing)
     shop.world.faults[outside.AssessRisk] = [Transient("later")]

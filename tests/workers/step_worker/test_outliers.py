@@ -7,21 +7,21 @@ from collections.abc import Sequence
 from datetime import timedelta
 from random import Random
 
+from orderwright.application.breakers.fleet import FleetBreakers
+from orderwright.application.engine.retry import RetryPolicy
 from orderwright.domain.errors import OutcomeUnknown
 from orderwright.domain.outside import Answer, AuthorizePayment, Request
-from orderwright.domain.work import RunRow, Step
-from orderwright.workers.breakers.fleet import FleetBreakers
-from orderwright.workers.deciding.retry import RetryPolicy
+from orderwright.domain.process.runs import RunRow, Step
 from orderwright.workers.step_worker.calls import CallThreads
-from orderwright.workers.step_worker.conductor import Conductor
-from orderwright.workers.step_worker.holding import Holding
+from orderwright.workers.step_worker.dependencies import Dependencies
+from orderwright.workers.step_worker.lease import WorkerLease
+from orderwright.workers.step_worker.loop import WorkerLoop
 from orderwright.workers.step_worker.mailbox import Answered, Mailbox
 from orderwright.workers.step_worker.settings import WorkerSettings
-from orderwright.workers.step_worker.tools import Tools
 from tests.domain.examples import NOON
 from tests.memory.breakers import MemoryBreakers
 from tests.memory.store import MemoryStore
-from tests.workers.shop import WatchedWorld, placing
+from tests.support.shop import WatchedWorld, placing
 
 BAD = ("bad-1", "bad-2")
 EVERY_S = 60.0
@@ -51,7 +51,7 @@ class QuietShop:
         breakers = FleetBreakers(
             self.board, process="w", forgive=self.store.forgive, clock=lambda: self.seconds, random=chance.random
         )
-        holding = Holding(self.store, "w", timedelta(days=1), lambda: None, lambda: self.seconds)
+        holding = WorkerLease(self.store, "w", timedelta(days=1), lambda: None, lambda: self.seconds)
         calls = CallThreads(
             self.world,
             lambda run, answer: mailbox.put(Answered(run, answer)),
@@ -60,7 +60,7 @@ class QuietShop:
             clock=lambda: self.seconds,
             lease=holding.in_force,
         )
-        tools = Tools(
+        tools = Dependencies(
             store=self.store,
             calls=calls,
             announce=lambda _: None,
@@ -71,7 +71,7 @@ class QuietShop:
             clock=lambda: self.seconds,
             random=chance.random,
         )
-        self.worker = Conductor(tools, WorkerSettings(name="w", threads=0, retry=RetryPolicy(attempts=8)))
+        self.worker = WorkerLoop(tools, WorkerSettings(name="w", threads=0, retry=RetryPolicy(attempts=8)))
         self.place(*BAD)
 
     def _waiting(self, steps: Sequence[Step]) -> list[RunRow]:

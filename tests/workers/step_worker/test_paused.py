@@ -3,9 +3,9 @@
 from dataclasses import replace
 from datetime import timedelta
 
-from orderwright.domain.work import Step
+from orderwright.domain.process.runs import Step
 from orderwright.workers.relay.relay import Relay, RelaySettings
-from tests.workers.shop import PostgresShop, drive, hasten, round_of, rounds_until
+from tests.support.shop import PostgresShop, drive, hasten, round_of, rounds_until
 from tests.workers.step_worker.test_limited import rows
 
 AT_ONCE = timedelta(0)

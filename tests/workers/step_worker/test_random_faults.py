@@ -10,14 +10,14 @@ from typing import Any
 from hypothesis import given
 from hypothesis import strategies as st
 
+from orderwright.application.engine.retry import RetryPolicy
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Transient, Unavailable
 from orderwright.domain.outside import Answer, Request
-from orderwright.domain.work import Step
-from orderwright.workers.deciding.retry import RetryPolicy
+from orderwright.domain.process.runs import Step
 from orderwright.workers.step_worker.worker import StepWorker
-from tests.workers.faulty import AFTER, BEFORE, FaultyMemory
-from tests.workers.shop import Shop, WatchedWorld, round_of, rounds_until
+from tests.support.faulty_stores import AFTER, BEFORE, FaultyMemory
+from tests.support.shop import Shop, WatchedWorld, round_of, rounds_until
 
 ORDERS = ("o1", "o2", "o3")
 KINDS = (

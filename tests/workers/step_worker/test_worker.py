@@ -6,24 +6,24 @@ from datetime import timedelta
 import pytest
 from msgspec.structs import replace
 
+from orderwright.application.commands import handler
+from orderwright.application.engine.retry import RetryPolicy
+from orderwright.application.ports.store import AppendRequest, AppendResult, Holder
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Poison, Transient, Unavailable
 from orderwright.domain.order import CancelReason, HoldReason
-from orderwright.domain.ports import Holder, Unit, Verdict
-from orderwright.domain.work import RunKey, Step, Want
-from orderwright.workers.deciding import handle
-from orderwright.workers.deciding.retry import RetryPolicy
-from orderwright.workers.step_worker.conductor import CONFLICTS
-from orderwright.workers.step_worker.frames import AnyFrames
+from orderwright.domain.process.runs import DesiredRun, RunKey, Step
+from orderwright.workers.step_worker.loop import CONFLICTS
+from orderwright.workers.step_worker.wakeup_queues import UnfilteredWakeUps
+from tests.support.faulty_stores import AFTER, BEFORE
+from tests.support.shop import PostgresShop, drive, hasten, round_of, rounds_until, working
 from tests.waiting import await_that
-from tests.workers.faulty import AFTER, BEFORE
-from tests.workers.shop import PostgresShop, drive, hasten, round_of, rounds_until, working
 
 ALL_CALLS = ["append", "claim", "claim_due", "transaction", "disown", "register"]
 
 
 def cancel(shop: PostgresShop, order_id: str = "o1") -> None:
-    command = handle.cancel(CancelReason.CUSTOMER, "", "ada")
+    command = handler.cancel(CancelReason.CUSTOMER, "", "ada")
     shop.handler.on_order(order_id, command, command_id=f"cancel-{order_id}", actor="ada")
 
 
@@ -68,12 +68,12 @@ def test_an_answer_that_comes_while_the_order_is_on_hold_is_kept_and_nothing_fol
     shop.receive("pot")
     shop.place("o1")
     worker = shop.worker()
-    hold = handle.hold(HoldReason.OTHER, "wait", "ada")
+    hold = handler.hold(HoldReason.OTHER, "wait", "ada")
     shop.world.meanwhile[outside.BuyLabel] = lambda: shop.handler.on_order("o1", hold, command_id="h", actor="ada")
     shop.wake(worker, "o1")
     drive(shop, lambda: "LabelPurchased" in shop.names("o1") and shop.at_rest())
     assert "HandOverStarted" not in shop.names("o1")
-    shop.handler.on_order("o1", handle.release(None, "go", "ada"), command_id="r", actor="ada")
+    shop.handler.on_order("o1", handler.release(None, "go", "ada"), command_id="r", actor="ada")
     drive(shop, lambda: shop.closed("o1"))
     assert shop.world.captures() == {"o1+1": 1}
 
@@ -228,7 +228,7 @@ def test_a_last_try_whose_outcome_is_unknown_says_so_before_it_is_given_up(shop:
 
 
 def test_a_run_of_an_order_that_does_not_exist_is_a_dead_letter(shop: PostgresShop) -> None:
-    shop.store.want([Want(RunKey("nobody", Step.LABEL, 1))])
+    shop.store.want([DesiredRun(RunKey("nobody", Step.LABEL, 1))])
     shop.wake(shop.worker(), "nobody")
     drive(shop, lambda: bool(shop.store.dead_letters()))
     [letter] = shop.store.dead_letters()
@@ -299,7 +299,7 @@ def test_a_backlog_that_nobody_announced_is_taken_batch_after_batch_without_a_pa
         await_that(lambda: shop.closed(*orders), "with a pause after each batch it takes a minute")
 
 
-class Cut(AnyFrames):
+class Cut(UnfilteredWakeUps):
     """The way to the broker, which may be cut."""
 
     cut = False
@@ -354,9 +354,9 @@ def test_an_order_that_always_conflicts_waits_like_any_other_retry(
     worker = shop.worker()
     real = shop.store.append
 
-    def never_o1(units: Sequence[Unit], *, holder: Holder | None = None) -> Sequence[Verdict]:
+    def never_o1(units: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
         stale = [replace(u, expected={**u.expected, "order-o1": 77}) if "order-o1" in u.expected else u for u in units]
-        verdicts: Sequence[Verdict] = real(stale, holder=holder)
+        verdicts: Sequence[AppendResult] = real(stale, holder=holder)
         return verdicts
 
     monkeypatch.setattr(shop.store, "append", never_o1)

@@ -8,8 +8,8 @@ from structlog.testing import capture_logs
 
 from orderwright.workers.step_worker.mailbox import WakeUp
 from orderwright.workers.step_worker.worker import Stuck, ThreadDied
+from tests.support.shop import PostgresShop
 from tests.waiting import await_that
-from tests.workers.shop import PostgresShop
 
 
 def test_an_error_that_nobody_expected_ends_the_process_and_not_a_thread(shop: PostgresShop) -> None:

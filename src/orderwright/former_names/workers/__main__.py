@@ -1,6 +1,6 @@
 """`python -m workers`, now `python -m orderwright`."""
 
-from orderwright.workers.cli import main
+from orderwright.entrypoints.cli import main
 
 if __name__ == "__main__":
     main()

@@ -1,3 +1,3 @@
 """`from workers.intake import Accepted` and the other outcomes, now `from orderwright import Accepted`."""
 
-from orderwright.workers.intake.accept import *
+from orderwright.application.intake.accept import *

@@ -1,3 +1,3 @@
 """`from workers.producer import OrderProducer`, now `from orderwright import OrderProducer`."""
 
-from orderwright.workers.producer.order_producer import *
+from orderwright.entrypoints.client.order_producer import *

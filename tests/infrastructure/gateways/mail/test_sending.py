@@ -14,19 +14,19 @@ from urllib.parse import quote
 import pytest
 from msgspec import structs
 
+from orderwright.application.support.deadline import watchdog
 from orderwright.domain.errors import OutcomeUnknown, RateLimited, Transient, Unavailable
 from orderwright.domain.outside import CustomerNotified, NotifyCustomer, Refused
 from orderwright.domain.personal import Person, opened
 from orderwright.domain.values import Address
-from orderwright.infrastructure.deadline import watchdog
-from orderwright.infrastructure.gateways.mail.letters import Letter
-from orderwright.infrastructure.gateways.mail.mailbox import Mailbox
-from orderwright.infrastructure.gateways.mail.mailbox import sender as read_sender
+from orderwright.infrastructure.gateways.mail.addresses import Mailbox
+from orderwright.infrastructure.gateways.mail.addresses import sender as read_sender
 from orderwright.infrastructure.gateways.mail.message import compose
 from orderwright.infrastructure.gateways.mail.notifier import SmtpNotifier, smtp_notifier
-from orderwright.infrastructure.gateways.mail.server import MailServer, mail_server
-from orderwright.infrastructure.gateways.mail.session import open_session
-from orderwright.infrastructure.gateways.mail.sessions import Sessions
+from orderwright.infrastructure.gateways.mail.rendering import RenderedEmail
+from orderwright.infrastructure.gateways.mail.smtp_config import MailServer, mail_server
+from orderwright.infrastructure.gateways.mail.smtp_pool import Sessions
+from orderwright.infrastructure.gateways.mail.smtp_session import open_session
 from tests.servers.certificates import Certificates
 from tests.servers.parrot import parrots
 from tests.servers.postbox import DROP, PASSWORD, SILENCE, USER, Postbox, postbox
@@ -113,7 +113,7 @@ def test_connections_are_bounded(box: Postbox, mail: SmtpNotifier) -> None:
 def test_a_line_of_a_single_dot_does_not_end_the_letter(box: Postbox) -> None:
     text = "before\n.\n..x\nafter\n"
     message = compose(
-        Letter(subject="x", text=text, html=None, language="en"),
+        RenderedEmail(subject="x", text=text, html=None, language="en"),
         key="k",
         sender=read_sender(SENDER),
         to=Mailbox(local_part="ada", domain="example.com"),

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from orderwright.domain.errors import Misconfigured
-from orderwright.infrastructure.gateways.mail.mailbox import sender
+from orderwright.infrastructure.gateways.mail.addresses import sender
 from orderwright.infrastructure.gateways.mail.notifier import smtp_notifier
-from orderwright.infrastructure.gateways.mail.server import MailServer, mail_server
+from orderwright.infrastructure.gateways.mail.smtp_config import MailServer, mail_server
 
 
 def server(url: str, password: str = "") -> MailServer:

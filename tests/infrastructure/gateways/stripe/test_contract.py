@@ -15,10 +15,10 @@ from uuid import uuid4
 import msgspec
 import pytest
 
+from orderwright.application.conformance import PROMISES, Check
 from orderwright.domain.outside import AuthorizePayment
 from orderwright.infrastructure.gateways.inprocess import InProcessWorld
 from orderwright.infrastructure.gateways.stripe import StripeGateway, stripe_gateway
-from orderwright.workers.promises import PROMISES, Promise
 from tests.contracts.gateways import UNTRIED, GatewayContract, Harness, keep
 from tests.servers.stripe import SECRET_KEY, StripeAccount
 
@@ -100,7 +100,7 @@ _HOLDS = (
 @pytest.mark.parametrize(
     "promise", [one for one in PROMISES["payment"] if one.words not in UNTRIED], ids=lambda promise: promise.words
 )
-def test_stripe_keeps_the_promise(promise: Promise, harness: StripeHarness) -> None:
+def test_stripe_keeps_the_promise(promise: Check, harness: StripeHarness) -> None:
     keep(promise, harness, token=harness.token)
 
 

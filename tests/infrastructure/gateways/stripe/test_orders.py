@@ -7,20 +7,20 @@ from typing import Any
 import msgspec
 import pytest
 
-from orderwright.domain.order_events import CancelReason
+from orderwright.application.commands.handler import cancel
+from orderwright.application.settings.model import load
+from orderwright.domain.order.events import CancelReason
+from orderwright.entrypoints.bootstrap.role_config import policy
+from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
+from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
+from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.gateways.inprocess import InProcessWorld
 from orderwright.infrastructure.gateways.stripe import StripeGateway
-from orderwright.infrastructure.sealing.master import MasterKeys
-from orderwright.infrastructure.sealing.opening import OpeningWorld
-from orderwright.infrastructure.sealing.safe import Safe
-from orderwright.infrastructure.settings import load
-from orderwright.workers.bootstrap.terms import policy
-from orderwright.workers.deciding.handle import cancel
 from tests.domain.examples import CUPS, POT, an_order
 from tests.memory.person_keys import MemoryPersonKeys
 from tests.servers.stripe import StripeAccount
-from tests.workers.faulty import FaultyMemory
-from tests.workers.shop import Shop, _placing, drive
+from tests.support.faulty_stores import FaultyMemory
+from tests.support.shop import Shop, _placing, drive
 
 PaidShop = Shop[FaultyMemory, Any]
 
@@ -28,7 +28,7 @@ PaidShop = Shop[FaultyMemory, Any]
 @pytest.fixture
 def shop(gateway: StripeGateway) -> Iterator[PaidShop]:
     world = replace(InProcessWorld().outside(), payments=gateway)
-    shop = PaidShop(FaultyMemory(), OpeningWorld(world, Safe(MemoryPersonKeys(), MasterKeys([]))))
+    shop = PaidShop(FaultyMemory(), DecryptingGateway(world, EnvelopeKeyStore(MemoryPersonKeys(), MasterKeys([]))))
     shop.policy = policy(load({"payment_service": "stripe"}, environment={})[0])
     shop.handler = replace(shop.handler, policy=shop.policy)
     shop.worker()

@@ -1,0 +1,1 @@
+"""Use cases, and the ports that they need. Imports only the domain."""

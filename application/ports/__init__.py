@@ -1,0 +1,1 @@
+"""Interfaces that the adapters in `infrastructure` implement."""

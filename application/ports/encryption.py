@@ -1,0 +1,64 @@
+"""Ports for per-customer encryption of personal data."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Protocol
+
+import msgspec
+
+from orderwright.domain.personal import CustomerIdentity, Note, Person, Sealed
+
+
+class CustomerKey(Protocol):
+    """One customer's data key. `owner` is the pseudonym stored with everything that it encrypts."""
+
+    owner: str
+
+    def seal(self, text: str | bytes) -> Sealed:
+        """Encrypt text."""
+
+    def seal_person(self, person: Person) -> Sealed:
+        """Encrypt an order's personal data."""
+
+    def digest(self, text: str) -> str:
+        """Return a keyed hash, so that texts can be compared without being stored."""
+
+
+class KeyStore(Protocol):
+    """Finds and creates customer keys, and decrypts with them. `unread` is shown in place of unreadable data."""
+
+    unread: str
+
+    def keys_of(self, people: Sequence[CustomerIdentity]) -> Sequence[CustomerKey]:
+        """Return one key per customer, creating and committing any that are missing."""
+
+    def lookup(self, who: CustomerIdentity) -> bytes:
+        """Return the keyed hash under which a customer's key is stored."""
+
+    def fetch(self, owners: Iterable[str]) -> Mapping[str, CustomerKey | None]:
+        """Load several keys in one query. An erased customer maps to None."""
+
+    def key(self, owner: str) -> CustomerKey | None:
+        """Return a key, or None if the customer was erased."""
+
+    def open(self, sealed: Sealed) -> bytes | None:
+        """Decrypt a value. Return None if the customer was erased."""
+
+    def person(self, sealed: Sealed) -> Person | None:
+        """Decrypt an order's personal data. Return None if the customer was erased."""
+
+    def text(self, note: Note) -> str:
+        """Decrypt a note."""
+
+    def note(self, owner: str, text: str) -> Note:
+        """Encrypt a note. A note about an erased customer is discarded."""
+
+    def names(self, owners: Iterable[str]) -> dict[str, str]:
+        """Map pseudonyms to the shop's customer IDs."""
+
+    def owners_by_email(self, email: str) -> list[str]:
+        """Return the pseudonyms that have used this email address."""
+
+
+def unsealed(person: Person) -> Sealed:
+    """Wrap personal data without encrypting it. An empty owner marks it as plain text."""
+    return Sealed(owner="", text=msgspec.json.encode(person).decode())

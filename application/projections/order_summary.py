@@ -1,0 +1,360 @@
+"""One row an order: where it stands on the three axes, its money, its units, its parcels and its stage.
+
+Events move counters and facts; the axes and the stage are derived from those, once a batch. Two orders with the same history have
+the same row whatever the batches were.
+"""
+
+from collections.abc import Callable, Iterable, Mapping, MutableMapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, get_args
+
+from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.projections.envelope import EventEnvelope, of
+from orderwright.application.projections.order_stages import fulfillment_axis, stage_of
+from orderwright.domain import fulfillment as parcels
+from orderwright.domain import order as orders
+from orderwright.domain import payment as payments
+from orderwright.domain import process as processes
+from orderwright.domain.errors import Poison
+
+Parcel = dict[str, Any]
+ParcelMove = (
+    parcels.LabelPurchased
+    | parcels.PickStarted
+    | parcels.PickAccepted
+    | parcels.PickWithdrawn
+    | parcels.TrackingNamed
+    | parcels.SentAnyway
+    | parcels.HandedOver
+    | parcels.Delivered
+    | parcels.Undelivered
+    | parcels.StoodDown
+)
+
+
+@dataclass(slots=True)
+class OrderSummary:
+    """The row. Fields are in the order of the table's columns; positional, because a replay makes millions of them."""
+
+    order_id: str
+    customer_id: str
+    country: str
+    currency: str
+    payment: str
+    fulfillment: str
+    holds: list[str]
+    stage: str
+    outcome: str | None
+    risk: str | None
+    cancelling: bool
+    cancel_reason: str | None
+    failed_steps: list[str]
+    total: int
+    authorized: int
+    captured: int
+    voided: int
+    refunded: int
+    lines: int
+    units: int
+    units_cancelled: int
+    units_backordered: int
+    units_shipped: int
+    units_delivered: int
+    parcels: int
+    parcel_details: list[Parcel]
+    placed_at: datetime
+    updated_at: datetime
+    placed_position: int
+    position: int
+    last_event: str
+
+
+def project(rows: MutableMapping[str, OrderSummary], facts: Iterable[EventEnvelope]) -> Mapping[str, OrderSummary]:
+    """`rows` holds what exists of the orders that the facts name; the result is what changed."""
+    changed: dict[str, OrderSummary] = {}
+    last: dict[str, EventEnvelope] = {}
+    for fact in facts:
+        kind, subject = fact.kind, fact.subject
+        last[subject] = fact
+        if kind is orders.OrderPlaced:
+            rows[subject] = _placed(fact, fact.event)
+        elif subject not in rows:
+            raise Poison(f"{fact.stream}: {kind.__name__} of an order that was never placed")
+        elif kind not in _ONLY_THE_LAST_EVENT:
+            _change(rows[subject], fact)
+    for subject, fact in last.items():
+        row = changed[subject] = rows[subject]
+        row.position, row.updated_at, row.last_event = fact.position, fact.at, fact.kind.__name__
+        row.fulfillment = fulfillment_axis(row)
+        row.stage = stage_of(row)
+    return changed
+
+
+def fold_order(events: Iterable[RecordedEvent]) -> OrderSummary:
+    """The row of one order from all its events."""
+    (row,) = project({}, map(of, events)).values()
+    return row
+
+
+def _change(row: OrderSummary, fact: EventEnvelope) -> None:
+    if change := _CHANGES.get(fact.kind):
+        change(row, fact.event)
+    elif parcel_change := _PARCEL_CHANGES.get(fact.kind):
+        parcel_change(row, fact.part, fact.event)
+    else:
+        raise Poison(f"{fact.stream}: {fact.kind.__name__} is no event of an order")
+
+
+def _placed(fact: EventEnvelope, placed: orders.OrderPlaced) -> OrderSummary:
+    return OrderSummary(
+        order_id=fact.subject,
+        customer_id=placed.customer,
+        country=placed.country,
+        currency=placed.total.currency,
+        payment="none",
+        fulfillment="unfulfilled",
+        holds=[],
+        stage="placed",
+        outcome=None,
+        risk=None,
+        cancelling=False,
+        cancel_reason=None,
+        failed_steps=[],
+        total=placed.total.amount,
+        authorized=0,
+        captured=0,
+        voided=0,
+        refunded=0,
+        lines=len(placed.lines),
+        units=sum(line.quantity for line in placed.lines),
+        units_cancelled=0,
+        units_backordered=0,
+        units_shipped=0,
+        units_delivered=0,
+        parcels=0,
+        parcel_details=[],
+        placed_at=placed.placed_at,
+        updated_at=fact.at,
+        placed_position=fact.position,
+        position=fact.position,
+        last_event="OrderPlaced",
+    )
+
+
+# --- the order's own events ---
+
+
+def _risk_assessed(row: OrderSummary, event: orders.RiskAssessed) -> None:
+    row.risk = event.decision
+
+
+def _hold_placed(row: OrderSummary, event: orders.HoldPlaced) -> None:
+    if event.reason not in row.holds:
+        row.holds.append(str(event.reason))
+
+
+def _hold_released(row: OrderSummary, event: orders.HoldReleased) -> None:
+    row.holds = [reason for reason in row.holds if reason != event.reason]
+
+
+def _planned(row: OrderSummary, event: orders.FulfillmentPlanned) -> None:
+    row.units_backordered = sum(backorder.units.quantity for backorder in event.backorders)
+
+
+def _cancellation_requested(row: OrderSummary, event: orders.CancellationRequested) -> None:
+    row.cancelling = True
+    if not event.units:
+        row.holds = []
+
+
+def _cancellation_refused(row: OrderSummary, _event: orders.CancellationRefused) -> None:
+    row.cancelling = False
+
+
+def _lines_cancelled(row: OrderSummary, event: orders.LinesCancelled) -> None:
+    row.cancelling, row.cancel_reason = False, str(event.reason)
+    row.units_backordered = sum(backorder.units.quantity for backorder in event.backorders)
+    row.units_cancelled += sum(units.quantity for units in event.units)
+
+
+def _readdressed(row: OrderSummary, event: orders.ShippingAddressChanged) -> None:
+    row.country, row.risk = event.country, None
+
+
+def _closed(row: OrderSummary, event: orders.OrderClosed) -> None:
+    row.outcome = event.outcome
+
+
+# --- money ---
+
+
+def _authorized(row: OrderSummary, event: payments.Authorized) -> None:
+    row.voided = row.authorized - row.captured  # what an earlier authorization still held has lapsed
+    row.authorized += event.amount.amount
+    row.payment = _paid(row) if row.captured or row.payment == "unpaid" else "authorized"
+
+
+def _captured(row: OrderSummary, event: payments.Captured) -> None:
+    row.captured += event.amount.amount
+    if row.payment == "unpaid":
+        _paid_for(row, event.fulfillment_id).pop("money", None)
+    row.payment = _paid(row)
+
+
+def _capture_failed(row: OrderSummary, event: payments.CaptureFailed) -> None:
+    _paid_for(row, event.fulfillment_id)["money"] = row.payment = "unpaid"
+
+
+def _settled(row: OrderSummary, event: payments.ParcelSettled) -> None:
+    _paid_for(row, event.fulfillment_id).update(money=event.how, settled=event.amount.amount)
+    row.payment = _paid(row)
+
+
+def _paid_for(row: OrderSummary, fulfillment_id: str) -> Parcel:
+    """The parcel that a capture is about."""
+    return _parcel(row, int(fulfillment_id.rpartition("+")[2]))
+
+
+def _voided(row: OrderSummary, event: payments.Voided) -> None:
+    row.voided += event.amount.amount
+    row.payment = "voided" if row.payment == "authorized" else _paid(row)
+
+
+def _refunded(row: OrderSummary, event: payments.Refunded) -> None:
+    row.refunded += event.amount.amount
+    row.payment = _paid(row)
+
+
+def _refund_settled(row: OrderSummary, event: payments.RefundSettled) -> None:
+    if event.how == "elsewhere":
+        row.refunded += event.amount.amount
+        row.payment = _paid(row)
+
+
+def _bounced(row: OrderSummary, event: payments.RefundBounced) -> None:
+    row.refunded -= event.amount.amount
+    row.payment = _paid(row)
+
+
+def _paid(row: OrderSummary) -> str:
+    """Once something was sent. What the gateway would not collect is told apart."""
+    told = [parcel["money"] for parcel in row.parcel_details if "money" in parcel]
+    if told and (trouble := next((word for word in ("unpaid", "written_off") if word in told), None)):
+        return trouble
+    if row.refunded:
+        return "refunded" if row.refunded >= row.captured else "partially_refunded"
+    elsewhere = sum(parcel["settled"] for parcel in row.parcel_details if "settled" in parcel) if told else 0
+    return "paid" if row.captured + elsewhere >= row.authorized - row.voided else "partially_paid"
+
+
+# --- parcels ---
+
+
+def _parcel_created(row: OrderSummary, number: int, created: parcels.FulfillmentCreated) -> None:
+    units = sum(some.quantity for some in created.units)
+    row.parcel_details.append({"number": number, "warehouse": created.warehouse, "units": units, "state": "planned"})
+    row.parcels += bool(created.warehouse)
+
+
+def _parcel_moved(row: OrderSummary, number: int, event: ParcelMove) -> None:
+    parcel = _parcel(row, number)
+    before = parcel["state"]
+    if state := _STATES.get(type(event)):
+        parcel["state"] = state
+    match event:
+        case parcels.LabelPurchased(carrier=carrier, tracking=tracking):
+            parcel.update(carrier=carrier, tracking=tracking)
+        case parcels.TrackingNamed(carrier=carrier, tracking=tracking):
+            parcel.update(carrier=carrier, tracking=tracking)
+        case parcels.PickStarted(due=due):
+            parcel["due"] = due.isoformat()
+        case parcels.Undelivered(fate=fate):
+            parcel["state"] = fate
+        case _:
+            _count_parcel(row, parcel["units"], event, before)
+
+
+def _count_parcel(row: OrderSummary, units: int, event: ParcelMove, before: str) -> None:
+    """What was sent anyway counts for nothing, wherever it arrives."""
+    match event:
+        case parcels.HandedOver():
+            row.units_shipped += units
+        case parcels.Delivered() if before == "handed_over":
+            row.units_delivered += units
+        case parcels.StoodDown():
+            row.parcels -= 1
+        case _:
+            pass
+
+
+_STATES: Mapping[type[ParcelMove], str] = {
+    parcels.LabelPurchased: "labelled",
+    parcels.PickAccepted: "picking",
+    parcels.PickWithdrawn: "labelled",
+    parcels.HandedOver: "handed_over",
+    parcels.Delivered: "delivered",
+    parcels.StoodDown: "stood_down",
+    parcels.SentAnyway: "sent_anyway",
+}
+
+
+def _units_moved(
+    row: OrderSummary, number: int, event: parcels.UnitsTakenOut | parcels.ShortPicked | parcels.UnitsSplitOff
+) -> None:
+    _parcel(row, number)["units"] -= sum(some.quantity for some in event.units)
+
+
+def _parcel(row: OrderSummary, number: int) -> Parcel:
+    for parcel in row.parcel_details:
+        if parcel["number"] == number:
+            return parcel
+    raise Poison(f"{row.order_id}: fulfillment {number} was never created")
+
+
+# --- the process ---
+
+
+def _step_failed(row: OrderSummary, event: processes.StepFailed) -> None:
+    name = _step(event)
+    if name not in row.failed_steps:
+        row.failed_steps.append(name)
+
+
+def _step_retried(row: OrderSummary, event: processes.StepRetried) -> None:
+    name = _step(event)
+    row.failed_steps = [failed for failed in row.failed_steps if failed != name]
+
+
+def _step(event: processes.ProcessEvent) -> str:
+    return f"{event.step}/{event.part}/{event.ordinal}"
+
+
+_CHANGES: Mapping[type[Any], Callable[[OrderSummary, Any], None]] = {
+    orders.RiskAssessed: _risk_assessed,
+    orders.HoldPlaced: _hold_placed,
+    orders.HoldReleased: _hold_released,
+    orders.FulfillmentPlanned: _planned,
+    orders.CancellationRequested: _cancellation_requested,
+    orders.CancellationRefused: _cancellation_refused,
+    orders.LinesCancelled: _lines_cancelled,
+    orders.ShippingAddressChanged: _readdressed,
+    orders.OrderClosed: _closed,
+    payments.Authorized: _authorized,
+    payments.Captured: _captured,
+    payments.CaptureFailed: _capture_failed,
+    payments.ParcelSettled: _settled,
+    payments.Voided: _voided,
+    payments.Refunded: _refunded,
+    payments.RefundSettled: _refund_settled,
+    payments.RefundBounced: _bounced,
+    processes.StepFailed: _step_failed,
+    processes.StepRetried: _step_retried,
+}
+_PARCEL_CHANGES: Mapping[type[Any], Callable[[OrderSummary, int, Any], None]] = {
+    parcels.FulfillmentCreated: _parcel_created,
+    **dict.fromkeys(get_args(ParcelMove), _parcel_moved),
+    **dict.fromkeys([parcels.UnitsTakenOut, parcels.ShortPicked, parcels.UnitsSplitOff], _units_moved),
+}
+LOOKS_INTO = frozenset[type[Any]]({orders.OrderPlaced, *_CHANGES, *_PARCEL_CHANGES})
+_ONLY_THE_LAST_EVENT = frozenset(get_args(processes.OrderStreamEvent)) - LOOKS_INTO

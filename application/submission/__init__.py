@@ -1,0 +1,34 @@
+"""The gate of intake: what an order submission may be, and how it becomes the first event of an order."""
+
+from orderwright.application.submission.card_detection import holds_card_data, holds_card_number, without_digits
+from orderwright.application.submission.changes import parse_amount, parse_ship_to, parse_token
+from orderwright.application.submission.errors import CARD_DATA, FieldError, Refusal, unreadable
+from orderwright.application.submission.json_schema import export_order_schema, order_schema
+from orderwright.application.submission.note import parse_note
+from orderwright.application.submission.parse import MAX_BYTES, NOT_UTF8, encode_order, parse_order
+from orderwright.application.submission.schema import OrderSubmission
+from orderwright.application.submission.to_event import content_hash, to_placed, who
+
+__all__ = [
+    "CARD_DATA",
+    "MAX_BYTES",
+    "NOT_UTF8",
+    "FieldError",
+    "OrderSubmission",
+    "Refusal",
+    "content_hash",
+    "encode_order",
+    "export_order_schema",
+    "holds_card_data",
+    "holds_card_number",
+    "order_schema",
+    "parse_amount",
+    "parse_note",
+    "parse_order",
+    "parse_ship_to",
+    "parse_token",
+    "to_placed",
+    "unreadable",
+    "who",
+    "without_digits",
+]

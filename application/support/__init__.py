@@ -1,0 +1,1 @@
+"""Small utilities without business logic: backoff, deadlines, logging and text files."""

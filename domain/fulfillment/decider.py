@@ -1,0 +1,212 @@
+"""A fulfillment: one warehouse's work for one order, which becomes exactly one parcel; or what is not shipped at all.
+
+The hand-over to the carrier is the pivot of the whole order: before it everything can be undone, after it only a return can follow.
+An intent (`LabelStarted`, `HandOverStarted`) is recorded before the carrier is asked, so a parcel whose hand-over was started can
+not be stood down until the carrier's answer is known.
+"""
+
+from collections.abc import Sequence
+from typing import assert_never
+
+from msgspec.structs import asdict
+
+from orderwright.domain.decider import Decider
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.fulfillment import picking
+from orderwright.domain.fulfillment.commands import (
+    Create,
+    FulfillmentCommand,
+    RecordDelivered,
+    RecordHandOver,
+    RecordHandOverRefused,
+    RecordLabel,
+    RecordLabelRefund,
+    RecordLabelRefused,
+    RecordNotDone,
+    RecordPick,
+    RecordStandDown,
+    RecordUndelivered,
+    ReportShipped,
+    ReportShortPick,
+    SplitOff,
+    StandDown,
+    StartHandOver,
+    StartLabel,
+    StartLabelRefund,
+    StartPick,
+    StartStandDown,
+    TakeOut,
+    WithdrawPick,
+)
+from orderwright.domain.fulfillment.events import (
+    CallNotDone,
+    Delivered,
+    FulfillmentCreated,
+    FulfillmentEvent,
+    HandedOver,
+    HandOverRefused,
+    HandOverStarted,
+    LabelFailed,
+    LabelPurchased,
+    LabelRefunded,
+    LabelRefundFailed,
+    LabelRefundStarted,
+    LabelStarted,
+    ShortPicked,
+    StoodDown,
+    Undelivered,
+    UnitsTakenOut,
+)
+from orderwright.domain.fulfillment.state import Fulfillment, evolve
+from orderwright.domain.values import without
+
+
+def decide(command: FulfillmentCommand, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:  # noqa: C901, PLR0911, PLR0912 - one flat case a command
+    """The events that follow from a command. Raises `CommandRefused`; a repeat is no event."""
+    if isinstance(command, Create):
+        return _create(command, fulfillment)
+    if fulfillment.created is None:
+        raise CommandRefused("there is no such fulfillment")
+    match command:
+        case StartLabel() | StartHandOver() | StartLabelRefund():
+            return _start(command, fulfillment)
+        case RecordLabel() | RecordLabelRefused():
+            return _record_label(command, fulfillment)
+        case RecordHandOver() | RecordHandOverRefused():
+            return _record_hand_over(command, fulfillment)
+        case RecordDelivered() | RecordUndelivered():
+            return _record_end(command, fulfillment)
+        case TakeOut() | ReportShortPick():
+            return _reduce(command, fulfillment)
+        case StandDown():
+            return _stand_down(command, fulfillment)
+        case RecordLabelRefund():
+            return _record_label_refund(command, fulfillment)
+        case (
+            StartPick()
+            | RecordPick()
+            | StartStandDown()
+            | RecordStandDown()
+            | WithdrawPick()
+            | SplitOff()
+            | ReportShipped()
+        ):
+            return picking.decide(command, fulfillment)
+        case RecordNotDone(at=at):
+            return [CallNotDone(key=fulfillment.open_key, at=at)] if fulfillment.open else []
+        case _:
+            assert_never(command)
+
+
+def _create(command: Create, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
+    if fulfillment.created is not None:
+        return []
+    if not command.units:
+        raise CommandRefused("a parcel needs at least one unit", field="units")
+    created = FulfillmentCreated(
+        fulfillment_id=command.fulfillment_id,
+        order_id=command.order_id,
+        warehouse=command.warehouse,
+        units=command.units,
+        at=command.at,
+        sender=command.sender,
+    )
+    if command.warehouse:
+        return [created]
+    return [
+        created,
+        HandedOver(key=f"{command.fulfillment_id}:digital", scan_id="", at=command.at),
+        Delivered(at=command.at),
+    ]
+
+
+def _start(
+    command: StartLabel | StartHandOver | StartLabelRefund, fulfillment: Fulfillment
+) -> Sequence[FulfillmentEvent]:
+    if fulfillment.open:
+        return []
+    identity = fulfillment.created.fulfillment_id if fulfillment.created else ""
+    if isinstance(command, StartLabelRefund):
+        is_elsewhere = fulfillment.address != command.address and not fulfillment.handed_over
+        owed = fulfillment.useless_label() or (is_elsewhere and fulfillment.tracking and not fulfillment.label_refund)
+        ordinal = fulfillment.label_refunds + 1
+        refund = LabelRefundStarted(key=f"{identity}:label-refund:{ordinal}", ordinal=ordinal, at=command.at)
+        return [refund] if owed else []
+    if fulfillment.stood_down:
+        raise CommandRefused("the fulfillment was stood down")
+    if isinstance(command, StartLabel):
+        ordinal = fulfillment.labels + 1
+        label = LabelStarted(key=f"{identity}:label:{ordinal}", ordinal=ordinal, at=command.at, address=command.address)
+        return [] if fulfillment.tracking else [label]
+    if not fulfillment.tracking:
+        raise CommandRefused("the parcel has no label")
+    ordinal = fulfillment.hand_overs + 1
+    scan = HandOverStarted(key=f"{identity}:scan:{ordinal}", ordinal=ordinal, at=command.at)
+    return [] if fulfillment.handed_over else [scan]
+
+
+def _record_label(command: RecordLabel | RecordLabelRefused, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
+    if fulfillment.open != "label":
+        return []
+    key = fulfillment.open_key
+    if isinstance(command, RecordLabelRefused):
+        return [LabelFailed(key=key, code=command.code, at=command.at)]
+    return [LabelPurchased(key=key, **asdict(command))]
+
+
+def _record_hand_over(
+    command: RecordHandOver | RecordHandOverRefused, fulfillment: Fulfillment
+) -> Sequence[FulfillmentEvent]:
+    if fulfillment.open != "hand_over":
+        return []
+    key = fulfillment.open_key
+    if isinstance(command, RecordHandOverRefused):
+        return [HandOverRefused(key=key, code=command.code, at=command.at)]
+    return [HandedOver(key=key, scan_id=command.scan_id, at=command.at)]
+
+
+def _record_end(command: RecordDelivered | RecordUndelivered, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
+    if not fulfillment.handed_over and not fulfillment.sent_anyway:
+        raise CommandRefused("the parcel was not handed over")
+    if fulfillment.delivered or fulfillment.undelivered:
+        return []
+    if isinstance(command, RecordDelivered):
+        return [Delivered(at=command.at)]
+    return [Undelivered(fate=command.fate, at=command.at)]
+
+
+def _reduce(command: TakeOut | ReportShortPick, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
+    """A parcel that nothing is left of is taken out of work."""
+    if fulfillment.stood_down or fulfillment.handed_over:
+        raise CommandRefused("the parcel is not in the warehouse any more")
+    if fulfillment.open:
+        raise CommandRefused(f"the carrier's answer is awaited ({fulfillment.open_key})")
+    if isinstance(command, TakeOut):
+        return [UnitsTakenOut(units=command.units, at=command.at)]
+    missing = ShortPicked(units=command.units, cause=command.cause, by=command.by, at=command.at)
+    if without(fulfillment.units, command.units):
+        return [missing]
+    return [missing, StoodDown(reason="short", at=command.at)]
+
+
+def _stand_down(command: StandDown, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
+    if fulfillment.stood_down:
+        return []
+    if fulfillment.handed_over:
+        raise CommandRefused("the carrier has the parcel")
+    if fulfillment.open:
+        raise CommandRefused(f"the carrier's answer is awaited ({fulfillment.open_key})")
+    return [StoodDown(reason=command.reason, at=command.at)]
+
+
+def _record_label_refund(command: RecordLabelRefund, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
+    if fulfillment.open != "refund_label":
+        return []
+    if command.refused:
+        return [LabelRefundFailed(key=fulfillment.open_key, code=command.refused, at=command.at)]
+    return [LabelRefunded(key=fulfillment.open_key, at=command.at)]
+
+
+DECIDER: Decider[FulfillmentCommand, Fulfillment, FulfillmentEvent] = Decider(
+    initial=Fulfillment(), decide=decide, evolve=evolve
+)

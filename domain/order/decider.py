@@ -1,0 +1,206 @@
+"""The order: the promise to the customer. Its lines, plans, holds, cancellation and close.
+
+Facts of other streams (what was handed over, what is still open) arrive in the commands; the order never reads another aggregate.
+Its state is folded by `domain.order.state`, and `domain.order.cancellation` decides about cancellations.
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+from datetime import datetime
+from typing import assert_never
+
+from orderwright.domain.decider import Decider
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.order import cancellation
+from orderwright.domain.order.commands import (
+    CancelOpenLines,
+    ChangePaymentToken,
+    ChangeShippingAddress,
+    CloseOrder,
+    OrderCommand,
+    PlaceHold,
+    PlaceOrder,
+    PlanFulfillment,
+    RecordRisk,
+    ReduceAssignment,
+    ReleaseHold,
+    RequestCancellation,
+)
+from orderwright.domain.order.events import (
+    AssignmentReduced,
+    CancellationRequested,
+    CancelReason,
+    FulfillmentPlanned,
+    HoldPlaced,
+    HoldReason,
+    HoldReleased,
+    LinesCancelled,
+    OrderClosed,
+    OrderEvent,
+    OrderPlaced,
+    Outcome,
+    PaymentTokenChanged,
+    RiskAssessed,
+    ShippingAddressChanged,
+)
+from orderwright.domain.order.state import Order, assigned, evolve, waits_for_goods
+from orderwright.domain.values import Money
+
+
+def decide(command: OrderCommand, order: Order) -> Sequence[OrderEvent]:  # noqa: C901, PLR0911, PLR0912 - one flat case a command
+    """The events that follow from a command.
+
+    Raises `CommandRefused` where the rules forbid it; a repeat of what has happened is no event.
+    """
+    if isinstance(command, PlaceOrder):
+        return _place(command.placed, order)
+    if order.placed is None:
+        raise CommandRefused("there is no such order")
+    match command:
+        case RecordRisk():
+            return _record_risk(command, order)
+        case PlaceHold():
+            return _place_hold(command, order)
+        case ReleaseHold():
+            return _release_hold(command, order)
+        case PlanFulfillment():
+            return _plan(command, order)
+        case RequestCancellation():
+            return cancellation.request(command, order)
+        case CancelOpenLines():
+            return cancellation.carry_out(command, order)
+        case ChangePaymentToken():
+            return _change_token(command, order)
+        case ChangeShippingAddress():
+            return _change_address(command, order)
+        case ReduceAssignment(fulfillment_id=identity, units=units, at=at):
+            return [AssignmentReduced(fulfillment_id=identity, units=units, at=at)]
+        case CloseOrder():
+            return _close(command, order)
+        case _:
+            assert_never(command)
+
+
+def _place(placed: OrderPlaced, order: Order) -> Sequence[OrderEvent]:
+    if order.placed is None:
+        _check(placed)
+        return [placed]
+    if order.placed.content_hash == placed.content_hash:
+        return []
+    raise CommandRefused("an order with this key and other content was accepted before", field="order_id")
+
+
+def _check(placed: OrderPlaced) -> None:
+    """What the money rests on: lines that can be divided into parcels and that add up to the total."""
+    lines = placed.lines
+    if not lines:
+        raise CommandRefused("an order needs at least one line", field="lines")
+    if len({line.number for line in lines}) < len(lines):
+        raise CommandRefused("two lines have the same number", field="lines")
+    if any(line.quantity < 1 or line.amount < 0 for line in lines) or placed.shipping.amount < 0:
+        raise CommandRefused("quantities start at 1, amounts at 0", field="lines")
+    amount = sum([line.amount for line in lines]) + placed.shipping.amount + sum([fee.amount for fee in placed.fees])
+    if Money(amount=amount, currency=placed.shipping.currency) != placed.total:
+        raise CommandRefused("the lines, the shipping and the fees do not add up to the total", field="total")
+    if any(fee.amount < 0 for fee in placed.fees) or any(part.amount < 0 for part in placed.settled):
+        raise CommandRefused("fees and settled amounts start at 0", field="total")
+    if placed.settled_elsewhere() > amount:
+        raise CommandRefused("no more can be settled than the total", field="settled")
+
+
+def _record_risk(command: RecordRisk, order: Order) -> Sequence[OrderEvent]:
+    if order.risk is not None:
+        return []
+    assessed = RiskAssessed(decision=command.decision, score=command.score, reasons=command.reasons, at=command.at)
+    nothing_left = not order.to_plan() and not (order.address and order.assignments)
+    if order.is_ending() or nothing_left or command.decision == "approve":
+        return [assessed]
+    note = ", ".join(command.reasons)
+    if command.decision == "review" and HoldReason.HIGH_RISK_OF_FRAUD in order.holds:
+        return [assessed]
+    if command.decision == "review":
+        return [assessed, HoldPlaced(reason=HoldReason.HIGH_RISK_OF_FRAUD, note=note, by="risk", at=command.at)]
+    return [assessed, CancellationRequested(reason=CancelReason.FRAUD, note=note, by="risk", at=command.at)]
+
+
+def _place_hold(command: PlaceHold, order: Order) -> Sequence[OrderEvent]:
+    if order.closed:
+        raise CommandRefused(f"the order is closed ({order.closed})")
+    if order.is_ending():
+        raise CommandRefused("the order is being cancelled")
+    if command.reason in order.holds:
+        return []
+    if command.until is not None and command.until <= command.at:
+        raise CommandRefused("lies in the past", field="until")
+    return [HoldPlaced(reason=command.reason, note=command.note, by=command.by, at=command.at, until=command.until)]
+
+
+def _release_hold(command: ReleaseHold, order: Order) -> Sequence[OrderEvent]:
+    reasons = [reason for reason in order.holds if command.reason in (None, reason)]
+    return [HoldReleased(reason=reason, note=command.note, by=command.by, at=command.at) for reason in reasons]
+
+
+def _change_token(command: ChangePaymentToken, order: Order) -> Sequence[OrderEvent]:
+    if order.closed:
+        raise CommandRefused(f"the order is closed ({order.closed})")
+    if order.placed is not None and command.token == (order.payment_token or order.placed.payment_token):
+        return []
+    changed = PaymentTokenChanged(token=command.token, by=command.by, at=command.at)
+    return [changed, *_answered(HoldReason.AWAITING_PAYMENT, command.by, command.at, order)]
+
+
+def _change_address(command: ChangeShippingAddress, order: Order) -> Sequence[OrderEvent]:
+    if order.closed or not cancellation.open_units(order, command.handed_over):
+        raise CommandRefused(cancellation.TOO_LATE)
+    changed = ShippingAddressChanged(
+        person=command.person, country=command.country, by=command.by, at=command.at, note=command.note
+    )
+    return [changed, *_answered(HoldReason.INCORRECT_ADDRESS, command.by, command.at, order)]
+
+
+def _answered(reason: HoldReason, by: str, at: datetime, order: Order) -> list[HoldReleased]:
+    """Nobody has to wait for this any more."""
+    return [HoldReleased(reason=reason, note="", by=by, at=at)] if reason in order.holds else []
+
+
+def _plan(command: PlanFulfillment, order: Order) -> Sequence[OrderEvent]:
+    if order.holds and (command.assignments or command.missing or waits_for_goods(command.backorders)):
+        raise CommandRefused(f"the order is held ({', '.join(order.holds)})")
+    if order.cancelling or order.closed:
+        raise CommandRefused("the order is being cancelled or closed")
+    known = {assignment.fulfillment_id for assignment in order.assignments}
+    unchanged = order.plans > 0 and not command.missing and command.backorders == order.backorders
+    if unchanged and all(assignment.fulfillment_id in known for assignment in command.assignments):
+        return []
+    if any(assignment.fulfillment_id in known for assignment in command.assignments):
+        raise CommandRefused("a fulfillment is assigned only once", field="assignments")
+    covered: Counter[int] = Counter()
+    for units in [*assigned(command.assignments), *(b.units for b in command.backorders), *command.missing]:
+        covered[units.line] += units.quantity
+    open_units = {units.line: units.quantity for units in order.to_plan()}
+    if any(quantity > open_units.get(line, 0) for line, quantity in covered.items()):
+        raise CommandRefused("the plan covers more units than are open", field="assignments")
+    planned = FulfillmentPlanned(assignments=command.assignments, backorders=command.backorders, at=command.at)
+    if not command.missing:
+        return [planned]
+    given_up = LinesCancelled(units=command.missing, stood_down=(), reason=CancelReason.INVENTORY, at=command.at)
+    return [planned, given_up]
+
+
+def _close(command: CloseOrder, order: Order) -> Sequence[OrderEvent]:
+    if order.closed:
+        return []
+    if order.to_plan() or order.cancelling:
+        raise CommandRefused("the order still has open units")
+    return [OrderClosed(outcome=_outcome(order, command.undelivered), at=command.at)]
+
+
+def _outcome(order: Order, undelivered: frozenset[str]) -> Outcome:
+    if not order.assignments:
+        return "cancelled"
+    if all(assignment.fulfillment_id in undelivered for assignment in order.assignments):
+        return "undelivered"
+    return "partially_delivered" if order.cancelled or undelivered else "delivered"
+
+
+DECIDER: Decider[OrderCommand, Order, OrderEvent] = Decider(initial=Order(), decide=decide, evolve=evolve)

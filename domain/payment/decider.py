@@ -1,0 +1,236 @@
+"""The payment of one order: one authorization at a time, captures per parcel, a void of what is left.
+
+Before anything is asked of the gateway, a `*Started` event records the idempotency key; it is made from the operation and its
+ordinal, never from the attempt. One operation is open at a time. `captured <= authorized` always.
+"""
+
+from collections.abc import Sequence
+from datetime import datetime
+from typing import assert_never
+
+from msgspec.structs import asdict
+
+from orderwright.domain.decider import Decider
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.payment import refund
+from orderwright.domain.payment.commands import (
+    AskAgain,
+    PaymentCommand,
+    PromiseRefund,
+    RecordAuthorized,
+    RecordBounced,
+    RecordCaptured,
+    RecordCaptureRefused,
+    RecordDeclined,
+    RecordDispute,
+    RecordExpiring,
+    RecordNotDone,
+    RecordUnknown,
+    RecordVoided,
+    RecordVoidRefused,
+    Result,
+    SettleParcel,
+    SettleRefund,
+    StartAuthorization,
+    StartCapture,
+    StartRefund,
+    StartVoid,
+)
+from orderwright.domain.payment.events import (
+    AuthorizationDeclined,
+    AuthorizationExpiring,
+    AuthorizationStarted,
+    Authorized,
+    Captured,
+    CaptureFailed,
+    CaptureStarted,
+    Disputed,
+    DisputeDecided,
+    OperationNotDone,
+    OutcomeUnknown,
+    ParcelSettled,
+    PaymentEvent,
+    Voided,
+    VoidFailed,
+    VoidStarted,
+)
+from orderwright.domain.payment.state import OpenOperation, Payment, evolve
+from orderwright.domain.values import Money
+
+
+def decide(command: PaymentCommand, payment: Payment) -> Sequence[PaymentEvent]:  # noqa: C901, PLR0911, PLR0912 - one flat case a command
+    """The events that follow from a command. Raises `CommandRefused`; a repeat is no event."""
+    match command:
+        case StartAuthorization():
+            return _start_authorization(command, payment)
+        case StartCapture():
+            return _start_capture(command, payment)
+        case StartVoid():
+            return _start_void(command, payment)
+        case SettleParcel():
+            return _settle(command, payment)
+        case AskAgain(at=at):
+            return _ask_again(payment, at)
+        case RecordExpiring(at=at):
+            return [AuthorizationExpiring(at=at)] if payment.holds_money() and not payment.open else []
+        case RecordUnknown() | RecordNotDone():
+            return _record_no_answer(command, payment)
+        case RecordDispute():
+            return _dispute(command, payment)
+        case PromiseRefund() | StartRefund() | RecordBounced() | SettleRefund():
+            return refund.decide(command, payment)
+        case _:
+            return _record(command, payment)
+
+
+def _start_authorization(command: StartAuthorization, payment: Payment) -> Sequence[PaymentEvent]:
+    if payment.open or (payment.authorized and not payment.lapsed):
+        return []
+    if payment.declined == "hard" and payment.authorized is None:
+        raise CommandRefused("the card was declined for good")
+    ordinal = payment.authorizations + 1
+    key = f"{command.order_id}:auth:{ordinal}"
+    started = AuthorizationStarted(key=key, ordinal=ordinal, amount=command.amount, token=command.token, at=command.at)
+    return [started]
+
+
+def _start_capture(command: StartCapture, payment: Payment) -> Sequence[PaymentEvent]:
+    if payment.is_paid(command.fulfillment_id):
+        return []
+    if payment.open:
+        if payment.open.fulfillment_id == command.fulfillment_id:
+            return []
+        raise CommandRefused(f"another operation is open ({payment.open.key})")
+    if command.amount.amount > payment.remainder():
+        raise CommandRefused("more than is authorized", field="amount")
+    if payment.captured_total() + command.amount.amount > command.allowance.amount:
+        raise CommandRefused("more than was handed over", field="amount")
+    ordinal = payment.captures.get(command.fulfillment_id, 0) + 1
+    started = CaptureStarted(
+        key=f"{command.fulfillment_id}:capture:{ordinal}",
+        ordinal=ordinal,
+        fulfillment_id=command.fulfillment_id,
+        amount=command.amount,
+        at=command.at,
+        last=command.last,
+        along=command.along,
+    )
+    return [started]
+
+
+def _settle(command: SettleParcel, payment: Payment) -> Sequence[PaymentEvent]:
+    """Only what the gateway has refused, or has no authorization for: what it may still collect is not collected twice."""
+    if payment.is_paid(command.fulfillment_id):
+        return []
+    if command.fulfillment_id not in payment.capture_failed and not payment.can_collect_nothing():
+        raise CommandRefused("the payment gateway has not refused the money of this parcel")
+    settled = ParcelSettled(
+        fulfillment_id=command.fulfillment_id,
+        amount=command.amount,
+        how=command.how,
+        by=command.by,
+        note=command.note,
+        at=command.at,
+    )
+    return [settled]
+
+
+def _ask_again(payment: Payment, at: datetime) -> Sequence[PaymentEvent]:
+    if payment.open:
+        raise CommandRefused(f"the payment gateway's answer is awaited ({payment.open.key})")
+    if not payment.capture_failed and not payment.can_collect_nothing():
+        raise CommandRefused("everything that was sent is paid, or will be")
+    return [] if payment.lapsed else [AuthorizationExpiring(at=at)]
+
+
+def _dispute(command: RecordDispute, payment: Payment) -> Sequence[PaymentEvent]:
+    """Heard of late, it may be decided already."""
+    events: list[PaymentEvent] = []
+    reference, known = command.reference, payment.disputes.get(command.reference)
+    if known is None:
+        events.append(Disputed(reference=reference, amount=command.amount, reason=command.reason, at=command.at))
+    if command.lost is not None and (known is None or known.lost is None):
+        events.append(DisputeDecided(reference=reference, lost=command.lost, at=command.at))
+    return events
+
+
+def _start_void(command: StartVoid, payment: Payment) -> Sequence[PaymentEvent]:
+    if payment.remainder() <= 0:
+        return []
+    if payment.open:
+        if payment.open.operation == "void":
+            return []
+        raise CommandRefused(f"another operation is open ({payment.open.key})")
+    ordinal = payment.voids + 1
+    return [VoidStarted(key=f"{command.order_id}:void:{ordinal}", ordinal=ordinal, at=command.at)]
+
+
+def _record_no_answer(command: RecordUnknown | RecordNotDone, payment: Payment) -> Sequence[PaymentEvent]:
+    some = payment.open
+    if some is None:
+        return []
+    if isinstance(command, RecordNotDone):
+        return [OperationNotDone(key=some.key, operation=some.operation, at=command.at)]
+    if some.unknown:
+        return []
+    return [OutcomeUnknown(key=some.key, operation=some.operation, reason=command.reason, at=command.at)]
+
+
+def _record(command: Result, payment: Payment) -> Sequence[PaymentEvent]:
+    """The result of the open operation; a result of anything else has been recorded before."""
+    operation = payment.open
+    if operation is None:
+        return []
+    match operation.operation:
+        case "authorize":
+            return _record_authorization(command, operation)
+        case "capture":
+            return _record_capture(command, operation)
+        case "void":
+            return _record_void(command, operation, payment)
+        case "refund":
+            return refund.record(command, operation, payment)
+        case _:
+            assert_never(operation.operation)
+
+
+def _record_authorization(command: Result, operation: OpenOperation) -> Sequence[PaymentEvent]:
+    key = operation.key
+    match command:
+        case RecordAuthorized(amount=amount):
+            operation.insist_on(amount, "authorized")
+            return [Authorized(key=key, **asdict(command))]
+        case RecordDeclined(code=code, hard=hard, at=at):
+            return [AuthorizationDeclined(key=key, code=code, kind="hard" if hard else "soft", at=at)]
+        case _:
+            return []
+
+
+def _record_capture(command: Result, operation: OpenOperation) -> Sequence[PaymentEvent]:
+    key, parcel = operation.key, operation.fulfillment_id
+    match command:
+        case RecordCaptured(fulfillment_id=identity, reference=reference, amount=amount, at=at) if identity == parcel:
+            operation.insist_on(amount, "captured")
+            return [
+                Captured(key=key, fulfillment_id=share.fulfillment_id, reference=reference, amount=share.amount, at=at)
+                for share in operation.shares(amount)
+            ]
+        case RecordCaptureRefused(fulfillment_id=identity, code=code, at=at) if identity == parcel:
+            return [CaptureFailed(key=key, fulfillment_id=identity, code=code, at=at)]
+        case _:
+            return []
+
+
+def _record_void(command: Result, operation: OpenOperation, payment: Payment) -> Sequence[PaymentEvent]:
+    match command:
+        case RecordVoided(reference=reference, at=at):
+            currency = payment.authorized.currency if payment.authorized else ""
+            amount = Money(amount=payment.remainder(), currency=currency)
+            return [Voided(key=operation.key, reference=reference, amount=amount, at=at)]
+        case RecordVoidRefused(code=code, at=at):
+            return [VoidFailed(key=operation.key, code=code, at=at)]
+        case _:
+            return []
+
+
+DECIDER: Decider[PaymentCommand, Payment, PaymentEvent] = Decider(initial=Payment(), decide=decide, evolve=evolve)

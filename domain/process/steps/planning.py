@@ -1,0 +1,128 @@
+"""The step that plans: it splits an order over the warehouses, promises the stock and queues up for the rest.
+
+Digital lines need none of it: with the first plan they are a fulfillment of their own, without a warehouse, which the customer has at once.
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from orderwright.domain import fulfillment as fulfillments
+from orderwright.domain import order as orders
+from orderwright.domain import process as processes
+from orderwright.domain import stock as stocks
+from orderwright.domain.order import CancelReason, Order
+from orderwright.domain.process import OrderView, routing
+from orderwright.domain.process.runs import RunKey
+from orderwright.domain.process.steps.context import (
+    Changes,
+    Context,
+    StepResult,
+    accepted,
+    by_sku,
+    on_fulfillment,
+    on_order,
+    on_stock,
+)
+from orderwright.domain.values import Units
+
+
+def begin_allocate(view: OrderView, key: RunKey, context: Context) -> StepResult:
+    placed, order = accepted(view), view.order
+    if order.holds:
+        return _let_others_pass(view, context)
+    demand, digital = by_kind(order)
+    warehouses = routing.ranked(context.warehouses, placed.country)
+    available = {
+        (warehouse.id, sku): context.stock[processes.stock_stream(warehouse.id, sku)].available_to(key.order_id)
+        for warehouse in warehouses
+        for sku in {units.sku for units in demand}
+    }
+    plan = routing.plan(demand, available, warehouses, placed.policy)
+    if not plan.parcels and not plan.missing and order.plans and plan.backorders == order.backorders:
+        return _wait_for_stock(view, context)
+    parts = (*plan.parcels, ("", digital)) if digital else plan.parcels
+    number = max(view.fulfillments, default=0)
+    assignments = tuple(
+        orders.Assignment(
+            fulfillment_id=processes.fulfillment_id(key.order_id, number + place), warehouse=warehouse, units=units
+        )
+        for place, (warehouse, units) in enumerate(parts, start=1)
+    )
+    command = orders.PlanFulfillment(
+        assignments=assignments, backorders=plan.backorders, missing=plan.missing, at=context.now
+    )
+    changes = on_order(view, command)
+    for assignment in assignments:
+        changes += create_parcel(
+            view, assignment, context.policy.sender if assignment.warehouse else "carrier", context
+        )
+    return StepResult(changes=changes + queue_up(view, plan.backorders, context))
+
+
+def _let_others_pass(view: OrderView, context: Context) -> StepResult:
+    """Who is held keeps his places in the queues, and takes nothing from those behind him."""
+    kept = tuple(replace(b, units=replace(b.units, quantity=0)) for b in view.order.backorders)
+    command = orders.PlanFulfillment(assignments=(), backorders=kept, missing=(), at=context.now)
+    return StepResult(changes=on_order(view, command) + queue_up(view, kept, context))
+
+
+def by_kind(order: Order) -> tuple[tuple[Units, ...], tuple[Units, ...]]:
+    """What is to plan: the units that a warehouse has to send, and the digital ones."""
+    units = order.to_plan()
+    digital = {line.number for line in order.placed.lines if line.digital} if order.placed else ()
+    if not digital:
+        return units, ()
+    return tuple([some for some in units if some.line not in digital]), tuple(
+        [some for some in units if some.line in digital]
+    )
+
+
+def _wait_for_stock(view: OrderView, context: Context) -> StepResult:
+    since = view.order.short_since
+    if since is None or context.now < since + context.policy.backorder_wait:
+        return StepResult(again_after=context.policy.backorder_recheck)
+    command = orders.RequestCancellation(
+        reason=CancelReason.INVENTORY,
+        note="out of stock for too long",
+        by="backorder",
+        at=context.now,
+        handed_over=view.handed_over(),
+    )
+    return StepResult(changes=on_order(view, command))
+
+
+def create_parcel(
+    view: OrderView, assignment: orders.Assignment, sender: fulfillments.Sender, context: Context
+) -> Changes:
+    """With the goods that it needs."""
+    number = int(assignment.fulfillment_id.rpartition("+")[2])
+    create = fulfillments.Create(
+        fulfillment_id=assignment.fulfillment_id,
+        order_id=view.order_id,
+        warehouse=assignment.warehouse,
+        units=assignment.units,
+        at=context.now,
+        sender=sender,
+    )
+    changes = on_fulfillment(view, number, create)
+    if not assignment.warehouse:
+        return changes
+    for sku, quantity in sorted(by_sku(assignment.units).items()):
+        allocate = stocks.Allocate(fulfillment_id=assignment.fulfillment_id, order_id=view.order_id, quantity=quantity)
+        changes += on_stock(context, processes.stock_stream(assignment.warehouse, sku), allocate)
+    return changes
+
+
+def queue_up(view: OrderView, backorders: Sequence[orders.Backorder], context: Context) -> Changes:
+    """Enter, change or leave the queues, so that they say what the plan says."""
+    places = Counter[str]()
+    for backorder in backorders:
+        places[processes.stock_stream(backorder.warehouse, backorder.units.sku)] += backorder.units.quantity
+    left = {processes.stock_stream(b.warehouse, b.units.sku) for b in view.order.backorders} - places.keys()
+    changes: Changes = ()
+    for stream in sorted(left | places.keys()):
+        place = stocks.Backorder(order_id=view.order_id, quantity=places[stream])
+        changes += on_stock(context, stream, stocks.Leave(order_id=view.order_id) if stream in left else place)
+    return changes

@@ -1,0 +1,70 @@
+"""The steps that end: the cancellation, the timers of holds and authorizations, the close."""
+
+from orderwright.domain import fulfillment as fulfillments
+from orderwright.domain import order as orders
+from orderwright.domain import payment as payments
+from orderwright.domain import process as processes
+from orderwright.domain import stock as stocks
+from orderwright.domain.order import CancelReason, HoldReason
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.runs import RunKey
+from orderwright.domain.process.steps.context import (
+    Context,
+    StepResult,
+    on_fulfillment,
+    on_order,
+    on_payment,
+    on_stock,
+    parcel_stock,
+    release,
+)
+from orderwright.domain.process.steps.planning import queue_up
+from orderwright.domain.values import without
+
+
+def begin_cancel(view: OrderView, _key: RunKey, context: Context) -> StepResult:
+    changes = on_order(view, orders.CancelOpenLines(handed_over=view.handed_over(), at=context.now))
+    cancelled = changes[0][1][0] if changes else None
+    if not isinstance(cancelled, orders.LinesCancelled):
+        return StepResult(changes=changes)
+    for number, parcel in sorted(view.fulfillments.items()):
+        identity = processes.fulfillment_id(view.order_id, number)
+        if identity in cancelled.stood_down and not parcel.stood_down:
+            changes += on_fulfillment(view, number, fulfillments.StandDown(reason="cancelled", at=context.now))
+            for stream in sorted(parcel_stock(view, number)):
+                changes += on_stock(context, stream, stocks.Release(fulfillment_id=identity))
+    for smaller in cancelled.reduced:
+        number = int(smaller.fulfillment_id.rpartition("+")[2])
+        fewer = without(view.fulfillments[number].units, smaller.units)
+        changes += on_fulfillment(view, number, fulfillments.TakeOut(units=fewer, at=context.now))
+        changes += release(smaller.warehouse, smaller.fulfillment_id, fewer, context)
+    return StepResult(changes=changes + queue_up(view, cancelled.backorders, context))
+
+
+def begin_expire(view: OrderView, key: RunKey, context: Context) -> StepResult:
+    if key.part == processes.AUTHORIZATION:
+        return StepResult(changes=on_payment(view, payments.RecordExpiring(at=context.now)))
+    held = [reason for reason, hold in view.order.holds.items() if hold.ordinal == key.ordinal]
+    if not held:
+        return StepResult()
+    if not view.order.to_plan() and len(view.handed_over()) == len(view.order.assignments):
+        release = orders.ReleaseHold(reason=held[0], note="nothing is left to hold", by="timer", at=context.now)
+        return StepResult(changes=on_order(view, release))
+    reason = CancelReason.DECLINED if held[0] is HoldReason.AWAITING_PAYMENT else CancelReason.EXPIRED
+    command = orders.RequestCancellation(
+        reason=reason,
+        note=f"nobody released the hold {held[0]}",
+        by="timer",
+        at=context.now,
+        handed_over=view.handed_over(),
+    )
+    return StepResult(changes=on_order(view, command))
+
+
+def begin_close(view: OrderView, _key: RunKey, context: Context) -> StepResult:
+    undelivered = frozenset(
+        processes.fulfillment_id(view.order_id, number)
+        for number, parcel in view.fulfillments.items()
+        if parcel.undelivered
+    )
+    return StepResult(changes=on_order(view, orders.CloseOrder(undelivered=undelivered, at=context.now)))

@@ -1,0 +1,1 @@
+"""Compare recorded events with external payment and stock records."""

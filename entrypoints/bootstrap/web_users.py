@@ -1,0 +1,14 @@
+"""Who may open the pages."""
+
+from orderwright.entrypoints.bootstrap.runtime import Runtime
+from orderwright.infrastructure.postgres.database import Database
+from orderwright.infrastructure.postgres.web_users import WebUsers
+
+__all__ = ["WebUsers", "web_users"]
+
+
+def web_users(runtime: Runtime) -> WebUsers:
+    """On connections of their own, closed with the runtime."""
+    database = Database(runtime.storage.migrated(), application="orderwright pages", size=2)
+    runtime.closing(database.close)
+    return WebUsers(database)

@@ -1,0 +1,66 @@
+"""All commands, registered by importing their modules, and their places in `--help`."""
+
+from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module registers its commands
+    breakers,
+    broker,
+    customers,
+    demo,
+    dev,
+    dlq,
+    dlq_actions,
+    doctor,
+    health,
+    inspect,
+    leases,
+    migrate,
+    order_actions,
+    orders,
+    parcels,
+    payments,
+    projections,
+    reconcile,
+    replay,
+    roles,
+    services,
+    settings,
+    simulator,
+    stock,
+    submit,
+    users,
+    watch,
+    web,
+    work,
+)
+from orderwright.entrypoints.cli.app import app
+
+__all__ = ["app"]
+
+PANELS = {
+    "Try it": ("demo", "dev"),
+    "Orders": ("submit", "orders", "parcels", "payments", "customers", "stock"),
+    "Roles": ("worker", "relay", "projector", "intake", "keeper", "watch", "web", "simulator"),
+    "Operate": (
+        "migrate",
+        "doctor",
+        "health",
+        "reconcile",
+        "services",
+        "work",
+        "leases",
+        "breakers",
+        "broker",
+        "projections",
+        "replay",
+        "dlq",
+        "settings",
+        "users",
+        "config",
+        "schemas",
+    ),
+}
+_PANEL_OF = {name: panel for panel, names in PANELS.items() for name in names}
+
+for _command in app.registered_commands:
+    _command.rich_help_panel = _PANEL_OF[str(_command.name)]
+for _group in app.registered_groups:
+    _group.rich_help_panel = _PANEL_OF[str(_group.name)]

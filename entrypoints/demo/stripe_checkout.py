@@ -1,0 +1,63 @@
+"""The demonstration's shop with Stripe: a stand-in of it in this process, and customers whose cards the checkout has stored."""
+
+import json
+from collections import Counter
+from collections.abc import Mapping
+from threading import Thread
+from typing import Any, Self
+from urllib.parse import urlencode
+
+from orderwright.infrastructure.simulator.stripe.request_handler import Request
+from orderwright.infrastructure.simulator.stripe.server import StripeServer
+
+SECRET_KEY = "sk_test_demonstration"  # noqa: S105 - the stand-in takes any
+
+
+class Checkout:
+    """Use it in a `with` statement."""
+
+    def __init__(self) -> None:
+        self._server = StripeServer()
+
+    def __enter__(self) -> Self:
+        Thread(target=self._server.serve_forever, name="stripe", daemon=True).start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._server.shutdown()
+        self._server.server_close()
+
+    def settings(self) -> Mapping[str, str]:
+        """For the workers."""
+        return {
+            "ORDERWRIGHT_PAYMENT_SERVICE": "stripe",
+            "ORDERWRIGHT_STRIPE_SECRET_KEY": SECRET_KEY,
+            "ORDERWRIGHT_STRIPE_URL": self._server.url,
+        }
+
+    def sold(self, order: Mapping[str, Any]) -> dict[str, Any]:
+        """The order with the means of payment that its customer has left."""
+        customer = self._post("customers", {"name": order["ship_to"]["name"]})["id"]
+        card = self._post("payment_methods/pm_card_visa/attach", {"customer": customer})["id"]
+        return {**order, "payment": {"token": f"{customer}/{card}"}}
+
+    def sums(self) -> dict[str, dict[str, int]]:
+        """Its books in the words of ours, in minor units by currency."""
+        sums = {kind: Counter[str]() for kind in ("authorized", "captured", "voided", "refunded")}
+        for intent in self._server.site.all("payment_intent"):
+            currency = intent["currency"].upper()
+            if intent["status"] in {"requires_capture", "succeeded", "canceled"}:
+                sums["authorized"][currency] += intent["amount"]
+                sums["captured"][currency] += intent["amount_received"]
+                sums["voided"][currency] += intent["amount"] if intent["status"] == "canceled" else 0
+        for refund in self._server.site.all("refund"):
+            sums["refunded"][refund["currency"].upper()] += refund["amount"] if refund["status"] == "succeeded" else 0
+        return {
+            kind: {currency: amount for currency, amount in found.items() if amount} for kind, found in sums.items()
+        }
+
+    def _post(self, path: str, fields: Mapping[str, str]) -> dict[str, Any]:
+        headers = {"authorization": f"Bearer {SECRET_KEY}"}
+        request = Request(method="POST", path=f"/v1/{path}", form=urlencode(fields), headers=headers)
+        answer: dict[str, Any] = json.loads(self._server.site.answer(request).body)
+        return answer

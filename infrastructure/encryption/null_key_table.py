@@ -1,0 +1,23 @@
+"""`domain.personal.KeyTable` for whoever may not see the keys of people: there are none."""
+
+from collections.abc import Mapping, Sequence
+
+from orderwright.domain.personal import KeyRow
+
+
+class NullKeyTable:
+    """Whatever was sealed stays closed."""
+
+    def find(self, _lookups: Sequence[bytes]) -> Mapping[bytes, KeyRow]:
+        return {}
+
+    def add(self, _rows: Sequence[KeyRow]) -> Mapping[bytes, KeyRow]:
+        return {}
+
+    def read(self, _owners: Sequence[str]) -> Mapping[str, KeyRow]:
+        return {}
+
+    def add_emails(self, _emails: Mapping[str, bytes]) -> None: ...
+
+    def by_email(self, _email: bytes) -> list[str]:
+        return []

@@ -1,0 +1,1 @@
+"""Convert events and snapshots to and from their stored JSON."""

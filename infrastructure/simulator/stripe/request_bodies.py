@@ -1,0 +1,165 @@
+"""The parameters that each operation takes. Another name is refused, as Stripe refuses it."""
+
+from typing import Annotated, Any, Literal
+
+from pydantic import BaseModel, ConfigDict, Field, StringConstraints, ValidationError
+
+from orderwright.infrastructure.simulator.stripe.errors import Refusal, invalid
+
+Metadata = dict[
+    Annotated[str, StringConstraints(max_length=40)],
+    Annotated[str, StringConstraints(max_length=500)],
+]
+Amount = Annotated[int, Field(gt=0, lt=10**8)]
+CaptureMethod = Literal["automatic", "automatic_async", "manual"]
+
+
+class Body(BaseModel):
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    expand: list[str] = []
+
+
+class Created(BaseModel):
+    """A filter of lists by the second in which something was made."""
+
+    gte: int = 0
+
+
+class Page(Body):
+    limit: Annotated[int, Field(ge=1, le=100)] = 10
+    starting_after: str | None = None
+    created: Created = Created()
+
+
+class ListIntents(Page):
+    customer: str | None = None
+
+
+class ListRefunds(Page):
+    payment_intent: str | None = None
+
+
+class ListDisputes(Page):
+    payment_intent: str | None = None
+
+
+class ListEvents(Page):
+    type: str | None = None
+
+
+class CreateIntent(Body):
+    amount: Amount
+    currency: Annotated[str, StringConstraints(pattern="^[a-z]{3}$")]
+    customer: str | None = None
+    payment_method: str | None = None
+    capture_method: CaptureMethod = "automatic"
+    confirm: bool = False
+    off_session: bool = False
+    error_on_requires_action: bool = False
+    allowed_payment_method_types: list[str] = []
+    automatic_payment_methods: dict[str, str] = {}
+    payment_method_options: dict[str, dict[str, str]] = {}
+    setup_future_usage: Literal["off_session", "on_session"] | None = None
+    return_url: str | None = None
+    description: str | None = None
+    metadata: Metadata = {}
+
+
+class UpdateIntent(Body):
+    description: str | None = None
+    metadata: Metadata = {}
+
+
+class ConfirmIntent(Body):
+    payment_method: str | None = None
+    return_url: str | None = None
+
+
+class CaptureIntent(Body):
+    amount_to_capture: Amount | None = None
+    final_capture: bool = True
+    metadata: Metadata = {}
+
+
+class CancelIntent(Body):
+    cancellation_reason: Literal["abandoned", "duplicate", "fraudulent", "requested_by_customer"] | None = None
+
+
+class CreateRefund(Body):
+    payment_intent: str | None = None
+    charge: str | None = None
+    amount: Amount | None = None
+    reason: Literal["duplicate", "fraudulent", "requested_by_customer"] | None = None
+    metadata: Metadata = {}
+
+
+class Evidence(BaseModel):
+    uncategorized_text: str = ""
+
+
+class Answer(Body):
+    """What the shop says to a dispute."""
+
+    evidence: Evidence = Evidence()
+
+
+class Price(BaseModel):
+    currency: str
+    unit_amount: Amount
+
+
+class Item(BaseModel):
+    price_data: Price
+    quantity: Annotated[int, Field(gt=0)] = 1
+
+
+class IntentData(BaseModel):
+    capture_method: CaptureMethod = "automatic"
+    setup_future_usage: Literal["off_session", "on_session"] | None = None
+    metadata: Metadata = {}
+
+
+class CreateSession(Body):
+    mode: Literal["payment"]
+    line_items: Annotated[list[Item], Field(min_length=1)]
+    payment_intent_data: IntentData = IntentData()
+    payment_method_options: dict[str, dict[str, str]] = {}
+    client_reference_id: str | None = None
+    customer: str | None = None
+    success_url: str | None = None
+    cancel_url: str | None = None
+    metadata: Metadata = {}
+
+
+class UpdateSession(Body):
+    metadata: Metadata = {}
+
+
+class CreateCustomer(Body):
+    email: str | None = None
+    name: str | None = None
+    metadata: Metadata = {}
+
+
+class Attach(Body):
+    customer: str
+
+
+class Nothing(Body):
+    """Only what may be expanded."""
+
+
+def refused(error: ValidationError, form: dict[str, Any]) -> Refusal:
+    """The first mistake, with the code that Stripe has for its kind. Nothing had begun, so nothing is remembered."""
+    first = error.errors(include_url=False, include_input=False, include_context=False)[0]
+    param = "".join([f"[{part}]" if number else str(part) for number, part in enumerate(first["loc"])])
+    if "payment_method_types" in form:
+        return invalid(
+            "payment_method_types is no longer supported; use allowed_payment_method_types",
+            code="payment_method_types_no_longer_supported",
+            param="payment_method_types",
+            remembered=False,
+        )
+    code = {"extra_forbidden": "parameter_unknown", "missing": "parameter_missing"}.get(first["type"])
+    return invalid(f"{param}: {first['msg']}", code=code or "parameter_invalid", param=param, remembered=False)

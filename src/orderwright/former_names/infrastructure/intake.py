@@ -1,3 +1,0 @@
-"""`from infrastructure.intake import Refusal`, now `from orderwright import Refusal`."""
-
-from orderwright.infrastructure.intake import *

@@ -1,0 +1,3 @@
+"""Alias of `orderwright.application.submission`."""
+
+from orderwright.application.submission import *

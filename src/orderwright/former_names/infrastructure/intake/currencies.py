@@ -1,0 +1,3 @@
+"""Alias of `orderwright.domain.currencies`."""
+
+from orderwright.domain.currencies import *

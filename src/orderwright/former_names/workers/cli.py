@@ -1,0 +1,3 @@
+"""Alias of `orderwright.entrypoints.cli`."""
+
+from orderwright.entrypoints.cli import *

@@ -1,0 +1,3 @@
+"""Alias of `orderwright.entrypoints.client.order_desk`."""
+
+from orderwright.entrypoints.client.order_desk import *

@@ -1,0 +1,78 @@
+"""A stall of planning has a name: orders want a plan, nobody gets one, and this is why."""
+
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+
+import psycopg
+import pytest
+
+from orderwright.application.doctor import planning, snapshots
+from orderwright.application.settings.model import load
+from orderwright.domain.process.runs import DesiredRun, RunKey, Step
+from orderwright.domain.stock import Stock
+from orderwright.entrypoints.bootstrap import Runtime
+from tests.contracts.stock import CUPS, TEN, happen
+from tests.contracts.stores import HOUR, unit
+from tests.waiting import await_that
+
+
+@pytest.fixture
+def runtime(database: str) -> Iterator[Runtime]:
+    with Runtime(load({"database_url": database}, environment={})[0]) as runtime:
+        yield runtime
+
+
+@pytest.fixture
+def waiting(runtime: Runtime, database: str) -> Runtime:
+    """Two orders have wanted a plan for an hour."""
+    wants = [DesiredRun(RunKey(order_id, Step.ALLOCATE, 0, 1)) for order_id in ("o1", "o2")]
+    runtime.storage.store().append([unit({}, wanted=wants)])
+    with psycopg.connect(database) as connection:
+        connection.execute("UPDATE step_runs SET due_at = due_at - interval '1 h'")
+    return runtime
+
+
+def test_without_orders_that_wait_there_is_no_stall(runtime: Runtime) -> None:
+    assert [finding.state for finding in planning.examine(runtime)] == ["ok"]
+
+
+def test_orders_that_nobody_has_taken_on_want_a_worker(waiting: Runtime) -> None:
+    [finding] = planning.examine(waiting)
+    assert finding.state == "warn"
+    assert "2 orders" in finding.why
+    assert finding.fix == "orderwright worker"
+
+
+def test_a_worker_that_does_not_get_done_is_named(waiting: Runtime) -> None:
+    store = waiting.storage.store()
+    store.claim(["o1"], [Step.ALLOCATE], store.register("slow", HOUR))
+    found = planning.stall(waiting)
+    assert found is not None
+    assert "worker slow has 1 of them" in found.why
+    assert sorted(found.orders) == ["o1", "o2"]
+
+
+def test_whoever_keeps_a_lock_that_they_need_is_named(waiting: Runtime, database: str) -> None:
+    locking = "SELECT lock_keys('{stock-north+cup}')"
+    with (
+        ThreadPoolExecutor(1) as pool,
+        psycopg.connect(database, autocommit=True) as waiter,
+        psycopg.connect(database, application_name="old console") as keeper,
+    ):
+        keeper.execute(locking)
+        pool.submit(waiter.execute, locking)
+        await_that(lambda: waiting.storage.diagnosis().blocker() is not None)
+        found = planning.stall(waiting)
+        pid = keeper.info.backend_pid
+    assert found is not None
+    assert "old console" in found.why
+    assert found.fix == f"SELECT pg_terminate_backend({pid});"
+
+
+def test_a_snapshot_that_differs_from_its_events_is_found(runtime: Runtime) -> None:
+    store = runtime.storage.store()
+    state = happen(store, CUPS, TEN, TEN)
+    store.stock.keep({CUPS: (state, 2)})
+    assert snapshots.examine(runtime).state == "ok"
+    store.stock.keep({CUPS: (Stock(on_hand=19), 2)})
+    assert "stock-north+cup" in snapshots.examine(runtime).why

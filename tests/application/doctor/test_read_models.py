@@ -1,0 +1,45 @@
+"""The doctor sees when what people look at is not what happened."""
+
+from collections.abc import Iterator
+
+import psycopg
+import pytest
+
+from orderwright.application.doctor import read_models
+from orderwright.application.ports.store import AppendRequest, Meta
+from orderwright.application.settings.model import load
+from orderwright.domain import keys
+from orderwright.domain.process import order_stream
+from orderwright.entrypoints.bootstrap import Runtime
+from tests.domain.examples import an_order
+
+
+@pytest.fixture
+def runtime(database: str) -> Iterator[Runtime]:
+    with Runtime(load({"database_url": database}, environment={})[0]) as runtime:
+        order_id = keys.encode_id("#1001")
+        stream, placed = order_stream(order_id), an_order(order_id=order_id)
+        unit = AppendRequest(
+            lock=order_id, expected={stream: 0}, events=[(stream, placed)], meta=Meta(command_id="place")
+        )
+        runtime.storage.store().append([unit])
+        yield runtime
+
+
+def replay(runtime: Runtime) -> None:
+    runtime.storage.projections().replay(None, on_progress=lambda _done, _total: None, stopping=lambda: False).run()
+
+
+def test_rows_that_the_projector_has_not_made_yet_are_no_fault(runtime: Runtime) -> None:
+    assert read_models.examine(runtime).state == "ok"
+
+
+@pytest.mark.parametrize("spoil", ["DELETE FROM order_summary_v1", "UPDATE order_summary_v1 SET total = 1"])
+def test_rows_that_somebody_spoiled_are_found(runtime: Runtime, database: str, spoil: str) -> None:
+    replay(runtime)
+    assert read_models.examine(runtime).state == "ok"
+    with psycopg.connect(database) as connection:
+        connection.execute(spoil)
+    found = read_models.examine(runtime)
+    assert (found.state, found.fix.split()[:2]) == ("fail", ["orderwright", "replay"])
+    assert "says of #1001 is not" in found.why

@@ -1,0 +1,72 @@
+"""Orders that the payment service can never take the money for are refused at the door, each alone."""
+
+from pydantic import SecretStr
+
+from orderwright.application.intake.accept import Accepted, AlreadyKnown, Intake, Refused
+from orderwright.application.settings.model import Settings
+from orderwright.application.submission import FieldError, OrderSubmission
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.values import Money
+from orderwright.entrypoints.bootstrap import Runtime, roles
+from tests.application.intake.world import FaultyStore, Heard, new_intake, order
+from tests.servers.stripe import SECRET_KEY
+
+
+class Dear:
+    """A payment service for large amounts."""
+
+    def __init__(self) -> None:
+        self.asked: list[tuple[Money, str]] = []
+
+    def __call__(self, amount: Money, token: str) -> None:
+        self.asked.append((amount, token))
+        if amount.amount < 10_000:
+            raise CommandRefused("is too little", field="total")
+
+
+def priced(order_id: str, amount: int, **changes: object) -> OrderSubmission:
+    line = {"sku": "A", "quantity": 1, "amount": amount}
+    return order(order_id, lines=[line], shipping=0, total=amount, **changes)
+
+
+def test_only_the_order_that_cannot_be_paid_is_refused_and_its_field_is_named() -> None:
+    store = FaultyStore()
+    intake = Intake(store, Heard(), safe=store.safe, insist_on_payable=Dear())
+    error = FieldError(field="total", reason="is too little")
+    outcomes = intake.accept([priced("A", 10_000), priced("B", 9_999)])
+    assert outcomes == [Accepted(order_id="A"), Refused(order_id="B", errors=(error,))]
+    assert store.orders() == ["A"]
+
+
+def test_what_was_accepted_before_is_known_whatever_the_service_takes_by_now() -> None:
+    store = FaultyStore()
+    new_intake(store).accept([priced("A", 1)])
+    intake = Intake(store, Heard(), safe=store.safe, insist_on_payable=Dear())
+    assert intake.accept([priced("A", 1)]) == [AlreadyKnown(order_id="A")]
+
+
+def test_what_somebody_else_collects_is_not_asked_of_the_payment_service() -> None:
+    dear, store = Dear(), FaultyStore()
+    intake = Intake(store, Heard(), safe=store.safe, insist_on_payable=dear)
+    intake.accept([priced("A", 30_000, settled=[{"by": "Gift card", "amount": 20_000}])])
+    intake.accept([priced("B", 500, settled=[{"by": "Gift card", "amount": 500}])])
+    assert [amount.amount for amount, _ in dear.asked] == [10_000]
+    assert store.orders() == ["A", "B"]
+
+
+def test_where_stripe_is_paid_by_its_limits_hold(database: str) -> None:
+    settings = Settings(
+        database_url=SecretStr(database),
+        broker_url=SecretStr("memory://"),
+        payment_service="stripe",
+        stripe_secret_key=SecretStr(SECRET_KEY),
+        accept_data_loss=True,
+    )
+    with Runtime(settings) as runtime:
+        outcomes = roles.intake(runtime).accept(
+            [
+                priced("A", 1234, currency="KWD", payment={"token": "pi_1"}),
+                priced("B", 1230, currency="KWD", payment={"token": "pi_1"}),
+            ]
+        )
+    assert [type(outcome) for outcome in outcomes] == [Refused, Accepted]

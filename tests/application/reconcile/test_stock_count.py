@@ -1,0 +1,75 @@
+"""A count means the same however the spreadsheet saved it, and what it cannot mean is named with its line."""
+
+from pathlib import Path
+
+import pytest
+
+from orderwright.application.reconcile.stock_count import read_count
+from orderwright.domain.errors import CommandRefused
+
+TABLE = [
+    ["warehouse", "sku", "on_hand", "name"],
+    ["NORD", "KB-40", "12", "Kühlbox, 40 l"],
+    ["NORD", "TENT", "3", ""],
+]
+COUNTED = {"stock-NORD+KB-40": 12, "stock-NORD+TENT": 3}
+
+
+def saved(
+    path: Path, rows: list[list[str]], *, separator: str = ",", encoding: str = "utf-8", end: str = "\r\n"
+) -> Path:
+    cells = [[f'"{cell}"' if separator in cell or '"' in cell else cell for cell in row] for row in rows]
+    path.write_bytes((end.join(map(separator.join, cells)) + end).encode(encoding))
+    return path
+
+
+@pytest.mark.parametrize("separator", [",", ";", "\t", "|"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "cp1252"])
+@pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
+def test_a_count_is_the_same_from_every_spreadsheet(tmp_path: Path, separator: str, encoding: str, end: str) -> None:
+    count = read_count(saved(tmp_path / "c.csv", TABLE, separator=separator, encoding=encoding, end=end))
+    assert count.units == COUNTED
+    assert ["Windows-1252" in remark for remark in count.remarks] == [True] * (encoding == "cp1252")
+
+
+def test_titles_blank_rows_other_columns_and_the_order_of_columns_do_not_matter(tmp_path: Path) -> None:
+    rows = [
+        ["Stocktaking, December", "", "", "", ""],
+        ["", "", "", "", ""],
+        ["", " On hand ", "SKU", "Shelf", "Warehouse"],
+        ["", "", "", "", ""],
+        ["", "12.00", "KB-40", "A", "NORD"],
+        ["", "2", "TENT", "B", "NORD"],
+        ["", "1", "TENT", "C", "NORD"],
+    ]
+    assert read_count(saved(tmp_path / "c.csv", rows)).units == COUNTED
+
+
+def test_a_row_of_totals_is_passed_over_with_a_word(tmp_path: Path) -> None:
+    count = read_count(saved(tmp_path / "c.csv", [*TABLE, ["Total", "", "15", ""], *[["", "X", "1", ""]] * 20]))
+    assert count.units == COUNTED
+    assert "c.csv line 4 names no sku and is not counted" in count.remarks[0]
+    assert count.remarks[-1] == "... nor are 11 lines more"
+
+
+@pytest.mark.parametrize(
+    ("row", "reason"),
+    [
+        (["NORD", "TENT", "1,204", ""], "line 4: on_hand must be a whole number"),
+        (["NORD", "TENT", "-1", ""], "line 4: on_hand"),
+        (["NORD", "TENT", "", ""], "line 4: on_hand"),
+        (["NORD", "5.48793E+12", "1", ""], "line 4: the sku was shortened"),
+        (["NORD", "x" * 200_000, "1", ""], "field larger than"),
+        (["NORD", "x" * 2_000_000, "1", ""], "line 4 does not end"),
+    ],
+)
+def test_what_cannot_be_meant_is_named_with_its_line(tmp_path: Path, row: list[str], reason: str) -> None:
+    with pytest.raises(CommandRefused, match=reason):
+        read_count(saved(tmp_path / "c.csv", [*TABLE, row]))
+
+
+@pytest.mark.parametrize("content", [b"", b"sku,on_hand\nTENT,1\n", b"x\n" * 100, b"PK\x03\x04...."])
+def test_what_is_no_count_is_told(tmp_path: Path, content: bytes) -> None:
+    (tmp_path / "c.csv").write_bytes(content)
+    with pytest.raises(CommandRefused, match="no line names the columns warehouse, sku, on_hand|compressed"):
+        read_count(tmp_path / "c.csv")

@@ -1,0 +1,269 @@
+"""What the door promises beyond single hostile cases: sums, bounds, silence about the input, and one hash for one order."""
+
+import json
+from contextlib import suppress
+from datetime import UTC, datetime
+from typing import Any
+
+import orjson
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from msgspec.structs import replace
+
+from orderwright.application.submission import MAX_BYTES, Refusal, content_hash, encode_order, parse_order, to_placed
+from orderwright.application.submission.errors import MAX_ERRORS
+from orderwright.application.submission.parse import NOT_UTF8
+from orderwright.application.submission.schema import Line, OrderSubmission, ShipTo
+from orderwright.domain.order import ShippingPolicy
+from orderwright.domain.personal import Sealed
+from orderwright.domain.values import Address
+from orderwright.infrastructure.encryption.person_key import read_person
+from orderwright.infrastructure.serialization import codec
+from tests.application.submission.samples import NOW
+from tests.corpus import GOOD, document, encoded, place
+
+json_values = st.recursive(
+    st.none() | st.booleans() | st.integers() | st.floats() | st.text(),
+    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text(max_size=8), inner, max_size=3),
+    max_leaves=10,
+)
+paths = st.sampled_from(
+    [
+        *OrderSubmission.model_fields,
+        *(f"lines[0].{name}" for name in Line.model_fields),
+        *(f"ship_to.{name}" for name in ShipTo.model_fields),
+        *("lines[0]", "payment.token", "lines[0].extra", "extra"),
+    ]
+)
+
+
+def refusal_of(raw: bytes) -> Refusal:
+    with pytest.raises(Refusal) as refusal:
+        parse_order(raw)
+    return refusal.value
+
+
+def errors_of(raw: bytes) -> dict[str, str]:
+    return {error.field: error.reason for error in refusal_of(raw).errors}
+
+
+@given(paths, json_values)
+def test_whatever_stands_in_a_field_is_either_refused_or_can_be_read_back(path: str, value: Any) -> None:
+    try:
+        placed = to_placed(parse_order(encoded(place(path, value))), NOW)
+    except Refusal:
+        return
+    name, schema, data = codec.encode(placed)
+    assert codec.decode(name, schema, data) == placed
+
+
+@given(st.binary(max_size=400))
+def test_any_bytes_are_refused_with_words(raw: bytes) -> None:
+    assert str(refusal_of(raw)).isprintable()
+
+
+@given(
+    st.sampled_from(["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "utf-32", "cp1252"]),
+    st.sampled_from([GOOD, [GOOD], {**GOOD, "note": "Grüße\n", "ship_to": "", "lines": [{}, None, ""]}]),
+    st.lists(st.tuples(st.integers(0, 700), st.integers(0, 9), st.binary(max_size=9)), max_size=3),
+)
+def test_a_spoiled_order_is_read_or_refused_and_nothing_else(
+    encoding: str, order: Any, cuts: list[tuple[int, int, bytes]]
+) -> None:
+    raw = json.dumps(order, ensure_ascii=False).encode(encoding)
+    for at, size, other in cuts:
+        raw = raw[:at] + other + raw[at + size :]
+    with suppress(Refusal):
+        assert parse_order(raw).lines
+
+
+@given(paths, st.text(alphabet="QZJX", min_size=9, max_size=9))
+def test_a_refusal_never_repeats_what_was_sent(path: str, secret: str) -> None:
+    for value in (secret, [secret], {"x": secret}, f"\x1b{secret}"):
+        raw = encoded({**place(path, value), "total": -1})
+        assert secret not in str(refusal_of(raw))
+
+
+@pytest.mark.parametrize("name", ["4111111111111111", "the card 4111 1111", "\x1b[2J", "_private", "x" * 41, ""])
+def test_an_unknown_field_is_named_only_if_its_name_is_one(name: str) -> None:
+    assert errors_of(encoded(document(**{name: 1}))) == {"order": errors_of(encoded(document(**{"?": 1})))["order"]}
+    assert "has an unknown field colour;" in errors_of(encoded(document(colour=1)))["order"]
+
+
+def test_the_order_key_is_kept_beside_the_refusal() -> None:
+    assert refusal_of(encoded(document(total=1))).order_id == "SHOP-1"
+    assert refusal_of(encoded(document(currency=1))).order_id == "SHOP-1"
+    assert refusal_of(encoded(document(order_id="4111111111111111", total=1))).order_id == "4111111111111111"
+    assert refusal_of(encoded(document(order_id="#10 b", total=1))).order_id == "#10 b"
+    assert refusal_of(encoded(document(order_id=1001))).order_id == "1001"
+    assert refusal_of(encoded(document(order_id="a\x1bb"))).order_id is None
+    assert refusal_of(encoded(GOOD)[:-9]).order_id == "SHOP-1"
+    assert refusal_of(encoded(GOOD) + b" " * MAX_BYTES).order_id == "SHOP-1"
+    assert refusal_of(encoded(GOOD).replace(b"Ada", b"\xc5sa")).order_id == "SHOP-1"
+    assert refusal_of(b"[]").order_id is None
+
+
+@given(
+    st.lists(st.tuples(st.integers(1, 1_000_000), st.integers(0, 10**12)), min_size=1, max_size=6),
+    st.integers(0, 10**12),
+    st.integers(-2, 2),
+)
+def test_an_order_adds_up_to_the_last_cent_or_is_refused(lines: list[tuple[int, int]], shipping: int, off: int) -> None:
+    total = sum(amount for _, amount in lines) + shipping + off
+    parts = [{"sku": f"S{number}", "quantity": units, "amount": amount} for number, (units, amount) in enumerate(lines)]
+    raw = encoded(document(lines=parts, shipping=shipping, total=total))
+    if off:
+        assert "total" in errors_of(raw)
+        return
+    placed = to_placed(parse_order(raw), NOW)
+    assert sum(line.amount for line in placed.lines) + placed.shipping.amount == placed.total.amount == total
+
+
+def test_the_event_says_what_the_submission_said() -> None:
+    placed = to_placed(parse_order(encoded(GOOD)), NOW)
+    person = read_person(placed.person.text)
+    assert (placed.order_id, placed.placed_at) == ("SHOP-1", NOW)
+    assert (person.customer_id, person.note) == ("C-1", "Leave at the door")
+    assert placed.policy is ShippingPolicy.PARTIAL
+    assert placed.lines[0].number == 1
+    assert placed.country == person.ship_to.country == "GB"
+    assert placed.payment_token == "tok_1NvX"
+    assert placed.total.currency == placed.shipping.currency == "EUR"
+
+
+def test_the_event_keeps_all_that_a_shop_knows_and_people_only_where_they_are_sealed() -> None:
+    secret = {"email": "ada@example.com", "phone": "+44 20 7946 0018", "gift_message": "Dear Charles", "note": "Ring"}
+    address = {**GOOD["ship_to"], "company": "Engines Ltd", "street2": "Floor 3"}
+    line = {**GOOD["lines"][0], "tax": 414, "discount": 100, "weight_g": 1000, "digital": False, "text": "For Charles"}
+    plain = {"channel": "web", "language": "pt-BR", "tags": ("vip", "b2b"), "service": "express"}
+    times = {"ordered_at": "2026-01-01T23:59:59.9-05:00", "not_before": "2026-12-24"}
+    own = {"fields": {"PO number": "4500-17"}, "ship_to": address, "bill_to": GOOD["ship_to"], "lines": [line]}
+    placed = to_placed(parse_order(encoded(document(**secret, **plain, **times, **own))), NOW)
+    person = read_person(placed.person.text)
+    assert {name: getattr(person, name) for name in secret} == secret
+    assert {name: getattr(placed, name) for name in plain} == plain
+    assert (person.ship_to.company, person.ship_to.street2) == ("Engines Ltd", "Floor 3")
+    assert person.bill_to == Address(**GOOD["ship_to"])
+    assert (person.line_texts, person.fields) == (((1, "For Charles"),), (("PO number", "4500-17"),))
+    assert (placed.lines[0].tax, placed.lines[0].discount, placed.lines[0].weight_g) == (414, 100, 1000)
+    assert placed.ordered_at == datetime(2026, 1, 2, 4, 59, 59, tzinfo=UTC)
+    assert placed.not_before == datetime(2026, 12, 24, tzinfo=UTC)
+    outside = repr(replace(placed, person=Sealed(owner="", text=""), customer=""))
+    assert not [text for text in (*secret.values(), "Charles", "Engines", "Ada", "4500") if text in outside]
+
+
+def test_a_guest_and_the_customer_of_a_download_are_people_too() -> None:
+    download = document(bill_to=GOOD["ship_to"], lines=[{**GOOD["lines"][0], "digital": True}])
+    del download["ship_to"], download["customer_id"]
+    placed = to_placed(parse_order(encoded(download)), NOW)
+    person = read_person(placed.person.text)
+    assert (placed.country, person.customer_id, person.bill_to) == ("GB", "", None)
+    assert person.ship_to == Address(**GOOD["ship_to"])
+
+
+def test_what_is_said_in_passing_makes_no_other_order() -> None:
+    said = {"channel": "web", "language": "de", "tags": ["vip"], "fields": {"a": "b"}}
+    assert content_hash(parse_order(encoded(document(**said)))) == content_hash(parse_order(encoded(GOOD)))
+    by_webhook = document(ordered_at="2026-01-01T10:00:00.123+01:00", not_before="2026-12-24")
+    by_file = document(ordered_at="2026-01-01 09:00:00Z", not_before="2026-12-24T00:00:00+00:00")
+    assert content_hash(parse_order(encoded(by_webhook))) == content_hash(parse_order(encoded(by_file)))
+
+
+def test_one_order_has_one_hash_however_it_is_written() -> None:
+    plain = document()
+    del plain["note"]
+    turned = dict(reversed(list(plain.items())))
+    spelled_out = {**plain, "note": None, "shipping_policy": "ship-partial"}
+    escaped = json.dumps(plain).replace("Tea", "\\u0054ea").encode()
+    hashes = {
+        content_hash(parse_order(raw))
+        for raw in (*map(encoded, (plain, turned, spelled_out)), orjson.dumps(plain), escaped)
+    }
+    assert len(hashes) == 1
+
+
+def test_the_hash_of_an_order_never_changes_between_releases() -> None:
+    """It is stored with every order: another value here means that repeats of old orders would be refused."""
+    assert (
+        content_hash(parse_order(encoded(GOOD))) == "456143999ec7bd99822c186694e2ebb34e059363790547f90cac60d267a1b1a8"
+    )
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"total": 3081, "shipping": 491},
+        {"note": "Ring twice"},
+        {"customer_id": "C-2"},
+        {"currency": "USD"},
+        {"payment": {"token": "tok_2"}},
+        {"email": "ada@example.com"},
+        {"service": "express"},
+        {"not_before": "2026-12-24"},
+    ],
+    ids=str,
+)
+def test_another_content_has_another_hash(change: dict[str, Any]) -> None:
+    assert content_hash(parse_order(encoded(document(**change)))) != content_hash(parse_order(encoded(GOOD)))
+
+
+def test_all_faults_are_named_at_once_but_not_without_end() -> None:
+    line = {"sku": "", "quantity": 0, "amount": -1}
+    assert set(errors_of(encoded(document(lines=[line])))) == {"lines[0].sku", "lines[0].quantity", "lines[0].amount"}
+    assert len(refusal_of(encoded(document(lines=[line] * 1_000))).errors) == MAX_ERRORS + 1
+
+
+@pytest.mark.parametrize(
+    ("name", "hint"),
+    [
+        ("hue", "has an unknown field hue; known are sku"),
+        ("qty", "has an unknown field qty; did you mean quantity?"),
+        ("quantitty", "did you mean quantity"),
+        ("cvv", "card data"),
+        ("unit_price", "amount is the final price"),
+    ],
+)
+def test_an_unknown_field_is_explained(name: str, hint: str) -> None:
+    assert hint in errors_of(encoded(place(f"lines[0].{name}", 1)))["lines[0]"]
+
+
+def test_an_amount_with_decimals_is_told_how_to_write_it() -> None:
+    reasons = errors_of(encoded(document(shipping=4.9, total="30.80")))
+    assert reasons == dict.fromkeys(("shipping", "total"), "must be an integer in cents: 1990, not 19.90")
+
+
+def test_what_is_empty_or_broken_into_lines_means_what_people_meant() -> None:
+    typed = place("ship_to.street", "Mill Lane 5\r\n\n 2nd floor \n")
+    typed |= {"note": "", "shipping_policy": ""}
+    typed["lines"][0]["name"] = " "
+    order = parse_order(encoded(typed))
+    assert (order.ship_to.street, order.note, order.lines[0].name) == ("Mill Lane 5 2nd floor", None, None)
+    plain = place("ship_to.street", "Mill Lane 5 2nd floor")
+    del plain["note"], plain["lines"][0]["name"]
+    assert content_hash(order) == content_hash(parse_order(encoded(plain)))
+
+
+@pytest.mark.parametrize("raw", [b"[%b]", b"%b%b", b"%b\n%b"], ids=["a list", "two", "two lines"])
+def test_one_document_is_one_order(raw: bytes) -> None:
+    """Files and messages may hold several; their doors cut them apart."""
+    assert set(errors_of(raw.replace(b"%b", encoded(GOOD)))) == {"order"}
+
+
+def test_letters_of_a_code_page_are_a_refusal_that_says_so() -> None:
+    reason = errors_of(json.dumps(document(note="Grüße"), ensure_ascii=False).encode("cp1252"))["order"]
+    assert reason == NOT_UTF8
+
+
+def test_a_dictionary_takes_the_same_way() -> None:
+    assert parse_order(encode_order(GOOD)) == parse_order(encoded(GOOD))
+    with pytest.raises(Refusal, match="no form for"):
+        encode_order(document(note=object()))
+
+
+@pytest.mark.parametrize(
+    "raw", [b"", b"{", b"\xef\xbb\xbf{", b"x" * (MAX_BYTES + 1)], ids=["empty", "cut", "mark", "long"]
+)
+def test_what_is_no_document_at_all_is_told_apart(raw: bytes) -> None:
+    assert refusal_of(raw).undecodable
+    assert not refusal_of(b"{}").undecodable

@@ -1,0 +1,335 @@
+"""What people set right: single lines cancelled, goods that are gone, money that did not come, parcels that never arrive, another address."""
+
+from collections.abc import Callable
+
+import pytest
+from msgspec.structs import replace
+
+from orderwright.domain import order as orders
+from orderwright.domain import outside
+from orderwright.domain import payment as payments
+from orderwright.domain import stock as stocks
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process import Policy, stock_stream
+from orderwright.domain.process.runs import RunKey, Step
+from orderwright.domain.process.steps import unpaid_parcels
+from orderwright.domain.values import Money, Units
+from tests.domain.examples import CUPS, POT, ada, an_order
+from tests.domain.simulation import START, Pipeline
+
+CUPS_NORTH, CUPS_SOUTH, POTS_NORTH = (
+    stock_stream(*place) for place in (("north", "cup"), ("south", "cup"), ("north", "pot"))
+)
+
+
+def a_shop(*, cups: int = 3, pots: int = 1, one_capture: bool = False, known: bool = True) -> Pipeline:
+    """Everybody outside is kind."""
+    shop = Pipeline(policy=Policy(one_capture=one_capture and known), now=START)
+    shop.world.moody, shop.world.one_capture = False, one_capture
+    for stream, quantity in ((CUPS_NORTH, cups), (POTS_NORTH, pots)):
+        bring(shop, stream, quantity)
+    return shop
+
+
+def bring(shop: Pipeline, stream: str, quantity: int) -> None:
+    if quantity:
+        shop.on_stock(stream, stocks.Receive(quantity=quantity, delivery=f"{stream} {shop.now}", at=shop.now))
+
+
+def bring_later(shop: Pipeline, stream: str, quantity: int) -> None:
+    """When the waiting order looks again."""
+    bring(shop, stream, quantity)
+    shop.wait(1)
+    shop.settle()
+
+
+def place(shop: Pipeline) -> None:
+    """Three cups for 10.00 and a pot for 30.00, sent for 4.99."""
+    shop.place(replace(an_order(), placed_at=shop.now))
+
+
+def work_until(shop: Pipeline, has_come: Callable[[], object]) -> None:
+    for _ in range(200):
+        if has_come():
+            return
+        shop.work(1)
+    raise AssertionError("it never comes to that")
+
+
+def captured(shop: Pipeline) -> int:
+    return shop.views["o1"].payment.captured_total()
+
+
+def types(shop: Pipeline, stream: str) -> list[str]:
+    return [type(event).__name__ for event in shop.log[stream]]
+
+
+# --- single lines ---
+
+
+def test_whoever_cancels_one_of_three_cups_gets_and_pays_two() -> None:
+    shop = a_shop()
+    place(shop)
+    work_until(shop, lambda: shop.views["o1"].fulfillments)
+    shop.cancel_line("o1", 1, 1)
+    shop.settle()
+    view = shop.views["o1"]
+    assert view.order.closed == "partially_delivered"
+    assert view.fulfillments[1].units == (Units(line=1, sku="cup", quantity=2), Units(line=2, sku="pot", quantity=1))
+    assert captured(shop) == 1000 * 2 // 3 + 3000 + 499
+    assert view.payment.remainder() == 0, "what is not captured is given back"
+    assert shop.stock(CUPS_NORTH).available() == 1
+    [letter] = [
+        one for one in shop.world.acted if isinstance(one, outside.NotifyCustomer) and "cancelled" in one.template
+    ]
+    assert (letter.template, dict(letter.facts)["lines"]) == ("lines_cancelled", "1 x cup")
+
+
+def test_a_letter_about_a_cancellation_is_the_same_when_it_is_sent_again() -> None:
+    shop = a_shop(cups=0, pots=0)
+    place(shop)
+    shop.settle()
+    shop.cancel_line("o1", 1, 1)
+    work_until(shop, lambda: any(isinstance(call.request, outside.NotifyCustomer) for call in shop.calls.values()))
+    [key] = shop.calls
+    first = shop.calls[key].request
+    shop.kill()
+    shop.move("o1", "IT")
+    request = orders.RequestCancellation(reason=orders.CancelReason.STAFF, note="", by="ann", at=shop.now)
+    shop.command("o1", request)
+    shop.begin(RunKey("o1", Step.CANCEL, 0, 3))
+    shop.begin(key)
+    assert shop.calls[key].request == first
+
+
+def test_what_waits_for_stock_is_given_up_first_and_the_rest_keeps_its_place() -> None:
+    shop = a_shop(cups=1)
+    place(shop)
+    shop.settle()
+    shop.cancel_line("o1", 1, 1)
+    shop.settle()
+    assert shop.stock(CUPS_NORTH).backorders == {"o1": 1}
+    bring_later(shop, CUPS_NORTH, 5)
+    assert shop.views["o1"].order.closed == "partially_delivered"
+    assert captured(shop) == 1000 * 2 // 3 + 3000 + 499
+    assert shop.stock(CUPS_NORTH).on_hand == 4
+
+
+def test_a_hold_outlasts_the_cancellation_of_a_line() -> None:
+    shop = a_shop()
+    place(shop)
+    shop.hold("o1", orders.HoldReason.OTHER, None)
+    shop.cancel_line("o1", 2, 1)
+    shop.settle()
+    view = shop.views["o1"]
+    assert (list(view.order.holds), view.order.cancelled) == (
+        [orders.HoldReason.OTHER],
+        (Units(line=2, sku="pot", quantity=1),),
+    )
+
+
+@pytest.mark.parametrize(
+    ("line", "quantity", "told"),
+    [
+        (3, 1, "there is no line 3; they are 1 to 2"),
+        (2, 2, "1 of line 2 can still be cancelled"),
+        (1, 4, "3 of line 1"),
+    ],
+)
+def test_more_than_there_is_cannot_be_cancelled(line: int, quantity: int, told: str) -> None:
+    request = orders.RequestCancellation(
+        reason=orders.CancelReason.CUSTOMER,
+        note="",
+        by="bob",
+        at=START,
+        units=(Units(line=line, sku="", quantity=quantity),),
+    )
+    with pytest.raises(CommandRefused, match=told):
+        orders.decide(request, orders.DECIDER.fold([an_order()]))
+
+
+def test_all_lines_by_name_are_the_whole_order() -> None:
+    everything = tuple(Units(line=line.number, sku="", quantity=line.quantity) for line in (CUPS, POT))
+    request = orders.RequestCancellation(
+        reason=orders.CancelReason.CUSTOMER, note="", by="bob", at=START, units=everything
+    )
+    [asked] = orders.decide(request, orders.DECIDER.fold([an_order()]))
+    assert isinstance(asked, orders.CancellationRequested)
+    assert asked.units == ()
+
+
+# --- goods ---
+
+
+def test_who_was_promised_goods_that_are_gone_gets_them_from_elsewhere() -> None:
+    shop = a_shop()
+    bring(shop, CUPS_SOUTH, 3)
+    place(shop)
+    work_until(shop, lambda: shop.views["o1"].fulfillments)
+    shop.lose(CUPS_NORTH, 2)
+    assert (shop.stock(CUPS_NORTH).on_hand, shop.stock(CUPS_NORTH).allocated) == (1, 1)
+    shop.settle()
+    view = shop.views["o1"]
+    assert view.order.closed == "delivered"
+    assert shop.stock(CUPS_SOUTH).on_hand == 1
+    assert captured(shop) == 4499
+
+
+def test_who_gives_up_what_is_missing_does_so_when_his_goods_are_lost() -> None:
+    shop = a_shop()
+    shop.place(replace(an_order(policy=orders.ShippingPolicy.CANCEL_REMAINDER), placed_at=shop.now))
+    work_until(shop, lambda: shop.views["o1"].fulfillments)
+    shop.lose(CUPS_NORTH, 3)
+    shop.settle()
+    view = shop.views["o1"]
+    assert (view.order.closed, view.order.cancelled) == ("partially_delivered", (Units(line=1, sku="cup", quantity=3),))
+
+
+def test_a_parcel_of_which_everything_is_gone_is_taken_out_of_work() -> None:
+    shop = a_shop(pots=0)
+    bring(shop, stock_stream("south", "pot"), 1)
+    place(shop)
+    work_until(shop, lambda: len(shop.views["o1"].fulfillments) == 2)
+    shop.lose(CUPS_NORTH, 3)
+    parcel = next(
+        one for one in shop.views["o1"].fulfillments.values() if one.created and one.created.warehouse == "north"
+    )
+    assert parcel.stood_down
+    assert shop.views["o1"].order.to_plan() == (Units(line=1, sku="cup", quantity=3),)
+
+
+# --- money ---
+
+
+def test_a_gateway_with_one_capture_is_asked_again_before_the_next_parcel_leaves() -> None:
+    shop = a_shop(cups=0, one_capture=True)
+    place(shop)
+    shop.settle()
+    assert captured(shop) == 3499
+    bring_later(shop, CUPS_NORTH, 3)
+    view = shop.views["o1"]
+    assert (view.order.closed, captured(shop)) == ("delivered", 4499)
+    assert not view.payment.capture_failed
+    money = types(shop, "payment-o1")
+    assert money.count("AuthorizationStarted") == 2
+    assert money.count("CaptureFailed") == 0
+
+
+def sent_and_not_paid() -> Pipeline:
+    """Nobody knew that this gateway captures once."""
+    shop = a_shop(cups=0, one_capture=True, known=False)
+    place(shop)
+    shop.settle()
+    bring_later(shop, CUPS_NORTH, 3)
+    assert unpaid_parcels.unpaid(shop.views["o1"]) == [2]
+    assert shop.views["o1"].order.holds
+    assert not shop.views["o1"].order.closed
+    return shop
+
+
+@pytest.mark.parametrize(("how", "by_gateway"), [(None, 4499), ("elsewhere", 3499), ("written_off", 3499)])
+def test_a_person_says_what_becomes_of_money_that_did_not_come(
+    how: payments.Settlement | None, by_gateway: int
+) -> None:
+    shop = sent_and_not_paid()
+    shop.collect("o1", how)
+    shop.settle()
+    view = shop.views["o1"]
+    assert (view.order.closed, captured(shop)) == ("delivered", by_gateway)
+    assert sum(money.amount for money in view.payment.settled.values()) == 4499 - by_gateway
+
+
+def test_what_is_paid_is_not_collected_again() -> None:
+    shop = a_shop()
+    place(shop)
+    shop.settle()
+    for collect in (
+        lambda: unpaid_parcels.ask_again(shop.views["o1"], by="ann", note="", now=shop.now),
+        lambda: unpaid_parcels.settle(shop.views["o1"], "elsewhere", by="ann", note="", now=shop.now),
+    ):
+        with pytest.raises(CommandRefused, match="everything that was sent is paid"):
+            collect()
+
+
+def test_a_card_that_is_declined_after_a_long_wait_may_be_replaced_by_another() -> None:
+    shop = a_shop(cups=0, one_capture=True)
+    place(shop)
+    shop.settle()
+    shop.world.refuses_cards = True
+    bring_later(shop, CUPS_NORTH, 3)
+    view = shop.views["o1"]
+    assert list(view.order.holds) == [orders.HoldReason.AWAITING_PAYMENT]
+    assert not view.order.cancelling
+    with pytest.raises(CommandRefused, match="everything that was sent is paid"):
+        unpaid_parcels.ask_again(view, by="ann", note="", now=shop.now)
+    shop.world.refuses_cards = False
+    shop.pay_otherwise("o1")
+    shop.settle()
+    assert (shop.views["o1"].order.closed, captured(shop)) == ("delivered", 4499)
+    tokens = [one.token for one in shop.world.acted if isinstance(one, outside.AuthorizePayment)]
+    assert tokens[:2] == ["tok", "tok"]
+    assert tokens[2] != "tok"
+
+
+# --- parcels and addresses ---
+
+
+@pytest.mark.parametrize("fate", ["lost", "returned"])
+def test_an_order_of_which_nothing_arrives_ends(fate: str) -> None:
+    shop = a_shop()
+    shop.world.fate = fate
+    place(shop)
+    shop.settle()
+    assert shop.views["o1"].order.closed == "undelivered"
+    assert captured(shop) == 4499, "what becomes of the money is another question"
+
+
+def test_a_refused_address_is_corrected_and_the_order_goes_on() -> None:
+    shop = a_shop()
+    shop.world.refuses_labels = True
+    place(shop)
+    shop.settle()
+    assert list(shop.views["o1"].order.holds) == [orders.HoldReason.INCORRECT_ADDRESS]
+    shop.world.refuses_labels = False
+    shop.move("o1", "NO")
+    shop.settle()
+    assert shop.views["o1"].order.closed == "delivered"
+    assert types(shop, "order-o1").count("RiskAssessed") == 2
+    assert [one.person for one in shop.world.acted if isinstance(one, outside.BuyLabel)] == [ada(), ada("NO")]
+
+
+def test_a_parcel_with_a_label_for_another_address_gets_a_new_one() -> None:
+    shop = a_shop()
+    place(shop)
+    work_until(shop, lambda: shop.views["o1"].fulfillments.get(1) and shop.views["o1"].fulfillments[1].tracking)
+    shop.move("o1", "IT")
+    shop.settle()
+    labels = [type(one).__name__ for one in shop.world.acted if isinstance(one, outside.BuyLabel | outside.RefundLabel)]
+    assert labels == ["BuyLabel", "RefundLabel", "BuyLabel"]
+    assert shop.views["o1"].order.closed == "delivered"
+
+
+def test_a_label_that_was_asked_for_is_asked_for_again_with_the_same_address() -> None:
+    shop = a_shop()
+    place(shop)
+    work_until(shop, lambda: any(isinstance(call.request, outside.BuyLabel) for call in shop.calls.values()))
+    [key] = [key for key, call in shop.calls.items() if isinstance(call.request, outside.BuyLabel)]
+    first = shop.calls[key].request
+    shop.kill()
+    shop.move("o1", "IT")
+    shop.begin(key)
+    assert shop.calls[key].request == first
+    shop.settle()
+    assert shop.views["o1"].order.closed == "delivered"
+
+
+def test_what_the_carrier_has_goes_nowhere_else() -> None:
+    shop = a_shop()
+    place(shop)
+    shop.settle()
+    change = orders.ChangeShippingAddress(
+        person=ada(), country="IT", by="ann", at=shop.now, handed_over=shop.views["o1"].handed_over()
+    )
+    with pytest.raises(CommandRefused, match="everything was handed over"):
+        orders.decide(change, shop.views["o1"].order)
+    assert Money(amount=4499, currency="EUR") == shop.views["o1"].payment.authorized

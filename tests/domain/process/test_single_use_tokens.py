@@ -1,0 +1,84 @@
+"""A gateway that captures once, and a means of payment that cannot be charged again: one capture must do for all parcels."""
+
+import pytest
+
+from orderwright.domain import outside
+from orderwright.domain.order import HoldReason
+from orderwright.domain.process import Policy
+from tests.domain.process.test_corrections import CUPS_NORTH, a_shop, bring, bring_later, captured, place, types
+from tests.domain.simulation import Pipeline
+
+
+def a_strict_shop(*, cancel_unpaid: bool = False, cups: int = 0) -> Pipeline:
+    shop = a_shop(cups=cups, one_capture=True)
+    shop.policy = Policy(one_capture=True, cancel_unpaid=cancel_unpaid)
+    shop.world.one_use = True
+    return shop
+
+
+def captures(shop: Pipeline) -> list[tuple[int, bool]]:
+    return [(one.amount.amount, one.last) for one in shop.world.acted if isinstance(one, outside.CapturePayment)]
+
+
+def test_one_capture_pays_for_both_parcels_once_the_last_has_left() -> None:
+    shop = a_strict_shop()
+    place(shop)
+    shop.settle()
+    assert (types(shop, "fulfillment-o1+1").count("HandedOver"), captures(shop)) == (1, [])
+    bring_later(shop, CUPS_NORTH, 3)
+    view = shop.views["o1"]
+    assert (view.order.closed, captured(shop), captures(shop)) == ("delivered", 4499, [(4499, True)])
+    assert {parcel: money.amount for parcel, money in view.payment.captured.items()} == {"o1+1": 3499, "o1+2": 1000}
+    assert len({receipt.capture for receipt in view.payment.receipts.values()}) == 1
+    assert types(shop, "payment-o1").count("AuthorizationStarted") == 1
+
+
+@pytest.mark.parametrize("cancel_unpaid", [False, True])
+def test_what_has_left_is_paid_before_the_authorization_ends_and_the_rest_is_a_matter_of_settings(
+    cancel_unpaid: bool,
+) -> None:
+    shop = a_strict_shop(cancel_unpaid=cancel_unpaid)
+    place(shop)
+    shop.settle()
+    shop.wait(6 * 24)
+    shop.settle()
+    assert captures(shop) == [], "it still lives"
+    shop.wait(24 - 1)
+    shop.settle()
+    assert captures(shop) == [(3499, False)]
+    bring(shop, CUPS_NORTH, 3)
+    shop.wait(1)
+    shop.settle()
+    view = shop.views["o1"]
+    assert [parcel.handed_over for parcel in view.fulfillments.values()] == [True, False]
+    if cancel_unpaid:
+        assert view.order.closed == "partially_delivered"
+        return
+    assert list(view.order.holds) == [HoldReason.AWAITING_PAYMENT]
+    shop.pay_otherwise("o1")
+    shop.settle()
+    assert (shop.views["o1"].order.closed, captured(shop)) == ("delivered", 4499)
+
+
+def test_a_cancelled_rest_keeps_nobody_waiting() -> None:
+    shop = a_strict_shop()
+    place(shop)
+    shop.settle()
+    shop.cancel("o1")
+    shop.settle()
+    assert (shop.views["o1"].order.closed, captures(shop)) == ("partially_delivered", [(3499, True)])
+
+
+def test_a_refused_capture_of_two_parcels_is_a_matter_for_a_person() -> None:
+    shop = a_strict_shop()
+    place(shop)
+    shop.settle()
+    [authorized] = [one for one in shop.world.by_key.values() if isinstance(one, outside.PaymentAuthorized)]
+    shop.world.captured[authorized.reference] = 0  # somebody has freed it in the gateway's dashboard
+    bring_later(shop, CUPS_NORTH, 3)
+    view = shop.views["o1"]
+    assert list(view.order.holds) == [HoldReason.AWAITING_PAYMENT]
+    shop.pay_otherwise("o1")
+    shop.collect("o1", None)
+    shop.settle()
+    assert (shop.views["o1"].order.closed, captured(shop)) == ("delivered", 4499)

@@ -1,0 +1,111 @@
+"""`orderwright orders`, as an operator types it, on a real database."""
+
+import json
+from typing import Any
+
+from msgspec.structs import replace
+from typer.testing import CliRunner, Result
+
+from orderwright.application.commands.handler import hold
+from orderwright.application.ports.store import AppendRequest, Meta
+from orderwright.domain import outside
+from orderwright.domain import payment as payments
+from orderwright.domain.errors import Poison
+from orderwright.domain.order import HoldReason
+from orderwright.domain.process.runs import Step
+from orderwright.entrypoints.cli.registry import app
+from tests.domain.examples import CUPS
+from tests.infrastructure.postgres.projections.read_side import catch_up
+from tests.support.shop import PostgresShop, drive
+
+
+def call(database: str, *arguments: str) -> Result:
+    environment = {"DATABASE_URL": database, "ORDERWRIGHT_LOG_LEVEL": "error"}
+    called = CliRunner().invoke(app, ["orders", *arguments], env=environment)
+    assert called.exit_code == 0, called.stderr
+    return called
+
+
+def stuck(database: str, *filters: str) -> dict[str, Any]:
+    catch_up(database)
+    listed = json.loads(call(database, "list", "--json", *filters).stdout)
+    return {order["order_id"]: order["stuck"] for order in listed}
+
+
+def test_a_list_marks_what_waits_for_a_person_and_shows_it_alone_if_asked(shop: PostgresShop, database: str) -> None:
+    shop.receive("cup")
+    shop.receive("pot")
+    shop.place("fine", "held", "dead")
+    worker = shop.worker()
+    shop.handler.on_order("held", hold(HoldReason.OTHER, "", "ada"), command_id="1", actor="ada")
+    shop.world.faults[outside.AssessRisk] = [Poison("nonsense")]
+    shop.wake(worker, "dead")
+    drive(shop, lambda: bool(shop.store.dead_letters()))
+    shop.wake(worker, "fine", "held")
+    drive(shop, lambda: shop.closed("fine"))
+    waiting = {"held": ["hold OTHER"], "dead": ["dead letter of risk"]}
+    assert stuck(database) == {"fine": [], **waiting}
+    assert stuck(database, "--stuck") == waiting
+    assert stuck(database, "--stuck", "--stage", "held") == {"held": ["hold OTHER"]}
+    assert "dead letter of risk" in call(database, "list").stdout
+
+
+def test_an_order_that_nobody_plans_is_stuck(shop: PostgresShop, database: str) -> None:
+    shop.place("early", "late")
+    drive(shop, lambda: wants_a_plan(shop, "early", "late"), shop.worker(steps=set(Step) - {Step.ALLOCATE}), woken=True)
+    assert stuck(database) == {"early": [], "late": []}
+    shop.store.sql("UPDATE step_runs SET due_at = due_at - interval '1 h' WHERE order_id = 'early'")
+    assert stuck(database, "--stuck") == {"early": ["not planned"]}
+
+
+def test_goods_that_left_while_there_was_no_authorization_are_told_to_be_unpaid(
+    shop: PostgresShop, database: str
+) -> None:
+    shop.receive("cup")
+    shop.place_lines("o1", CUPS)
+    drive(shop, lambda: "HandedOver" in shop.names("o1"), shop.worker(steps=set(Step) - {Step.CAPTURE}), woken=True)
+    assert "sent, not paid" not in call(database, "show", "o1").stderr
+    at, amount = shop.store.now(), shop.view("o1").payment.authorized
+    gone = (
+        payments.AuthorizationExpiring(at=at),
+        payments.VoidStarted(key="o1:void:1", ordinal=1, at=at),
+        payments.Voided(key="o1:void:1", reference="v1", amount=amount, at=at),
+    )
+    events = [("payment-o1", event) for event in gone]
+    shop.store.append(
+        [AppendRequest(lock="o1", expected={"payment-o1": 2}, events=events, meta=Meta(command_id="gone"))]
+    )
+    assert "sent, not paid: orderwright orders collect o1" in call(database, "show", "o1").stderr
+
+
+def wants_a_plan(shop: PostgresShop, *order_ids: str) -> bool:
+    return {run.key.order_id for run in shop.store.runs() if run.key.step is Step.ALLOCATE} == {*order_ids}
+
+
+def test_the_data_of_events_has_keys_as_the_shop_writes_them_and_leaves_texts_alone(
+    shop: PostgresShop, database: str
+) -> None:
+    shop.receive("cup%2FL")
+    shop.place_lines("%231001", replace(CUPS, sku="cup%2FL"), note="100%25 wool")
+    shop.worker()
+    drive(shop, lambda: shop.closed("%231001"), woken=True)
+    shown = json.loads(call(database, "show", "#1001", "--json").stdout)
+    data = {event["type"]: event["data"] for event in shown["events"]}
+    placed, created = data["OrderPlaced"], data["FulfillmentCreated"]
+    assert (placed["order_id"], placed["lines"][0]["sku"], placed["person"]["note"]) == (
+        "#1001",
+        "cup/L",
+        "100%25 wool",
+    )
+    assert (created["fulfillment_id"], created["units"][0]["sku"]) == ("#1001+1", "cup/L")
+    assert data["CaptureStarted"]["key"] == "%231001+1:capture:1"  # as the gateway has it
+
+
+def test_an_order_says_in_words_what_it_waits_for(shop: PostgresShop, database: str) -> None:
+    shop.place("A-1")
+    assert "It is about to judge the risk: the next free worker does it." in call(database, "show", "A-1").stderr
+    environment = {"DATABASE_URL": database, "ORDERWRIGHT_LOG_LEVEL": "error"}
+    assert CliRunner().invoke(app, ["breakers", "open", "risk", "--reason", "a test"], env=environment).exit_code == 0
+    shown = json.loads(call(database, "show", "A-1", "--json").stdout)
+    said = "It waits to judge the risk: the risk service is left alone (its breaker is open), and 1 run waits for it."
+    assert shown["why"] == said

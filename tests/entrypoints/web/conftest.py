@@ -1,0 +1,82 @@
+"""The role `web` in a thread of the test, on a real database and a real port, and Stripe on the other side."""
+
+import json
+from collections.abc import Iterator
+from http.client import HTTPConnection
+from threading import Thread
+from typing import Any
+
+import pytest
+from pydantic import SecretStr
+
+from orderwright.application.settings.model import Settings
+from orderwright.application.support.health import NullHeartbeat
+from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.web.role import WebRole, web_role
+from orderwright.entrypoints.web.server import Address
+from tests.servers.stripe import SECRET_KEY, WEBHOOK_SECRET, StripeAccount, signed
+
+FORMER, PRESENT, TOKEN = "whsec_former", WEBHOOK_SECRET, "token of the warehouse"
+
+
+class Web:
+    def __init__(self, role: WebRole, runtime: Runtime) -> None:
+        self.runtime = runtime
+        self.port = role.port
+        self.drained: list[bool] = []
+        self.role = role
+        self.thread = Thread(target=lambda: self.drained.append(role.run()), daemon=True)
+        self.thread.start()
+
+    def send(self, path: str, body: bytes = b"", method: str = "POST", **headers: str) -> tuple[int, str]:
+        connection = HTTPConnection("127.0.0.1", self.port, timeout=20)
+        try:
+            connection.request(method, path, body, {name.replace("_", "-"): value for name, value in headers.items()})
+            answer = connection.getresponse()
+            return answer.status, answer.read().decode()
+        finally:
+            connection.close()
+
+    def tell(self, event: dict[str, Any], secret: str = PRESENT) -> tuple[int, str]:
+        """As Stripe delivers an event."""
+        body = json.dumps(event, indent=2).encode()
+        return self.send("/hooks/stripe", body, Stripe_Signature=signed(body, secret))
+
+    def look_again(self, key: str) -> tuple[int, str]:
+        """As a service of the shop's own."""
+        body = json.dumps({"key": key}).encode()
+        return self.send("/hooks/services", body, Orderwright_Signature=signed(body, TOKEN))
+
+    def hints(self) -> list[tuple[Any, ...]]:
+        """Id, order and trouble of those that were followed, and None for a trouble of the others."""
+        query = (
+            "SELECT id, order_id, CASE WHEN followed_at IS NOT NULL THEN trouble END FROM hints ORDER BY received_at"
+        )
+        with self.runtime.storage.store()._connection() as connection:
+            return connection.execute(query).fetchall()
+
+    def all_followed(self) -> bool:
+        return all(trouble is not None for _, _, trouble in self.hints())
+
+    def stop(self) -> None:
+        self.role.stop()
+        self.thread.join(30)
+
+
+@pytest.fixture
+def web(database: str, stripe_account: StripeAccount) -> Iterator[Web]:
+    settings = Settings(
+        database_url=SecretStr(database),
+        broker_url=SecretStr("memory://"),
+        payment_service="stripe",
+        stripe_secret_key=SecretStr(SECRET_KEY),
+        stripe_url=stripe_account.url,
+        stripe_webhook_secret=SecretStr(f"{FORMER} {PRESENT}"),
+        service_token=SecretStr(TOKEN),
+        grace_s=5,
+    )
+    with Runtime(settings) as runtime:
+        web = Web(web_role(runtime, ["hooks"], Address(), pulse=NullHeartbeat()), runtime)
+        yield web
+        web.stop()
+        assert web.drained == [True]

@@ -1,0 +1,65 @@
+"""People who pack, with a telephone in one hand."""
+
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+
+from orderwright.domain.process import Policy
+from tests.entrypoints.web.dashboard.browser import Browser
+from tests.infrastructure.postgres.projections.read_side import catch_up
+from tests.support.shop import PostgresShop, drive
+
+
+@pytest.fixture
+def packer(shop: PostgresShop, database: str, make_pages: Callable[..., Any]) -> Browser:
+    """Two orders are to send."""
+    shop.policy = Policy(sender="person")
+    shop.receive("cup")
+    shop.receive("pot")
+    shop.place("o1", "o2", note="ring twice")
+    shop.worker()
+    drive(shop, lambda: all(picking(shop, order_id) for order_id in ("o1", "o2")), woken=True)
+    catch_up(database)
+    pages = make_pages(warehouse_service="manual")
+    return Browser(pages).come_in(pages)
+
+
+def picking(shop: PostgresShop, order_id: str) -> bool:
+    parcels = shop.view(order_id).fulfillments
+    return bool(parcels) and parcels[1].picking
+
+
+def test_a_parcel_that_has_left_leaves_the_list(shop: PostgresShop, packer: Browser) -> None:
+    listed = packer.page("/warehouse").text
+    assert "3 \u00d7 cup" in " ".join(listed.split())
+    assert "Oslo" not in listed
+    assert "All articles together" in listed
+    assert "6 cup" in " ".join(listed.split()), "two orders of three"
+    assert "The warehouse has to send parcel 1" in packer.page("/order/o1").text
+    left = packer.send("/warehouse", "/shipped/1/o1", carrier="UPS", tracking="1Z 999")
+    assert "Parcel 1 of order o1 has left." in packer.said(left)
+    assert shop.view("o1").fulfillments[1].handed_over
+    listed = packer.page("/warehouse").text
+    assert "o1" not in listed
+    assert "o2" in listed
+
+
+def test_what_is_missing_is_planned_anew(shop: PostgresShop, packer: Browser) -> None:
+    assert packer.send("/warehouse", "/short/1/o1").status_code == 409
+    missing = packer.send("/warehouse", "/short/1/o1", **{"line-1": "1"})
+    assert "goes without what is missing" in packer.said(missing)
+    assert "ShortPicked" in shop.names("o1")
+
+
+def test_slips_have_the_address_and_who_opened_them_is_recorded(shop: PostgresShop, packer: Browser) -> None:
+    assert packer.page("/slips").text.count("Oslo") == 2
+    slip = packer.page("/slip/1/o2").text
+    assert "ring twice" in slip
+    assert "o1" not in slip
+    assert shop.store.sql("SELECT what FROM web_openings ORDER BY id") == [
+        ("slip of order o1",),
+        ("slip of order o2",),
+        ("slip of order o2",),
+    ]
+    assert packer.get("/slip/7/o2").status_code == 409

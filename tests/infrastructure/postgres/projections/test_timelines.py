@@ -1,0 +1,50 @@
+"""Earlier releases copied the events of orders into a table of timelines: that goes, and whoever read or named it still can."""
+
+from pathlib import Path
+
+import psycopg
+
+from orderwright.application.projections import order_timeline
+from orderwright.application.projections.envelope import fact
+from orderwright.infrastructure.postgres.projections import PostgresRebuild, partition, status, verify
+from tests.application.projections.histories import company, store_events
+from tests.infrastructure.postgres.projections.read_side import NAMES, catch_up, execute, queries
+
+MIGRATION = next((Path(__file__).parents[4] / "migrations").glob("*_timelines_from_events.sql"))
+NAME = ["order_timeline"]
+FORMER_TABLE = """
+CREATE TABLE order_timeline_v1 (
+    order_id text, position bigint, at timestamptz, stream text, version integer, type text, summary text);
+INSERT INTO checkpoints (name, position, partitions) VALUES ('order_timeline', NULL, 2), ('order_timeline/0', 7, 2), ('order_timeline/1', 7, 2)"""
+
+
+def test_the_former_table_goes_with_its_checkpoints(database: str) -> None:
+    execute(database, FORMER_TABLE)
+    store_events(database, company(83, 60).appended)
+    catch_up(database)
+    with psycopg.connect(database, autocommit=True) as connection:
+        connection.execute(MIGRATION.read_bytes())
+    assert execute(database, "SELECT to_regclass('order_timeline_v1')") == [(None,)]
+    assert {name for (name,) in execute(database, "SELECT name FROM checkpoints")} == set(NAMES)
+    assert verify(database) == []
+
+
+def test_a_timeline_has_the_rows_that_were_stored(database: str) -> None:
+    history = company(84, 300).appended
+    store_events(database, history)
+    rows = execute(database, "SELECT position, stream, version, recorded_at FROM events ORDER BY position")
+    facts = [fact(at, stream, n, event, time) for (at, stream, n, time), (_, event) in zip(rows, history, strict=True)]
+    stored = order_timeline.project(one for one in facts if one.category != "stock")
+    read = queries(database)
+    for order_id in {row[0] for row in stored}:
+        found = [
+            (e.order_id, e.position, e.at, e.stream, e.version, e.type, e.summary) for e in read.timeline(order_id)
+        ]
+        assert found == [row for row in stored if row[0] == order_id]
+
+
+def test_its_name_is_still_taken_and_asks_for_nothing(database: str) -> None:
+    assert (status(database, NAME), partition(database, 4, NAME), verify(database, NAME)) == ([], [], [])
+    with PostgresRebuild(database, NAME) as work:
+        assert len(set(work.fill())) == 1
+        assert work.switch() == []

@@ -1,0 +1,46 @@
+"""A day of the shop in numbers is what its events say."""
+
+from datetime import UTC, datetime, timedelta
+from random import Random
+
+import psycopg
+
+from orderwright.domain.order import OrderClosed, OrderPlaced
+from orderwright.domain.payment import Captured
+from orderwright.infrastructure.postgres.daily_stats import DailyStats, day
+from tests.application.projections.histories import Company, store_events
+from tests.infrastructure.postgres.projections.read_side import catch_up
+
+EMPTY = DailyStats(accepted=0, closed=0, cancelled=0, captured={}, refunded={}, waiting=[])
+
+
+def test_the_numbers_of_a_day_are_those_of_its_events(database: str) -> None:
+    company = Company(Random(7)).live(400)
+    store_events(database, company.appended)
+    catch_up(database)
+    now = datetime.now(UTC)
+    found = day(database, now - timedelta(days=1), now + timedelta(days=1))
+    events = [event for _, event in company.appended]
+    outcomes = [event.outcome for event in events if isinstance(event, OrderClosed)]
+    assert found.accepted == sum(isinstance(event, OrderPlaced) for event in events)
+    assert (found.closed, found.cancelled) == (
+        sum(outcome != "cancelled" for outcome in outcomes),
+        outcomes.count("cancelled"),
+    )
+    assert found.captured["EUR"] == sum(event.amount.amount for event in events if isinstance(event, Captured)) > 0
+    assert sum(one.orders for one in found.waiting) == found.accepted - len(outcomes)
+
+
+def test_a_day_counts_what_was_recorded_in_it(database: str) -> None:
+    now = datetime.now(UTC).replace(microsecond=0)
+    assert day(database, now - timedelta(days=1), now) == EMPTY
+    with psycopg.connect(database) as connection:
+        for hours in range(48, 0, -1):
+            connection.execute(
+                "INSERT INTO events (stream, version, type, schema, data, meta, recorded_at)"
+                " VALUES (%s, 1, 'OrderPlaced', 2, '{}', '{}', %s)",
+                [f"order-{hours}", now - timedelta(hours=hours)],
+            )
+    assert day(database, now - timedelta(hours=24), now).accepted == 24
+    assert day(database, now - timedelta(hours=30), now - timedelta(hours=24)).accepted == 6
+    assert day(database, now - timedelta(days=9), now).accepted == 48

@@ -1,0 +1,166 @@
+"""Events to JSON and back; the stored form of every event that was ever written, kept for ever."""
+
+import json
+import traceback
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+import pytest
+from msgspec.structs import fields, replace
+
+from orderwright.application.ports.store import Meta
+from orderwright.domain import order as orders
+from orderwright.domain.errors import Poison, UnknownEvent
+from orderwright.domain.personal import Person
+from orderwright.domain.values import Address
+from orderwright.infrastructure.encryption.person_key import read_person
+from orderwright.infrastructure.serialization.codec import (
+    EVENT_TYPES,
+    SCHEMAS,
+    decode,
+    decode_meta,
+    encode,
+    encode_meta,
+    event_schemas,
+)
+from tests.domain.examples import OSLO, an_order
+
+GOLDEN = Path(__file__).parent / "golden_events.json"
+
+
+def golden() -> dict[str, Any]:
+    return dict(json.loads(GOLDEN.read_text(encoding="utf-8")))
+
+
+def schema(name: str) -> int:
+    """Under which it is stored today."""
+    return SCHEMAS.get(name, 1)
+
+
+def example(name: str) -> dict[str, Any]:
+    """As it is stored today."""
+    return dict(golden()[f"{name}/{schema(name)}"])
+
+
+def as_logged(error: Exception) -> str:
+    """With every error behind it, and without the lines of source code."""
+    return "".join(line for line in traceback.format_exception(error) if not line.startswith("  File"))
+
+
+@pytest.mark.parametrize("key", sorted(golden()))
+def test_every_stored_example_still_loads(key: str) -> None:
+    name, _, number = key.partition("/")
+    assert type(decode(name, int(number), json.dumps(golden()[key]))) is EVENT_TYPES[name]
+
+
+@pytest.mark.parametrize("name", sorted(EVENT_TYPES))
+def test_every_event_type_is_stored_as_its_newest_example(name: str) -> None:
+    stored_name, number, data = encode(decode(name, schema(name), json.dumps(example(name))))
+    assert (stored_name, number, json.loads(data)) == (name, schema(name), example(name))
+
+
+def test_an_order_of_the_first_format_says_what_it_said() -> None:
+    stored = golden()["OrderPlaced/1"]
+    placed = decode("OrderPlaced", 1, json.dumps(stored))
+    person, written = read_person(placed.person.text), json.loads(encode(placed)[2])
+    plain = {name: value for name, value in stored.items() if name not in {"customer_id", "ship_to", "note"}}
+    assert {name: written[name] for name in plain} == plain
+    assert person == Person(
+        customer_id=stored["customer_id"], ship_to=Address(**stored["ship_to"]), note=stored["note"]
+    )
+    assert (placed.customer, placed.country, placed.person.owner) == (stored["customer_id"], "DE", "")
+
+
+def test_a_note_of_the_first_format_is_the_text_that_it_was() -> None:
+    for name in ("HoldPlaced", "HoldReleased", "CancellationRequested"):
+        stored = golden()[f"{name}/1"]
+        assert json.loads(encode(decode(name, 1, json.dumps(stored)))[2]) == stored
+
+
+def test_no_stored_example_is_of_an_event_that_was_dropped() -> None:
+    assert {key.partition("/")[0] for key in golden()} <= set(EVENT_TYPES)
+
+
+def test_every_field_of_an_event_is_stored() -> None:
+    for name, event in EVENT_TYPES.items():
+        assert {field.name for field in fields(event)} == set(example(name))
+
+
+def test_an_unknown_type_or_schema_is_said_and_not_guessed() -> None:
+    with pytest.raises(UnknownEvent):
+        decode("OrderTeleported", 1, "{}")
+    with pytest.raises(UnknownEvent):
+        decode("OrderClosed", 99, '{"outcome": "delivered", "at": "2026-01-01T00:00:00Z"}')
+
+
+def test_a_field_that_a_newer_program_added_is_ignored() -> None:
+    closed = decode("OrderClosed", 1, '{"outcome": "cancelled", "at": "2026-01-01T00:00:00Z", "newer": [1]}')
+    assert closed == orders.OrderClosed(outcome="cancelled", at=datetime(2026, 1, 1, tzinfo=UTC))
+
+
+def test_a_step_that_failed_before_unknown_outcomes_were_told_failed_for_sure() -> None:
+    stored = {name: value for name, value in golden()["StepFailed/1"].items() if name != "unknown"}
+    assert decode("StepFailed", 1, json.dumps(stored)).unknown is False
+
+
+@pytest.mark.parametrize(
+    "damage", ['{"outcome": "evaporated"}', '{"outcome": "evaporated", "at": "2026-01-01T00:00:00Z"}', "[", ""]
+)
+def test_a_damaged_event_is_refused_without_repeating_it(damage: str) -> None:
+    with pytest.raises(Poison) as refused:
+        decode("OrderClosed", 1, damage)
+    assert "evaporated" not in as_logged(refused.value)
+
+
+@pytest.mark.parametrize("channel", ["a\0b", "\ud800"])
+def test_what_the_database_would_not_take_is_refused_before_it_is_asked(channel: str) -> None:
+    with pytest.raises(Poison):
+        encode(replace(an_order(), channel=channel))
+
+
+def test_the_letters_of_an_escaped_nul_are_only_letters() -> None:
+    placed = replace(an_order(), channel="\\u0000")
+    assert decode("OrderPlaced", 2, encode(placed)[2]) == placed
+
+
+def test_what_would_come_back_as_something_else_is_refused_without_repeating_it() -> None:
+    with pytest.raises(Poison) as refused:
+        encode(orders.OrderClosed(outcome="evaporated", at=datetime(2026, 1, 1, tzinfo=UTC)))  # type: ignore[arg-type]
+    assert "evaporated" not in as_logged(refused.value)
+
+
+@pytest.mark.parametrize("score", [object(), 1.0, "1", None])
+def test_a_value_of_another_type_is_refused(score: Any) -> None:
+    assessed = decode("RiskAssessed", 1, json.dumps(golden()["RiskAssessed/1"]))
+    with pytest.raises(Poison):
+        encode(replace(assessed, score=score))
+
+
+def test_a_damaged_event_says_where_and_not_what() -> None:
+    stored = example("OrderPlaced")
+    with pytest.raises(Poison, match=r"invalid value - at `\$.policy`"):
+        decode("OrderPlaced", 2, json.dumps({**stored, "policy": "evaporated - at `$.secret`"}))
+    with pytest.raises(Poison, match=r"Expected `int`, got `str` - at `\$.total.amount`"):
+        decode("OrderPlaced", 2, json.dumps({**stored, "total": {"amount": "5", "currency": "EUR"}}))
+
+
+def test_what_is_known_of_an_event_is_stored_without_what_is_not() -> None:
+    meta = Meta(command_id="c1", actor="ada")
+    assert encode_meta(meta) == b'{"command_id":"c1","actor":"ada"}'
+    assert decode_meta(encode_meta(meta)) == meta
+    with pytest.raises(Poison):
+        encode_meta(replace(meta, actor="\ud800"))
+
+
+def test_the_schema_of_an_event_names_its_fields_and_times() -> None:
+    for name, schema in event_schemas().items():
+        stored = example(name)
+        times = {field for field, value in stored.items() if str(value).startswith("2026-")}
+        assert set(schema["properties"]) == set(stored)
+        assert {field for field, kind in schema["properties"].items() if kind.get("format") == "date-time"} == times
+
+
+def test_only_events_can_be_stored() -> None:
+    with pytest.raises(UnknownEvent):
+        encode(OSLO)

@@ -1,0 +1,50 @@
+"""The stand-in as a process, and what it says to nonsense."""
+
+import json
+import signal
+import subprocess
+import sys
+from pathlib import Path
+from urllib.error import HTTPError
+from urllib.request import Request, urlopen
+
+import pytest
+
+from tests.servers.simulator import ROOT
+from tests.servers.stripe import SECRET_KEY, StripeAccount
+from tests.waiting import await_that
+
+
+def test_it_listens_until_it_is_told_to_stop(tmp_path: Path) -> None:
+    port_file = tmp_path / "port"
+    command = [sys.executable, "-m", "orderwright.infrastructure.simulator.stripe", f"--port-file={port_file}"]
+    with subprocess.Popen(command, cwd=ROOT, stderr=subprocess.DEVNULL) as process:
+        await_that(lambda: port_file.exists() or process.poll() is not None)
+        url = f"http://127.0.0.1:{int(port_file.read_text(encoding='ascii'))}/control"
+        with urlopen(url, timeout=10) as answer:
+            assert json.load(answer)["fault"] == "none"
+        process.send_signal(signal.SIGTERM)
+        assert process.wait(20) == 0
+
+
+@pytest.mark.parametrize(
+    ("path", "body", "status"),
+    [
+        ("/v1/payment_intents", b"amount=much&currency=eur", 400),
+        ("/v1/payment_intents", b"\xff\xfe[[]]=&a=1&a[b]=2", 400),
+        ("/v1/payment_intents/pi_nobody/capture", b"", 404),
+        ("/v1/planets", b"", 404),
+        ("/control", b"{", 400),
+        ("/control", b"[]", 400),
+        ("/control", b'{"fault": "unheard_of"}', 400),
+        ("/nowhere", b"", 404),
+        ("/customers/cs_nobody", b"", 404),
+    ],
+)
+def test_nonsense_is_refused(stripe_account: StripeAccount, path: str, body: bytes, status: int) -> None:
+    request = Request(stripe_account.url + path, body, {"authorization": f"Bearer {SECRET_KEY}"})
+    with pytest.raises(HTTPError) as caught:
+        urlopen(request, timeout=10)
+    with caught.value as refused:
+        assert refused.status == status
+        assert json.load(refused)["error"]["message"]

@@ -1,0 +1,16 @@
+"""One shop for a test."""
+
+from collections.abc import Iterator
+
+import pytest
+
+from tests.support.faulty_stores import FaultyPostgres
+from tests.support.shop import PostgresShop, Shop, WatchedWorld
+
+
+@pytest.fixture
+def shop(database: str) -> Iterator[PostgresShop]:
+    shop = Shop(FaultyPostgres(database), WatchedWorld())
+    yield shop
+    shop.close()
+    shop.store.close()

@@ -1,0 +1,1 @@
+"""Process stored incoming webhooks."""
