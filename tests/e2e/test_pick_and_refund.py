@@ -10,7 +10,7 @@ from tests.servers.simulator import Simulator
 from tests.waiting import await_that
 
 pytestmark = pytest.mark.e2e
-# ruff: noqa: PLR0915 - a day of one order, told from its morning to its evening
+
 
 BY_HAND = {"ORDERWRIGHT_WAREHOUSE_SERVICE": "manual"}
 

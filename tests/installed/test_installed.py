@@ -85,6 +85,19 @@ def test_programs_written_for_the_former_names_find_the_same_objects(installed: 
     assert "Usage: orderwright" in installed.run("python", "-m", "workers", "--help")
 
 
+def test_every_released_name_can_be_imported(installed: Environment) -> None:
+    lines = Path(__file__).with_name("public_names.txt").read_text(encoding="utf-8").splitlines()
+    exports = [line.split(": ") for line in lines if not line.startswith("#")]
+    imports = [f"from {module} import {name}" for module, names in exports for name in names.split()]
+    assert len(imports) > 300
+    installed.run("python", "-c", "\n".join(imports))
+
+
+@pytest.mark.parametrize("module", ["orderwright.workers.simulator", "orderwright.workers.simulator.stripe"])
+def test_released_simulator_commands_still_run(installed: Environment, module: str) -> None:
+    assert "--port-file" in installed.run("python", "-m", module, "--help")
+
+
 def test_importing_the_package_loads_nothing_of_it(installed: Environment) -> None:
     loaded = "import sys; before = set(sys.modules); import orderwright; print(*sorted(set(sys.modules) - before))"
     assert installed.run("python", "-c", loaded) == "orderwright\n"

@@ -10,6 +10,7 @@ import pytest
 from tests.e2e.program import ROOT, Program
 
 FIRST_RELEASE = "864e6a2"
+SECOND_RELEASE = "8a9f0ee"
 
 
 def unpack(commit: str, folder: Path) -> None:
@@ -29,4 +30,5 @@ def former_release(commit: str, folder: Path, environment: Mapping[str, str]) ->
         unpack(commit, source)
     except LookupError as error:
         pytest.skip(str(error))
-    return Program(work, {"PYTHONPATH": str(source), **environment}, command=[sys.executable, "-m", "workers"])
+    path, package = (source, "workers") if commit == FIRST_RELEASE else (source / "src", "orderwright")
+    return Program(work, {"PYTHONPATH": str(path), **environment}, command=[sys.executable, "-m", package])
