@@ -14,44 +14,45 @@ from typing import NamedTuple, assert_never
 from msgspec import Struct, field
 
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.event import Event
 
 # --- events ---
 
 
-class StockReceived(Struct, frozen=True, kw_only=True, gc=False):
+class StockReceived(Event, frozen=True, kw_only=True):
     quantity: int
     delivery: str
     at: datetime
 
 
-class StockAllocated(Struct, frozen=True, kw_only=True, gc=False):
+class StockAllocated(Event, frozen=True, kw_only=True):
     fulfillment_id: str
     order_id: str
     quantity: int
 
 
-class StockBackordered(Struct, frozen=True, kw_only=True, gc=False):
+class StockBackordered(Event, frozen=True, kw_only=True):
     """`quantity` is what the order waits for in all; it replaces a former entry and keeps its place. 0 keeps the place alone, and nobody waiting."""
 
     order_id: str
     quantity: int
 
 
-class BackorderWithdrawn(Struct, frozen=True, kw_only=True, gc=False):
+class BackorderWithdrawn(Event, frozen=True, kw_only=True):
     order_id: str
 
 
-class AllocationReleased(Struct, frozen=True, kw_only=True, gc=False):
+class AllocationReleased(Event, frozen=True, kw_only=True):
     fulfillment_id: str
     quantity: int
 
 
-class StockShipped(Struct, frozen=True, kw_only=True, gc=False):
+class StockShipped(Event, frozen=True, kw_only=True):
     fulfillment_id: str
     quantity: int
 
 
-class StockAdjusted(Struct, frozen=True, kw_only=True, gc=False):
+class StockAdjusted(Event, frozen=True, kw_only=True):
     """A correction by a person, up or down."""
 
     quantity: int

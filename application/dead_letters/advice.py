@@ -1,10 +1,11 @@
 """What a person is told about a letter besides its columns: what was decided before, and what can be done now, in plain words."""
 
 from orderwright.application.dead_letters.decision import DecisionContext
-from orderwright.application.ports.dead_letters import DeadLetterRecord, ReviewEvent, letter_stream
+from orderwright.application.ports.dead_letters import DeadLetterRecord
 from orderwright.application.ports.store import Reader, RecordedEvent
 from orderwright.domain import process as processes
 from orderwright.domain.amounts import money
+from orderwright.domain.dead_letters import DeadLetterEvent, letter_stream
 from orderwright.domain.keys import decode_id, in_a_shell
 from orderwright.domain.process import StepDiscarded, StepRestored, StepRetried, steps
 from orderwright.domain.process.order_view import OrderView
@@ -26,7 +27,7 @@ def history_of(store: Reader, letter: DeadLetterRecord) -> list[RecordedEvent]:
     return [recorded for recorded in found if isinstance(recorded.event, (*_DECISIONS,))]
 
 
-_DECISIONS = (StepRetried, StepDiscarded, StepRestored, *ReviewEvent.__args__)
+_DECISIONS = (StepRetried, StepDiscarded, StepRestored, *DeadLetterEvent.__args__)
 
 
 def advice(letter: DeadLetterRecord, sight: DecisionContext) -> str:

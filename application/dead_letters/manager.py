@@ -29,13 +29,13 @@ from orderwright.application.ports.dead_letters import (
     Group,
     Letters,
     Note,
-    letter_stream,
 )
 from orderwright.application.ports.messaging import Outbound, Publisher
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.submission import parse_note
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
+from orderwright.domain.dead_letters import letter_stream
 from orderwright.domain.errors import CommandRefused, Poison
 from orderwright.domain.personal import Seal, as_typed
 from orderwright.domain.process import Policy, steps

@@ -10,17 +10,16 @@ from dataclasses import dataclass
 from typing import Any
 
 from orderwright.application.dead_letters.decision import DecisionContext, Operator, Plan, meta
-from orderwright.application.ports.dead_letters import (
-    DeadLetterRecord,
-    DeadLetterState,
+from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState
+from orderwright.application.ports.messaging import Inbound, Outbound
+from orderwright.application.ports.store import AppendRequest
+from orderwright.domain.dead_letters import (
     MessageDiscarded,
     MessageEdited,
     MessageRestored,
     MessageRetried,
     letter_stream,
 )
-from orderwright.application.ports.messaging import Inbound, Outbound
-from orderwright.application.ports.store import AppendRequest
 from orderwright.domain.errors import CommandRefused
 
 Judge = Callable[[Inbound], str]

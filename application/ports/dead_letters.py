@@ -1,7 +1,7 @@
-"""Dead letters as an operator sees them, and the events that say what became of one.
+"""Dead letters as an operator sees them, and the port that stores them.
 
 A letter is one run or one message. What an operator decides about a run is an event of its order (`StepRetried`, `StepDiscarded`,
-`StepRestored`); what he decides about a message, which may belong to no order at all, is one of the events below, on the stream
+`StepRestored`); what he decides about a message, which may belong to no order at all, is an event of `domain.dead_letters`, on the stream
 `letter-{id}`. The letter itself is a row: state, last words, bytes. It is changed in the transaction of the event.
 """
 
@@ -12,8 +12,6 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Protocol
 
-from msgspec import Struct
-
 from orderwright.application.ports.messaging import LONGEST_BODY
 from orderwright.application.ports.store import Transaction
 from orderwright.domain import personal
@@ -23,47 +21,6 @@ BODY_LIMIT = LONGEST_BODY
 """What a letter holds: whatever a queue takes, whole."""
 UNREADABLE_LIMIT = 64 * 1024
 """Of what nobody can read only the beginning is kept."""
-STREAM = "letter"
-
-
-class MessageRetried(Struct, frozen=True, kw_only=True, gc=False):
-    """Sent to the queue that it had come from."""
-
-    queue: str
-    by: str
-    note: personal.Note
-    at: datetime
-
-
-class MessageEdited(Struct, frozen=True, kw_only=True, gc=False):
-    """A copy with another body was made; the original stays as it came and is done with."""
-
-    copy: int
-    by: str
-    note: personal.Note
-    at: datetime
-
-
-class MessageDiscarded(Struct, frozen=True, kw_only=True, gc=False):
-    """Nobody will look at it any more, unless it is restored. Also for a run of an order that does not exist."""
-
-    by: str
-    note: personal.Note
-    at: datetime
-
-
-class MessageRestored(Struct, frozen=True, kw_only=True, gc=False):
-    by: str
-    note: personal.Note
-    at: datetime
-
-
-ReviewEvent = MessageRetried | MessageEdited | MessageDiscarded | MessageRestored
-
-
-def letter_stream(letter_id: int) -> str:
-    """The stream of what was decided about a message."""
-    return f"{STREAM}-{letter_id}"
 
 
 class DeadLetterState(StrEnum):

@@ -11,9 +11,10 @@ from typing import Any, Protocol
 from msgspec.structs import replace
 
 from orderwright.application.ports.encryption import CustomerKey, KeyStore
+from orderwright.domain.event_types import EVENT_TYPES
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.personal import CustomerIdentity, Sealed
-from orderwright.infrastructure.serialization.codec import EVENT_TYPES, decode, encode
+from orderwright.infrastructure.serialization.codec import decode, encode
 
 AT_ONCE = 500
 FEW = 20

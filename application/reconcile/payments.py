@@ -13,7 +13,7 @@ from typing import Any, Protocol
 
 from orderwright.application.ports.store import Reader
 from orderwright.application.reconcile.event_pages import Progress, walk
-from orderwright.domain.payment import Authorized, Captured, Refunded, Voided
+from orderwright.domain.payment import Authorized
 from orderwright.domain.process import payment_stream
 from orderwright.domain.reconciliation import ledgers as books
 from orderwright.domain.reconciliation.ledgers import Difference, Fact, Movement
@@ -72,17 +72,14 @@ class Money:
     def _unheard(self, started: datetime, mark: int) -> Iterator[Difference]:
         """Our results that the books lack, unless they came while we read."""
         for stream, event in walk(self.store, mark, "payment", self.on_progress):
-            if not isinstance(event, Authorized | Captured | Voided | Refunded) or not event.reference:
+            if type(event) not in books.COMPLETED or not event.reference:
                 continue
             is_known = hash(event.key) in self._seen
             fact = None if is_known else self._facts({stream.partition("-")[2]}).get(event.key)
             if not is_known and fact is None:
                 continue  # out of money that was taken at once
             was_taken = isinstance(event, Authorized) and event.taken
-            operation = "capture" if was_taken else _OPERATION[type(event).__name__]
+            operation = "capture" if was_taken else books.COMPLETED[type(event)]
             self.here[operation, event.amount.currency] += event.amount.amount
             if fact is not None and event.at <= started:
                 yield books.unheard(event.key, fact)
-
-
-_OPERATION = {"Authorized": "authorize", "Captured": "capture", "Voided": "void", "Refunded": "refund"}

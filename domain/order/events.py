@@ -9,6 +9,10 @@ from typing import Literal
 
 from msgspec import Struct
 
+from orderwright.domain.amounts import money
+from orderwright.domain.event import TimelineEvent
+from orderwright.domain.formatting import format_count, format_origin, format_time, format_units
+from orderwright.domain.keys import decode_id
 from orderwright.domain.personal import Note, Sealed
 from orderwright.domain.values import Money, OrderLine, Units
 
@@ -90,12 +94,14 @@ class Backorder(Struct, frozen=True, kw_only=True, gc=False):
 # --- events: stored for ever; reshape only through an upcaster ---
 
 
-class OrderPlaced(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
+class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """`customer` is a pseudonym, the owner of what is sealed in `person`. Lines, shipping and fees make the total.
 
     `tax` and `discount` of the whole order are in these already and stand here to be shown. What is `settled` elsewhere is a part of the total.
     Before `not_before` the order is neither paid nor sent. `letters`: what its customer is told beside what everybody is.
     """
+
+    SCHEMA = 3
 
     order_id: str
     customer: str
@@ -124,16 +130,27 @@ class OrderPlaced(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=Fals
         """Minor units that the payment gateway does not collect."""
         return sum([part.amount for part in self.settled]) if self.settled else 0
 
+    def summary(self) -> str:
+        units = sum(line.quantity for line in self.lines)
+        size = f"{format_count(len(self.lines), 'line')}, {format_count(units, 'unit')}"
+        return f"{size}, {money(self.total)} to {self.country}, {self.policy}"
 
-class RiskAssessed(Struct, frozen=True, kw_only=True, gc=False):
+
+class RiskAssessed(TimelineEvent, frozen=True, kw_only=True):
     decision: Literal["approve", "review", "reject"]
     score: int
     reasons: tuple[str, ...]
     at: datetime
 
+    def summary(self) -> str:
+        verdict = f"{self.decision}, score {self.score}"
+        return f"{verdict} ({', '.join(self.reasons)})" if self.reasons else verdict
 
-class HoldPlaced(Struct, frozen=True, kw_only=True, gc=False):
+
+class HoldPlaced(TimelineEvent, frozen=True, kw_only=True):
     """`until`: when the hold ends in a cancellation if nobody releases it; None waits for ever."""
+
+    SCHEMA = 2
 
     reason: HoldReason
     note: Note
@@ -141,24 +158,41 @@ class HoldPlaced(Struct, frozen=True, kw_only=True, gc=False):
     at: datetime
     until: datetime | None = None
 
+    def summary(self) -> str:
+        return f"{self.reason} until {format_time(self.until)}" if self.until else str(self.reason)
 
-class HoldReleased(Struct, frozen=True, kw_only=True, gc=False):
+
+class HoldReleased(TimelineEvent, frozen=True, kw_only=True):
+    SCHEMA = 2
+
     reason: HoldReason
     note: Note
     by: str
     at: datetime
 
+    def summary(self) -> str:
+        return f"{self.reason} released"
 
-class FulfillmentPlanned(Struct, frozen=True, kw_only=True, gc=False):
+
+class FulfillmentPlanned(TimelineEvent, frozen=True, kw_only=True):
     """The plan for all units that were not assigned before; `backorders` replaces the former backorders."""
 
     assignments: tuple[Assignment, ...]
     backorders: tuple[Backorder, ...]
     at: datetime
 
+    def summary(self) -> str:
+        sent = [
+            f"{format_units(assignment.units)} {format_origin(assignment.warehouse)}" for assignment in self.assignments
+        ]
+        late = [f"{format_units([b.units])} backordered at {b.warehouse}" for b in self.backorders if b.units.quantity]
+        return "; ".join(sent + late) or ("lets others pass in the queue" if self.backorders else "nothing to send")
 
-class CancellationRequested(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
+
+class CancellationRequested(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """Of these `units`; without any, of everything that the carrier does not have."""
+
+    SCHEMA = 2
 
     reason: CancelReason
     note: Note
@@ -166,17 +200,26 @@ class CancellationRequested(Struct, frozen=True, kw_only=True, omit_defaults=Tru
     at: datetime
     units: tuple[Units, ...] = ()
 
+    def summary(self) -> str:
+        what = f"cancellation of {format_units(self.units)}" if self.units else "cancellation"
+        return f"{what} asked for, reason {self.reason}"
 
-class CancellationRefused(Struct, frozen=True, kw_only=True, gc=False):
+
+class CancellationRefused(TimelineEvent, frozen=True, kw_only=True):
     reason: CancelReason
     why: str
     offered: Literal["return"]
     by: str
     at: datetime
 
+    def summary(self) -> str:
+        return f"cancellation refused, a {self.offered} is offered instead"
 
-class LinesCancelled(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
+
+class LinesCancelled(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     """`reduced` are the assignments that go on with fewer units; `backorders` replaces the former backorders."""
+
+    SCHEMA = 2
 
     units: tuple[Units, ...]
     stood_down: tuple[str, ...]
@@ -185,17 +228,25 @@ class LinesCancelled(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=F
     reduced: tuple[Assignment, ...] = ()
     backorders: tuple[Backorder, ...] = ()
 
+    def summary(self) -> str:
+        return f"{format_units(self.units)} cancelled, reason {self.reason}"
 
-class PaymentTokenChanged(Struct, frozen=True, kw_only=True, gc=False):
+
+class PaymentTokenChanged(TimelineEvent, frozen=True, kw_only=True):
     """The next authorization is asked of another means of payment."""
 
     token: str
     by: str
     at: datetime
 
+    def summary(self) -> str:
+        return "another means of payment"
 
-class ShippingAddressChanged(Struct, frozen=True, kw_only=True, gc=False):
+
+class ShippingAddressChanged(TimelineEvent, frozen=True, kw_only=True):
     """`person` is all that the order says of its people from now on; who it is risked with is judged anew, and labels are bought anew."""
+
+    SCHEMA = 2
 
     person: Sealed
     country: str
@@ -203,18 +254,27 @@ class ShippingAddressChanged(Struct, frozen=True, kw_only=True, gc=False):
     at: datetime
     note: Note = ""
 
+    def summary(self) -> str:
+        return f"another address, in {self.country}"
 
-class AssignmentReduced(Struct, frozen=True, kw_only=True, gc=False):
+
+class AssignmentReduced(TimelineEvent, frozen=True, kw_only=True):
     """These units are not in the fulfillment any more: they are planned anew."""
 
     fulfillment_id: str
     units: tuple[Units, ...]
     at: datetime
 
+    def summary(self) -> str:
+        return f"{format_units(self.units)} taken out of {decode_id(self.fulfillment_id)}, to be planned anew"
 
-class OrderClosed(Struct, frozen=True, kw_only=True, gc=False):
+
+class OrderClosed(TimelineEvent, frozen=True, kw_only=True):
     outcome: Outcome
     at: datetime
+
+    def summary(self) -> str:
+        return f"closed: {self.outcome.replace('_', ' ')}"
 
 
 OrderEvent = (

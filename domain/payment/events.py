@@ -2,10 +2,14 @@
 
 from datetime import datetime
 from enum import StrEnum
-from typing import Literal
+from typing import ClassVar, Literal, NamedTuple
 
 from msgspec import Struct
 
+from orderwright.domain.amounts import money
+from orderwright.domain.event import TimelineEvent
+from orderwright.domain.formatting import format_time, format_units
+from orderwright.domain.keys import decode_id
 from orderwright.domain.personal import Note
 from orderwright.domain.values import Money, Units
 
@@ -25,8 +29,26 @@ class RefundReason(StrEnum):
     OTHER = "other"
 
 
-class AuthorizationStarted(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
+class LedgerEffect(NamedTuple):
+    """The state in which an event leaves the gateway operation under its `key`. Reconciliation reads this.
+
+    `operation` is None for an event that can end any operation. A "done" event has `reference` and `amount`.
+    """
+
+    state: Literal["open", "done", "refused", "bounced", "concluded as not done"]
+    operation: Operation | None = None
+
+
+class BasePaymentEvent(TimelineEvent, frozen=True):
+    LEDGER: ClassVar[LedgerEffect | None]
+    """None if the event neither starts nor ends a gateway operation. There is no default: each event must say."""
+
+
+class AuthorizationStarted(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
     """`token` is empty for the means of payment that the order came with."""
+
+    SCHEMA = 2
+    LEDGER = LedgerEffect("open", "authorize")
 
     key: str
     ordinal: int
@@ -34,12 +56,18 @@ class AuthorizationStarted(Struct, frozen=True, kw_only=True, omit_defaults=True
     at: datetime
     token: str = ""
 
+    def summary(self) -> str:
+        return f"asks for {money(self.amount)}, key {self.key}"
 
-class Authorized(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
+
+class Authorized(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
     """`one_capture`: the gateway frees the rest of it with the first capture. `one_use`: the means of payment cannot be charged again.
 
     `taken`: the shop's checkout has captured all of it at once; this is the gateway's reference of that capture.
     """
+
+    SCHEMA = 2
+    LEDGER = LedgerEffect("done", "authorize")
 
     key: str
     reference: str
@@ -50,18 +78,31 @@ class Authorized(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False
     one_use: bool = False
     taken: str = ""
 
+    def summary(self) -> str:
+        return f"{money(self.amount)} until {format_time(self.expires_at)}"
 
-class AuthorizationExpiring(Struct, frozen=True, kw_only=True, gc=False):
+
+class AuthorizationExpiring(BasePaymentEvent, frozen=True, kw_only=True):
     """It is of no use any more: it is voided, and another takes its place before anything else is handed over."""
+
+    LEDGER = None
 
     at: datetime
 
+    def summary(self) -> str:
+        return "the authorization is of no use any more; another is asked for"
 
-class AuthorizationDeclined(Struct, frozen=True, kw_only=True, gc=False):
+
+class AuthorizationDeclined(BasePaymentEvent, frozen=True, kw_only=True):
+    LEDGER = LedgerEffect("refused", "authorize")
+
     key: str
     code: str
     kind: Literal["hard", "soft"]
     at: datetime
+
+    def summary(self) -> str:
+        return f"declined ({self.code}, {self.kind})"
 
 
 class ParcelShare(Struct, frozen=True, kw_only=True, gc=False):
@@ -71,8 +112,11 @@ class ParcelShare(Struct, frozen=True, kw_only=True, gc=False):
     amount: Money
 
 
-class CaptureStarted(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
+class CaptureStarted(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
     """`last`: nothing more will be captured from this authorization. `along`: what of the amount is for other parcels."""
+
+    SCHEMA = 2
+    LEDGER = LedgerEffect("open", "capture")
 
     key: str
     ordinal: int
@@ -82,9 +126,14 @@ class CaptureStarted(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=F
     last: bool = False
     along: tuple[ParcelShare, ...] = ()
 
+    def summary(self) -> str:
+        return f"asks for {money(self.amount)} for {decode_id(self.fulfillment_id)}, key {self.key}"
 
-class Captured(Struct, frozen=True, kw_only=True, gc=False):
+
+class Captured(BasePaymentEvent, frozen=True, kw_only=True):
     """The money of one parcel. Those that were paid together have one key and one reference."""
+
+    LEDGER = LedgerEffect("done", "capture")
 
     key: str
     fulfillment_id: str
@@ -92,16 +141,26 @@ class Captured(Struct, frozen=True, kw_only=True, gc=False):
     amount: Money
     at: datetime
 
+    def summary(self) -> str:
+        return f"{money(self.amount)} for {decode_id(self.fulfillment_id)}"
 
-class CaptureFailed(Struct, frozen=True, kw_only=True, gc=False):
+
+class CaptureFailed(BasePaymentEvent, frozen=True, kw_only=True):
+    LEDGER = LedgerEffect("refused", "capture")
+
     key: str
     fulfillment_id: str
     code: str
     at: datetime
 
+    def summary(self) -> str:
+        return f"capture for {decode_id(self.fulfillment_id)} refused ({self.code})"
 
-class ParcelSettled(Struct, frozen=True, kw_only=True, gc=False):
+
+class ParcelSettled(BasePaymentEvent, frozen=True, kw_only=True):
     """The gateway will not collect the money of a parcel that was sent: it came `elsewhere`, or it is `written_off`."""
+
+    LEDGER = None
 
     fulfillment_id: str
     amount: Money
@@ -110,28 +169,49 @@ class ParcelSettled(Struct, frozen=True, kw_only=True, gc=False):
     note: Note
     at: datetime
 
+    def summary(self) -> str:
+        how = "written off" if self.how == "written_off" else "came in another way"
+        return f"{money(self.amount)} for {decode_id(self.fulfillment_id)} {how}"
 
-class VoidStarted(Struct, frozen=True, kw_only=True, gc=False):
+
+class VoidStarted(BasePaymentEvent, frozen=True, kw_only=True):
+    LEDGER = LedgerEffect("open", "void")
+
     key: str
     ordinal: int
     at: datetime
 
+    def summary(self) -> str:
+        return f"asks to void the rest, key {self.key}"
 
-class Voided(Struct, frozen=True, kw_only=True, gc=False):
+
+class Voided(BasePaymentEvent, frozen=True, kw_only=True):
+    LEDGER = LedgerEffect("done", "void")
+
     key: str
     reference: str
     amount: Money
     at: datetime
 
+    def summary(self) -> str:
+        return f"{money(self.amount)} given back"
 
-class VoidFailed(Struct, frozen=True, kw_only=True, gc=False):
+
+class VoidFailed(BasePaymentEvent, frozen=True, kw_only=True):
+    LEDGER = LedgerEffect("refused", "void")
+
     key: str
     code: str
     at: datetime
 
+    def summary(self) -> str:
+        return f"void refused ({self.code})"
 
-class RefundPromised(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
+
+class RefundPromised(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
     """The money is reserved before the gateway is asked; each share goes back through the capture of its parcel. `units` and `shipping` (minor units) say what it is for, if it is for something."""
+
+    LEDGER = None
 
     number: int
     shares: tuple[ParcelShare, ...]
@@ -142,9 +222,18 @@ class RefundPromised(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=F
     units: tuple[Units, ...] = ()
     shipping: int = 0
 
+    def summary(self) -> str:
+        amount = Money(
+            amount=sum(share.amount.amount for share in self.shares), currency=self.shares[0].amount.currency
+        )
+        goods = f" for {format_units(self.units)}" if self.units else ""
+        return f"{money(amount)}{goods} to be refunded, reason {self.reason}"
 
-class RefundStarted(Struct, frozen=True, kw_only=True, gc=False):
+
+class RefundStarted(BasePaymentEvent, frozen=True, kw_only=True):
     """`number` is that of the promise."""
+
+    LEDGER = LedgerEffect("open", "refund")
 
     key: str
     number: int
@@ -152,8 +241,13 @@ class RefundStarted(Struct, frozen=True, kw_only=True, gc=False):
     amount: Money
     at: datetime
 
+    def summary(self) -> str:
+        return f"asks to refund {money(self.amount)}, key {self.key}"
 
-class Refunded(Struct, frozen=True, kw_only=True, gc=False):
+
+class Refunded(BasePaymentEvent, frozen=True, kw_only=True):
+    LEDGER = LedgerEffect("done", "refund")
+
     key: str
     number: int
     fulfillment_id: str
@@ -161,17 +255,27 @@ class Refunded(Struct, frozen=True, kw_only=True, gc=False):
     amount: Money
     at: datetime
 
+    def summary(self) -> str:
+        return f"{money(self.amount)} refunded ({self.reference})"
 
-class RefundRefused(Struct, frozen=True, kw_only=True, gc=False):
+
+class RefundRefused(BasePaymentEvent, frozen=True, kw_only=True):
+    LEDGER = LedgerEffect("refused", "refund")
+
     key: str
     number: int
     fulfillment_id: str
     code: str
     at: datetime
 
+    def summary(self) -> str:
+        return f"refund refused ({self.code})"
 
-class RefundBounced(Struct, frozen=True, kw_only=True, gc=False):
+
+class RefundBounced(BasePaymentEvent, frozen=True, kw_only=True):
     """The gateway had refunded it, and the money came back to us, days later perhaps: the customer's account is closed."""
+
+    LEDGER = LedgerEffect("bounced", "refund")
 
     key: str
     number: int
@@ -180,9 +284,14 @@ class RefundBounced(Struct, frozen=True, kw_only=True, gc=False):
     code: str
     at: datetime
 
+    def summary(self) -> str:
+        return f"a refund of {money(self.amount)} came back ({self.code})"
 
-class RefundSettled(Struct, frozen=True, kw_only=True, gc=False):
+
+class RefundSettled(BasePaymentEvent, frozen=True, kw_only=True):
     """The gateway need not refund it: the customer got it `elsewhere`, or the promise is `withdrawn`."""
+
+    LEDGER = None
 
     number: int
     fulfillment_id: str
@@ -192,39 +301,62 @@ class RefundSettled(Struct, frozen=True, kw_only=True, gc=False):
     note: Note
     at: datetime
 
+    def summary(self) -> str:
+        return f"{money(self.amount)} {'given back in another way' if self.how == 'elsewhere' else 'not refunded after all'}"
 
-class Disputed(Struct, frozen=True, kw_only=True, gc=False):
+
+class Disputed(BasePaymentEvent, frozen=True, kw_only=True):
     """The customer has asked his bank for the money, and not us. `reference` is what the gateway calls the dispute, `reason` the bank's word."""
+
+    LEDGER = None
 
     reference: str
     amount: Money
     reason: str
     at: datetime
 
+    def summary(self) -> str:
+        return f"the customer's bank wants {money(self.amount)} back ({self.reason}), {self.reference}"
 
-class DisputeDecided(Struct, frozen=True, kw_only=True, gc=False):
+
+class DisputeDecided(BasePaymentEvent, frozen=True, kw_only=True):
     """The bank has decided. `lost`: the money is the customer's."""
+
+    LEDGER = None
 
     reference: str
     lost: bool
     at: datetime
 
+    def summary(self) -> str:
+        return f"{'lost, the customer has the money' if self.lost else 'won'}: {self.reference}"
 
-class OutcomeUnknown(Struct, frozen=True, kw_only=True, gc=False):
+
+class OutcomeUnknown(BasePaymentEvent, frozen=True, kw_only=True):
     """The gateway may have acted on `key` and did not say; an inquiry comes before any repeat."""
+
+    LEDGER = None
 
     key: str
     operation: Operation
     reason: str
     at: datetime
 
+    def summary(self) -> str:
+        return f"no answer about {self.operation}, key {self.key}"
 
-class OperationNotDone(Struct, frozen=True, kw_only=True, gc=False):
+
+class OperationNotDone(BasePaymentEvent, frozen=True, kw_only=True):
     """A person found out that the open operation never happened: it may be begun again, under the next ordinal."""
+
+    LEDGER = LedgerEffect("concluded as not done")
 
     key: str
     operation: Operation
     at: datetime
+
+    def summary(self) -> str:
+        return f"{self.operation} did not happen, as a person found out, key {self.key}"
 
 
 PaymentEvent = (

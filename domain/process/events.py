@@ -5,21 +5,24 @@ Re-exported by `domain.process`, which says what follows from them.
 
 from datetime import datetime
 
-from msgspec import Struct
-
+from orderwright.domain.event import TimelineEvent
+from orderwright.domain.formatting import format_count
 from orderwright.domain.personal import Note
 from orderwright.domain.process.runs import Step
 
 
-class StepSucceeded(Struct, frozen=True, kw_only=True, gc=False):
+class StepSucceeded(TimelineEvent, frozen=True, kw_only=True):
     step: Step
     part: int
     ordinal: int
     detail: str
     at: datetime
 
+    def summary(self) -> str:
+        return f"{_format_run(self)} done"
 
-class StepFailed(Struct, frozen=True, kw_only=True, gc=False):
+
+class StepFailed(TimelineEvent, frozen=True, kw_only=True):
     """The run is a dead letter: a person decides. It stays wanted, so a retry only makes it due again.
 
     `unknown`: what was asked of the outside may have happened and may not have. Absent in the oldest events, which meant no.
@@ -33,8 +36,13 @@ class StepFailed(Struct, frozen=True, kw_only=True, gc=False):
     at: datetime
     unknown: bool = False
 
+    def summary(self) -> str:
+        return f"{_format_run(self)} given up after {format_count(self.attempts, 'attempt')}"
 
-class StepRetried(Struct, frozen=True, kw_only=True, gc=False):
+
+class StepRetried(TimelineEvent, frozen=True, kw_only=True):
+    SCHEMA = 2
+
     step: Step
     part: int
     ordinal: int
@@ -42,10 +50,15 @@ class StepRetried(Struct, frozen=True, kw_only=True, gc=False):
     note: Note
     at: datetime
 
+    def summary(self) -> str:
+        return f"{_format_run(self)} tried again by hand"
 
-class StepDiscarded(Struct, frozen=True, kw_only=True, gc=False):
+
+class StepDiscarded(TimelineEvent, frozen=True, kw_only=True):
     """A person will not try the failed run again. Its order stays stopped: it is cancelled, concluded, or the run is restored."""
 
+    SCHEMA = 2
+
     step: Step
     part: int
     ordinal: int
@@ -53,16 +66,28 @@ class StepDiscarded(Struct, frozen=True, kw_only=True, gc=False):
     note: Note
     at: datetime
 
+    def summary(self) -> str:
+        return f"{_format_run(self)} discarded by hand"
 
-class StepRestored(Struct, frozen=True, kw_only=True, gc=False):
+
+class StepRestored(TimelineEvent, frozen=True, kw_only=True):
     """The discard was taken back: the run is a dead letter again."""
 
+    SCHEMA = 2
+
     step: Step
     part: int
     ordinal: int
     by: str
     note: Note
     at: datetime
+
+    def summary(self) -> str:
+        return f"{_format_run(self)} restored by hand"
 
 
 ProcessEvent = StepSucceeded | StepFailed | StepRetried | StepDiscarded | StepRestored
+
+
+def _format_run(event: ProcessEvent) -> str:
+    return f"{event.step} {event.part}/{event.ordinal}" if event.part else f"{event.step} {event.ordinal}"

@@ -8,7 +8,7 @@ only a person can know.
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
-from typing import Any
+from typing import Any, get_args
 
 from msgspec import structs
 
@@ -49,7 +49,7 @@ class Fact:
     """What our events hold about one key. `amount` None: begun without an amount (a void frees what is left)."""
 
     operation: Operation
-    state: str  # "open", "done" or how it ended, see `_ENDED`
+    state: str  # see `LedgerEffect`
     amount: Money | None
     since: datetime
     reference: str = ""
@@ -60,21 +60,11 @@ def order_of(key: str) -> str:
     return key.partition(":")[0].partition("+")[0]
 
 
-_STARTED: Mapping[type[Any], Operation] = {
-    payments.AuthorizationStarted: "authorize",
-    payments.CaptureStarted: "capture",
-    payments.VoidStarted: "void",
-    payments.RefundStarted: "refund",
-}
-_DONE = (payments.Authorized, payments.Captured, payments.Voided, payments.Refunded)
-_ENDED: Mapping[type[Any], str] = {
-    payments.AuthorizationDeclined: "refused",
-    payments.CaptureFailed: "refused",
-    payments.VoidFailed: "refused",
-    payments.RefundRefused: "refused",
-    payments.RefundBounced: "bounced",
-    payments.OperationNotDone: "concluded as not done",
-}
+_EFFECTS = {event: event.LEDGER for event in get_args(payments.PaymentEvent) if event.LEDGER}
+_STARTED = {event: effect.operation for event, effect in _EFFECTS.items() if effect.state == "open"}
+_ENDED = {event: effect.state for event, effect in _EFFECTS.items() if effect.state not in {"open", "done"}}
+COMPLETED = {event: effect.operation for event, effect in _EFFECTS.items() if effect.state == "done"}
+"""The operation that each event type reports as done."""
 
 
 def facts_of(events: Iterable[payments.PaymentEvent]) -> dict[str, Fact]:
@@ -84,23 +74,24 @@ def facts_of(events: Iterable[payments.PaymentEvent]) -> dict[str, Fact]:
     """
     facts: dict[str, Fact] = {}
     taken: set[str] = set()
+    event: Any  # its fields depend on its `LEDGER`
     for event in events:
         kind: type[Any] = type(event)
         if kind in _STARTED:
             amount = getattr(event, "amount", None)
-            facts[event.key] = Fact(operation=_STARTED[kind], state="open", amount=amount, since=event.at)  # type: ignore[union-attr]
+            facts[event.key] = Fact(operation=_STARTED[kind], state="open", amount=amount, since=event.at)
         elif isinstance(event, payments.Authorized) and event.taken:
             taken.add(event.taken)
             done = replace(facts[event.key], operation="capture", state="done", since=event.at)
             facts[event.key] = replace(done, reference=event.taken)
         elif isinstance(event, payments.Captured) and event.reference in taken:
             del facts[event.key]
-        elif isinstance(event, _DONE):
+        elif kind in COMPLETED:
             asked = facts[event.key]
             whole = asked.amount if isinstance(event, payments.Captured) else event.amount
             facts[event.key] = replace(asked, state="done", amount=whole, since=event.at, reference=event.reference)
         elif kind in _ENDED:
-            facts[event.key] = replace(facts[event.key], state=_ENDED[kind], since=event.at)  # type: ignore[union-attr]
+            facts[event.key] = replace(facts[event.key], state=_ENDED[kind], since=event.at)
     return facts
 
 

@@ -2,66 +2,30 @@
 
 Events are msgspec structs, which know their own JSON. Reading is strict about types and ignores fields it does not know, so an older
 program reads what a newer one added. A name or schema number that is not in the table is an `UnknownEvent`, never a guess; what was stored
-under an earlier number goes through its upcaster (`former_events`). Making an event checks nothing; so what is encoded is decoded at once and
+under an earlier number goes through its upcaster (`upcasters.py`). Making an event checks nothing; so what is encoded is decoded at once and
 compared, and nothing can be stored that cannot be read back.
 """
 
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from datetime import datetime
-from typing import Any, get_args
+from typing import Any
 
 import msgspec
 import orjson
 
-from orderwright.application.ports import dead_letters
 from orderwright.application.ports.store import Meta
-from orderwright.domain import fulfillment, order, payment, process, stock
 from orderwright.domain.errors import Poison, UnknownEvent
+from orderwright.domain.event_types import EVENT_TYPES
 from orderwright.infrastructure.serialization.upcasters import UPCASTERS
 
-_SEALED = (
-    *(
-        "OrderPlaced",
-        "HoldPlaced",
-        "HoldReleased",
-        "CancellationRequested",
-        "StepRetried",
-        "StepDiscarded",
-        "StepRestored",
-    ),
-    *("MessageRetried", "MessageEdited", "MessageDiscarded", "MessageRestored"),
-)
-_SAYING_MORE = (
-    *("AuthorizationStarted", "Authorized", "CaptureStarted", "LabelStarted", "LinesCancelled"),
-    *("FulfillmentCreated", "LabelPurchased", "ShippingAddressChanged"),
-)
-SCHEMAS = {**dict.fromkeys((*_SEALED, *_SAYING_MORE), 2), "OrderPlaced": 3}
-"""The schema number under which an event is stored, where it is not 1: since format 2 to 5 these hold what is sealed, or say more."""
+SCHEMAS: Mapping[str, int] = {name: event.SCHEMA for name, event in EVENT_TYPES.items()}
 _NUL = rb"\u0000"
 _PLACE = re.compile(r" - at `\$[\w.\[\]]*`$")
-
-
-def _types(*unions: object) -> Iterable[type[Any]]:
-    for union in unions:
-        yield from get_args(union)
-
-
-EVENT_TYPES: dict[str, type[Any]] = {
-    event.__name__: event
-    for event in _types(
-        order.OrderEvent,
-        payment.PaymentEvent,
-        fulfillment.FulfillmentEvent,
-        stock.StockEvent,
-        process.ProcessEvent,
-        dead_letters.ReviewEvent,
-    )
-}
 _WRITE = msgspec.json.Encoder().encode
 _READ = {name: msgspec.json.Decoder(event).decode for name, event in EVENT_TYPES.items()}
 _READERS: dict[tuple[str, int], Callable[[bytes | str], Any]] = {
-    (name, schema): read for name, read in _READ.items() for schema in range(1, SCHEMAS.get(name, 1) + 1)
+    (name, schema): read for name, read in _READ.items() for schema in range(1, SCHEMAS[name] + 1)
 } | dict(UPCASTERS)
 KINDS: Mapping[tuple[str, int], type[Any]] = {
     (name, schema): EVENT_TYPES[name] for name, schema in _READERS if name in EVENT_TYPES
@@ -85,7 +49,7 @@ def encode(event: object) -> tuple[str, int, bytes]:
         raise Poison(f"{name} would not be read back as it was written")
     if _NUL in data and _has_nul(orjson.loads(data)):
         raise Poison(f"{name} has a NUL character in a text, which jsonb does not take")
-    return name, SCHEMAS.get(name, 1), data
+    return name, SCHEMAS[name], data
 
 
 def _has_nul(value: object) -> bool:
@@ -139,5 +103,5 @@ def _schema(kind: type[Any]) -> dict[str, Any]:
     for field in msgspec.structs.fields(kind):
         if field.type in (datetime, datetime | None):
             event["properties"][field.name]["format"] = "date-time"  # msgspec says so only where a zone is demanded
-    title = {"title": f"{kind.__name__}, schema {SCHEMAS.get(kind.__name__, 1)}"}
+    title = {"title": f"{kind.__name__}, schema {kind.SCHEMA}"}
     return {"$schema": "https://json-schema.org/draft/2020-12/schema", **event, **title, "$defs": parts}

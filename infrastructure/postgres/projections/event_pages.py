@@ -12,6 +12,7 @@ from psycopg import capabilities
 
 from orderwright.application.projections.envelope import EventEnvelope, Streams, Undecodable
 from orderwright.domain.errors import Poison
+from orderwright.domain.event_types import EVENT_TYPES
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.projections.models import ReadModel
 from orderwright.infrastructure.postgres.queries import load
@@ -46,7 +47,7 @@ class Pages:
         looked_into = frozenset[type[Any]]().union(*(model.looks_into for model in wanted))
         self._size = size
         self._categories = frozenset[str]().union(*(model.categories for model in wanted))
-        self._unread = [name for name, kind in codec.EVENT_TYPES.items() if kind not in looked_into]
+        self._unread = [name for name, kind in EVENT_TYPES.items() if kind not in looked_into]
         self._last: tuple[tuple[int, int, Some | None], Page] | None = None
 
     def read(self, connection: Connection, *, after: int, up_to: int, only: Some | None = None) -> Page:

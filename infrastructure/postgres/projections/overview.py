@@ -9,18 +9,18 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from orderwright.application.projections.envelope import EventEnvelope
+from orderwright.domain.event_types import EVENT_TYPES
 from orderwright.domain.order import OrderClosed, OrderPlaced
 from orderwright.domain.process import StepFailed
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.projections.tables import Table
 from orderwright.infrastructure.postgres.queries import load
-from orderwright.infrastructure.serialization import codec
 
 _SQL = load("read_models")
 PEOPLE = frozenset({"web", "cli"})
 """How the names of people in events begin, up to a colon. What the program decides by itself is no decision here."""
 COUNTED: Mapping[type[Any], str] = {OrderPlaced: "accepted", OrderClosed: "closed", StepFailed: "died"}
-DECIDED = frozenset[type[Any]](kind for kind in codec.EVENT_TYPES.values() if "by" in kind.__struct_fields__)
+DECIDED = frozenset[type[Any]](kind for kind in EVENT_TYPES.values() if "by" in kind.__struct_fields__)
 
 
 class Overview:

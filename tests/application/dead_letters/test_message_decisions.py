@@ -7,7 +7,8 @@ import pytest
 
 from orderwright.application.dead_letters import DeadLetterManager, Outcome
 from orderwright.application.dead_letters.decision import Operator
-from orderwright.application.ports.dead_letters import DeadLetterState, Letters, letter_stream
+from orderwright.application.ports.dead_letters import DeadLetterState, Letters
+from orderwright.domain.dead_letters import letter_stream
 from orderwright.domain.errors import BrokerUnavailable, CommandRefused
 from tests.application.dead_letters.conftest import ADA, Post, make_review
 from tests.infrastructure.postgres.stores import letters_of

@@ -1,7 +1,7 @@
 """The order's row: what happened to it, on three axes, in units and in money."""
 
 from random import Random
-from typing import Any, get_args
+from typing import Any
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -13,6 +13,7 @@ from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.domain import fulfillment as parcels
 from orderwright.domain import payment as payments
 from orderwright.domain import process as processes
+from orderwright.domain.amounts import money
 from orderwright.domain.order import CancelReason, LinesCancelled
 from orderwright.domain.process.runs import Step
 from orderwright.domain.values import Money, Units
@@ -147,14 +148,9 @@ def test_no_line_of_a_timeline_shows_anything_personal(grown: Company) -> None:
     assert not [word for word in ("Ada", "Secret", "tok_", "ring", "customer-", "eve", "called") if word in lines]
 
 
-def test_every_event_of_an_order_has_words_and_a_meaning_for_its_row() -> None:
-    known = set(order_timeline._WORDS)
-    assert known == set(get_args(processes.OrderStreamEvent))
-
-
 def test_money_is_written_with_the_digits_of_its_currency() -> None:
     amounts = [Money(amount=1250, currency=currency) for currency in ("EUR", "JPY", "KWD")]
-    assert [order_timeline.money(amount) for amount in amounts] == ["EUR 12.50", "JPY 1250", "KWD 1.250"]
+    assert [money(amount) for amount in amounts] == ["EUR 12.50", "JPY 1250", "KWD 1.250"]
 
 
 def authorized(amount: int) -> tuple[str, Any]:

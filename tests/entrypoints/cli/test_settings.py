@@ -86,7 +86,7 @@ def test_an_option_value_that_looks_like_an_option_is_a_usage_error(program: Pro
 
 
 def test_schemas_are_written_for_the_order_and_for_every_event(program: Program, tmp_path: Path) -> None:
-    from orderwright.infrastructure.serialization.codec import EVENT_TYPES
+    from orderwright.domain.event_types import EVENT_TYPES
 
     assert program.call("schemas", "export", "out").code == 0
     events = {path.name.split(".")[0] for path in (tmp_path / "out" / "events").iterdir()}

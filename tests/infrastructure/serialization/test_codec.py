@@ -4,7 +4,7 @@ import json
 import traceback
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any
+from typing import Any, get_args
 
 import pytest
 from msgspec.structs import fields, replace
@@ -12,11 +12,12 @@ from msgspec.structs import fields, replace
 from orderwright.application.ports.store import Meta
 from orderwright.domain import order as orders
 from orderwright.domain.errors import Poison, UnknownEvent
+from orderwright.domain.event_types import EVENT_TYPES
 from orderwright.domain.personal import Person
+from orderwright.domain.process import OrderStreamEvent
 from orderwright.domain.values import Address
 from orderwright.infrastructure.encryption.person_key import read_person
 from orderwright.infrastructure.serialization.codec import (
-    EVENT_TYPES,
     SCHEMAS,
     decode,
     decode_meta,
@@ -24,6 +25,7 @@ from orderwright.infrastructure.serialization.codec import (
     encode_meta,
     event_schemas,
 )
+from orderwright.infrastructure.serialization.upcasters import UPCASTERS
 from tests.domain.examples import OSLO, an_order
 
 GOLDEN = Path(__file__).parent / "golden_events.json"
@@ -58,6 +60,20 @@ def test_every_stored_example_still_loads(key: str) -> None:
 def test_every_event_type_is_stored_as_its_newest_example(name: str) -> None:
     stored_name, number, data = encode(decode(name, schema(name), json.dumps(example(name))))
     assert (stored_name, number, json.loads(data)) == (name, schema(name), example(name))
+
+
+@pytest.mark.parametrize("name", [event.__name__ for event in get_args(OrderStreamEvent)])
+def test_every_order_event_has_a_one_line_summary(name: str) -> None:
+    summary = decode(name, schema(name), json.dumps(example(name))).summary()
+    assert len(summary.splitlines()) == 1
+
+
+def test_every_schema_number_has_a_stored_example() -> None:
+    assert {f"{name}/{number}" for name in EVENT_TYPES for number in range(1, schema(name) + 1)} == set(golden())
+
+
+def test_every_upcaster_reads_an_earlier_schema_of_a_known_event() -> None:
+    assert all(1 <= number < SCHEMAS[name] for name, number in UPCASTERS)
 
 
 def test_an_order_of_the_first_format_says_what_it_said() -> None:

@@ -1,0 +1,23 @@
+"""Base classes of stored events. An event's class is its whole definition; lookup tables are derived from it."""
+
+from typing import ClassVar
+
+from msgspec import Struct
+
+
+class Event(Struct, frozen=True, gc=False):
+    """A stored event. The class name and the field names are the stored names: never change them.
+
+    Free text that a person typed goes in a field `note: Note`. Encryption and redaction find it by that name.
+    """
+
+    SCHEMA: ClassVar[int] = 1
+    """The schema number that new events are written with. All earlier numbers stay readable."""
+
+
+class TimelineEvent(Event, frozen=True):
+    """An event on one of an order's streams, shown in the order's timeline."""
+
+    def summary(self) -> str:
+        """One line for the timeline, without personal data: no names, addresses, notes, tokens or user names."""
+        raise NotImplementedError(f"{type(self).__name__} must define summary()")

@@ -1,0 +1,13 @@
+"""All stored event types. A new aggregate adds the union of its events to `StoredEvent`."""
+
+from collections.abc import Mapping
+from typing import Any, get_args
+
+from orderwright.domain.dead_letters import DeadLetterEvent
+from orderwright.domain.process import OrderStreamEvent
+from orderwright.domain.stock import StockEvent
+
+StoredEvent = OrderStreamEvent | StockEvent | DeadLetterEvent
+
+EVENT_TYPES: Mapping[str, type[Any]] = {event.__name__: event for event in get_args(StoredEvent)}
+"""Event classes by stored name."""
