@@ -12,8 +12,8 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timedelta
 
 from orderwright.domain import outside
-from orderwright.domain import payment as payments
 from orderwright.domain import process as processes
+from orderwright.domain.payment import RecordUnknown
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.routing import Warehouse
 from orderwright.domain.process.runs import Run, RunKey, Step
@@ -68,7 +68,7 @@ def unknown(view: OrderView, run: Run, reason: str, now: datetime) -> StepResult
     """The outside may have acted and did not say: record it where money is concerned."""
     if not is_payment(run.key.step):
         return StepResult()
-    command = payments.RecordUnknown(reason=reason, at=now)
+    command = RecordUnknown(reason=reason, at=now)
     return StepResult(changes=on_payment(view, command))
 
 
