@@ -10,7 +10,8 @@ from orderwright.application.breakers.model import Breaker, BreakerStore, Change
 from orderwright.application.breakers.outage_credits import ExcludeOutageTime, nobody_forgives
 from orderwright.application.breakers.state_machine import apply, lapse
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
-from orderwright.domain.process.runs import DEPENDENCY, Step
+from orderwright.domain.process.runs import Step
+from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 NAMES = tuple(sorted(set(DEPENDENCY.values())))
 COUNTED = 100_000

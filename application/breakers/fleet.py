@@ -58,7 +58,8 @@ from orderwright.domain.errors import (
     StoreUnavailable,
     Unavailable,
 )
-from orderwright.domain.process.runs import DEPENDENCY, Run, Step
+from orderwright.domain.process.runs import Run, Step
+from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 log = structlog.get_logger()
 

@@ -6,7 +6,8 @@ port is safe in any thread.
 
 from typing import Protocol
 
-from orderwright.domain.process.runs import DEPENDENCY, Run, Step
+from orderwright.domain.process.runs import Run, Step
+from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 
 class Gate(Protocol):

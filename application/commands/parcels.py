@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from orderwright.application.commands.handler import Report
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.steps import Context, picking
+from orderwright.domain.process.steps import Context, picking, shipment_reports
 from orderwright.domain.process.steps.context import Changes
 from orderwright.domain.values import Units
 
@@ -22,7 +22,9 @@ def shipped(
             raise CommandRefused("must be at most 64 letters, digits, spaces and . _ / -", field=name)
 
     def report(view: OrderView, context: Context) -> Changes:
-        return picking.shipped(view, number, context, by=by, tracking=tracking, carrier=carrier, units=_units(lines))
+        return shipment_reports.shipped(
+            view, number, context, by=by, tracking=tracking, carrier=carrier, units=_units(lines)
+        )
 
     return report
 

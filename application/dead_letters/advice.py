@@ -10,6 +10,7 @@ from orderwright.domain.keys import decode_id, in_a_shell
 from orderwright.domain.process import StepDiscarded, StepRestored, StepRetried, steps
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.runs import RunKey, Step
+from orderwright.domain.process.steps.definitions import DEFINITIONS, ManualResolution
 from orderwright.domain.process.steps.manual_resolution import refused_refund
 
 
@@ -39,40 +40,28 @@ def advice(letter: DeadLetterRecord, sight: DecisionContext) -> str:
         return _NO_ORDER.format(id=letter.id)
     if refused_refund(view, letter.run):
         return _REFUND.format(id=letter.id)
-    if steps.can_conclude(view, letter.run):
-        return _unknown(letter, letter.run, view)
+    manual = DEFINITIONS[letter.run.step].manual
+    if manual and steps.can_conclude(view, letter.run):
+        return _unknown(letter, letter.run, view, manual)
     return _RUN.format(id=letter.id, order=in_a_shell(letter.run.order_id))
 
 
-def _unknown(letter: DeadLetterRecord, run: RunKey, view: OrderView) -> str:
+def _unknown(letter: DeadLetterRecord, run: RunKey, view: OrderView, manual: ManualResolution) -> str:
     asked = view.payment.open
     about = f" of {money(asked.amount)}" if asked and asked.amount else ""
     key = f" It was asked under the key {asked.key}." if asked else ""
-    words = _EFFECTS.get(run.step.value, ("it was done", "nothing happened there"))
     return _UNKNOWN.format(
         id=letter.id,
         order=decode_id(run.order_id),
         step=run.step.value,
         about=about,
         key=key,
-        did=words[0],
-        did_not=words[1],
+        did=manual.if_happened,
+        did_not=manual.if_not,
         taken=_TAKEN if run.step is Step.AUTHORIZE else "",
     )
 
 
-_EFFECTS = {
-    "authorize": ("the customer's money is reserved", "no money is reserved"),
-    "capture": ("the customer was charged", "the customer was not charged"),
-    "refund": ("the customer has the money back", "the customer still waits for it"),
-    "void": ("the reserved money was given back", "the money is still reserved"),
-    "label": ("the carrier sold a label and will bill it", "there is no label"),
-    "pick": ("the warehouse sends the parcel", "the warehouse knows nothing of it"),
-    "stand_down": ("the warehouse does not send the parcel", "the warehouse may still send it"),
-    "hand_over": ("the carrier has the parcel", "the parcel is still in the warehouse"),
-    "refund_label": ("the label was refunded", "the label is still to be paid"),
-    "deliver": ("the parcel arrived", "it is still under way"),
-}
 _TAKEN = """  If your checkout has taken the money at once, add --taken.
 """
 _UNKNOWN = """Nobody knows whether the {step}{about} of order {order} happened: it was asked for, and there is no answer that can be believed.{key}

@@ -23,7 +23,8 @@ from orderwright.domain.errors import (
     Transient,
     Unavailable,
 )
-from orderwright.domain.process.runs import DEPENDENCY, Run, Step
+from orderwright.domain.process.runs import Run, Step
+from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 CRASHES = 5
 BEYOND_S = 20.0  # what is beyond the budget waits for about so long; a breaker will have opened by then if it must

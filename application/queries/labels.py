@@ -2,25 +2,9 @@
 
 from collections.abc import Mapping
 
-STEPS: Mapping[str, str] = {
-    "risk": "judge the risk",
-    "authorize": "reserve the money",
-    "allocate": "plan which warehouse sends what",
-    "label": "buy a label",
-    "pick": "ask the warehouse to send a parcel",
-    "ship": "ask whether the warehouse has sent a parcel",
-    "stand_down": "take a parcel out of work",
-    "hand_over": "give a parcel to the carrier",
-    "capture": "take the money for a parcel",
-    "deliver": "ask whether a parcel has arrived",
-    "notify": "write to the customer",
-    "cancel": "carry out the cancellation",
-    "void": "give back the reserved money",
-    "refund": "give money back",
-    "refund_label": "get the price of a label back",
-    "expire": "end a wait",
-    "close": "close the order",
-}
+from orderwright.domain.process.steps.definitions import DEFINITIONS
+
+STEPS: Mapping[str, str] = {step.value: definition.description for step, definition in DEFINITIONS.items()}
 """What a step does."""
 SERVICES: Mapping[str, str] = {
     "risk": "the risk service",

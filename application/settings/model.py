@@ -18,7 +18,8 @@ from orderwright.application.support.secret_files import FileText
 from orderwright.application.support.text_files import UnreadableTextError, read_text
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order.events import MoreLetters
-from orderwright.domain.process.runs import DEPENDENCY, Step
+from orderwright.domain.process.runs import Step
+from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 PREFIX = "ORDERWRIGHT_"
 FILE = "orderwright.toml"

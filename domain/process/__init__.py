@@ -8,20 +8,8 @@ from orderwright.domain.process.events import (
     StepRetried,
     StepSucceeded,
 )
-from orderwright.domain.process.manager import (
-    AUTHORIZATION,
-    LIST_RECHECK,
-    Policy,
-    Template,
-    awaited,
-    awaits_capture,
-    ended_unseen,
-    failures,
-    is_open,
-    is_stuck,
-    react,
-    to_capture,
-)
+from orderwright.domain.process.manager import failures, is_stuck, react
+from orderwright.domain.process.open_operations import awaited, is_open
 from orderwright.domain.process.order_view import (
     OrderStreamEvent,
     OrderView,
@@ -34,6 +22,15 @@ from orderwright.domain.process.order_view import (
     payment_stream,
     process_stream,
     stock_stream,
+)
+from orderwright.domain.process.policy import Policy
+from orderwright.domain.process.scheduling import (
+    AUTHORIZATION,
+    LIST_RECHECK,
+    Template,
+    awaits_capture,
+    ended_unseen,
+    to_capture,
 )
 
 __all__ = [

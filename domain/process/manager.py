@@ -5,96 +5,38 @@ events computes it before and after; what is new becomes rows of the work list, 
 append's own transaction. So work cannot be forgotten by a lost message or a crash, a late success after a cancellation starts its
 own compensation (an authorized payment of a cancelled order wants a void), and the list can be derived again from the events.
 
-Rules (the order of early steps: risk is cheap, an authorization is undone by a void, an allocation is undone for free):
-
-- an operation whose intent is recorded is wanted until its result is known, whatever else happened;
-- a preorder is judged at once, and waits with everything else until its time;
-- a hold, or a payment whose outcome is unknown, stops everything before the hand-over, nothing after it;
-- a cancellation waits until no operation is open, then stands down what the carrier does not have;
-- money that the checkout has reserved or taken is looked at before an order ends, however soon that is, so that it goes back;
-- one payment operation at a time: what the carrier has is paid for first, then money goes back, then what is left is freed;
-- a dead run stops its order: nothing new begins until it is tried again or its matter is settled, except for the way out
-  (a cancellation and its compensations). What the outside was asked for goes on, and a parcel that is under way is followed and
-  paid for: its authorization would not wait for a person.
+`scheduling.py` has the rules for each step. This module adds one: a dead-lettered run blocks its order until an
+operator retries or resolves it. Cancellations, compensations and open calls continue, and a shipped parcel is still
+tracked and captured, because its authorization would expire.
 """
 
-from collections.abc import Iterator, Sequence
-from datetime import datetime, timedelta
-
-from msgspec import Struct
 from msgspec.structs import replace
 
-from orderwright.domain.fulfillment import Fulfillment, Sender
-from orderwright.domain.order import HoldReason
-from orderwright.domain.order.events import MoreLetters
+from orderwright.domain.process.open_operations import is_open
 from orderwright.domain.process.order_view import (
     OrderView,
     Place,
-    fulfillment_id,
 )
-from orderwright.domain.process.runs import DesiredRun, RunKey, Step
-
-
-class Template:
-    """Ordinals of the `notify` runs; the letter that goes out."""
-
-    SHIPPED = 1
-    PLACED = 2
-    DELAYED = 3
-    PAYMENT_DECLINED = 1_000  # plus the number of the authorization
-    CANCELLED = 2_000  # plus the number of the cancellation
-    REFUNDED = 3_000_000  # plus the number of the refund
-
-
-class Policy(Struct, frozen=True, kw_only=True):
-    """Durations of the process's timers.
-
-    `key_window`: how long the gateways are sure to remember an idempotency key. The last tenth of it is a margin for what happens
-    between our decision and their clock, so a call is never made, only asked about, once nine tenths have passed. `authorization_life` is
-    assumed of an authorization that only a person knows of. `authorization_margin`: how long one must still live at a hand-over.
-    `one_capture`: the gateway frees the rest of an authorization with its first capture. `cancel_unpaid`: nobody is asked to pay again for
-    what could not be sent within the only authorization. `sender`: who sends what is planned from now on.
-    `letters`: what customers are told of the orders that are placed from now on, beside what everybody is. `pick_within`: so long a warehouse
-    may take. `unheard_of`: after that a parcel is taken for delivered that our carrier does not follow. `paid_before`: how payment tokens begin
-    that stand for money which the checkout has reserved or taken already.
-    """
-
-    backorder_recheck: timedelta = timedelta(hours=1)
-    backorder_wait: timedelta = timedelta(days=30)
-    payment_answer: timedelta = timedelta(days=3)
-    key_window: timedelta = timedelta(hours=24)
-    authorization_life: timedelta = timedelta(days=7)
-    authorization_margin: timedelta = timedelta(hours=1)
-    one_capture: bool = False
-    cancel_unpaid: bool = False
-    sender: Sender = "carrier"
-    letters: tuple[MoreLetters, ...] = ()
-    pick_within: timedelta = timedelta(days=2)
-    unheard_of: timedelta = timedelta(days=14)
-    paid_before: tuple[str, ...] = ()
-
-    def may_act_for(self, since: datetime, now: datetime) -> timedelta:
-        """So long the gateway is sure to recognize a key that was first used at or after `since`, so a repeat is no second act.
-
-        Not positive: it may have forgotten.
-        """
-        return self.key_window * 0.9 - (now - since)
+from orderwright.domain.process.policy import Policy
+from orderwright.domain.process.runs import DesiredRun, RunKey
+from orderwright.domain.process.scheduling import desired_runs
+from orderwright.domain.process.steps.definitions import DEFINITIONS
 
 
 def react(view: OrderView, policy: Policy) -> frozenset[DesiredRun]:
     """Every piece of work that should exist for this order now."""
-    wants = _wants(view, policy)
+    wants = desired_runs(view, policy)
     dead = failures(view, policy) if view.process.failed else frozenset()
     return wants if not dead else dead | {want for want in wants if _goes_on(view, want.key)}
 
 
 def failures(view: OrderView, policy: Policy) -> frozenset[DesiredRun]:
     """The dead runs that stop this order. A hold does not make them go away; what settles their matter does."""
-    places = {place for place in view.process.failed if place[0] not in _STOP_NOTHING}
+    places = {place for place in view.process.failed if DEFINITIONS[place[0]].failure_blocks_order}
     if not places:
         return frozenset()
     free = replace(view, order=replace(view.order, holds={})) if view.order.holds else view
-    wants = _wants(view, policy) | (_wants(free, policy) if free is not view else frozenset())
+    wants = desired_runs(view, policy) | (desired_runs(free, policy) if free is not view else frozenset())
     return frozenset(want for want in wants if _place(want.key) in places)
 
 
@@ -108,322 +50,10 @@ def is_stuck(view: OrderView, policy: Policy) -> bool:
     return all(_place(want.key) in view.process.discarded for want in react(view, policy))
 
 
-def awaited(view: OrderView) -> tuple[str, ...]:
-    """The keys of the operations whose answers are not known yet. A cancellation waits for them."""
-    payment = (view.payment.open.key,) if view.payment.open else ()
-    return payment + tuple(parcel.open_key for _, parcel in sorted(view.fulfillments.items()) if parcel.open)
-
-
-AUTHORIZATION = 1
-"""The part of the `expire` runs that watch over authorizations; those of holds have none."""
-LIST_RECHECK = timedelta(hours=1)
-_STOP_NOTHING = frozenset({Step.NOTIFY, Step.REFUND})
-_LETS_GO = _STOP_NOTHING | {
-    Step.CANCEL,
-    Step.EXPIRE,
-    Step.VOID,
-    Step.REFUND_LABEL,
-    Step.CAPTURE,
-    Step.DELIVER,
-    Step.SHIP,
-    Step.STAND_DOWN,
-}
-
-
 def _goes_on(view: OrderView, key: RunKey) -> bool:
     """What a dead run does not stop: letters, the way out (a hold's timer leads there), what the carrier has, and what was asked for."""
-    return key.step in _LETS_GO or is_open(view, key)
-
-
-def is_open(view: OrderView, key: RunKey) -> bool:
-    """The outside may have been asked by this run: its intent is recorded, its answer is not."""
-    if operation := view.payment.open:
-        open_run = _want(view, Step(operation.operation), _number(operation.fulfillment_id), operation.ordinal)
-        if open_run.key == key:
-            return True
-    parcel = view.fulfillments.get(key.part)
-    if parcel is None or parcel.open is None:
-        return False
-    return (key.step, key.ordinal) == (Step(parcel.open), parcel.open_ordinal())
+    return DEFINITIONS[key.step].runs_while_blocked or is_open(view, key)
 
 
 def _place(key: RunKey) -> Place:
     return key.step, key.part, key.ordinal
-
-
-def _wants(view: OrderView, policy: Policy) -> frozenset[DesiredRun]:
-    if view.order.placed is None:
-        return frozenset()
-    return frozenset(
-        (
-            *_money(view, policy),
-            *_dead_refunds(view),
-            *_way_to_pivot(view, policy),
-            *_parcels(view),
-            *_letters(view),
-            *_close(view, policy),
-        )
-    )
-
-
-def _want(view: OrderView, step: Step, part: int = 0, ordinal: int = 1, due: datetime | None = None) -> DesiredRun:
-    return DesiredRun(RunKey(view.order_id, step, part, ordinal), due)
-
-
-def _money(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
-    """The one payment operation that is open or may start."""
-    order, payment = view.order, view.payment
-    if payment.open:
-        part = _number(payment.open.fulfillment_id)
-        yield _want(view, Step(payment.open.operation), part, payment.open.ordinal)
-        return
-    for number in to_capture(view):
-        if _waits_for_last(view):
-            due = payment.last_call(policy.authorization_margin)
-            yield _want(view, Step.EXPIRE, AUTHORIZATION, payment.authorizations, due)
-        else:
-            ordinal = payment.captures.get(fulfillment_id(view.order_id, number), 0) + 1
-            yield _want(view, Step.CAPTURE, number, ordinal)
-        return
-    if (refund := _refund(view)) is not None:
-        yield refund
-        return
-    done = not order.cancelling and not order.to_plan() and not _in_work(view)
-    handing_over = any(parcel.open == "hand_over" for parcel in view.fulfillments.values())
-    if (done or (payment.lapsed and not handing_over)) and payment.remainder() > 0 and not payment.void_failed:
-        yield _want(view, Step.VOID, 0, payment.voids + 1)
-
-
-def to_capture(view: OrderView) -> Iterator[int]:
-    """The parcels whose money the gateway can be asked for."""
-    order, payment = view.order, view.payment
-    answer_awaited = order.cancelling or HoldReason.AWAITING_PAYMENT in order.holds
-    for number, parcel in sorted(view.fulfillments.items()):
-        key = fulfillment_id(view.order_id, number)
-        if not parcel.handed_over or payment.is_paid(key):
-            continue
-        if key in payment.capture_failed and (answer_awaited or payment.lapsed):
-            continue
-        if payment.lapsed and payment.remainder() == 0:
-            continue  # it left while another authorization was asked for
-        yield number
-
-
-def _waits_for_last(view: OrderView) -> bool:
-    """The only capture of the only authorization is for all parcels: more are to leave, and it still lives."""
-    payment = view.payment
-    if not (payment.one_capture and payment.one_use and payment.holds_money()) or payment.drawn_on or payment.taken:
-        return False
-    return bool(view.order.to_plan()) or _in_warehouse(view)
-
-
-def _refund(view: OrderView) -> DesiredRun | None:
-    """The next share of a refund that is owed. One that died waits for a person, the others do not."""
-    for refund in view.payment.refunds.values():
-        for parcel, share in refund.shares.items():
-            place = (Step.REFUND, _number(parcel), share.ordinal)
-            if share.is_owed() and place not in view.process.failed:
-                return _want(view, *place)
-    return None
-
-
-def _dead_refunds(view: OrderView) -> Iterator[DesiredRun]:
-    """A person decides about each, whatever else happens to the money."""
-    for refund in view.payment.refunds.values():
-        for parcel, share in refund.shares.items():
-            place = (Step.REFUND, _number(parcel), share.ordinal)
-            if share.is_owed() and place in view.process.failed:
-                yield _want(view, *place)
-
-
-def _in_work(view: OrderView) -> bool:
-    """A parcel is on its way to the carrier, or handed over and not captured yet."""
-    for assignment in view.order.assignments:
-        parcel = view.fulfillments.get(_number(assignment.fulfillment_id))
-        if parcel is None or not view.payment.is_paid(assignment.fulfillment_id):
-            return True
-    return False
-
-
-def _way_to_pivot(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
-    """The cancellation; or the timers of the holds; or the way to a plan."""
-    order, payment = view.order, view.payment
-    if order.closed:
-        return
-    if order.cancelling:
-        if payment.open is None and not any(f.open or _must_stand_down(view, f) for f in view.fulfillments.values()):
-            yield _want(view, Step.CANCEL, 0, order.plans + len(order.cancelled_lines) + 1)
-    elif order.holds:
-        yield from _while_held(view)
-    elif ended_unseen(view, policy):
-        yield _want(view, Step.AUTHORIZE)
-    else:
-        yield from _way_to_plan(view, policy)
-
-
-def _while_held(view: OrderView) -> Iterator[DesiredRun]:
-    """The timers of the holds; and in the queues others pass."""
-    order = view.order
-    for hold in order.holds.values():
-        if hold.until is not None:
-            yield _want(view, Step.EXPIRE, 0, hold.ordinal, hold.until)
-    if order.waits():
-        yield _want(view, Step.ALLOCATE, 0, order.plans + 1)
-
-
-def _in_warehouse(view: OrderView) -> bool:
-    """A parcel can still go to another address."""
-    return any(not parcel.handed_over and not parcel.stood_down for parcel in view.fulfillments.values())
-
-
-def _lacks_money(view: OrderView) -> bool:
-    """The authorization was given up, and there are parcels to send, or parcels that were sent and not paid."""
-    return view.payment.lapsed and any(
-        not parcel.stood_down and not view.payment.is_paid(fulfillment_id(view.order_id, number))
-        for number, parcel in view.fulfillments.items()
-    )
-
-
-def _way_to_plan(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
-    """Risk, authorization and planning; then, what is backordered is planned again from time to time."""
-    order, payment = view.order, view.payment
-    if order.risk is None and (order.to_plan() or _in_warehouse(view)):
-        yield _want(view, Step.RISK, 0, order.address + 1)
-    elif _lacks_money(view):
-        if payment.open is None and (payment.remainder() == 0 or payment.void_failed):
-            yield _want(view, Step.AUTHORIZE, 0, payment.authorizations + 1)
-    elif not order.to_plan():
-        return
-    elif payment.authorized is None:
-        if payment.open is None:
-            yield _want(view, Step.AUTHORIZE, 0, payment.authorizations + 1, _not_before(view))
-    elif order.planned_at is None or (order.unplanned() and not order.backorders):
-        yield _want(view, Step.ALLOCATE, 0, order.plans + 1)
-    else:
-        yield _want(view, Step.ALLOCATE, 0, order.plans + 1, order.planned_at + policy.backorder_recheck)
-
-
-def ended_unseen(view: OrderView, policy: Policy) -> bool:
-    """Nothing of the order is left, and nobody has looked at the money that the checkout has of it."""
-    order = view.order
-    if view.payment.authorizations or order.assignments or order.to_plan() or order.placed is None:
-        return False
-    return (order.payment_token or order.placed.payment_token).startswith(policy.paid_before)
-
-
-def _not_before(view: OrderView) -> datetime | None:
-    """When the first money may be asked for, if the order was placed earlier."""
-    placed = view.order.placed
-    if placed is None or placed.not_before is None or view.payment.authorizations:
-        return None
-    return placed.not_before if placed.not_before > placed.placed_at else None
-
-
-def _parcels(view: OrderView) -> Iterator[DesiredRun]:
-    """The one thing that may happen to each fulfillment now."""
-    order = view.order
-    unknown = view.payment.open is not None and view.payment.open.unknown
-    blocked = bool(order.holds or order.cancelling or order.risk is None or unknown or _lacks_money(view))
-    for number, parcel in view.fulfillments.items():
-        if parcel.open:
-            yield _want(view, Step(parcel.open), number, parcel.open_ordinal())
-            if parcel.under_way():
-                yield _want(view, Step.DELIVER, number)
-        elif parcel.stood_down or parcel.handed_over:
-            yield from _after_work(view, number, parcel)
-        elif parcel.picking:
-            yield _at_warehouse(view, number, parcel)
-        elif not blocked:
-            want = _on_its_way(view, number, parcel)
-            if want.key.step not in _LEAVES or not (view.payment.one_capture and awaits_capture(view)):
-                yield want
-
-
-_LEAVES = frozenset({Step.HAND_OVER, Step.PICK})
-
-
-def awaits_capture(view: OrderView) -> bool:
-    """A parcel that has left, or is about to, takes this authorization along, and there will be another one."""
-    return not view.payment.one_use and any(
-        parcel.past_pivot() and not view.payment.is_paid(fulfillment_id(view.order_id, number))
-        for number, parcel in view.fulfillments.items()
-    )
-
-
-def _on_its_way(view: OrderView, number: int, parcel: Fulfillment) -> DesiredRun:
-    """A label for where it goes now; then somebody sends it."""
-    if not parcel.tracking:
-        return _want(view, Step.LABEL, number, parcel.labels + 1)
-    if parcel.address != view.order.address:
-        return _want(view, Step.REFUND_LABEL, number, parcel.label_refunds + 1)
-    if parcel.created is None or parcel.created.sender == "carrier":
-        return _want(view, Step.HAND_OVER, number, parcel.hand_overs + 1)
-    return _want(view, Step.PICK, number, parcel.picks + 1)
-
-
-def _at_warehouse(view: OrderView, number: int, parcel: Fulfillment) -> DesiredRun:
-    """A service is asked at once what became of it. A person says so; only the authorization is looked after meanwhile."""
-    if _must_stand_down(view, parcel):
-        return _want(view, Step.STAND_DOWN, number, parcel.stand_downs + 1)
-    due = None if parcel.pick or parcel.picking_since is None else parcel.picking_since + LIST_RECHECK
-    return _want(view, Step.SHIP, number, parcel.picks, due)
-
-
-def _must_stand_down(view: OrderView, parcel: Fulfillment) -> bool:
-    """The warehouse is about to send what must not leave, or not like this."""
-    order = view.order
-    return (
-        parcel.picking
-        and not parcel.leaving
-        and bool(order.holds or order.cancelling or parcel.address != order.address)
-    )
-
-
-def _after_work(view: OrderView, number: int, parcel: Fulfillment) -> Iterator[DesiredRun]:
-    """The refund of a label that is not needed any more; the way to the customer."""
-    if parcel.useless_label():
-        yield _want(view, Step.REFUND_LABEL, number, parcel.label_refunds + 1)
-    if parcel.under_way():
-        yield _want(view, Step.DELIVER, number)
-
-
-def _letters(view: OrderView) -> Iterator[DesiredRun]:
-    """What the customer is told."""
-    parcels = view.fulfillments.items()
-    letters = [(number, Template.SHIPPED) for number, parcel in parcels if parcel.handed_over and parcel.tracking]
-    if (placed := view.order.placed) is not None and placed.letters:
-        letters += _more_letters(view, placed.letters)
-    if cancellations := view.order.cancellations:
-        letters += [(0, Template.CANCELLED + number) for number in range(1, cancellations + 1)]
-    if refunds := view.payment.refunds:
-        letters += [(0, Template.REFUNDED + number) for number, one in refunds.items() if one.is_done()]
-    if HoldReason.AWAITING_PAYMENT in view.order.holds and view.payment.declined:
-        letters.append((0, Template.PAYMENT_DECLINED + view.payment.authorizations))
-    for part, template in letters:
-        key = (Step.NOTIFY, part, template)
-        if key not in view.process.done and key not in view.process.failed:
-            yield _want(view, Step.NOTIFY, part, template)
-
-
-def _more_letters(view: OrderView, asked: Sequence[MoreLetters]) -> Iterator[tuple[int, int]]:
-    if "placed" in asked:
-        yield 0, Template.PLACED
-    if "delayed" in asked and view.order.backorders and not view.order.closed:
-        yield 0, Template.DELAYED
-
-
-def _close(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
-    """The order can be closed: every unit is delivered or cancelled and no money is held or owed."""
-    order, payment = view.order, view.payment
-    if order.closed or order.cancelling or order.to_plan() or payment.open or ended_unseen(view, policy):
-        return
-    parcels = [view.fulfillments.get(_number(a.fulfillment_id)) for a in order.assignments]
-    if any(parcel is None or not parcel.handed_over or parcel.under_way() for parcel in parcels):
-        return
-    no_money_held = payment.remainder() == 0 or payment.void_failed
-    if no_money_held and not _in_work(view) and not any(f.useless_label() for f in view.fulfillments.values()):
-        yield _want(view, Step.CLOSE)
-
-
-def _number(fulfillment: str | None) -> int:
-    return int(fulfillment.rpartition("+")[2]) if fulfillment else 0

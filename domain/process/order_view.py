@@ -73,6 +73,11 @@ def fulfillment_id(order_id: str, number: int) -> str:
     return f"{order_id}+{number}"
 
 
+def fulfillment_number(fulfillment: str | None) -> int:
+    """The number in a fulfillment id; 0, the whole order, for None."""
+    return int(fulfillment.rpartition("+")[2]) if fulfillment else 0
+
+
 def fulfillment_stream(order_id: str, number: int) -> str:
     """The stream of an order's nth fulfillment."""
     return f"fulfillment-{order_id}+{number}"

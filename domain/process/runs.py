@@ -3,9 +3,10 @@
 A run is identified by order, step, part and ordinal. `part` is the number of the fulfillment, 0 for the whole order; the ordinal
 tells repeats apart (a second authorization, a plan after new stock) and is derived from the events, so wanting the same thing
 twice is one row. A timer is a run whose due time lies ahead.
+
+`Step` holds the stored names; `steps/definitions.py` defines each step.
 """
 
-from collections.abc import Mapping
 from datetime import datetime
 from enum import StrEnum
 from typing import NamedTuple
@@ -35,24 +36,6 @@ class Step(StrEnum):
     CLOSE = "close"
 
     __hash__ = str.__hash__  # Enum's own is written in Python, and steps are hashed all the time
-
-
-DEPENDENCY: Mapping[Step, str] = {
-    Step.RISK: "risk",
-    Step.AUTHORIZE: "payment",
-    Step.CAPTURE: "payment",
-    Step.VOID: "payment",
-    Step.REFUND: "payment",
-    Step.LABEL: "carrier",
-    Step.REFUND_LABEL: "carrier",
-    Step.PICK: "warehouse",
-    Step.SHIP: "warehouse",
-    Step.STAND_DOWN: "warehouse",
-    Step.HAND_OVER: "carrier",
-    Step.DELIVER: "carrier",
-    Step.NOTIFY: "mail",
-}
-"""Which outside service a step calls; steps that call nobody are absent."""
 
 
 class RunKey(NamedTuple):

@@ -236,9 +236,9 @@ MUTANTS: tuple[Mutant, ...] = (
     ),
     _mutant(
         *("M27", "a cancellation does not wait for the warehouse's word", "sent_by_a_warehouse", "K41"),
-        Edit("domain/process/manager.py", "any(f.open or _must_stand_down(view, f) for f in", "any(f.open for f in"),
+        Edit("domain/process/scheduling.py", "any(f.open or _must_stand_down(view, f) for f in", "any(f.open for f in"),
         Edit(
-            "domain/process/manager.py",
+            "domain/process/scheduling.py",
             "    if _must_stand_down(view, parcel):\n        return _want(view, Step.STAND_DOWN",
             "    if view.order.holds:\n        return _want(view, Step.STAND_DOWN",
         ),

@@ -8,8 +8,8 @@ from typing import Any, Literal
 from msgspec import structs
 
 from orderwright.application.breakers.fleet import FleetBreakers
-from orderwright.domain import process
 from orderwright.domain.payment import Payment
+from orderwright.domain.process import manager, scheduling
 from orderwright.domain.process.runs import DesiredRun, Step
 from orderwright.infrastructure.gateways.router import GatewayRouter
 from orderwright.workers.step_worker.calls import CallThreads
@@ -87,11 +87,11 @@ MUTATIONS: Mapping[str, Mutation] = {
         SHORT_WINDOW_S,
     ),
     "no void of what is not needed": Mutation(
-        ((process, "_wants", _without(Step.VOID)),),
+        ((manager, "desired_runs", _without(Step.VOID)),),
         frozenset({"cancel"}),
     ),
     "no refund of a label": Mutation(
-        ((process, "_wants", _without(Step.REFUND_LABEL)),),
+        ((manager, "desired_runs", _without(Step.REFUND_LABEL)),),
         frozenset({"cancel", "outside unreachable", "answer late", "outside away"}),
     ),
     "a command is done again": Mutation(
@@ -103,7 +103,7 @@ MUTATIONS: Mapping[str, Mutation] = {
         frozenset({"cancel", "hold", "release", "others in between", "delivery"}),
     ),
     "a dead run stops nothing": Mutation(
-        ((process, "failures", lambda _: lambda *_: frozenset()),),
+        ((manager, "failures", lambda _: lambda *_: frozenset()),),
         frozenset({"poison"}),
     ),
     "breakers let everything through": Mutation(
@@ -118,7 +118,7 @@ MUTATIONS: Mapping[str, Mutation] = {
         frozenset({"refund"}),
     ),
     "nobody tells the warehouse of a cancellation": Mutation(
-        ((process, "_must_stand_down", lambda _: lambda *_: False),),
+        ((scheduling, "_must_stand_down", lambda _: lambda *_: False),),
         frozenset({"cancel"}),
         sender="service",
     ),

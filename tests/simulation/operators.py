@@ -14,7 +14,7 @@ from orderwright.application.ports.dead_letters import DeadLetterRecord, Filter
 from orderwright.domain import outside
 from orderwright.domain.errors import KeyExpired
 from orderwright.domain.process.runs import RunKey, Step
-from orderwright.domain.process.steps.manual_resolution import is_payment
+from orderwright.domain.process.steps.definitions import is_payment
 from orderwright.infrastructure.messaging.wakeups import WakeUps
 from tests.memory.dead_letters import MemoryDeadLetters
 from tests.simulation.database import Connection

@@ -5,7 +5,8 @@ two thirds of what that leaves, and so on: whatever is slow, there is room for t
 """
 
 from orderwright.application.engine.order_runner import Inputs
-from orderwright.domain.process.runs import DEPENDENCY, Step
+from orderwright.domain.process.runs import Step
+from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.workers.step_worker.in_flight import InFlightRuns
 
 

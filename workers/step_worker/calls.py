@@ -23,7 +23,8 @@ from orderwright.application.support.failpoints import reach
 from orderwright.application.support.greenlets import GreenletScheduler
 from orderwright.domain.errors import OutcomeUnknown, StepPaused, Unavailable
 from orderwright.domain.outside import Answer, Request
-from orderwright.domain.process.runs import DEPENDENCY, Run, Step
+from orderwright.domain.process.runs import Run, Step
+from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.workers.step_worker.call_pools import Caller, CallPool, GreenletCallPool, HandedOver, ThreadCallPool
 
 log = structlog.get_logger()

@@ -9,7 +9,8 @@ from itertools import islice
 
 from orderwright.application.engine.order_runner import Inputs
 from orderwright.domain.outside import Answer
-from orderwright.domain.process.runs import DEPENDENCY, Run, RunKey
+from orderwright.domain.process.runs import Run, RunKey
+from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 
 class InFlightRuns:

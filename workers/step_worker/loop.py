@@ -20,7 +20,8 @@ from orderwright.application.engine.retry import RetryDecider
 from orderwright.application.ports.store import AppendResult
 from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import StoreUnavailable, Transient
-from orderwright.domain.process.runs import DEPENDENCY, Step
+from orderwright.domain.process.runs import Step
+from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.workers.step_worker.claims import Claims
 from orderwright.workers.step_worker.dependencies import Dependencies
 from orderwright.workers.step_worker.in_flight import InFlightRuns

@@ -21,8 +21,9 @@ from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUna
 from orderwright.domain.order import HoldReason
 from orderwright.domain.outside import MUST_ACT
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.runs import DEPENDENCY, Step
+from orderwright.domain.process.runs import Step
 from orderwright.domain.process.steps.context import Changes, on_order
+from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.entrypoints.web.webhooks.endpoints import SERVICES
 
 log = structlog.get_logger()

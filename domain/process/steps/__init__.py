@@ -8,17 +8,15 @@ Steps that move stock (plan, hand over, cancel) say by `stock_to_begin` and `sto
 the shell locks and loads them into the `StockBook` of the batch.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Sequence
 from datetime import datetime, timedelta
 
 from orderwright.domain import outside
-from orderwright.domain import process as processes
 from orderwright.domain.payment import RecordUnknown
-from orderwright.domain.process import OrderView
+from orderwright.domain.process.open_operations import is_open
+from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.routing import Warehouse
-from orderwright.domain.process.runs import Run, RunKey, Step
-from orderwright.domain.process.steps import notifications, parcels, picking, planning, refunds, termination
-from orderwright.domain.process.steps import payments as money
+from orderwright.domain.process.runs import Run, RunKey
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,
@@ -26,10 +24,10 @@ from orderwright.domain.process.steps.context import (
     StockBook,
     StreamEvent,
     on_payment,
-    parcel_stock,
     unexpected_response,
 )
-from orderwright.domain.process.steps.manual_resolution import by_hand, can_conclude, is_payment
+from orderwright.domain.process.steps.definitions import DEFINITIONS, is_payment
+from orderwright.domain.process.steps.manual_resolution import by_hand, can_conclude
 from orderwright.domain.process.steps.parcels import tracking_interval
 
 __all__ = [
@@ -52,16 +50,17 @@ __all__ = [
 
 def begin(view: OrderView, run: Run, context: Context) -> StepResult:
     """The first half of a step."""
-    return _BEGIN[run.key.step](view, run.key, context)
+    return DEFINITIONS[run.key.step].begin(view, run.key, context)
 
 
 def conclude(view: OrderView, run: Run, answer: outside.Answer, context: Context) -> StepResult:
     """The second half, with the answer to the request of the first. What is decided later is asked about again."""
-    if run.key.step not in _CONCLUDE:
+    handler = DEFINITIONS[run.key.step].conclude
+    if handler is None:
         raise unexpected_response(run.key, answer)
     if isinstance(answer, outside.Pending):
         return StepResult(again_after=min(max(answer.after, _SOONEST), _LATEST))
-    return _CONCLUDE[run.key.step](view, run.key, answer, context)
+    return handler(view, run.key, answer, context)
 
 
 def unknown(view: OrderView, run: Run, reason: str, now: datetime) -> StepResult:
@@ -74,7 +73,7 @@ def unknown(view: OrderView, run: Run, reason: str, now: datetime) -> StepResult
 
 def doubtful(view: OrderView, run: Run) -> bool:
     """What this run asked for may have happened, although its last error alone does not say so."""
-    if not processes.is_open(view, run.key):
+    if not is_open(view, run.key):
         return False
     if view.payment.open and is_payment(run.key.step):
         return view.payment.open.unknown or run.crashes > 0
@@ -83,55 +82,14 @@ def doubtful(view: OrderView, run: Run) -> bool:
 
 def stock_to_begin(view: OrderView, key: RunKey, warehouses: Sequence[Warehouse]) -> set[str]:
     """The stock streams that `begin` of this run decides upon."""
-    if key.step not in (Step.ALLOCATE, Step.CANCEL):
-        return set()
-    waiting = {processes.stock_stream(b.warehouse, b.units.sku) for b in view.order.backorders}
-    if key.step is Step.ALLOCATE:
-        skus = {units.sku for units in planning.by_kind(view.order)[0]}
-        return waiting | {processes.stock_stream(warehouse.id, sku) for warehouse in warehouses for sku in skus}
-    open_parcels = [n for n, f in view.fulfillments.items() if not (f.handed_over or f.stood_down)]
-    return waiting.union(*(parcel_stock(view, number) for number in open_parcels))
+    streams = DEFINITIONS[key.step].stock_to_begin
+    return streams(view, warehouses) if streams else set()
 
 
 def stock_to_conclude(view: OrderView, key: RunKey) -> set[str]:
     """The stock streams that `conclude` of this run decides upon."""
-    return parcel_stock(view, key.part) if key.step in (Step.HAND_OVER, Step.PICK, Step.SHIP) else set()
+    streams = DEFINITIONS[key.step].stock_to_conclude
+    return streams(view, key.part) if streams else set()
 
 
 _SOONEST, _LATEST = timedelta(seconds=1), timedelta(days=1)
-
-_BEGIN: Mapping[Step, Callable[[OrderView, RunKey, Context], StepResult]] = {
-    Step.RISK: money.begin_risk,
-    Step.AUTHORIZE: money.begin_authorize,
-    Step.ALLOCATE: planning.begin_allocate,
-    Step.LABEL: parcels.begin_label,
-    Step.PICK: picking.begin_pick,
-    Step.SHIP: picking.begin_ship,
-    Step.STAND_DOWN: picking.begin_stand_down,
-    Step.HAND_OVER: parcels.begin_hand_over,
-    Step.CAPTURE: money.begin_capture,
-    Step.DELIVER: parcels.begin_deliver,
-    Step.NOTIFY: notifications.begin_notify,
-    Step.CANCEL: termination.begin_cancel,
-    Step.VOID: money.begin_void,
-    Step.REFUND: refunds.begin_refund,
-    Step.REFUND_LABEL: parcels.begin_refund_label,
-    Step.EXPIRE: termination.begin_expire,
-    Step.CLOSE: termination.begin_close,
-}
-
-_CONCLUDE: Mapping[Step, Callable[[OrderView, RunKey, outside.Answer, Context], StepResult]] = {
-    Step.RISK: money.conclude_risk,
-    Step.AUTHORIZE: money.conclude_authorize,
-    Step.LABEL: parcels.conclude_label,
-    Step.PICK: picking.conclude_pick,
-    Step.SHIP: picking.conclude_ship,
-    Step.STAND_DOWN: picking.conclude_stand_down,
-    Step.HAND_OVER: parcels.conclude_hand_over,
-    Step.CAPTURE: money.conclude_capture,
-    Step.DELIVER: parcels.conclude_deliver,
-    Step.NOTIFY: notifications.conclude_notify,
-    Step.VOID: money.conclude_void,
-    Step.REFUND: refunds.conclude_refund,
-    Step.REFUND_LABEL: parcels.conclude_refund_label,
-}

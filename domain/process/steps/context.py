@@ -15,10 +15,17 @@ from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
-from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import Poison
-from orderwright.domain.process import OrderStreamEvent, OrderView, Policy
+from orderwright.domain.process.order_view import (
+    OrderStreamEvent,
+    OrderView,
+    fulfillment_stream,
+    order_stream,
+    payment_stream,
+    stock_stream,
+)
+from orderwright.domain.process.policy import Policy
 from orderwright.domain.process.routing import Warehouse
 from orderwright.domain.process.runs import RunKey
 from orderwright.domain.values import Units
@@ -138,18 +145,18 @@ def intent(changes: Changes, recorded: str | None) -> str:
 
 def on_order(view: OrderView, *commands: orders.OrderCommand) -> Changes:
     events = orders.DECIDER.answer(commands, view.order)
-    return ((processes.order_stream(view.order_id), tuple(events)),) if events else ()
+    return ((order_stream(view.order_id), tuple(events)),) if events else ()
 
 
 def on_payment(view: OrderView, *commands: payments.PaymentCommand) -> Changes:
     events = payments.DECIDER.answer(commands, view.payment)
-    return ((processes.payment_stream(view.order_id), tuple(events)),) if events else ()
+    return ((payment_stream(view.order_id), tuple(events)),) if events else ()
 
 
 def on_fulfillment(view: OrderView, number: int, *commands: fulfillments.FulfillmentCommand) -> Changes:
     parcel = view.fulfillments.get(number, fulfillments.DECIDER.initial)
     events = tuple(fulfillments.DECIDER.answer(commands, parcel))
-    return ((processes.fulfillment_stream(view.order_id, number), events),) if events else ()
+    return ((fulfillment_stream(view.order_id, number), events),) if events else ()
 
 
 def on_stock(context: Context, stream: str, *commands: stocks.StockCommand) -> Changes:
@@ -182,7 +189,7 @@ def release(warehouse: str, fulfillment_id: str, units: Sequence[Units], context
     """The goods of some units of a fulfillment are free for others."""
     changes: Changes = ()
     for sku, quantity in sorted(by_sku(units).items()):
-        stream = processes.stock_stream(warehouse, sku)
+        stream = stock_stream(warehouse, sku)
         changes += on_stock(context, stream, stocks.Release(fulfillment_id=fulfillment_id, quantity=quantity))
     return changes
 
@@ -199,4 +206,4 @@ def parcel_stock(view: OrderView, number: int) -> set[str]:
     parcel = view.fulfillments.get(number)
     if parcel is None or parcel.created is None:
         return set()
-    return {processes.stock_stream(parcel.created.warehouse, units.sku) for units in parcel.units}
+    return {stock_stream(parcel.created.warehouse, units.sku) for units in parcel.units}

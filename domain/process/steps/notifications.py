@@ -3,12 +3,13 @@
 from collections.abc import Sequence
 
 from orderwright.domain import outside
-from orderwright.domain import process as processes
 from orderwright.domain.keys import decode_id
-from orderwright.domain.process import OrderView, StepSucceeded, Template
+from orderwright.domain.process.events import StepSucceeded
+from orderwright.domain.process.order_view import OrderView, process_stream
 from orderwright.domain.process.runs import RunKey
+from orderwright.domain.process.scheduling import Template
 from orderwright.domain.process.steps.context import Context, StepResult, accepted, unexpected_response
-from orderwright.domain.process.steps.manual_resolution import BY_HAND
+from orderwright.domain.process.steps.manual_answers import BY_HAND
 from orderwright.domain.values import Units
 
 Said = tuple[str, tuple[tuple[str, str], ...]]
@@ -42,7 +43,7 @@ def conclude_notify(_view: OrderView, key: RunKey, answer: outside.Answer, conte
         case _:
             raise unexpected_response(key, answer)
     done = StepSucceeded(step=key.step, part=key.part, ordinal=key.ordinal, detail=detail, at=context.now)
-    return StepResult(changes=((processes.process_stream(key.order_id), (done,)),))
+    return StepResult(changes=((process_stream(key.order_id), (done,)),))
 
 
 def _said(view: OrderView, key: RunKey) -> Said:

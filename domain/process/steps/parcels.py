@@ -5,11 +5,11 @@ from datetime import datetime, timedelta
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
-from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.order import HoldReason, PlaceHold
-from orderwright.domain.process import OrderView
+from orderwright.domain.process.order_view import OrderView, fulfillment_id
 from orderwright.domain.process.runs import RunKey
+from orderwright.domain.process.scheduling import awaits_capture
 from orderwright.domain.process.steps.context import (
     Context,
     StepResult,
@@ -36,7 +36,7 @@ def begin_label(view: OrderView, key: RunKey, context: Context) -> StepResult:
     parcel, order, placed = view.fulfillments[key.part], view.order, accepted(view)
     address = parcel.address if parcel.open else order.address
     changes = on_fulfillment(view, key.part, fulfillments.StartLabel(at=context.now, address=address))
-    identity = processes.fulfillment_id(key.order_id, key.part)
+    identity = fulfillment_id(key.order_id, key.part)
     request = outside.BuyLabel(
         key=intent(changes, parcel.open_key),
         fulfillment_id=identity,
@@ -87,7 +87,7 @@ def may_leave(view: OrderView, context: Context) -> StepResult | None:
         changes = on_payment(view, payments.RecordExpiring(at=context.now))
         return StepResult(changes=changes, again_after=None if changes else _until_money_moves(view, context))
     is_short_of_money = view.payment.remainder() > 0 and not view.payment.taken
-    if context.policy.one_capture and is_short_of_money and processes.awaits_capture(view):
+    if context.policy.one_capture and is_short_of_money and awaits_capture(view):
         return StepResult(again_after=_until_money_moves(view, context))
     return None
 
@@ -99,7 +99,7 @@ def _until_money_moves(view: OrderView, context: Context) -> timedelta:
 
 
 def conclude_hand_over(view: OrderView, key: RunKey, answer: outside.Answer, context: Context) -> StepResult:
-    identity = processes.fulfillment_id(key.order_id, key.part)
+    identity = fulfillment_id(key.order_id, key.part)
     match answer:
         case outside.ParcelAccepted(scan_id=scan_id):
             accepted = fulfillments.RecordHandOver(scan_id=scan_id, at=context.now)

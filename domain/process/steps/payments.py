@@ -10,11 +10,11 @@ from datetime import datetime
 from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
-from orderwright.domain import process as processes
 from orderwright.domain.order import CancelReason, HoldReason, PlaceHold
-from orderwright.domain.process import OrderView
+from orderwright.domain.process.order_view import OrderView, fulfillment_id
 from orderwright.domain.process.pricing import parcel_value, value_handed_over, value_ordered, value_to_come
 from orderwright.domain.process.runs import RunKey
+from orderwright.domain.process.scheduling import ended_unseen, to_capture
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,
@@ -62,7 +62,7 @@ def _open_key(view: OrderView) -> str | None:
 def begin_authorize(view: OrderView, key: RunKey, context: Context) -> StepResult:
     placed, already = accepted(view), view.payment.open
     amount = already.amount if already and already.amount else value_to_come(view)
-    if processes.ended_unseen(view, context.policy):
+    if ended_unseen(view, context.policy):
         amount = value_ordered(view)
     token = already.token if already else view.order.payment_token
     command = payments.StartAuthorization(order_id=key.order_id, amount=amount, token=token, at=context.now)
@@ -116,7 +116,7 @@ def _gives_up(view: OrderView, answer: outside.PaymentDeclined, context: Context
 def _is_owed(view: OrderView) -> bool:
     """Something was sent and is not paid."""
     return any(
-        parcel.handed_over and not view.payment.is_paid(processes.fulfillment_id(view.order_id, number))
+        parcel.handed_over and not view.payment.is_paid(fulfillment_id(view.order_id, number))
         for number, parcel in view.fulfillments.items()
     )
 
@@ -150,7 +150,7 @@ def expires_too_soon(view: OrderView, context: Context) -> bool:
 
 
 def begin_capture(view: OrderView, key: RunKey, context: Context) -> StepResult:
-    identity = processes.fulfillment_id(key.order_id, key.part)
+    identity = fulfillment_id(key.order_id, key.part)
     already = view.payment.open
     if already and already.amount:
         amount, along, last = already.amount, already.along, already.last
@@ -187,12 +187,10 @@ def _along(view: OrderView, number: int, amount: Money) -> tuple[payments.Parcel
         return ()
     shares: list[payments.ParcelShare] = []
     total, together = amount.amount, [number]
-    for other in processes.to_capture(view):
+    for other in to_capture(view):
         share = parcel_value(view, other, after=together) if other != number else None
         if share and share.amount and total + share.amount <= payment.remainder():
-            shares.append(
-                payments.ParcelShare(fulfillment_id=processes.fulfillment_id(view.order_id, other), amount=share)
-            )
+            shares.append(payments.ParcelShare(fulfillment_id=fulfillment_id(view.order_id, other), amount=share))
             total += share.amount
             together.append(other)
     return tuple(shares)
@@ -204,13 +202,13 @@ def _sum(amount: Money, along: Sequence[payments.ParcelShare]) -> Money:
 
 def _is_last(view: OrderView, number: int, along: Sequence[payments.ParcelShare]) -> bool:
     """Everything else is paid, cancelled or written off."""
-    these = {processes.fulfillment_id(view.order_id, number), *(share.fulfillment_id for share in along)}
+    these = {fulfillment_id(view.order_id, number), *(share.fulfillment_id for share in along)}
     others = [parcel for parcel in view.order.assignments if parcel.fulfillment_id not in these]
     return not view.order.to_plan() and all(view.payment.is_paid(parcel.fulfillment_id) for parcel in others)
 
 
 def conclude_capture(view: OrderView, key: RunKey, answer: outside.Answer, context: Context) -> StepResult:
-    identity, now = processes.fulfillment_id(key.order_id, key.part), context.now
+    identity, now = fulfillment_id(key.order_id, key.part), context.now
     match answer:
         case outside.PaymentCaptured(reference=reference, amount=amount):
             done = payments.RecordCaptured(fulfillment_id=identity, reference=reference, amount=amount, at=now)
@@ -247,7 +245,7 @@ def begin_void(view: OrderView, key: RunKey, context: Context) -> StepResult:
 def _give_back(view: OrderView, context: Context) -> Changes:
     """What was taken for goods that will not be sent belongs to no parcel: it is booked under number 0, and refunded."""
     rest = Money(amount=view.payment.remainder(), currency=accepted(view).total.currency)
-    nothing = processes.fulfillment_id(view.order_id, 0)
+    nothing = fulfillment_id(view.order_id, 0)
     captured = payments.StartCapture(
         fulfillment_id=nothing,
         amount=rest,

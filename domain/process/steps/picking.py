@@ -1,6 +1,6 @@
 """The steps of a parcel at a warehouse: on its list, off it again, sent. Where a person is the warehouse, nobody is asked.
 
-What a service tells, and what a person reports, goes the same way: `shipped` and `short`.
+What a service tells, and what a person reports, goes the same way: `record_shipped` and `short`.
 """
 
 from collections.abc import Sequence
@@ -12,12 +12,12 @@ from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
-from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import HoldReason, PlaceHold
-from orderwright.domain.process import LIST_RECHECK, OrderView
+from orderwright.domain.process.order_view import OrderView, extend, fulfillment_id, stock_stream
 from orderwright.domain.process.runs import RunKey
+from orderwright.domain.process.scheduling import LIST_RECHECK
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,
@@ -37,8 +37,7 @@ from orderwright.domain.process.steps.context import (
 )
 from orderwright.domain.process.steps.parcels import may_leave
 from orderwright.domain.process.steps.payments import expires_too_soon
-from orderwright.domain.process.steps.planning import create_parcel
-from orderwright.domain.values import Units, without
+from orderwright.domain.values import Units
 
 WAREHOUSE = "warehouse"
 ASKED = (timedelta(seconds=1), timedelta(seconds=10), timedelta(minutes=1), timedelta(minutes=10))
@@ -56,7 +55,7 @@ def begin_pick(view: OrderView, key: RunKey, context: Context) -> StepResult:
     changes = on_fulfillment(view, key.part, start)
     request = outside.PickParcel(
         key=intent(changes, parcel.open_key),
-        fulfillment_id=processes.fulfillment_id(key.order_id, key.part),
+        fulfillment_id=fulfillment_id(key.order_id, key.part),
         warehouse=parcel.created.warehouse if parcel.created else "",
         person=(*view.order.former_people, placed.person)[parcel.address],
         units=parcel.units,
@@ -105,7 +104,9 @@ def conclude_ship(view: OrderView, key: RunKey, answer: outside.Answer, context:
             return StepResult(again_after=_interval(context.now - since))
         case "shipped":
             return StepResult(
-                changes=shipped(view, key.part, context, tracking=answer.tracking, carrier=answer.carrier, by=WAREHOUSE)
+                changes=record_shipped(
+                    view, key.part, context, tracking=answer.tracking, carrier=answer.carrier, by=WAREHOUSE
+                )
             )
         case "short":
             withdrawn = fulfillments.WithdrawPick(at=context.now)
@@ -138,32 +139,16 @@ def conclude_stand_down(view: OrderView, key: RunKey, answer: outside.Answer, co
     return StepResult(changes=on_fulfillment(view, key.part, command))
 
 
-def shipped(  # noqa: PLR0913 - what a report says
-    view: OrderView,
-    number: int,
-    context: Context,
-    *,
-    by: str,
-    tracking: str = "",
-    carrier: str = "",
-    units: Sequence[Units] = (),
-) -> Changes:
-    """The parcel has left, or these `units` of it: the others come in another one. Raises `CommandRefused`."""
-    parcel = _parcel(view, number)
-    changes: Changes = ()
-    units = _of(parcel, units) if units and not parcel.handed_over else ()
-    if units and (rest := without(parcel.units, units)):
-        changes = _split(view, number, rest, context)
-        for stream, events in changes:
-            if not stream.startswith("stock-"):
-                view = processes.extend(view, stream, events)  # type: ignore[arg-type]
+def record_shipped(view: OrderView, number: int, context: Context, *, by: str, tracking: str, carrier: str) -> Changes:
+    """The whole parcel has left the warehouse. Raises `CommandRefused`."""
+    parcel = require_parcel(view, number)
     report = fulfillments.ReportShipped(tracking=tracking, carrier=carrier, by=by, at=context.now)
     left = on_fulfillment(view, number, report)
     if left and not parcel.stood_down:
-        identity = processes.fulfillment_id(view.order_id, number)
+        identity = fulfillment_id(view.order_id, number)
         for stream in sorted(parcel_stock(view, number)):
             left += on_stock(context, stream, stocks.ConfirmShipped(fulfillment_id=identity))
-    return changes + left
+    return left
 
 
 def short(view: OrderView, number: int, missing: Sequence[Units], by: str, context: Context) -> Changes:
@@ -171,16 +156,16 @@ def short(view: OrderView, number: int, missing: Sequence[Units], by: str, conte
 
     The order plans them anew. Raises `CommandRefused`.
     """
-    parcel = _parcel(view, number)
-    missing = _of(parcel, missing)
-    identity = processes.fulfillment_id(view.order_id, number)
+    parcel = require_parcel(view, number)
+    missing = units_in(parcel, missing)
+    identity = fulfillment_id(view.order_id, number)
     warehouse = parcel.created.warehouse if parcel.created else ""
     report = fulfillments.ReportShortPick(units=missing, cause="short pick", by=by, at=context.now)
     changes = on_fulfillment(view, number, report)
     changes += on_order(view, orders.ReduceAssignment(fulfillment_id=identity, units=missing, at=context.now))
     changes += release(warehouse, identity, missing, context)
     for sku in sorted(by_sku(missing)):
-        stream = processes.stock_stream(warehouse, sku)
+        stream = stock_stream(warehouse, sku)
         free = context.stock[stream].on_hand - context.stock[stream].allocated
         gone = stocks.Adjust(quantity=-free, reason="short pick", by=by, at=context.now)
         changes += on_stock(context, stream, gone)
@@ -193,21 +178,21 @@ def _told_short(
     """By a service, which speaks of the parcel as it was asked for; some of it may have been taken out since."""
     changes = on_fulfillment(view, number, heard)
     for stream, events in changes:
-        view = processes.extend(view, stream, events)  # type: ignore[arg-type]
+        view = extend(view, stream, events)  # type: ignore[arg-type]
     parcel = view.fulfillments[number]
     has = {units.line: units.quantity for units in parcel.units}
     still = [replace(one, quantity=min(one.quantity, has[one.line])) for one in missing if one.line in has]
     return changes + short(view, number, still, WAREHOUSE, context) if changes and still else changes
 
 
-def _parcel(view: OrderView, number: int) -> fulfillments.Fulfillment:
+def require_parcel(view: OrderView, number: int) -> fulfillments.Fulfillment:
     parcel = view.fulfillments.get(number)
     if parcel is None or parcel.created is None or not parcel.created.warehouse:
         raise CommandRefused(f"there is no parcel {number}", field="parcel")
     return parcel
 
 
-def _of(parcel: fulfillments.Fulfillment, some: Sequence[Units]) -> tuple[Units, ...]:
+def units_in(parcel: fulfillments.Fulfillment, some: Sequence[Units]) -> tuple[Units, ...]:
     """The units with their articles. Raises `CommandRefused` if the parcel does not have so many."""
     has = {units.line: units for units in parcel.units}
     for units in some:
@@ -215,23 +200,3 @@ def _of(parcel: fulfillments.Fulfillment, some: Sequence[Units]) -> tuple[Units,
             there = has[units.line].quantity if units.line in has else 0
             raise CommandRefused(f"of line {units.line} {there or 'nothing'} is in this parcel", field="line")
     return tuple([Units(line=one.line, sku=has[one.line].sku, quantity=one.quantity) for one in some])
-
-
-def _split(view: OrderView, number: int, rest: tuple[Units, ...], context: Context) -> Changes:
-    """The rest becomes a parcel of its own and keeps its goods; where the order is stopped it is planned later."""
-    parcel, identity = view.fulfillments[number], processes.fulfillment_id(view.order_id, number)
-    warehouse = parcel.created.warehouse if parcel.created else ""
-    other = orders.Assignment(
-        fulfillment_id=processes.fulfillment_id(view.order_id, max(view.fulfillments) + 1),
-        warehouse=warehouse,
-        units=rest,
-    )
-    reduced = orders.ReduceAssignment(fulfillment_id=identity, units=rest, at=context.now)
-    planned = orders.PlanFulfillment(assignments=(other,), backorders=view.order.backorders, missing=(), at=context.now)
-    waits = view.order.holds or view.order.cancelling or processes.failures(view, context.policy)
-    changes = on_fulfillment(view, number, fulfillments.SplitOff(units=rest, at=context.now))
-    changes += on_order(view, reduced) if waits else on_order(view, reduced, planned)
-    changes += release(warehouse, identity, rest, context)
-    if waits:
-        return changes
-    return changes + create_parcel(view, other, parcel.created.sender if parcel.created else "person", context)

@@ -10,10 +10,10 @@ from msgspec.structs import replace
 
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
-from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.order import CancelReason, Order
-from orderwright.domain.process import OrderView, routing
+from orderwright.domain.process import routing
+from orderwright.domain.process.order_view import OrderView, fulfillment_id, stock_stream
 from orderwright.domain.process.runs import RunKey
 from orderwright.domain.process.steps.context import (
     Changes,
@@ -28,6 +28,17 @@ from orderwright.domain.process.steps.context import (
 from orderwright.domain.values import Units
 
 
+def stock_to_allocate(view: OrderView, warehouses: Sequence[routing.Warehouse]) -> set[str]:
+    """The stock streams of the order's backorders, and of its unplanned SKUs at every warehouse."""
+    skus = {units.sku for units in by_kind(view.order)[0]}
+    return backordered_stock(view) | {stock_stream(warehouse.id, sku) for warehouse in warehouses for sku in skus}
+
+
+def backordered_stock(view: OrderView) -> set[str]:
+    """The stock streams in whose backorder queues the order waits."""
+    return {stock_stream(backorder.warehouse, backorder.units.sku) for backorder in view.order.backorders}
+
+
 def begin_allocate(view: OrderView, key: RunKey, context: Context) -> StepResult:
     placed, order = accepted(view), view.order
     if order.holds:
@@ -35,7 +46,7 @@ def begin_allocate(view: OrderView, key: RunKey, context: Context) -> StepResult
     demand, digital = by_kind(order)
     warehouses = routing.ranked(context.warehouses, placed.country)
     available = {
-        (warehouse.id, sku): context.stock[processes.stock_stream(warehouse.id, sku)].available_to(key.order_id)
+        (warehouse.id, sku): context.stock[stock_stream(warehouse.id, sku)].available_to(key.order_id)
         for warehouse in warehouses
         for sku in {units.sku for units in demand}
     }
@@ -45,9 +56,7 @@ def begin_allocate(view: OrderView, key: RunKey, context: Context) -> StepResult
     parts = (*plan.parcels, ("", digital)) if digital else plan.parcels
     number = max(view.fulfillments, default=0)
     assignments = tuple(
-        orders.Assignment(
-            fulfillment_id=processes.fulfillment_id(key.order_id, number + place), warehouse=warehouse, units=units
-        )
+        orders.Assignment(fulfillment_id=fulfillment_id(key.order_id, number + place), warehouse=warehouse, units=units)
         for place, (warehouse, units) in enumerate(parts, start=1)
     )
     command = orders.PlanFulfillment(
@@ -111,7 +120,7 @@ def create_parcel(
         return changes
     for sku, quantity in sorted(by_sku(assignment.units).items()):
         allocate = stocks.Allocate(fulfillment_id=assignment.fulfillment_id, order_id=view.order_id, quantity=quantity)
-        changes += on_stock(context, processes.stock_stream(assignment.warehouse, sku), allocate)
+        changes += on_stock(context, stock_stream(assignment.warehouse, sku), allocate)
     return changes
 
 
@@ -119,8 +128,8 @@ def queue_up(view: OrderView, backorders: Sequence[orders.Backorder], context: C
     """Enter, change or leave the queues, so that they say what the plan says."""
     places = Counter[str]()
     for backorder in backorders:
-        places[processes.stock_stream(backorder.warehouse, backorder.units.sku)] += backorder.units.quantity
-    left = {processes.stock_stream(b.warehouse, b.units.sku) for b in view.order.backorders} - places.keys()
+        places[stock_stream(backorder.warehouse, backorder.units.sku)] += backorder.units.quantity
+    left = {stock_stream(b.warehouse, b.units.sku) for b in view.order.backorders} - places.keys()
     changes: Changes = ()
     for stream in sorted(left | places.keys()):
         place = stocks.Backorder(order_id=view.order_id, quantity=places[stream])

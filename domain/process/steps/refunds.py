@@ -10,11 +10,10 @@ from datetime import datetime
 
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
-from orderwright.domain import process as processes
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.personal import Note
-from orderwright.domain.process import OrderView
+from orderwright.domain.process.order_view import OrderView, fulfillment_id
 from orderwright.domain.process.pricing import units_of
 from orderwright.domain.process.runs import RunKey
 from orderwright.domain.process.steps.context import (
@@ -69,7 +68,7 @@ def _units(view: OrderView, placed: OrderPlaced, lines: Sequence[tuple[int, int]
     """Only what was paid, and each unit once."""
     paid: Counter[int] = Counter()
     for number, parcel in view.fulfillments.items():
-        if processes.fulfillment_id(view.order_id, number) in view.payment.captured:
+        if fulfillment_id(view.order_id, number) in view.payment.captured:
             paid += units_of(parcel)
     wanted: Counter[int] = Counter()
     for line, quantity in lines:

@@ -8,9 +8,8 @@ from collections.abc import Collection
 
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
-from orderwright.domain import process as processes
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process import OrderView
+from orderwright.domain.process.order_view import OrderView, fulfillment_id
 from orderwright.domain.process.steps.context import Changes, Context, on_fulfillment, on_order, release
 from orderwright.domain.stock import Adjust, Stock
 from orderwright.domain.values import Units
@@ -22,12 +21,12 @@ def losers(stock: Stock, loss: Adjust, spared: Collection[str]) -> dict[str, int
         raise CommandRefused(f"only {stock.on_hand} are there", field="quantity")
     missing = stock.allocated - (stock.on_hand + loss.quantity)
     given_up: dict[str, int] = {}
-    for fulfillment_id, quantity in reversed(list(stock.allocations.items())):
+    for identity, quantity in reversed(list(stock.allocations.items())):
         if missing <= 0:
             break
-        if fulfillment_id not in spared:
-            given_up[fulfillment_id] = min(quantity, missing)
-            missing -= given_up[fulfillment_id]
+        if identity not in spared:
+            given_up[identity] = min(quantity, missing)
+            missing -= given_up[identity]
     if missing > 0:
         raise CommandRefused(
             f"{missing} of them are in parcels that the carrier is being asked about; try again when it has answered",
@@ -46,7 +45,7 @@ def short_pick(view: OrderView, number: int, sku: str, quantity: int, loss: Adju
     """So many units of an article are not in this parcel; its order plans them anew."""
     parcel = view.fulfillments[number]
     units = _last_of(parcel.units, sku, quantity)
-    identity = processes.fulfillment_id(view.order_id, number)
+    identity = fulfillment_id(view.order_id, number)
     short = fulfillments.ReportShortPick(units=units, cause=loss.reason, by=loss.by, at=loss.at)
     reduced = orders.ReduceAssignment(fulfillment_id=identity, units=units, at=loss.at)
     warehouse = parcel.created.warehouse if parcel.created else ""

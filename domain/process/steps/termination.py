@@ -1,13 +1,16 @@
 """The steps that end: the cancellation, the timers of holds and authorizations, the close."""
 
+from collections.abc import Sequence
+
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
-from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.order import CancelReason, HoldReason
-from orderwright.domain.process import OrderView
+from orderwright.domain.process.order_view import OrderView, fulfillment_id
+from orderwright.domain.process.routing import Warehouse
 from orderwright.domain.process.runs import RunKey
+from orderwright.domain.process.scheduling import AUTHORIZATION
 from orderwright.domain.process.steps.context import (
     Context,
     StepResult,
@@ -18,8 +21,14 @@ from orderwright.domain.process.steps.context import (
     parcel_stock,
     release,
 )
-from orderwright.domain.process.steps.planning import queue_up
+from orderwright.domain.process.steps.planning import backordered_stock, queue_up
 from orderwright.domain.values import without
+
+
+def stock_to_cancel(view: OrderView, _warehouses: Sequence[Warehouse]) -> set[str]:
+    """The stock streams of the order's backorders and of its parcels that have not left."""
+    open_parcels = [n for n, parcel in view.fulfillments.items() if not (parcel.handed_over or parcel.stood_down)]
+    return backordered_stock(view).union(*(parcel_stock(view, number) for number in open_parcels))
 
 
 def begin_cancel(view: OrderView, _key: RunKey, context: Context) -> StepResult:
@@ -28,7 +37,7 @@ def begin_cancel(view: OrderView, _key: RunKey, context: Context) -> StepResult:
     if not isinstance(cancelled, orders.LinesCancelled):
         return StepResult(changes=changes)
     for number, parcel in sorted(view.fulfillments.items()):
-        identity = processes.fulfillment_id(view.order_id, number)
+        identity = fulfillment_id(view.order_id, number)
         if identity in cancelled.stood_down and not parcel.stood_down:
             changes += on_fulfillment(view, number, fulfillments.StandDown(reason="cancelled", at=context.now))
             for stream in sorted(parcel_stock(view, number)):
@@ -42,7 +51,7 @@ def begin_cancel(view: OrderView, _key: RunKey, context: Context) -> StepResult:
 
 
 def begin_expire(view: OrderView, key: RunKey, context: Context) -> StepResult:
-    if key.part == processes.AUTHORIZATION:
+    if key.part == AUTHORIZATION:
         return StepResult(changes=on_payment(view, payments.RecordExpiring(at=context.now)))
     held = [reason for reason, hold in view.order.holds.items() if hold.ordinal == key.ordinal]
     if not held:
@@ -63,8 +72,6 @@ def begin_expire(view: OrderView, key: RunKey, context: Context) -> StepResult:
 
 def begin_close(view: OrderView, _key: RunKey, context: Context) -> StepResult:
     undelivered = frozenset(
-        processes.fulfillment_id(view.order_id, number)
-        for number, parcel in view.fulfillments.items()
-        if parcel.undelivered
+        fulfillment_id(view.order_id, number) for number, parcel in view.fulfillments.items() if parcel.undelivered
     )
     return StepResult(changes=on_order(view, orders.CloseOrder(undelivered=undelivered, at=context.now)))

@@ -6,11 +6,10 @@ A person decides how the money comes, or that it does not.
 from datetime import datetime
 
 from orderwright.domain import payment as payments
-from orderwright.domain import process as processes
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import HoldReason, ReleaseHold
 from orderwright.domain.personal import Note
-from orderwright.domain.process import OrderView
+from orderwright.domain.process.order_view import OrderView, extend, fulfillment_id
 from orderwright.domain.process.pricing import parcel_value
 from orderwright.domain.process.steps.context import Changes, on_order, on_payment
 
@@ -23,7 +22,7 @@ def unpaid(view: OrderView) -> list[int]:
     return [
         number
         for number, parcel in sorted(view.fulfillments.items())
-        if (key := processes.fulfillment_id(view.order_id, number)) in payment.capture_failed
+        if (key := fulfillment_id(view.order_id, number)) in payment.capture_failed
         or (payment.can_collect_nothing() and parcel.handed_over and not payment.is_paid(key))
     ]
 
@@ -43,7 +42,7 @@ def settle(view: OrderView, how: payments.Settlement, *, by: str, note: Note, no
     changes: Changes = ()
     for number in unpaid(view):
         settled = payments.SettleParcel(
-            fulfillment_id=processes.fulfillment_id(view.order_id, number),
+            fulfillment_id=fulfillment_id(view.order_id, number),
             amount=parcel_value(view, number),
             how=how,
             by=by,
@@ -51,7 +50,7 @@ def settle(view: OrderView, how: payments.Settlement, *, by: str, note: Note, no
             at=now,
         )
         for stream, events in on_payment(view, settled):
-            view = processes.extend(view, stream, events)  # type: ignore[arg-type]
+            view = extend(view, stream, events)  # type: ignore[arg-type]
             changes += ((stream, events),)
     return changes + _released(view, by, note, now)
 

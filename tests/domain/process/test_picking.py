@@ -12,7 +12,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process import Policy, steps
 from orderwright.domain.process.runs import Step
-from orderwright.domain.process.steps import picking
+from orderwright.domain.process.steps import picking, shipment_reports
 from orderwright.domain.values import Money, Units
 from tests.domain.process.test_corrections import CUPS_NORTH, POTS_NORTH, a_shop, bring, captured, place, work_until
 from tests.domain.simulation import START, Pipeline
@@ -49,7 +49,7 @@ def test_a_person_finds_a_parcel_on_the_list_and_says_when_it_has_left() -> None
     shop = on_the_list(a_warehouse("person"))
     shop.settle()
     assert captured(shop) == 0
-    shop.report("o1", 1, picking.shipped)
+    shop.report("o1", 1, shipment_reports.shipped)
     shop.settle()
     assert captured(shop) == 4499
     assert shop.views["o1"].order.closed == "delivered"
@@ -58,9 +58,9 @@ def test_a_person_finds_a_parcel_on_the_list_and_says_when_it_has_left() -> None
 
 def test_saying_it_twice_does_nothing() -> None:
     shop = on_the_list(a_warehouse("person"))
-    shop.report("o1", 1, picking.shipped)
+    shop.report("o1", 1, shipment_reports.shipped)
     before = len(shop.told)
-    shop.report("o1", 1, picking.shipped, tracking="another")
+    shop.report("o1", 1, shipment_reports.shipped, tracking="another")
     assert len(shop.told) == before
 
 
@@ -81,8 +81,8 @@ def test_a_parcel_that_left_although_it_was_cancelled_is_told_once_and_costs_the
     shop = on_the_list(a_warehouse("person"))
     shop.cancel("o1")
     shop.settle()
-    shop.report("o1", 1, picking.shipped)
-    shop.report("o1", 1, picking.shipped)
+    shop.report("o1", 1, shipment_reports.shipped)
+    shop.report("o1", 1, shipment_reports.shipped)
     shop.settle()
     assert told(shop).count("SentAnyway") == 1
     assert captured(shop) == 0
@@ -90,11 +90,11 @@ def test_a_parcel_that_left_although_it_was_cancelled_is_told_once_and_costs_the
 
 def test_the_rest_of_a_parcel_comes_in_another_one_and_keeps_its_goods() -> None:
     shop = on_the_list(a_warehouse("person"))
-    shop.report("o1", 1, picking.shipped, units=[CUP])
+    shop.report("o1", 1, shipment_reports.shipped, units=[CUP])
     assert shop.stock(CUPS_NORTH).allocations == {"o1+2": 2}
     shop.settle()
     assert parcel(shop, 2).picking
-    shop.report("o1", 2, picking.shipped)
+    shop.report("o1", 2, shipment_reports.shipped)
     shop.settle()
     assert captured(shop) == 4499
 
@@ -121,7 +121,7 @@ def shop_time(view: processes.OrderView) -> Any:
 
 def test_what_went_by_another_carrier_is_taken_for_delivered_in_the_end() -> None:
     shop = on_the_list(a_warehouse("person"))
-    shop.report("o1", 1, picking.shipped, tracking="1Z 999", carrier="UPS")
+    shop.report("o1", 1, shipment_reports.shipped, tracking="1Z 999", carrier="UPS")
     shop.work(20)
     assert not any(isinstance(request, outside.TrackParcel) for request in shop.world.acted)
     assert not parcel(shop).delivered
@@ -142,7 +142,7 @@ def test_where_people_buy_the_labels_there_is_none_to_take_back() -> None:
 def test_our_carrier_takes_back_the_label_of_what_went_by_another() -> None:
     shop = on_the_list(a_warehouse("person"))
     label = parcel(shop).tracking
-    shop.report("o1", 1, picking.shipped, tracking="1Z 999", carrier="UPS")
+    shop.report("o1", 1, shipment_reports.shipped, tracking="1Z 999", carrier="UPS")
     shop.settle()
     [back] = [request for request in shop.world.acted if isinstance(request, outside.RefundLabel)]
     assert (back.tracking, parcel(shop).tracking) == (label, "1Z 999")
@@ -186,10 +186,10 @@ def test_where_an_authorization_is_captured_once_the_next_parcel_waits_for_anoth
     shop.wait(1)
     shop.settle()
     assert not parcel(shop, 2).picking, "it would leave on money that is gone with the first"
-    shop.report("o1", 1, picking.shipped)
+    shop.report("o1", 1, shipment_reports.shipped)
     shop.settle()
     assert parcel(shop, 2).picking
-    shop.report("o1", 2, picking.shipped)
+    shop.report("o1", 2, shipment_reports.shipped)
     shop.settle()
     assert captured(shop) == 4499
     assert shop.stock(POTS_NORTH).on_hand == 0

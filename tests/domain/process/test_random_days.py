@@ -12,7 +12,7 @@ from orderwright.domain import order as orders
 from orderwright.domain import stock as stocks
 from orderwright.domain.process import Policy, awaited, failures
 from orderwright.domain.process.runs import Step
-from orderwright.domain.process.steps import picking
+from orderwright.domain.process.steps import picking, shipment_reports
 from tests.domain.process.test_whole_order import STREAMS, finish, new_order, saying_more
 from tests.domain.simulation import SKUS, Pipeline
 
@@ -98,7 +98,7 @@ def ship(shop: Pipeline, chance: Random) -> None:
         parcel = shop.views[order_id].fulfillments[number]
         units = chance.choice([(), parcel.units[:1]])
         tracking = chance.choice(["", "", "van-1"])
-        shop.report(order_id, number, picking.shipped, units=units, tracking=tracking)
+        shop.report(order_id, number, shipment_reports.shipped, units=units, tracking=tracking)
 
 
 def miss(shop: Pipeline, chance: Random) -> None:

@@ -13,7 +13,7 @@ from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 from orderwright.domain.process import Policy, fulfillment_id, stock_stream
-from orderwright.domain.process.steps import picking
+from orderwright.domain.process.steps import shipment_reports
 from orderwright.domain.values import Money, OrderLine
 from tests.domain.examples import ADA
 from tests.domain.simulation import SKUS, WAREHOUSES, Pipeline
@@ -226,7 +226,7 @@ def _send_all(pipeline: Pipeline) -> None:
     for order_id, view in list(pipeline.views.items()):
         for number, parcel in view.fulfillments.items():
             if parcel.picking and not parcel.pick:
-                pipeline.report(order_id, number, picking.shipped)
+                pipeline.report(order_id, number, shipment_reports.shipped)
     _settle(pipeline)
 
 

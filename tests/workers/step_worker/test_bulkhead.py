@@ -8,7 +8,8 @@ from hypothesis import strategies as st
 
 from orderwright.application.engine.order_runner import Inputs
 from orderwright.domain.errors import Transient
-from orderwright.domain.process.runs import DEPENDENCY, Run, RunKey, Step
+from orderwright.domain.process.runs import Run, RunKey, Step
+from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.workers.step_worker.bulkhead import Bulkhead
 from orderwright.workers.step_worker.in_flight import InFlightRuns
 

@@ -15,7 +15,8 @@ from orderwright.application.support.greenlets import aside
 from orderwright.domain import outside
 from orderwright.domain.errors import StepPaused, Transient, Unavailable
 from orderwright.domain.outside import Answer, Request
-from orderwright.domain.process.runs import DEPENDENCY, Run, RunKey, Step
+from orderwright.domain.process.runs import Run, RunKey, Step
+from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.domain.values import Money
 from orderwright.workers.step_worker.call_pools import Caller
 from orderwright.workers.step_worker.calls import CallsNeverEnd, CallThreads

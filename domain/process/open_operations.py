@@ -1,0 +1,27 @@
+"""Which calls to external services have a recorded intent and no recorded result."""
+
+from orderwright.domain.process.order_view import (
+    OrderView,
+    fulfillment_number,
+)
+from orderwright.domain.process.runs import RunKey, Step
+
+
+def awaited(view: OrderView) -> tuple[str, ...]:
+    """The keys of the operations whose answers are not known yet. A cancellation waits for them."""
+    payment = (view.payment.open.key,) if view.payment.open else ()
+    return payment + tuple(parcel.open_key for _, parcel in sorted(view.fulfillments.items()) if parcel.open)
+
+
+def is_open(view: OrderView, key: RunKey) -> bool:
+    """The outside may have been asked by this run: its intent is recorded, its answer is not."""
+    if operation := view.payment.open:
+        open_run = RunKey(
+            view.order_id, Step(operation.operation), fulfillment_number(operation.fulfillment_id), operation.ordinal
+        )
+        if open_run == key:
+            return True
+    parcel = view.fulfillments.get(key.part)
+    if parcel is None or parcel.open is None:
+        return False
+    return (key.step, key.ordinal) == (Step(parcel.open), parcel.open_ordinal())
