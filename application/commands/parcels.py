@@ -5,8 +5,8 @@ from collections.abc import Sequence
 
 from orderwright.application.commands.handler import Report
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process import OrderView
-from orderwright.domain.process.steps import Context, picking, shipment_reports
+from orderwright.domain.process import OrderView, shipment_reports
+from orderwright.domain.process.steps import Context, picking
 from orderwright.domain.process.steps.context import Changes
 from orderwright.domain.values import Units
 

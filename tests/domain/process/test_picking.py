@@ -10,9 +10,9 @@ from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import HoldReason
-from orderwright.domain.process import Policy, steps
+from orderwright.domain.process import Policy, shipment_reports, steps
 from orderwright.domain.process.runs import Step
-from orderwright.domain.process.steps import picking, shipment_reports
+from orderwright.domain.process.steps import picking
 from orderwright.domain.values import Money, Units
 from tests.domain.process.test_corrections import CUPS_NORTH, POTS_NORTH, a_shop, bring, captured, place, work_until
 from tests.domain.simulation import START, Pipeline

@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from orderwright.domain import order as orders
 from orderwright.domain import stock as stocks
-from orderwright.domain.process import Policy, awaited, failures
+from orderwright.domain.process import Policy, awaited, failures, shipment_reports
 from orderwright.domain.process.runs import Step
-from orderwright.domain.process.steps import picking, shipment_reports
+from orderwright.domain.process.steps import picking
 from tests.domain.process.test_whole_order import STREAMS, finish, new_order, saying_more
 from tests.domain.simulation import SKUS, Pipeline
 

@@ -12,8 +12,7 @@ from msgspec.structs import replace
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
-from orderwright.domain.process import Policy, fulfillment_id, stock_stream
-from orderwright.domain.process.steps import shipment_reports
+from orderwright.domain.process import Policy, fulfillment_id, shipment_reports, stock_stream
 from orderwright.domain.values import Money, OrderLine
 from tests.domain.examples import ADA
 from tests.domain.simulation import SKUS, WAREHOUSES, Pipeline
