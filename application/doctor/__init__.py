@@ -1,78 +1,83 @@
-"""Is this installation well? Checks that change no data, each with the command that mends what it finds.
+"""Read-only health checks. Each finding names the command that fixes it.
 
-A check that cannot be made because an earlier one failed is left out: one cause is told once. The quick ones read a few rows; the
-thorough ones (`--verify-all`) read every event.
+A check is skipped if one that it depends on has failed, so that each cause is reported once.
 """
 
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
 
-from orderwright.application.doctor import (
-    coordination,
-    encryption,
-    full_scan,
-    guarantees,
-    installation,
-    job_queue,
-    live_settings,
-    orders,
-    planning,
-    read_models,
-    webhooks,
-)
+from orderwright.application.doctor import coordination, installation, read_models
 from orderwright.application.doctor.findings import Finding
 from orderwright.domain.errors import OrderwrightError
-from orderwright.entrypoints.bootstrap import Runtime
 
-__all__ = ["Finding", "examine"]
+__all__ = ["Checks", "Finding", "examine"]
 
-Progress = Callable[[int, int], object]
+Check = Callable[[], Iterable[Finding]]
 
 
-def examine(
-    runtime: Runtime, *, verify_all: bool = False, on_progress: Progress = lambda _done, _total: None
-) -> Iterator[Finding]:
-    """All checks, in an order in which the first trouble is the cause."""
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Checks:
+    """The checks, bound to their adapters. `audit` and `full_scan` read every event and run only with `verify_all`."""
+
+    verify_all: bool
+    services: Check
+    etcd: Check
+    database: Check
+    migrations: Check
+    broker: Check
+    etcd_epochs: Check
+    settings: Check
+    replica: Check
+    projections: Check
+    order_rows: Check
+    job_queue: Check
+    planning: Check
+    encryption: Check
+    guarantees: Check
+    webhooks: Check
+    orders: Check
+    audit: Check
+    full_scan: Check
+
+
+def examine(checks: Checks) -> Iterator[Finding]:
+    """Run the checks in dependency order, so that the first failure is the root cause."""
     yield installation.python()
-    yield from installation.services(runtime)
-    cluster = list(_tried("etcd", lambda: coordination.examine(runtime), "check ORDERWRIGHT_COORDINATION_URL"))
+    yield from checks.services()
+    cluster = list(_tried("etcd", checks.etcd, "check ORDERWRIGHT_COORDINATION_URL"))
     yield from cluster
     agreed = not any(finding.state == "fail" and finding.check == coordination.CHECK for finding in cluster)
-    server = list(_tried("database", lambda: installation.database(runtime), "start PostgreSQL, or check DATABASE_URL"))
+    server = list(_tried("database", checks.database, "start PostgreSQL, or check DATABASE_URL"))
     yield from server
     if any(finding.state == "fail" and finding.check == "database" for finding in server):
         return
-    schema = list(_tried("migrations", lambda: installation.migrations(runtime), "orderwright migrate up"))
+    schema = list(_tried("migrations", checks.migrations, "orderwright migrate up"))
     yield from schema
     if any(finding.state == "fail" for finding in schema):
         return
-    yield from _tried(
-        "broker", lambda: installation.broker(runtime), "start the broker, or check ORDERWRIGHT_BROKER_URL"
-    )
+    yield from _tried("broker", checks.broker, "start the broker, or check ORDERWRIGHT_BROKER_URL")
     if agreed:
-        yield from _tried("etcd epochs", lambda: coordination.epochs(runtime), "see the log")
-        yield from _tried("settings", lambda: live_settings.examine(runtime), "see the log")
-    for name, check in _on_a_whole_schema(runtime, verify_all=verify_all, on_progress=on_progress):
-        yield from _tried(name, check, "see the log")
+        yield from _tried("etcd epochs", checks.etcd_epochs)
+        yield from _tried("settings", checks.settings)
+    yield from _data_checks(checks)
 
 
-def _on_a_whole_schema(
-    runtime: Runtime, *, verify_all: bool, on_progress: Progress
-) -> Iterator[tuple[str, Callable[[], Iterable[Finding]]]]:
-    yield "replica", lambda: installation.replica(runtime)
-    yield "projections", lambda: installation.projections(runtime)
-    yield read_models.CHECK, lambda: [read_models.examine(runtime)]
-    yield "work", lambda: job_queue.examine(runtime)
-    yield "planning", lambda: planning.examine(runtime)
-    yield "master key", lambda: encryption.examine(runtime)
-    yield "promises", lambda: guarantees.examine(runtime)
-    yield "hints", lambda: webhooks.examine(runtime)
-    yield "orders", lambda: orders.examine(runtime, verify_all=verify_all)
-    if verify_all:
-        yield "audit", lambda: orders.audit_all(runtime, on_progress)
-        yield "events", lambda: full_scan.examine(runtime, on_progress)
+def _data_checks(checks: Checks) -> Iterator[Finding]:
+    yield from _tried("replica", checks.replica)
+    yield from _tried("projections", checks.projections)
+    yield from _tried(read_models.CHECK, checks.order_rows)
+    yield from _tried("work", checks.job_queue)
+    yield from _tried("planning", checks.planning)
+    yield from _tried("master key", checks.encryption)
+    yield from _tried("promises", checks.guarantees)
+    yield from _tried("hints", checks.webhooks)
+    yield from _tried("orders", checks.orders)
+    if checks.verify_all:
+        yield from _tried("audit", checks.audit)
+        yield from _tried("events", checks.full_scan)
 
 
-def _tried(name: str, check: Callable[[], Iterable[Finding]], fix: str) -> Iterator[Finding]:
+def _tried(name: str, check: Check, fix: str = "see the log") -> Iterator[Finding]:
     try:
         yield from check()
     except OrderwrightError as error:

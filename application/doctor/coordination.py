@@ -4,16 +4,15 @@ from collections import Counter
 from collections.abc import Iterator
 
 from orderwright.application.doctor.findings import Finding
-from orderwright.entrypoints.bootstrap import Cluster, EpochStatus, Member, Runtime
+from orderwright.application.ports.etcd_status import Cluster, EpochStatus, Member
 
 CHECK = "etcd"
 PAGE = "docs/operations/etcd.md"
 MEGABYTE = 1024 * 1024
 
 
-def examine(runtime: Runtime) -> Iterator[Finding]:
+def examine(cluster: Cluster | None) -> Iterator[Finding]:
     """Nothing, if leases and settings are in PostgreSQL."""
-    cluster = runtime.coordination.cluster()
     if cluster is not None:
         yield from judge(cluster)
 
@@ -79,9 +78,8 @@ def _alarms(cluster: Cluster) -> Iterator[Finding]:
         yield Finding(check="etcd alarms", state="fail", why=why, fix=f"etcdctl alarm list; what to do: {PAGE}")
 
 
-def epochs(runtime: Runtime) -> Iterator[Finding]:
+def epochs(going: EpochStatus | None) -> Iterator[Finding]:
     """Whether the cluster is the one that gave out the leases which PostgreSQL remembers. Needs the schema."""
-    going = runtime.coordination.epochs_going()
     if going is not None:
         yield judge_epochs(going)
 

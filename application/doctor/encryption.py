@@ -1,26 +1,35 @@
 """Whether people are sealed, and under a key that is secret."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
+from typing import Protocol
 
 from orderwright.application.doctor.findings import Finding
 from orderwright.domain.errors import Misconfigured
-from orderwright.entrypoints.bootstrap import Runtime
 
 PAGE = "docs/operations/personal-data.md"
 
 
-def examine(runtime: Runtime) -> Iterator[Finding]:
-    """The master key, the keys that it wraps, and what earlier releases left in plain text."""
-    yield from _plain_text(runtime)
-    safe = runtime.storage.unchecked_safe()
+class MasterKey(Protocol):
+    @property
+    def current(self) -> str: ...
+    @property
+    def is_development(self) -> bool: ...
+
+
+class WrappedKeys(Protocol):
+    def wrapped_otherwise(self, master: str, limit: int) -> Sequence[object]:
+        """Return customer keys that are wrapped by a different master key."""
+
+
+def examine(master: MasterKey, keys: WrappedKeys, verify: Callable[[], None], *, embedded: bool) -> Iterator[Finding]:
+    """Check the master key and the customer keys that it wraps. `verify` raises `Misconfigured` for a wrong key."""
     try:
-        safe.check()
-        former = runtime.storage.person_keys().wrapped_otherwise(safe.masters.current, limit=1)
+        verify()
+        former = keys.wrapped_otherwise(master.current, limit=1)
     except Misconfigured as error:
         yield Finding(check="master key", state="fail", why=str(error), fix=f"see {PAGE}")
         return
-    is_ours_alone = runtime.settings.database_url is None  # a folder to try things in
-    if safe.masters.is_development and not is_ours_alone:
+    if master.is_development and not embedded:
         yield Finding(
             check="master key",
             state="warn",
@@ -35,11 +44,12 @@ def examine(runtime: Runtime) -> Iterator[Finding]:
             fix="orderwright customers rewrap",
         )
     else:
-        yield Finding(check="master key", state="ok", why=f"{safe.masters.current} wraps all keys")
+        yield Finding(check="master key", state="ok", why=f"{master.current} wraps all keys")
 
 
-def _plain_text(runtime: Runtime) -> Iterator[Finding]:
-    if runtime.storage.diagnosis().has_plain_text():
+def plain_text(*, found: bool) -> Iterator[Finding]:
+    """Report personal data that an earlier release stored unencrypted."""
+    if found:
         why = "orders or dead letters of an earlier release hold people in plain text"
         yield Finding(check="personal data", state="warn", why=why, fix="orderwright customers seal, as the owner")
     else:

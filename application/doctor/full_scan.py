@@ -4,37 +4,45 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from orderwright.application.doctor import snapshots
 from orderwright.application.doctor.findings import Finding
+from orderwright.application.ports.diagnosis import OrderDiagnosis
+from orderwright.application.ports.store import Reader
+from orderwright.application.projections.read_models import Difference
 from orderwright.application.reconcile.stock import compare_goods
 from orderwright.domain.errors import OrderwrightError, Poison
 from orderwright.domain.keys import decode_id, in_a_shell
-from orderwright.entrypoints.bootstrap import Runtime
 
 PAGE = 1000
 Progress = Callable[[int, int], object]
 
 
-def examine(runtime: Runtime, on_progress: Progress) -> Iterator[Finding]:
+def examine(
+    store: Reader,
+    stock: snapshots.Snapshots,
+    diagnosis: OrderDiagnosis,
+    verify_read_models: Callable[[], Sequence[Difference]],
+    on_progress: Progress,
+) -> Iterator[Finding]:
     """Every event, every stream, every reservation, every row of the read models."""
-    unreadable = _first_unreadable(runtime, on_progress)
+    unreadable = _first_unreadable(store, on_progress)
     if unreadable is not None:
         yield unreadable
         return
     yield Finding(check="events", state="ok", why="every event can be read back", promise="P4")
-    yield _streams(runtime)
-    yield _tracking(runtime.storage.diagnosis().shared_tracking())
-    yield _goods(runtime, on_progress)
-    yield snapshots.examine(runtime)
-    yield _read_models(runtime, on_progress)
+    yield _streams(diagnosis.broken_streams())
+    yield _tracking(diagnosis.shared_tracking())
+    yield _goods(store, on_progress)
+    yield snapshots.examine(stock)
+    yield _read_models(verify_read_models())
 
 
-def _first_unreadable(runtime: Runtime, on_progress: Progress) -> Finding | None:
-    store, position = runtime.storage.store(), 0
+def _first_unreadable(store: Reader, on_progress: Progress) -> Finding | None:
+    position = 0
     mark = store.low_water_mark()
     while position < mark:
         try:
             page = store.read_all(after=position, up_to=mark, limit=PAGE)
         except Poison as error:
-            return _unreadable(runtime, position, error)
+            return _unreadable(store, position, error)
         if not page:
             return None
         position = page[-1].position
@@ -42,9 +50,8 @@ def _first_unreadable(runtime: Runtime, on_progress: Progress) -> Finding | None
     return None
 
 
-def _unreadable(runtime: Runtime, position: int, error: OrderwrightError) -> Finding:
+def _unreadable(store: Reader, position: int, error: OrderwrightError) -> Finding:
     """Which event of the page it is."""
-    store = runtime.storage.store()
     try:
         while page := store.read_all(after=position, limit=1):
             position = page[-1].position
@@ -59,8 +66,7 @@ def _unreadable(runtime: Runtime, position: int, error: OrderwrightError) -> Fin
     )
 
 
-def _streams(runtime: Runtime) -> Finding:
-    broken = runtime.storage.diagnosis().broken_streams()
+def _streams(broken: Sequence[str]) -> Finding:
     if broken:
         why = f"versions are missing or doubled in {', '.join(map(decode_id, broken))}"
         fix = "somebody wrote to the events table by hand: restore it from a backup"
@@ -78,16 +84,15 @@ def _tracking(shared: Mapping[str, Sequence[str]]) -> Finding:
     return Finding(check="tracking numbers", state="ok", why="every parcel has its own")
 
 
-def _goods(runtime: Runtime, on_progress: Progress) -> Finding:
-    found = compare_goods(runtime.storage.store(), on_progress=on_progress)
+def _goods(store: Reader, on_progress: Progress) -> Finding:
+    found = compare_goods(store, on_progress=on_progress)
     if first := next(found, None):
         why = f"{1 + sum(1 for _ in found)} differences, the first: {first.kind} {first.subject}"
         return Finding(check="stock", state="fail", why=why, fix="orderwright reconcile", promise="P11")
     return Finding(check="stock", state="ok", why="every allocation has its parcel", promise="P11")
 
 
-def _read_models(runtime: Runtime, on_progress: Progress) -> Finding:
-    found = runtime.storage.projections().verify(on_progress=on_progress)
+def _read_models(found: Sequence[Difference]) -> Finding:
     if found:
         names = ", ".join(sorted({one.projection for one in found}))
         fix = f"orderwright replay {names.replace(',', '')}"

@@ -3,18 +3,17 @@
 from collections.abc import Iterator, Mapping, Sequence
 
 from orderwright.application.doctor.findings import Finding
-from orderwright.entrypoints.bootstrap import Runtime, Strain
+from orderwright.application.ports.diagnosis import ServerDiagnosis, Strain
 
 LONG_TRANSACTION_S = 60.0
 SHARE = 0.9
 NOTIFY_SHARE = 0.1
 
 
-def examine(runtime: Runtime) -> Iterator[Finding]:
+def examine(diagnosis: ServerDiagnosis, *, embedded: bool) -> Iterator[Finding]:
     """The append-only log, the readers' mark, the bounds."""
-    diagnosis = runtime.storage.diagnosis()
     yield _append_only(guarded=diagnosis.is_append_only())
-    if runtime.settings.database_url is not None:  # the embedded one has a single login, and nobody else's data
+    if not embedded:  # the embedded one has a single login, and nobody else's data
         yield _rights(diagnosis.unbound())
     strain = diagnosis.strain()
     yield _mark(strain)

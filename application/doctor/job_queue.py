@@ -1,13 +1,14 @@
 """What is to be done: whether it is done, and what it waits for."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from orderwright.application.breakers.interfaces import steps_of
 from orderwright.application.breakers.model import State
 from orderwright.application.doctor.findings import Finding
+from orderwright.application.ports.diagnosis import JobDiagnosis
+from orderwright.application.settings.live import Effective
 from orderwright.domain.process.runs import Step
-from orderwright.entrypoints.bootstrap import Runtime
 
 if TYPE_CHECKING:
     from orderwright.application.breakers.control import BreakerControl, BreakerView
@@ -17,14 +18,13 @@ NAMED = 10
 STEPS = frozenset(Step)
 
 
-def examine(runtime: Runtime) -> Iterator[Finding]:
+def examine(diagnosis: JobDiagnosis, control: "BreakerControl", live: Callable[[], Effective]) -> Iterator[Finding]:
     """The breakers first: what waits for one of them, or for a paused step, is no reason to start more workers."""
-    yield _processes(runtime.storage.diagnosis().processes())
-    control = runtime.breaking.control()
+    yield _processes(diagnosis.processes())
     views = control.view()
     yield from _breakers(control, views)
     waited_for = [step for one in views if one.state is not State.CLOSED for step in steps_of(one.dependency, STEPS)]
-    yield from _runs(runtime, {*waited_for, *runtime.live.in_force().paused})
+    yield from _runs(diagnosis, {*waited_for, *live().paused})
 
 
 def _processes(names: Sequence[str]) -> Finding:
@@ -56,8 +56,7 @@ def _told(breaker: "BreakerView", who: str) -> str:
     return f"{state}{since}{until}{by}: {breaker.why}; {breaker.waiting} runs wait for it"
 
 
-def _runs(runtime: Runtime, resting: Iterable[Step]) -> Iterator[Finding]:
-    diagnosis = runtime.storage.diagnosis()
+def _runs(diagnosis: JobDiagnosis, resting: Iterable[Step]) -> Iterator[Finding]:
     work, letters = diagnosis.work(resting=resting), diagnosis.dead_letters()
     why = f"{work.due} due, {work.later} later, {work.running} running, {work.dead} dead"
     yield Finding(check="work list", state="ok", why=why)

@@ -1,40 +1,57 @@
 """What somebody has set while the program runs: what stands still because of it, and who does not go by it."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Protocol
 
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.settings_store import Change, Revision
+from orderwright.application.settings.editor import SettingsEditor
 from orderwright.application.settings.live import Effective
 from orderwright.domain.errors import CommandRefused
-from orderwright.entrypoints.bootstrap import Runtime
 
 
-def examine(runtime: Runtime) -> Iterator[Finding]:
+class CachedRevision(Protocol):
+    """The last settings revision that this host saved."""
+
+    @property
+    def path(self) -> Path: ...
+    def load(self) -> Revision | None: ...
+
+
+class SettingsStatus(Protocol):
+    """The live settings. `followers` counts the processes at each version."""
+
+    def changes(self) -> SettingsEditor: ...
+    def effective(self, revision: Revision) -> Effective: ...
+    def followers(self) -> Mapping[int, int]: ...
+    def kept(self) -> CachedRevision: ...
+
+
+def examine(live: SettingsStatus, *, uses_etcd: bool) -> Iterator[Finding]:
     """The version in force, pauses, and processes that are behind."""
-    changes = runtime.live.changes()
+    changes = live.changes()
     now = changes.now()
-    yield from _lost(runtime, now)
+    yield from _lost(live.kept(), now, uses_etcd=uses_etcd)
     try:
-        effective = runtime.live.effective(now)
+        effective = live.effective(now)
     except CommandRefused as refused:
         why = f"version {now.version} is not understood by this version of the program: {refused.reason}"
         fix = "upgrade, or orderwright settings rollback VERSION --reason ..."
         yield Finding(check="settings", state="fail", why=why, fix=fix)
         return
     yield from _standing_still(effective, changes.origins(now))
-    yield _followers(
-        now.version, {known: count for known, count in runtime.live.followers().items() if known < now.version}
-    )
+    yield _followers(now.version, {known: count for known, count in live.followers().items() if known < now.version})
 
 
-def _lost(runtime: Runtime, now: Revision) -> Iterator[Finding]:
-    kept = runtime.live.kept().load()
+def _lost(cached: CachedRevision, now: Revision, *, uses_etcd: bool) -> Iterator[Finding]:
+    kept = cached.load()
     if kept is not None and kept.version > now.version:
         why = f"this host has seen version {kept.version}, the store has {now.version}: changes were lost"
-        path = runtime.live.kept().path
+        path = cached.path
         fix = (
             "orderwright settings restore --reason ..."
-            if runtime.settings.coordination_url is not None
+            if uses_etcd
             else f"set them again until they are newer, or remove {path} and restart"
         )
         yield Finding(check="lost settings", state="fail", why=why, fix=fix)

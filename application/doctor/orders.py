@@ -9,8 +9,10 @@ from itertools import islice
 
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.engine.job_queue_repair import StuckOrder, audit, unmoved, way_out
+from orderwright.application.ports.diagnosis import OrderDiagnosis
+from orderwright.application.ports.store import Reader
 from orderwright.domain.keys import decode_id, in_a_shell
-from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.domain.process import Policy
 
 SUSPECTS = 1000
 NAMED = 5
@@ -18,11 +20,12 @@ LATELY = 50_000
 Progress = Callable[[int, int], object]
 
 
-def examine(runtime: Runtime, *, verify_all: bool = False) -> Iterator[Finding]:
+def examine(
+    store: Reader, diagnosis: OrderDiagnosis, policy: Policy, *, silence_s: float, verify_all: bool = False
+) -> Iterator[Finding]:
     """Work, and the money of what was closed lately. All of it, and the goods, are looked at with `--verify-all`."""
-    diagnosis = runtime.storage.diagnosis()
     suspects = diagnosis.unaccounted(SUSPECTS)
-    found = list(unmoved(runtime.storage.store(), runtime.policy(), diagnosis.missing, suspects)) if suspects else []
+    found = list(unmoved(store, policy, diagnosis.missing, suspects)) if suspects else []
     lost, discarded = ([one for one in found if one.discarded is kind] for kind in (False, True))
     if discarded:
         why = f"nothing moves {_named([one.order_id for one in discarded])} since a dead letter was discarded"
@@ -32,20 +35,18 @@ def examine(runtime: Runtime, *, verify_all: bool = False) -> Iterator[Finding]:
     else:
         why = "each is closed, or has work, a hold or a dead letter"
         yield Finding(check="orders", state="ok", why=why, promise="P26")
-    yield _money(runtime, None if verify_all else LATELY)
+    yield _money(diagnosis, None if verify_all else LATELY)
     yield _unpaid(diagnosis.unpaid(NAMED + 1))
-    yield _parcels(diagnosis.silent_parcels(NAMED + 1, runtime.settings.parcel_silence_s))
+    yield _parcels(diagnosis.silent_parcels(NAMED + 1, silence_s))
     if late := diagnosis.late_picks(NAMED + 1):
         yield _late(late)
     if sent := diagnosis.sent_anyway(NAMED + 1, newest=LATELY):
         yield _sent_anyway(sent)
 
 
-def audit_all(runtime: Runtime, on_progress: Progress) -> Iterator[Finding]:
+def audit_all(store: Reader, diagnosis: OrderDiagnosis, policy: Policy, on_progress: Progress) -> Iterator[Finding]:
     """Every run that follows from the events is on the work list."""
-    found = audit(
-        runtime.storage.store(), runtime.policy(), runtime.storage.diagnosis().missing, on_progress=on_progress
-    )
+    found = audit(store, policy, diagnosis.missing, on_progress=on_progress)
     lost = list(islice((one for one in found if not one.discarded), NAMED + 1))
     if lost:
         yield _lost("audit", lost, promise="P3")
@@ -103,9 +104,9 @@ def _parcels_named(some: Sequence[tuple[str, int, str]]) -> str:
     return named + (" and more" if len(some) > NAMED else "")
 
 
-def _money(runtime: Runtime, newest: int | None) -> Finding:
+def _money(diagnosis: OrderDiagnosis, newest: int | None) -> Finding:
     """Only while the authorization is alive: afterwards nobody holds anything any more."""
-    held = runtime.storage.diagnosis().held_money(NAMED, newest=newest)
+    held = diagnosis.held_money(NAMED, newest=newest)
     owed = [one for one in held if not one.refused]
     if owed:
         why = f"closed, and money is still held for {_named([one.order_id for one in owed])}"

@@ -4,12 +4,13 @@ Planning asks nobody outside, so no breaker tells of it; and a run that a worker
 in this: orders have wanted a plan for a while, and nobody has got one.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from orderwright.application.doctor.findings import Finding
+from orderwright.application.ports.diagnosis import JobDiagnosis
+from orderwright.application.settings.live import Effective
 from orderwright.domain.process.runs import Step
-from orderwright.entrypoints.bootstrap import Runtime
 
 PATIENCE_S = 60.0
 
@@ -23,22 +24,21 @@ class Stall:
     fix: str
 
 
-def examine(runtime: Runtime) -> Iterator[Finding]:
+def examine(diagnosis: JobDiagnosis, live: Callable[[], Effective]) -> Iterator[Finding]:
     """One finding: whether planning gets on."""
-    if found := stall(runtime):
+    if found := stall(diagnosis, live):
         yield Finding(check="planning", state="warn", why=found.why, fix=found.fix)
     else:
         yield Finding(check="planning", state="ok", why="orders whose turn it is get their plan")
 
 
-def stall(runtime: Runtime) -> Stall | None:
+def stall(diagnosis: JobDiagnosis, live: Callable[[], Effective]) -> Stall | None:
     """What keeps all orders from being planned; None if some are, or none has waited for long."""
-    diagnosis = runtime.storage.diagnosis()
     found = diagnosis.unplanned()
     if found.waited_s <= PATIENCE_S or (found.planned_s is not None and found.planned_s <= PATIENCE_S):
         return None
     why, fix = f"no worker has taken on any of them ({found.orders})", "orderwright worker"
-    if Step.ALLOCATE in runtime.live.in_force().paused:
+    if Step.ALLOCATE in live().paused:
         why, fix = "the step allocate is paused", "orderwright settings unset paused --reason ..."
     elif blocker := diagnosis.blocker():
         pid, application = blocker

@@ -1,28 +1,31 @@
 """Whether each snapshot of a stock is what its events come to."""
 
-from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Sequence
+from typing import Protocol
 
 from orderwright.application.doctor.findings import Finding
+from orderwright.application.ports.store import StockStore
 from orderwright.domain.stock import Ledger, Stock
-
-if TYPE_CHECKING:
-    from orderwright.entrypoints.bootstrap import Runtime
 
 PAGE = 1000
 
 
-def examine(runtime: "Runtime") -> Finding:
+class Snapshots(StockStore, Protocol):
+    def known(self, after: str, limit: int) -> Sequence[str]:
+        """Return a page of the streams that have a snapshot."""
+
+
+def examine(stock: Snapshots) -> Finding:
     """Fold every stock that has a snapshot from its first event."""
-    if wrong := next(_wrong(runtime), None):
+    if wrong := next(_wrong(stock), None):
         why = f"the snapshot of {wrong} is not what its events come to"
         fix = "TRUNCATE stock_snapshots; then restart the workers, which make them anew"
         return Finding(check="stock snapshots", state="fail", why=why, fix=fix, promise="P11")
     return Finding(check="stock snapshots", state="ok", why="each is what its events come to", promise="P11")
 
 
-def _wrong(runtime: "Runtime") -> Iterator[str]:
-    stock, after = runtime.storage.store().stock, ""
+def _wrong(stock: Snapshots) -> Iterator[str]:
+    after = ""
     while streams := stock.known(after, PAGE):
         after = streams[-1]
         for stream, (state, version) in stock.snapshots(streams).items():

@@ -1,18 +1,25 @@
 """What outside services told us by themselves: whether anybody follows it, and what only people can answer."""
 
 from collections.abc import Iterator, Sequence
+from typing import Protocol
 
 from orderwright.application.doctor.findings import Finding
+from orderwright.application.ports.webhooks import Tally
 from orderwright.domain.keys import decode_id
-from orderwright.entrypoints.bootstrap import Runtime
 
 NAMED = 5
 
 
-def examine(runtime: Runtime) -> Iterator[Finding]:
+class InboxStatus(Protocol):
+    """Statistics of the webhook inbox."""
+
+    def tally(self) -> Tally: ...
+    def disputes(self, limit: int) -> Sequence[tuple[str, str]]: ...
+
+
+def examine(inbox: InboxStatus) -> Iterator[Finding]:
     """Nothing is said where nobody ever told us anything."""
-    hints = runtime.hints.kept()
-    tally = hints.tally()
+    tally = inbox.tally()
     if tally.newest is None:
         return
     if tally.waiting:
@@ -24,7 +31,7 @@ def examine(runtime: Runtime) -> Iterator[Finding]:
     else:
         why = f"{tally.lately} in the last day, the newest at {tally.newest:%Y-%m-%d %H:%M} UTC"
         yield Finding(check="hints", state="ok", why=why)
-    if disputes := hints.disputes(NAMED + 1):
+    if disputes := inbox.disputes(NAMED + 1):
         yield _disputes(disputes)
 
 

@@ -7,6 +7,9 @@ import msgspec
 
 from orderwright.domain.personal import CustomerIdentity, Note, Person, Sealed
 
+SEALED = "sealed"
+"""Shown in place of personal data that the reader may not see."""
+
 
 class CustomerKey(Protocol):
     """One customer's data key. `owner` is the pseudonym stored with everything that it encrypts."""
@@ -23,10 +26,23 @@ class CustomerKey(Protocol):
         """Return a keyed hash, so that texts can be compared without being stored."""
 
 
-class KeyStore(Protocol):
-    """Finds and creates customer keys, and decrypts with them. `unread` is shown in place of unreadable data."""
+class Decryptor(Protocol):
+    """Decrypts personal data. `unread` is shown in place of unreadable data."""
 
     unread: str
+
+    def open(self, sealed: Sealed) -> bytes | None:
+        """Decrypt a value. Return None if the customer was erased."""
+
+    def person(self, sealed: Sealed) -> Person | None:
+        """Decrypt an order's personal data. Return None if the customer was erased."""
+
+    def text(self, note: Note) -> str:
+        """Decrypt a note."""
+
+
+class KeyStore(Decryptor, Protocol):
+    """Finds and creates customer keys."""
 
     def keys_of(self, people: Sequence[CustomerIdentity]) -> Sequence[CustomerKey]:
         """Return one key per customer, creating and committing any that are missing."""
@@ -39,15 +55,6 @@ class KeyStore(Protocol):
 
     def key(self, owner: str) -> CustomerKey | None:
         """Return a key, or None if the customer was erased."""
-
-    def open(self, sealed: Sealed) -> bytes | None:
-        """Decrypt a value. Return None if the customer was erased."""
-
-    def person(self, sealed: Sealed) -> Person | None:
-        """Decrypt an order's personal data. Return None if the customer was erased."""
-
-    def text(self, note: Note) -> str:
-        """Decrypt a note."""
 
     def note(self, owner: str, text: str) -> Note:
         """Encrypt a note. A note about an erased customer is discarded."""

@@ -13,6 +13,7 @@ OURS = "ow_"
 """How the names of the pipeline's queues begin."""
 REPLIES = "ow_reply_"
 """How the queues for answers are called that we make: everybody's own, and of no worth without their reader."""
+DEAD_QUEUE = "ow_dead"
 INTAKE_QUEUE = "ow_orders"
 LONGEST_BODY = 2_621_440
 """Bytes of a message, and so of an order at any door: ten thousand lines of 262 bytes."""

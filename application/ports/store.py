@@ -13,7 +13,7 @@ from typing import Any, Literal, Protocol
 from msgspec import Struct
 
 from orderwright.application.ports.partitions import PartitionSet
-from orderwright.domain.process.runs import DesiredRun, Run, RunKey, Step
+from orderwright.domain.process.runs import DesiredRun, Run, RunKey, RunRow, Step, StepWork
 from orderwright.domain.stock import Stock, StockEvent
 
 NO_STREAM = 0
@@ -139,6 +139,18 @@ class Reader(Protocol):
     def head(self) -> int:
         """The last position that is visible now; others below it may still appear."""
         ...
+
+
+class QueryStore(Reader, Protocol):
+    """Read-only access to the events, the job queue and the database clock."""
+
+    def now(self) -> datetime: ...
+
+    def runs(self, order_id: str | None = None) -> Sequence[RunRow]:
+        """Return the jobs of one order, or of all orders."""
+
+    def by_step(self) -> Sequence[StepWork]:
+        """Return job counts per step."""
 
 
 class EventStore(Reader, Protocol):

@@ -3,10 +3,15 @@
 A hint decides nothing. It says where to look again, now instead of later; whoever loses one loses time.
 """
 
+from datetime import datetime
+from typing import NamedTuple
+
 from msgspec import Struct
 
 from orderwright.domain.values import Money
 
+SERVICES = "services"
+"""The `service` of webhooks that use Orderwright's own service protocol."""
 KEY_OF_A_REQUEST = r"^[A-Za-z0-9._%-]+(\+[0-9]{1,9})?:[!-~]+$"
 """An order, perhaps one of its parcels, and what was asked for."""
 
@@ -43,3 +48,13 @@ class PaymentStatus(Struct, frozen=True, kw_only=True):
     paid: bool = False
     bounced: str = ""
     dispute: DisputeStatus | None = None
+
+
+class Tally(NamedTuple):
+    """Webhook counts: received (`lately`) and abandoned (`given_up`) in the last day, and overdue (`waiting`)."""
+
+    lately: int
+    waiting: int
+    given_up: int
+    trouble: str
+    newest: datetime | None

@@ -10,11 +10,11 @@ from typing import Any, Protocol
 
 from msgspec.structs import replace
 
+from orderwright.application.ports.codec import EventCodec
 from orderwright.application.ports.encryption import CustomerKey, KeyStore
 from orderwright.domain.event_types import EVENT_TYPES
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.personal import CustomerIdentity, Sealed
-from orderwright.infrastructure.serialization.codec import decode, encode
 
 AT_ONCE = 500
 FEW = 20
@@ -63,6 +63,7 @@ class LegacyDataEncryptor:
     plain: Plain
     letters: PlainLetters
     safe: KeyStore
+    codec: EventCodec
     on_progress: Callable[[int, int], object]
     stopping: Callable[[], bool]
 
@@ -97,7 +98,7 @@ class LegacyDataEncryptor:
         return len(closed)
 
     def _seal(self, page: Sequence[Any]) -> int:
-        events = {stored.position: decode(stored.type, stored.schema, stored.data) for stored in page}
+        events = {stored.position: self.codec.decode(stored.type, stored.schema, stored.data) for stored in page}
         placed = {event.order_id: event for event in events.values() if isinstance(event, OrderPlaced)}
         keys = dict(zip(placed, self.safe.keys_of([self._who(event) for event in placed.values()]), strict=True))
         owners = self._owners(page) | {order_id: key.owner for order_id, key in keys.items()}
@@ -110,7 +111,7 @@ class LegacyDataEncryptor:
                 event = replace(event, note=self.safe.note(owner, event.note))
             else:
                 continue  # about an order that there never was
-            _, schema, data = encode(event)
+            _, schema, data = self.codec.encode(event)
             changed.append(stored._replace(schema=schema, data=data.decode()))
         if changed:
             self.plain.seal(changed, {order_id: key.owner for order_id, key in keys.items()})

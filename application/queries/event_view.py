@@ -9,21 +9,44 @@ from typing import Any
 import orjson
 from msgspec import to_builtins
 
-from orderwright.application.ports.encryption import KeyStore
+from orderwright.application.ports.encryption import SEALED, Decryptor
 from orderwright.domain.keys import decode_id
-from orderwright.domain.personal import Sealed
+from orderwright.domain.personal import Note, Sealed
 
 _KEYS = frozenset({"order_id", "fulfillment_id", "stood_down", "sku"})
 _SEALED = {"owner", "text"}
 
 
-def shown(event: object, safe: KeyStore) -> dict[str, Any]:
+class _Redactor:
+    """A `Decryptor` that reveals nothing, not even data that was stored unencrypted."""
+
+    unread = SEALED
+
+    def open(self, sealed: Sealed) -> None:
+        return None
+
+    def person(self, sealed: Sealed) -> None:
+        return None
+
+    def text(self, note: Note) -> str:
+        return SEALED
+
+
+REDACTED: Decryptor = _Redactor()
+
+
+def redacted(event: object) -> dict[str, Any]:
+    """Return an event's data without personal data. Notes are hidden too, because they may name a customer."""
+    return {name: SEALED if name == "note" and value else value for name, value in shown(event, REDACTED).items()}
+
+
+def shown(event: object, safe: Decryptor) -> dict[str, Any]:
     """The data of an event; `erased` stands for what was forgotten."""
     data = to_builtins(event, builtin_types=(datetime,))
     return {name: _shown(value, name, safe) for name, value in data.items()}
 
 
-def _shown(data: Any, name: str, safe: KeyStore) -> Any:  # noqa: ANN401 - whatever an event is made of
+def _shown(data: Any, name: str, safe: Decryptor) -> Any:  # noqa: ANN401 - whatever an event is made of
     match data:
         case dict() if data.keys() == _SEALED:
             text = safe.open(Sealed(**data))

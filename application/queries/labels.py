@@ -2,7 +2,9 @@
 
 from collections.abc import Mapping
 
+from orderwright.domain.amounts import money
 from orderwright.domain.process.steps.definitions import DEFINITIONS
+from orderwright.domain.values import Money
 
 STEPS: Mapping[str, str] = {step.value: definition.description for step, definition in DEFINITIONS.items()}
 """What a step does."""
@@ -30,3 +32,8 @@ def format_duration(seconds: float | None) -> str:
 def spaced(name: str) -> str:
     """A name of the program as people write it."""
     return name.replace("_", " ")
+
+
+def format_money(amount: int, currency: str) -> str:
+    """Format an amount given in minor units."""
+    return money(Money(amount=amount, currency=currency))

@@ -12,7 +12,6 @@ from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 if TYPE_CHECKING:
     from orderwright.application.breakers.control import BreakerView
-    from orderwright.entrypoints.bootstrap import Runtime
 
 PATIENCE = timedelta(minutes=1)
 """Work that is due is begun within moments where workers run and are not behind."""
@@ -59,18 +58,6 @@ def why(  # noqa: PLR0913 - each can be left out
         or _due(runs, now)
         or _waits(order, runs, now)
     )
-
-
-def found_out(
-    runtime: "Runtime", order: Standing, runs: Sequence[RunRow], *, stalled: str, unpaid: bool
-) -> BlockingReason:
-    """`why`, by what the breakers and the holder of a run say now."""
-    asked = {run.parked_on or DEPENDENCY.get(run.key.step, "") for run in runs if run.state == "ready"} - {""}
-    breakers = {one.dependency: one for one in runtime.breaking.control().view(asked)} if asked else {}
-    holder = next((run.holder for run in runs if run.state == "running" and run.holder), None)
-    name = runtime.storage.diagnosis().holder(holder) if holder else ""
-    now = runtime.storage.store().now()
-    return why(order, runs, breakers, now=now, holder=name, stalled=stalled, unpaid=unpaid)
 
 
 def _stuck(order: Standing, runs: Sequence[RunRow], stalled: str, *, unpaid: bool) -> BlockingReason | None:

@@ -1,15 +1,21 @@
-"""What a warehouse has to send: each parcel with its goods, where it goes, and by when. Names and addresses are opened for whoever packs it."""
+"""The parcels that a warehouse has to ship, with their contents, addresses and due times."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from orderwright.application.engine.job_queue_repair import read_views
-from orderwright.application.ports.encryption import KeyStore
+from orderwright.application.engine.order_runner import view_of
+from orderwright.application.ports.encryption import Decryptor
+from orderwright.application.ports.store import Reader
+from orderwright.application.projections.read_models import ReadModels
+from orderwright.application.queries.event_view import REDACTED
+from orderwright.application.queries.order_detail import order_events
+from orderwright.domain.errors import CommandRefused
 from orderwright.domain.keys import decode_id
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.values import Address
-from orderwright.entrypoints.bootstrap import Runtime
 
 if TYPE_CHECKING:
     from orderwright.domain.personal import Person
@@ -18,7 +24,7 @@ PAGE = 100
 
 
 class PickListEntry(NamedTuple):
-    """One parcel. `goods`: article, name and quantity of each line. `to` is None for somebody who was forgotten."""
+    """One parcel. `goods` holds (line, SKU, name, quantity). `to` is None if the address is redacted or erased."""
 
     order_id: str
     parcel: int
@@ -31,30 +37,40 @@ class PickListEntry(NamedTuple):
     due: datetime | None
 
 
-def pick_list(
-    runtime: Runtime, *, warehouse: str | None = None, limit: int = 50, safe: KeyStore | None = None
-) -> Iterator[PickListEntry]:
-    """The longest waiting first. What was cancelled or held just now is missing, even if the read model does not know it yet.
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PickListQuery:
+    store: Reader
+    models: ReadModels
+    keys: Callable[[], Decryptor]
 
-    `safe` opens names and addresses; without one, as far as this login may.
-    """
-    queries, safe, after = runtime.views.queries(), safe or runtime.storage.readers_safe(), (0, 0)
-    while limit > 0 and (page := queries.picking(warehouse=warehouse, after=after, limit=min(limit, PAGE))):
-        views = {view.order_id: view for view in read_views(runtime.storage.store(), list({row[0] for row in page}))}
-        for order_id, number, _ in page:
-            view = views[order_id]
-            if view.fulfillments[number].picking and not view.order.holds and not view.order.cancelling:
-                yield to_pick(view, number, safe)
-                limit -= 1
-        after = (page[-1][2], page[-1][1])
+    def waiting(
+        self, *, warehouse: str | None = None, limit: int = 50, personal_data: bool = False
+    ) -> Iterator[PickListEntry]:
+        """Yield parcels, oldest first. Held and cancelled orders are skipped even if the read model lags."""
+        keys, after = self.keys() if personal_data else REDACTED, (0, 0)
+        while limit > 0 and (page := self.models.picking(warehouse=warehouse, after=after, limit=min(limit, PAGE))):
+            views = {view.order_id: view for view in read_views(self.store, list({row[0] for row in page}))}
+            for order_id, number, _ in page:
+                view = views[order_id]
+                if view.fulfillments[number].picking and not view.order.holds and not view.order.cancelling:
+                    yield _entry(view, number, keys)
+                    limit -= 1
+            after = (page[-1][2], page[-1][1])
+
+    def parcel(self, order_id: str, number: int, *, personal_data: bool = False) -> PickListEntry:
+        """Return one parcel in any state. Raises `CommandRefused` if it does not exist."""
+        view = view_of(order_id, order_events(self.store, order_id))
+        parcel = view.fulfillments.get(number)
+        if parcel is None or parcel.created is None:
+            raise CommandRefused(f"order {decode_id(order_id)} has no parcel {number}")
+        return _entry(view, number, self.keys() if personal_data else REDACTED)
 
 
-def to_pick(view: OrderView, number: int, safe: KeyStore) -> PickListEntry:
-    """One parcel of an order."""
+def _entry(view: OrderView, number: int, keys: Decryptor) -> PickListEntry:
     parcel, placed = view.fulfillments[number], view.order.placed
     assert placed is not None  # noqa: S101 - it has a parcel
     assert parcel.created is not None  # noqa: S101 - as above
-    person: Person | None = safe.person(placed.person)
+    person: Person | None = keys.person(placed.person)
     texts: dict[int, Any] = dict(person.line_texts) if person else {}
     names = {line.number: " ".join(filter(None, (line.name, texts.get(line.number)))) for line in placed.lines}
     return PickListEntry(

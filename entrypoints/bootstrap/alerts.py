@@ -11,9 +11,9 @@ from orderwright.entrypoints.bootstrap.storage import Storage
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from orderwright.application.ports.alerts import DailyStats
     from orderwright.infrastructure.gateways.mail.alerts import StaffMail
     from orderwright.infrastructure.postgres.alert_state import PostgresAlertState
-    from orderwright.infrastructure.postgres.daily_stats import DailyStats
 
 
 class Alerts:

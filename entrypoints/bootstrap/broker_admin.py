@@ -48,6 +48,17 @@ class BrokerAdmin:
             publisher.declare(names)
         return [(queue, queue in missing) for queue in names]
 
+    def depths(self) -> dict[str, int | None]:
+        """Return the number of messages per queue, or None for a missing queue."""
+        with self._messaging.broker().publisher() as publisher:
+            return {queue: publisher.depth(queue) for queue in (*QUEUES, DEAD_QUEUE)}
+
+    def unencrypted_hosts(self) -> tuple[str, ...]:
+        return self._messaging.broker().settings.exposed
+
+    def guest_hosts(self) -> tuple[str, ...]:
+        return self._messaging.broker().settings.guests
+
     def check(self) -> "Iterator[Checked]":
         """Whether the queues are as they should be."""
         from orderwright.infrastructure.messaging.inspection import Checked, inspect_amqp

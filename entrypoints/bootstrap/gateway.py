@@ -9,9 +9,9 @@ from orderwright.application.settings.model import Settings
 from orderwright.domain.errors import Misconfigured
 
 if TYPE_CHECKING:
+    from orderwright.application.ports.diagnosis import Checked
     from orderwright.domain.reconciliation.exported_payments import ExportedPayment
     from orderwright.domain.reconciliation.ledgers import Movement
-    from orderwright.entrypoints.bootstrap.service_health import Checked
     from orderwright.infrastructure.gateways.router import GatewayRouter
 
 

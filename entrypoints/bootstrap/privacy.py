@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from orderwright.application.settings.model import Settings
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.infrastructure.postgres.customer_orders import CustomerOrders
+from orderwright.infrastructure.serialization import codec
 
 if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager
@@ -75,6 +76,7 @@ class Customers:
 
         with PlainText(self._storage.direct()) as plain:
             seal = LegacyDataEncryptor(
+                codec=codec,
                 plain=plain,
                 letters=self._storage.letters(),
                 safe=self._storage.safe(),

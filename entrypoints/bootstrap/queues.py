@@ -1,10 +1,9 @@
 """The names of the broker's queues that belong to no single module."""
 
-from orderwright.application.ports.messaging import INTAKE_QUEUE
+from orderwright.application.ports.messaging import DEAD_QUEUE, INTAKE_QUEUE
 from orderwright.domain.process.runs import Step
 from orderwright.infrastructure.messaging.wakeups import queue_of
 
 __all__ = ["DEAD_QUEUE", "INTAKE_QUEUE", "QUEUES"]
 
-DEAD_QUEUE = "ow_dead"
 QUEUES = (*(queue_of(step) for step in Step), INTAKE_QUEUE)

@@ -46,6 +46,10 @@ class ReplicaRouter:
             replica.await_position(self._primary, models=models, at_least=at_least, wait_s=wait_s)
         return question(self.on_primary())
 
+    def lag(self) -> tuple[bool, float | None] | None:
+        """Return whether the replica is a standby and its lag in seconds, or None if there is no replica."""
+        return None if self.replica is None else replica.state(self.replica)
+
     def on_primary(self) -> ReadModelQueries:
         """The questions to the primary."""
         return self.queries(self._primary)

@@ -16,9 +16,10 @@ from orderwright.entrypoints.bootstrap.coordination import Coordination
 from orderwright.entrypoints.bootstrap.dead_letters import review
 from orderwright.entrypoints.bootstrap.gateway import Gateway
 from orderwright.entrypoints.bootstrap.live_settings import LiveSettings
+from orderwright.entrypoints.bootstrap.maintenance import Maintenance
 from orderwright.entrypoints.bootstrap.messaging import Messaging
 from orderwright.entrypoints.bootstrap.privacy import Customers
-from orderwright.entrypoints.bootstrap.read_models import Views
+from orderwright.entrypoints.bootstrap.queries import Queries
 from orderwright.entrypoints.bootstrap.storage import Storage
 from orderwright.entrypoints.bootstrap.webhooks import Webhooks
 
@@ -40,7 +41,8 @@ class Runtime:
         self.breaking = BreakerFactory(settings, self.storage, self.live, opened)
         self.gateway = Gateway(settings, opened)
         self.hints = Webhooks(settings, self.storage, opened)
-        self.views = Views(settings, self.storage, opened)
+        self.queries = Queries(settings, self.storage, self.live, self.breaking, self.review)
+        self.maintenance = Maintenance(settings, self.storage)
         self.customers = Customers(settings, self.storage)
         self.staff = Alerts(settings, self.storage, opened)
 

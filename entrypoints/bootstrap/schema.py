@@ -1,6 +1,6 @@
 """The schema of one database, and the read models in it."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -15,8 +15,6 @@ from orderwright.workers.projector.replay import Replay
 
 if TYPE_CHECKING:
     from orderwright.infrastructure.postgres.projections.rebuild import Rebuilt
-
-FEW = 3
 
 
 class Migrations:
@@ -60,13 +58,6 @@ class Projections:
     ) -> "Replay[Rebuilt]":
         """Rebuild the named ones, or all."""
         return Replay(self._module.PostgresRebuild(self._direct, names), on_progress=on_progress, stopping=stopping)
-
-
-def named(pending: Sequence[str]) -> str:
-    """Some migrations in a few words."""
-    return (
-        ", ".join(pending) if len(pending) <= FEW else f"{len(pending)} migrations, from {pending[0]} to {pending[-1]}"
-    )
 
 
 def migration_sql() -> list[tuple[str, str]]:

@@ -2,21 +2,12 @@
 
 from collections.abc import Iterator
 from contextlib import ExitStack
-from typing import NamedTuple
 
+from orderwright.application.ports.diagnosis import Checked
 from orderwright.application.settings.model import Settings
 from orderwright.domain.errors import OrderwrightError
 from orderwright.entrypoints.bootstrap.services import Services, made_by, proof
 from orderwright.infrastructure.gateways.health import health
-
-
-class Checked(NamedTuple):
-    """A service that has a setting of its own. `trouble` says why it cannot be used; `remark` what is worth knowing."""
-
-    name: str
-    choice: str
-    trouble: str = ""
-    remark: str = ""
 
 
 def served_by_gateway(settings: Settings) -> list[str]:

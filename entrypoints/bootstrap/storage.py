@@ -6,14 +6,17 @@ server, and the last one to leave stops it.
 
 from collections.abc import Mapping
 from contextlib import ExitStack
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING
 
+from orderwright.application.ports.diagnosis import PoolerStatus
+from orderwright.application.ports.encryption import SEALED
 from orderwright.application.settings.model import Settings
+from orderwright.application.support.migration_names import summarize_migrations
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap.durability import require_durability
-from orderwright.entrypoints.bootstrap.schema import Migrations, Projections, named
+from orderwright.entrypoints.bootstrap.schema import Migrations, Projections
 from orderwright.infrastructure.embedded.shared import embedded_server
-from orderwright.infrastructure.encryption.key_store import SEALED, EnvelopeKeyStore
+from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.encryption.null_key_table import NullKeyTable
 from orderwright.infrastructure.postgres import migrate
@@ -25,6 +28,7 @@ from orderwright.infrastructure.postgres.person_keys import NotAllowed, Postgres
 from orderwright.infrastructure.postgres.store import PostgresStore
 
 if TYPE_CHECKING:
+    from orderwright.entrypoints.bootstrap.replica_routing import ReplicaRouter
     from orderwright.infrastructure.embedded import EmbeddedPostgres
 
 
@@ -38,6 +42,7 @@ class Storage:
         self._direct: str | None = None
         self._server: EmbeddedPostgres | None = None
         self._store: PostgresStore | None = None
+        self._read_models: ReplicaRouter | None = None
         self._keys: PostgresPersonKeys | None = None
         self._safe: EnvelopeKeyStore | None = None
 
@@ -77,7 +82,7 @@ class Storage:
         if self._settings.database_url is None:
             migrate.up(dsn)
         elif pending := migrate.check(dsn):
-            raise Misconfigured(f"the database lacks {named(pending)}: run `orderwright migrate up`")
+            raise Misconfigured(f"the database lacks {summarize_migrations(pending)}: run `orderwright migrate up`")
         return dsn
 
     def store(self) -> PostgresStore:
@@ -142,11 +147,19 @@ class Storage:
         """The read models themselves: to keep up to date, to rebuild, to check."""
         return Projections(self.migrated(), direct=self.direct())
 
+    def read_models(self) -> "ReplicaRouter":
+        """Return the router for read model queries."""
+        from orderwright.entrypoints.bootstrap.replica_routing import ReplicaRouter
+
+        if self._read_models is None:
+            self._read_models = ReplicaRouter(self._settings, self.migrated(), self._opened)
+        return self._read_models
+
     def diagnosis(self) -> Diagnosis:
         """What can be asked about the database's health and the work list."""
         return Diagnosis(self.dsn())
 
-    def pooler(self) -> Literal["none", "passed by", "in the way"]:
+    def pooler(self) -> PoolerStatus:
         """Whether the database is behind a connection pooler, and whether `direct_url` leads past it."""
         if not self.diagnosis().is_pooled():
             return "none"

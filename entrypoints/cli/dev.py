@@ -40,9 +40,14 @@ def dev(
     from orderwright.entrypoints.supervisor import Supervisor, children
 
     with stopping() as stopper, alone_in(cli.settings.data_dir), cli.runtime() as runtime:
-        tree = Supervisor(_environment(cli), heal=runtime.storage.revive, tell=cli.say, grace_s=cli.settings.grace_s)
+        tree = Supervisor(
+            _environment(cli),
+            heal=runtime.maintenance.restart_embedded_database,
+            tell=cli.say,
+            grace_s=cli.settings.grace_s,
+        )
         try:
-            runtime.storage.migrated()
+            runtime.maintenance.require_schema()
             url = cli.settings.gateway_url or _simulator(
                 cli, tree, stopper, ["--seed", str(seed), "--behaviour", _with_drop_offs(cli, behaviour)]
             )
@@ -127,7 +132,7 @@ def _watch(cli: Cli, runtime: "Runtime", stopper: Stopper, *, headless: bool) ->
         if headless:
             continue
         with suppress(StoreUnavailable):
-            counts = runtime.views.queries().counts()
+            counts = runtime.queries.orders.counts()
             line = ", ".join(f"{count} {stage}" for stage, count in counts.items() if count)
             if line and line != last:
                 cli.say(line)

@@ -51,7 +51,7 @@ def list_letters(
             return
         found = list(pages(review, matching, limit, before))
         total = review.count(matching) if len(found) == limit else len(found)
-        unpaid = runtime.storage.diagnosis().unpaid(1)
+        unpaid = runtime.queries.orders.any_unpaid()
     cli.rows([row(letter) for letter in found], LISTED, empty="no dead letters")
     if unpaid:
         cli.say("beside these, orders were sent and are not paid: orderwright orders list --payment unpaid")
@@ -76,19 +76,9 @@ def groups(
 def show(cli: Cli, letter_id: LetterId) -> None:
     """Show all about one letter: what happened, who decided what, and what a retry would do."""
     with cli.runtime() as runtime:
-        review = runtime.review()
-        letter = review.letter(letter_id)
-        [foreseen] = review.foresee([letter_id])
-        advice = review.advice(letter)
-        history = [
-            {
-                "at": event.recorded_at,
-                "type": type(event.event).__name__,
-                "by": event.event.by,
-                "note": runtime.storage.readers_safe().text(event.event.note),
-            }
-            for event in review.history(letter)
-        ]
+        detail = runtime.queries.dead_letter.get(letter_id, personal_data=True)
+    letter, foreseen, advice = detail.record, detail.retry, detail.advice
+    history = [entry._asdict() for entry in detail.history]
     full = {**row(letter), **_whole(letter), "retry_would": asdict(foreseen), "history": history, "advice": advice}
     if cli.form != "table":
         cli.object(full)

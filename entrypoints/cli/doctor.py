@@ -24,8 +24,9 @@ def doctor(
     Exit code 1 if a check fails.
     """
     from orderwright.application.doctor import examine
+    from orderwright.entrypoints.bootstrap.doctor import health_checks
 
     with cli.runtime() as runtime, progress("reading events") as show:
-        findings = list(examine(runtime, verify_all=verify_all, on_progress=show))
+        findings = list(examine(health_checks(runtime, verify_all=verify_all, on_progress=show)))
     cli.rows([asdict(finding) for finding in findings], ["state", "check", "promise", "why", "fix"])
     return FAILED if any(finding.state == "fail" for finding in findings) else 0

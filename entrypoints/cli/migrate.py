@@ -16,7 +16,7 @@ app = group("migrate", "Bring the database to the schema of this version, or see
 def up(cli: Cli) -> None:
     """Apply what is pending. Two at once are safe; a second run finds nothing to do."""
     with cli.runtime() as runtime:
-        done = runtime.storage.migrations().up(on_progress=lambda name: cli.say(f"applied {name}"))
+        done = runtime.maintenance.migrations().up(on_progress=lambda name: cli.say(f"applied {name}"))
     cli.say(f"{len(done)} applied" if done else "nothing to do: the database is up to date")
 
 
@@ -24,7 +24,7 @@ def up(cli: Cli) -> None:
 def status(cli: Cli) -> None:
     """List what is applied and what is pending."""
     with cli.runtime() as runtime:
-        lines = runtime.storage.migrations().status()
+        lines = runtime.maintenance.migrations().status()
     cli.rows([asdict(line) for line in lines], ["version", "name", "state", "applied_at"])
 
 
@@ -32,7 +32,7 @@ def status(cli: Cli) -> None:
 def check(cli: Cli) -> int:
     """Exit with 0 if nothing is pending, else with 1; for scripts."""
     with cli.runtime() as runtime:
-        pending = runtime.storage.migrations().check()
+        pending = runtime.maintenance.migrations().check()
     for name in pending:
         cli.say(f"pending: {name}")
     return FAILED if pending else 0
@@ -42,7 +42,7 @@ def check(cli: Cli) -> int:
 def wait(cli: Cli, timeout: Annotated[float, typer.Option(help="seconds until it is given up", min=0)] = 60.0) -> None:
     """Wait until the database answers and nothing is pending; for containers that start together."""
     with cli.runtime() as runtime:
-        runtime.storage.migrations().wait(timeout_s=timeout)
+        runtime.maintenance.migrations().wait(timeout_s=timeout)
 
 
 @command(app, "sql")
@@ -73,7 +73,7 @@ def grants(  # noqa: PLR0913 - one option each
     if not names:
         raise Usage("name at least one role: --writer, --projector, --reader, --keys, --broker")
     with cli.runtime() as runtime:
-        migrations = runtime.storage.migrations()
+        migrations = runtime.maintenance.migrations()
         if sql_only:
             print(migrations.grants_script(names), end="")
             return 0

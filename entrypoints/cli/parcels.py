@@ -33,12 +33,10 @@ def list_parcels(
     limit: Annotated[int, typer.Option(help="at most so many", min=1, max=100_000)] = 50,
 ) -> None:
     """List what is to pick and send, the longest waiting first."""
-    from orderwright.application.queries.pick_list import pick_list
-
     del to_pick
     with cli.runtime() as runtime:
-        runtime.storage.migrated()
-        rows = (_row(one, cli.form == "table") for one in pick_list(runtime, warehouse=warehouse, limit=limit))
+        found = runtime.queries.pick_list.waiting(warehouse=warehouse, limit=limit, personal_data=True)
+        rows = (_row(one, cli.form == "table") for one in found)
         shown = cli.rows(rows, COLUMNS, empty="nothing to pick")
     if shown == limit:
         cli.say(f"the first {limit}; --limit shows more")

@@ -4,6 +4,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from orderwright.application.queries.labels import format_money
 from orderwright.domain.keys import decode_id
 from orderwright.domain.payment.events import RefundReason
 from orderwright.entrypoints.cli.actor import note as noted
@@ -17,7 +18,6 @@ from orderwright.entrypoints.cli.orders import OrderId
 
 if TYPE_CHECKING:
     from orderwright.domain.payment import Payment
-    from orderwright.entrypoints.bootstrap import Runtime
 
 app = group("payments", "Give money back to a customer.")
 
@@ -68,14 +68,14 @@ def refund(  # noqa: PLR0913 - one option each
         )
         done = handler.decide(inner, decision, command_id=fresh(f"refund:{inner}:{key}" if key else ""), actor=person())
         after = handler.known(inner).view.payment
-        words = _promised(runtime, after, currency) if done.events else f"refunded before, under the key {key}"
+        words = _promised(after, currency) if done.events else f"refunded before, under the key {key}"
     cli.say(f"{decode_id(inner)}: {words}")
     return 0
 
 
-def _promised(runtime: "Runtime", payment: "Payment", currency: str) -> str:
+def _promised(payment: "Payment", currency: str) -> str:
     number, promised = max(payment.refunds.items())
-    return f"refund {number}: {runtime.views.money(promised.amount(), currency)} go back to the customer"
+    return f"refund {number}: {format_money(promised.amount(), currency)} go back to the customer"
 
 
 @command(app, "withdraw")

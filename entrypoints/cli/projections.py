@@ -23,7 +23,7 @@ Names = Annotated[list[str] | None, typer.Argument(help="which projections; with
 def status(cli: Cli, names: Names = None) -> None:
     """Show how far each read model is: the position of the last of its partitions, and what that one has yet to apply."""
     with cli.runtime() as runtime:
-        rows = [asdict(one) | {"lag_s": round(one.lag_s, 1)} for one in runtime.storage.projections().status(names)]
+        rows = [asdict(one) | {"lag_s": round(one.lag_s, 1)} for one in runtime.queries.projection_status(names)]
     cli.rows(rows, COLUMNS)
 
 
@@ -41,7 +41,7 @@ def partition(
     nothing, and asking for the present number gives up a change that is under way.
     """
     with cli.runtime() as runtime:
-        projections = runtime.storage.projections()
+        projections = runtime.maintenance.projections()
         asked = projections.partition(partitions, names)
         done = all(one.done for one in asked) or _waited(projections, names, wait_s)
         rows = [asdict(one) for one in projections.status(names)]

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from orderwright.application.queries.labels import format_money
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command import GATEWAY, Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED
@@ -76,24 +77,21 @@ class Listed:
 
 def _money(runtime: "Runtime", statement: Path | None, patience: timedelta, sums: list[str]) -> "Iterator[Difference]":
     """The differences; then the sums are complete, too."""
-    from orderwright.application.reconcile.payments import Money
-
     with progress("reading payments") as show:
-        money = Money(runtime.storage.store(), runtime.gateway.books(statement), patience=patience, on_progress=show)
+        money = runtime.queries.reconciliation.statement(runtime.gateway.books(statement), patience, show)
         yield from money.compare()
     for operation, currency in sorted({*money.here, *money.there}):
         here, there = money.here[operation, currency], money.there[operation, currency]
         sums.append(
-            f"{operation}: here {runtime.views.money(here, currency)}, at the gateway {runtime.views.money(there, currency)}"
-            + ("" if here == there else f", difference {runtime.views.money(there - here, currency)}")
+            f"{operation}: here {format_money(here, currency)}, at the gateway {format_money(there, currency)}"
+            + ("" if here == there else f", difference {format_money(there - here, currency)}")
         )
 
 
 def _export(runtime: "Runtime", export: "Iterator[ExportedPayment]", sums: list[str]) -> "Iterator[Difference]":
-    from orderwright.application.reconcile.payment_export import Export
 
     with progress("reading payments") as show:
-        compared = Export(runtime.storage.store(), export, on_progress=show)
+        compared = runtime.queries.reconciliation.export(export, show)
         yield from compared.compare()
     sums.append(f"{compared.compared} payments of the export compared")
 
@@ -108,7 +106,6 @@ def _counted(cli: Cli, path: Path) -> "Mapping[str, int]":
 
 
 def _goods(runtime: "Runtime", counted: "Mapping[str, int] | None") -> "Iterator[Difference]":
-    from orderwright.application.reconcile.stock import compare_goods
 
     with progress("reading events") as show:
-        yield from compare_goods(runtime.storage.store(), counted, on_progress=show)
+        yield from runtime.queries.reconciliation.stock(counted, show)

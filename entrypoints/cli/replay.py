@@ -30,7 +30,7 @@ def replay(
     Nothing that anybody reads changes before the switch, and no side effect is repeated: read models have none.
     """
     with cli.runtime() as runtime:
-        projections = runtime.storage.projections()
+        projections = runtime.maintenance.projections()
         if dry_run:
             return _dry_run(cli, projections, names)
         return _verify(cli, projections, names) if verify else _replay(cli, projections, names)

@@ -14,7 +14,7 @@ from orderwright.entrypoints.cli.signals import stop_with_parent
 
 if TYPE_CHECKING:
     from orderwright.application.support.health import Heartbeat, NullHeartbeat
-    from orderwright.infrastructure.simulator import Behaviour
+    from orderwright.entrypoints.bootstrap.simulator import Behaviour
 
 
 @command(app, "simulator")
@@ -39,8 +39,7 @@ def simulator(  # noqa: PLR0913, PLR0917 - one option each
     cli.start_logging()
     _refuse_exposure(host, exposed=exposed)
     _need_httptools()
-    from orderwright.infrastructure.simulator import SimulatorConfig, serve
-    from orderwright.infrastructure.simulator.ledger import LedgerInUse
+    from orderwright.entrypoints.bootstrap.simulator import LedgerInUse, SimulatorConfig, serve
 
     books = ledger or cli.settings.data_dir / "ledger.db"
     books.parent.mkdir(parents=True, exist_ok=True)
@@ -81,7 +80,7 @@ def _behaviour(text: str, latency_ms: int | None) -> "Behaviour":
 
     from pydantic import ValidationError
 
-    from orderwright.infrastructure.simulator import Behaviour
+    from orderwright.entrypoints.bootstrap.simulator import Behaviour
 
     try:
         wanted = json.loads(text)

@@ -156,7 +156,9 @@ def show(
 ) -> None:
     """Show what is where, and how much of it is promised."""
     with cli.runtime() as runtime:
-        rows = runtime.views.stock(sku=parse_id(sku, "--sku") if sku else None, warehouse=warehouse, at_least=at_least)
+        rows = runtime.queries.stock.levels(
+            sku=parse_id(sku, "--sku") if sku else None, warehouse=warehouse, at_least=at_least
+        )
     cli.rows([asdict(row) for row in rows], COLUMNS, empty="no stock (or the projector has not seen it yet)")
 
 

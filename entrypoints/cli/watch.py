@@ -23,15 +23,16 @@ def watch(
     """
     if once:
         return _once(cli)
-    from orderwright.workers.alerts.worker import AlertWorker
+    from orderwright.entrypoints.bootstrap.alert_role import alert_worker
 
-    return serve(cli, "watch", lambda runtime, pulse: AlertWorker(runtime, pulse=pulse), with_parent=with_parent)
+    return serve(cli, "watch", alert_worker, with_parent=with_parent)
 
 
 def _once(cli: Cli) -> int:
+    from orderwright.entrypoints.bootstrap.alert_role import health_scanner
     from orderwright.workers.alerts.daily_summary import daily_letter
 
     with cli.runtime() as runtime:
-        letter, needs_a_person = daily_letter(runtime)
+        letter, needs_a_person = daily_letter(runtime.staff, health_scanner(runtime.settings).look())
     typer.echo(letter)
     return FAILED if needs_a_person else 0

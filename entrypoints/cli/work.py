@@ -28,11 +28,7 @@ def list_runs(
 ) -> None:
     """List runs."""
     with cli.runtime() as runtime:
-        runs = [
-            run
-            for run in runtime.storage.store().runs(parse_id(order, "--order") if order else None)
-            if state in (None, run.state)
-        ]
+        runs = runtime.queries.jobs.find(order_id=parse_id(order, "--order") if order else None, state=state)
     cli.rows([run_row(run) for run in runs[:limit]], COLUMNS, empty="nothing is wanted")
     if len(runs) > limit:
         cli.say(f"{limit} of {len(runs)}; --limit shows more")
@@ -50,10 +46,8 @@ def rebuild(cli: Cli) -> None:
     """Derive every run from the events and insert what is missing; safe while everything runs."""
     from dataclasses import asdict
 
-    from orderwright.application.engine.job_queue_repair import derive
-
     with cli.runtime() as runtime, progress("reading events") as show:
-        done = derive(runtime.storage.store(), runtime.policy(), on_progress=show)
+        done = runtime.maintenance.rebuild_job_queue(show)
     cli.object(asdict(done))
 
 
@@ -62,11 +56,8 @@ def audit(cli: Cli) -> int:
     """List open orders that nothing will ever move; exit code 1 if there are any."""
     from dataclasses import asdict
 
-    from orderwright.application.engine.job_queue_repair import audit as look
-
     with cli.runtime() as runtime, progress("reading events") as show:
-        diagnosis = runtime.storage.diagnosis()
-        found = list(look(runtime.storage.store(), runtime.policy(), diagnosis.missing, on_progress=show))
-    rows = [{**asdict(one), "order_id": decode_id(one.order_id)} for one in found]
+        found = runtime.queries.jobs.stuck_orders(show)
+    rows = [asdict(one) for one in found]
     cli.rows(rows, ["order_id", "why"], empty="every open order has something that moves it")
     return FAILED if found else 0

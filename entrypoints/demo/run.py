@@ -76,7 +76,7 @@ class Run:
         self._tree = Supervisor(
             _environment(self._folder),
             logs=self._folder / "logs",
-            heal=runtime.storage.revive,
+            heal=runtime.maintenance.restart_embedded_database,
             tell=self._show.say,
             grace_s=15.0,
         )
@@ -97,7 +97,7 @@ class Run:
         arguments += ["--seed", str(self._options.seed)]
         self._tree.start(Child(name="simulator", arguments=[*arguments, "--behaviour", scenario.BEHAVIOUR], stage=2))
         self._show.say("starting PostgreSQL, the simulated outside world and the workers ...")
-        runtime.storage.migrated()
+        runtime.maintenance.require_schema()
         self._until(port_file.exists, "the simulator did not start")
         self.url = f"http://127.0.0.1:{port_file.read_text().strip()}"
         self._tree.environment |= {"ORDERWRIGHT_GATEWAY_URL": self.url, "ORDERWRIGHT_WAREHOUSE_SERVICE": self.url}
@@ -110,7 +110,7 @@ class Run:
         try:
             self._submit(runtime, people)
             if not self._stop.wait(SECOND_DELIVERY_AFTER_S):
-                waiting = runtime.views.queries().counts()["backordered"]
+                waiting = runtime.queries.orders.counts()["backordered"]
                 units = people.deliver(scenario.second_delivery(self._orders), 2)
                 self._show.say(f"a lorry has brought {units:,} units; {waiting} orders were waiting for goods")
         except OrderwrightError as error:
@@ -159,33 +159,33 @@ class Run:
                     refunded = True
 
     def _picture(self, runtime: Runtime, begun: float) -> Picture:
-        stages = runtime.views.queries().counts()
+        stages = runtime.queries.orders.counts()
         return Picture(
             seconds=time.monotonic() - begun,
             orders=len(self._orders),
             ended=sum(stages.get(stage, 0) for stage in ENDED),
             stages=stages,
-            captured=sum(total.captured for total in runtime.views.queries().totals()),
+            captured=sum(total.captured for total in runtime.queries.orders.totals()),
             processes=len(self._tree.pids()) + 1,
         )
 
     def _sum_up(self, runtime: Runtime, people: People, seconds: float) -> summary.Summary:
         if self._failure:
             raise Unavailable(self._failure)
-        totals = runtime.views.queries().totals()
+        totals = runtime.queries.orders.totals()
         axes = {(total.outcome or "open", total.payment, total.fulfillment): total.orders for total in totals}
         theirs = ledger_summary(self.url) | (self._checkout.sums() if self._checkout else {})
         return summary.Summary(
             orders=len(self._orders),
             ended=sum(total.orders for total in totals if total.outcome),
             axes=axes,
-            ours=summary.money(runtime.storage.store()),
+            ours=summary.money(runtime.queries.event_log),
             theirs={kind: theirs[kind] for kind in ("authorized", "captured", "voided", "refunded")},
-            stock=summary.stock(runtime.storage.store()),
-            parcels=summary.parcels(runtime.storage.store()),
+            stock=summary.stock(runtime.queries.event_log),
+            parcels=summary.parcels(runtime.queries.event_log),
             people=people.done,
             faults=theirs["faults"],
-            events=runtime.storage.diagnosis().events()[0],
+            events=runtime.queries.event_count(),
             restarts=self._tree.restarts,
             seconds=seconds,
         )
@@ -201,9 +201,9 @@ class Run:
 
 def _quiet(runtime: Runtime) -> bool:
     """Nothing is due or running, and the read models have seen it all."""
-    work = runtime.storage.diagnosis().work()
+    work = runtime.queries.jobs.counts()
     return not (work.due + work.later + work.running) and all(
-        not one.lag_events for one in runtime.storage.projections().status()
+        not one.lag_events for one in runtime.queries.projection_status()
     )
 
 

@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 
 from orderwright.application.commands.handler import cancel, release
 from orderwright.application.commands.refunds import refund
+from orderwright.application.projections.read_models import OrderFilter
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import CancelReason, HoldReason, OrderCommand
 from orderwright.domain.payment.events import RefundReason
@@ -48,7 +49,7 @@ class People:
 
     def order_what_is_missing(self) -> None:
         """Where shelves were emptier than the books, orders wait; the lorry comes once more."""
-        missing = {(row.warehouse, row.sku): row.backordered for row in self._runtime.views.queries().stock()}
+        missing = {(row.warehouse, row.sku): row.backordered for row in self._runtime.queries.stock.levels()}
         wanted = {place: units for place, units in missing.items() if units}
         if wanted:
             self._lorries += 1
@@ -68,7 +69,7 @@ class People:
     def decide(self) -> None:
         """Look through the held orders and decide about those that have waited for a moment."""
         now = self._runtime.storage.store().now()
-        for row, _ in self._runtime.views.orders({"stage": "held"}, limit=200):
+        for row, _ in self._runtime.queries.orders.find(OrderFilter(stage="held"), limit=200):
             for hold in row.holds:
                 if now - row.updated_at >= THINKS:
                     self._decide(row.order_id, hold, f"demo:{row.order_id}:{row.position}")

@@ -7,8 +7,7 @@ from threading import Thread
 from typing import Any, Self
 from urllib.parse import urlencode
 
-from orderwright.infrastructure.simulator.stripe.request_handler import Request
-from orderwright.infrastructure.simulator.stripe.server import StripeServer
+from orderwright.entrypoints.bootstrap.fake_stripe import Request, StripeServer
 
 SECRET_KEY = "sk_test_demonstration"  # noqa: S105 - the stand-in takes any
 

@@ -19,7 +19,6 @@ from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.encryption.person_key import PersonKey, read_person
 
 ERASED = "erased"
-SEALED = "sealed"
 REMEMBERED_S = 60.0
 _MOST = 50_000
 _INDEX = "index"

@@ -1,37 +1,15 @@
 """A day of the shop in numbers: what came, what ended, what was earned and given back, and what waits. Nothing of any customer."""
 
 from collections import Counter, defaultdict
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from datetime import datetime
 
+from orderwright.application.ports.alerts import DailyStats, Waiting
 from orderwright.infrastructure.postgres.database import Connection, connect, translated
 from orderwright.infrastructure.postgres.diagnosis import OPEN
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("watch")
 _AT_ONCE = 100_000
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Waiting:
-    """Open orders of one stage, and when something last happened to the one that stands longest."""
-
-    stage: str
-    orders: int
-    since: datetime
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class DailyStats:
-    """Money in minor units, by currency."""
-
-    accepted: int
-    closed: int
-    cancelled: int
-    captured: Mapping[str, int]
-    refunded: Mapping[str, int]
-    waiting: Sequence[Waiting]
 
 
 def day(dsn: str, since: datetime, until: datetime) -> DailyStats:

@@ -24,10 +24,11 @@ from orderwright.application.ports.dead_letters import (
     Note,
     Term,
 )
+from orderwright.application.ports.encryption import SEALED
 from orderwright.application.ports.store import AppendRequest, AppendResult, Holder, RecordedEvent
 from orderwright.domain.personal import CustomerIdentity, Sealed
 from orderwright.domain.process.runs import RunKey, Step
-from orderwright.infrastructure.encryption.key_store import ERASED, SEALED, EnvelopeKeyStore
+from orderwright.infrastructure.encryption.key_store import ERASED, EnvelopeKeyStore
 from orderwright.infrastructure.encryption.person_key import PersonKey
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.person_keys import NotAllowed

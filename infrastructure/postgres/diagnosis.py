@@ -1,9 +1,9 @@
 """Questions about the health of a database and of the work list, for `orderwright doctor` and the auditor. Reads only."""
 
 from collections.abc import Iterable
-from datetime import datetime
-from typing import Any, NamedTuple
+from typing import Any
 
+from orderwright.application.ports.diagnosis import HeldMoney, Server, Strain, Unplanned, Work
 from orderwright.application.projections.order_stages import STAGES
 from orderwright.domain.process.runs import RunKey, Step
 from orderwright.infrastructure.postgres.database import Connection, connect, is_pooled, translated, watched
@@ -13,67 +13,6 @@ from orderwright.infrastructure.postgres.queries import load
 _SQL = load("diagnosis")
 OPEN = [stage for stage in STAGES if stage not in {"closed", "cancelled"}]
 DEADLINE_S = 60.0
-
-
-class Server(NamedTuple):
-    """The server and the settings that decide whether a commit survives a crash."""
-
-    version: str
-    version_number: int
-    fsync: str
-    synchronous_commit: str
-    full_page_writes: str
-    is_standby: bool
-
-    @property
-    def durability(self) -> dict[str, str]:
-        """Where one of these is `off`, a crash of the server may take back what it had committed."""
-        return {name: getattr(self, name) for name in ("fsync", "synchronous_commit", "full_page_writes")}
-
-
-class Work(NamedTuple):
-    """The work list in numbers; `orphans` are running and their holder is gone."""
-
-    due: int
-    later: int
-    running: int
-    dead: int
-    orphans: int
-    oldest_due_s: float
-
-
-class Unplanned(NamedTuple):
-    """Orders that could be planned now. `planned_s`: the age of the newest plan, None if there is none of late.
-
-    `held`: how many a worker has, one of which is `holder`. `long`: those that have waited for a minute, the longest first.
-    """
-
-    orders: int
-    waited_s: float
-    planned_s: float | None
-    held: int
-    holder: str
-    long: list[str]
-
-
-class Strain(NamedTuple):
-    """What wears a server out: transactions that somebody left open, sessions, notifications that nobody reads."""
-
-    prepared: int
-    oldest_transaction_s: float
-    oldest_pid: int
-    oldest_application: str
-    connections: int
-    max_connections: int
-    notify_queue: float
-
-
-class HeldMoney(NamedTuple):
-    """`until`: when the authorization ends by itself. `refused`: the gateway would not void it."""
-
-    order_id: str
-    until: datetime
-    refused: bool
 
 
 def server_of(connection: Connection) -> Server:

@@ -2,28 +2,18 @@
 
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
-from datetime import datetime, timedelta
-from typing import Any, NamedTuple
+from datetime import timedelta
+from typing import Any
 
 from msgspec.structs import asdict
 
-from orderwright.application.ports.webhooks import WebhookEvent
+from orderwright.application.ports.webhooks import Tally, WebhookEvent
 from orderwright.domain.process.runs import Step
 from orderwright.infrastructure.postgres.database import Connection, transaction
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("hints")
 _LONGEST = 500
-
-
-class Tally(NamedTuple):
-    """`lately`: in one day. `waiting`: nobody has followed them for minutes. `given_up`: in one day, for trouble such as the one named."""
-
-    lately: int
-    waiting: int
-    given_up: int
-    trouble: str
-    newest: datetime | None
 
 
 class PostgresWebhookInbox:

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
+from orderwright.application.projections.read_models import ProjectionStatus
 from orderwright.infrastructure.postgres.projections import status, verify
-from orderwright.infrastructure.postgres.projections.status import ProjectionStatus
 from tests.application.projections.histories import company, store_events
 from tests.docs.page import Page
 from tests.docs.reader import reader

@@ -4,8 +4,8 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from textwrap import shorten
 
-from orderwright.entrypoints.bootstrap import DailyStats
-from orderwright.entrypoints.bootstrap.read_models import Views
+from orderwright.application.ports.alerts import DailyStats
+from orderwright.application.queries.labels import format_money
 from orderwright.workers.alerts.state import AlertEmail, AlertState, TrackedAlert
 
 ROOM = 40
@@ -64,7 +64,7 @@ def _day(day: DailyStats, period: tuple[datetime, datetime], now: datetime) -> l
 
 def _money(amounts: Mapping[str, int]) -> str:
     return (
-        ", ".join(Views.money(amount, currency) for currency, amount in sorted(amounts.items()) if amount) or "nothing"
+        ", ".join(format_money(amount, currency) for currency, amount in sorted(amounts.items()) if amount) or "nothing"
     )
 
 

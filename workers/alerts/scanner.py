@@ -1,19 +1,16 @@
 """One look at the whole installation: what the doctor finds, and how full the disks are."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from pathlib import Path
+from typing import NamedTuple
 
-from orderwright.application.doctor import examine
-from orderwright.application.settings.model import Settings
+from orderwright.application.doctor import Checks, examine
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.workers.alerts.disk_usage import disks
 from orderwright.workers.alerts.rules import saw_all, troubles
 from orderwright.workers.alerts.state import Alert
-
-if TYPE_CHECKING:
-    from pathlib import Path
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -24,24 +21,27 @@ class ScanResult:
     all: bool
 
 
+class ScanTarget(NamedTuple):
+    """The health checks, and a function that finds the database's data directory if it is on this host."""
+
+    checks: Checks
+    server_folder: Callable[[], Path | None]
+
+
 class HealthScanner:
     """Remembers where the database is, which nobody can ask for when its disk is full."""
 
-    def __init__(self, settings: Settings) -> None:
-        self._settings = settings
+    def __init__(self, connect: Callable[[], AbstractContextManager[ScanTarget]], data_dir: Path) -> None:
+        self._connect = connect
+        self._data_dir = data_dir
         self._server: Path | None = None
 
     def look(self) -> ScanResult:
         """With connections of its own, which end with the look."""
-        with Runtime(self._settings) as runtime:
-            findings = list(examine(runtime))
+        with self._connect() as target:
+            findings = list(examine(target.checks))
             if saw_all(findings):
-                self._find_server(runtime)
-        folders = filter(None, (self._settings.data_dir, self._server))
+                with suppress(StoreUnavailable):
+                    self._server = target.server_folder()
+        folders = filter(None, (self._data_dir, self._server))
         return ScanResult(troubles=troubles([*findings, *disks(folders)]), all=saw_all(findings))
-
-    def _find_server(self, runtime: Runtime) -> None:
-        try:
-            self._server = runtime.staff.server_folder()
-        except StoreUnavailable:
-            return

@@ -14,15 +14,15 @@ from typing import TYPE_CHECKING
 import msgspec
 import structlog
 
+from orderwright.application.ports.alerts import AlertChannel
 from orderwright.application.support.health import HeartbeatPort, NullHeartbeat
 from orderwright.domain.errors import StoreUnavailable, Transient
 from orderwright.workers.alerts.emails import write
-from orderwright.workers.alerts.scanner import HealthScanner, ScanResult
+from orderwright.workers.alerts.scanner import ScanResult
 from orderwright.workers.alerts.state import AlertEmail, AlertState, begun, due, looked, told
 
 if TYPE_CHECKING:
     from orderwright.application.leases.manager import Lease, Leases
-    from orderwright.entrypoints.bootstrap import Runtime
 
 log = structlog.get_logger()
 
@@ -40,17 +40,19 @@ class AlertWorker:
 
     def __init__(
         self,
-        runtime: "Runtime",
+        staff: AlertChannel,
+        leases: Callable[[str], "Leases"],
         *,
-        look: Callable[[], ScanResult] | None = None,
+        hour: int,
+        look: Callable[[], ScanResult],
         clock: Callable[[], datetime] = _now,
         pulse: HeartbeatPort | None = None,
     ) -> None:
-        self._staff = runtime.staff
-        self._mail = runtime.staff.mail()
-        self._hour = runtime.settings.alert_hour
-        self._coordination = runtime.coordination
-        self._look = look or HealthScanner(runtime.settings).look
+        self._staff = staff
+        self._mail = staff.mail()
+        self._hour = hour
+        self._open_leases = leases
+        self._look = look
         self._clock = clock
         self._pulse = pulse or NullHeartbeat()
         self._stop = threading.Event()
@@ -87,7 +89,7 @@ class AlertWorker:
 
     def _is_writer(self) -> bool:
         try:
-            self._leases = self._leases or self._coordination.leases(LEASE)
+            self._leases = self._leases or self._open_leases(LEASE)
             if self._lease is None or self._lease.is_over():
                 self._lease = self._leases.take(LEASE, outside=True)
             self._writes, self._reached = self._lease is not None, True

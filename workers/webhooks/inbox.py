@@ -14,7 +14,7 @@ import structlog
 from orderwright.application.commands import disputes, refunds
 from orderwright.application.commands.handler import CommandHandler, Decision
 from orderwright.application.engine.wakeups import SendWakeUps
-from orderwright.application.ports.webhooks import PaymentStatus, WebhookEvent
+from orderwright.application.ports.webhooks import SERVICES, PaymentStatus, WebhookEvent
 from orderwright.application.support.backoff import Backoff
 from orderwright.domain import order as orders
 from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable, Transient, VersionConflict
@@ -24,7 +24,6 @@ from orderwright.domain.process import OrderView
 from orderwright.domain.process.runs import Step
 from orderwright.domain.process.steps.context import Changes, on_order
 from orderwright.domain.process.steps.definitions import DEPENDENCY
-from orderwright.entrypoints.web.webhooks.endpoints import SERVICES
 
 log = structlog.get_logger()
 

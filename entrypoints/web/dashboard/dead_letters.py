@@ -2,21 +2,17 @@
 
 from collections.abc import Sequence
 from enum import StrEnum
-from typing import Any
 
 from orderwright.application.dead_letters import Outcome, parse_filter
 from orderwright.application.dead_letters.decision import Operator
 from orderwright.application.dead_letters.dry_run import DryRunResult
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter, Term
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process import steps
 from orderwright.domain.process.runs import Step
-from orderwright.domain.process.steps.manual_resolution import refused_refund
 from orderwright.entrypoints.web.dashboard.forms import because
 from orderwright.entrypoints.web.dashboard.labels import STEPS
 from orderwright.entrypoints.web.dashboard.request_context import Done, Page, RequestContext
 from orderwright.entrypoints.web.dashboard.roles import Role
-from orderwright.infrastructure.encryption.key_store import SEALED
 
 SHOWN = 25
 BODY_SHOWN = 4_000
@@ -45,7 +41,7 @@ def possible(wanted: Filter) -> Sequence[Verb]:
 def listed(visit: RequestContext) -> Page:
     """The groups that match, and the newest letters; open ones, unless the filter names a state."""
     review, text = visit.desk.review, visit.asked("q") or ""
-    wanted = parse_filter(text, now=review.store.now(), state=DeadLetterState.OPEN)
+    wanted = parse_filter(text, now=visit.desk.runtime.queries.now(), state=DeadLetterState.OPEN)
     before = visit.asked("before") or ""
     found = review.page(wanted, after=int(before) if before.isdecimal() else 0, limit=SHOWN, newest=True)
     outlooks = {one.letter: one for one in review.foresee([letter.id for letter in found])}
@@ -65,19 +61,22 @@ def shown(visit: RequestContext, letter_id: int) -> Page:
     is_open = visit.asked("open") is not None
     if is_open and not visit.may(Role.OPERATE):
         raise CommandRefused("you may not open personal data")
-    review = visit.desk.review
-    letter = review.letter(letter_id)
+    detail = visit.desk.runtime.queries.dead_letter.get(letter_id, personal_data=is_open)
+    letter, foreseen = detail.record, detail.retry
     if is_open:
         visit.desk.users.note_openings(visit.visitor.by, [f"dead letter {letter_id}"])
-    [foreseen] = review.foresee([letter_id])
+    is_unknown = detail.resolution == "unknown_outcome"
     data = {
         "letter": letter,
         "foreseen": foreseen,
         "outlook": _outlook(letter, foreseen),
-        "history": [_decision(visit, event, is_open=is_open) for event in review.history(letter)],
+        "history": detail.history,
         "is_open": is_open,
         "body": (letter.body or b"")[:BODY_SHOWN].decode("utf-8", "backslashreplace") if is_open else "",
-        **_conclusion(visit, letter),
+        "is_unknown": is_unknown,
+        "is_refund": detail.resolution == "refused_refund",
+        "asked": detail.advice.splitlines()[:1] if is_unknown else [],
+        "can_be_taken": is_unknown and letter.run is not None and letter.run.step is Step.AUTHORIZE,
     }
     return Page("letter.html", data)
 
@@ -131,25 +130,3 @@ def _decided(outcome: Outcome) -> Done:
     if not outcome.done:
         raise CommandRefused(f"letter {outcome.letter}: {outcome.words}")
     return Done(f"Letter {outcome.letter}: {outcome.words}", "letter", {"letter_id": outcome.letter})
-
-
-def _decision(visit: RequestContext, recorded: Any, *, is_open: bool) -> dict[str, Any]:  # noqa: ANN401 - a recorded event
-    event = recorded.event
-    said = visit.desk.runtime.storage.readers_safe().text(event.note) if is_open else SEALED
-    return {"at": recorded.recorded_at, "type": type(event).__name__, "by": event.by, "note": said}
-
-
-def _conclusion(visit: RequestContext, letter: DeadLetterRecord) -> dict[str, Any]:
-    """Whether somebody can say what happened, and what is known of it."""
-    if letter.run is None or letter.state not in {DeadLetterState.OPEN, DeadLetterState.DISCARDED}:
-        return {"is_unknown": False, "is_refund": False, "asked": [], "can_be_taken": False}
-    view = visit.desk.handler.known(letter.run.order_id).view
-    is_refund = refused_refund(view, letter.run)
-    is_unknown = not is_refund and view.order.placed is not None and steps.can_conclude(view, letter.run)
-    advice = visit.desk.review.advice(letter).splitlines() if is_unknown else []
-    return {
-        "is_unknown": is_unknown,
-        "is_refund": is_refund,
-        "asked": advice[:1],
-        "can_be_taken": letter.run.step is Step.AUTHORIZE,
-    }

@@ -2,6 +2,8 @@
 
 from typing import Any
 
+from orderwright.application.projections.read_models import OrderFilter
+from orderwright.application.queries.labels import format_money
 from orderwright.domain import keys
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import HoldReason
@@ -28,17 +30,13 @@ def listed(visit: RequestContext) -> Page:
     if asked["customer"]:
         wanted["customers"] = asked["customer"].split(",")
     wanted["stuck"] = asked["stuck"] is not None
-    found = list(
-        visit.desk.runtime.views.orders(
-            wanted, limit=SHOWN, before=_before(visit), stalled=visit.desk.stall() is not None, named=False
-        )
-    )
-    views = visit.desk.runtime.views
-    rows = [(order.summary, order.stuck, views.money(order.summary.total, order.summary.currency)) for order in found]
+    queries = visit.desk.runtime.queries
+    found = list(queries.orders.find(OrderFilter(**wanted), limit=SHOWN, before=_before(visit)))
+    rows = [(order.summary, order.stuck, format_money(order.summary.total, order.summary.currency)) for order in found]
     kept = {name: value for name, value in asked.items() if value}
     following = {**kept, "before": found[-1].summary.placed_position} if len(found) == SHOWN else None
     data = {"rows": rows, "asked": asked, "filters": FILTERS, "following": following}
-    return Page("orders.html", {**data, "behind_s": visit.desk.behind_s()})
+    return Page("orders.html", {**data, "behind_s": queries.pipeline.behind_s()})
 
 
 def find(visit: RequestContext) -> Done:
@@ -50,7 +48,7 @@ def find(visit: RequestContext) -> Done:
     if not email or len(email) > LONGEST_EMAIL:
         raise CommandRefused("write the whole address", field="email")
     visit.desk.users.note_openings(visit.visitor.by, ["orders by e-mail address"])
-    found = visit.desk.runtime.storage.safe().owners_by_email(email)[:CUSTOMERS]
+    found = visit.desk.runtime.queries.orders.customers_by_email(email)[:CUSTOMERS]
     if not found:
         return Done("Nobody has ordered with this address.", "orders")
     return Done("These were ordered with this address.", "orders", {"customer": ",".join(found)})

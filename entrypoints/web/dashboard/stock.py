@@ -1,8 +1,5 @@
 """What is where, and how much of it is promised."""
 
-from dataclasses import replace
-
-from orderwright.domain.keys import decode_id
 from orderwright.entrypoints.web.dashboard.forms import key
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 
@@ -14,10 +11,9 @@ def listed(visit: RequestContext) -> Page:
     sku, warehouse = visit.asked("sku"), visit.asked("warehouse")
     last = visit.asked("after_warehouse"), visit.asked("after")
     after = (last[0], key(last[1], "article")) if last[0] and last[1] else None
-    found = visit.desk.runtime.views.queries().stock(
+    rows = visit.desk.runtime.queries.stock.levels(
         sku=key(sku, "article") if sku else None, warehouse=warehouse, after=after, limit=SHOWN
     )
-    rows = [replace(row, sku=decode_id(row.sku)) for row in found]
     asked = {name: value for name, value in (("sku", sku), ("warehouse", warehouse)) if value}
     following = None
     if len(rows) == SHOWN:

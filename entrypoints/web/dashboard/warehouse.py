@@ -4,11 +4,9 @@ from collections import Counter
 from typing import TYPE_CHECKING, Any
 
 from orderwright.application.commands import parcels
-from orderwright.application.queries.pick_list import pick_list, to_pick
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.keys import decode_id
 from orderwright.entrypoints.web.dashboard.forms import command_id, key, lines
-from orderwright.entrypoints.web.dashboard.redaction import CLOSED
 from orderwright.entrypoints.web.dashboard.request_context import Done, Page, RequestContext
 
 if TYPE_CHECKING:
@@ -22,7 +20,7 @@ _ANYWAY = "It was taken out of work before, and nobody pays for it. Correct the 
 def listed(visit: RequestContext) -> Page:
     """What is to send, the longest waiting first, without saying to whom."""
     runtime, warehouse = visit.desk.runtime, visit.asked("warehouse")
-    found = [_row(one) for one in pick_list(runtime, warehouse=warehouse, limit=SHOWN, safe=CLOSED)]
+    found = [_row(one) for one in runtime.queries.pick_list.waiting(warehouse=warehouse, limit=SHOWN)]
     together = Counter[tuple[str, str, str]]()
     for one in found:
         for some in one["goods"]:
@@ -32,7 +30,7 @@ def listed(visit: RequestContext) -> Page:
         "together": sorted(together.items()),
         "warehouse": warehouse,
         "warehouses": [place.id for place in runtime.settings.warehouses],
-        "now": runtime.storage.store().now(),
+        "now": runtime.queries.now(),
         "is_full": len(found) == SHOWN,
     }
     return Page("warehouse.html", data)
@@ -40,17 +38,14 @@ def listed(visit: RequestContext) -> Page:
 
 def slips(visit: RequestContext) -> Page:
     """A slip for each parcel of the list, with its address; who opens them is recorded."""
-    found = list(pick_list(visit.desk.runtime, warehouse=visit.asked("warehouse"), limit=SHOWN))
+    pick_list = visit.desk.runtime.queries.pick_list
+    found = list(pick_list.waiting(warehouse=visit.asked("warehouse"), limit=SHOWN, personal_data=True))
     return _slips(visit, found)
 
 
 def slip(visit: RequestContext, number: int, order_id: str) -> Page:
     """That of one parcel."""
-    view = visit.desk.handler.known(key(order_id)).view
-    parcel = view.fulfillments.get(number)
-    if parcel is None or parcel.created is None:
-        raise CommandRefused(f"order {order_id} has no parcel {number}")
-    return _slips(visit, [to_pick(view, number, visit.desk.runtime.storage.readers_safe())])
+    return _slips(visit, [visit.desk.runtime.queries.pick_list.parcel(key(order_id), number, personal_data=True)])
 
 
 def shipped(visit: RequestContext, number: int, order_id: str) -> Done:

@@ -12,7 +12,7 @@ import structlog
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from werkzeug.wrappers import Request, Response
 
-from orderwright.application.ports.webhooks import KEY_OF_A_REQUEST, WebhookEvent
+from orderwright.application.ports.webhooks import KEY_OF_A_REQUEST, SERVICES, WebhookEvent
 from orderwright.domain.errors import StoreUnavailable, UndecodableMessage
 from orderwright.entrypoints.web.webhooks.signature import InvalidSignature, check
 
@@ -21,7 +21,6 @@ if TYPE_CHECKING:
 
 log = structlog.get_logger()
 
-SERVICES = "services"
 QUIET_S = 60.0
 
 Secrets = Callable[[], Sequence[str]]

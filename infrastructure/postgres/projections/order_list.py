@@ -5,35 +5,19 @@ the rest is looked up in the rows that it leads to. The statements are in `queri
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict
 from typing import Any
 
 from psycopg.sql import SQL, Composable, Composed, Literal
 
 from orderwright.application.projections.order_stages import FULFILLMENTS, OPEN, PAYMENTS, STAGES
+from orderwright.application.projections.read_models import OrderFilter
 from orderwright.infrastructure.postgres.queries import load
 
 MANY = 20_000
 """Where more orders than that have a number that begins like this, a page of them may be among the newest."""
 LOOKED_THROUGH = 10_000
 """So many of the newest are looked through for them."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class OrderFilter:
-    """What an order must be to be listed; None does not care. `prefix` is the beginning of its id, `stuck`: a person has to look at it.
-
-    `customers` are pseudonyms, of whom it must have one; `article` is among its lines.
-    """
-
-    stage: str | None = None
-    payment: str | None = None
-    fulfillment: str | None = None
-    hold: str | None = None
-    prefix: str | None = None
-    stuck: bool = False
-    customers: Sequence[str] | None = None
-    article: str | None = None
 
 
 _FRAGMENTS: Mapping[str, SQL] = {name: SQL(text.decode()) for name, text in load("order_list").items()}

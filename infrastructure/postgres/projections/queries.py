@@ -4,25 +4,19 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, NamedTuple
+from typing import Any
 
 from orderwright.application.projections import order_timeline
 from orderwright.application.projections.envelope import of
 from orderwright.application.projections.order_stages import STAGES
 from orderwright.application.projections.order_summary import OrderSummary
+from orderwright.application.projections.read_models import Decision, ListedOrder, OrderFilter, Rate, StockRow, Total
 from orderwright.infrastructure.postgres.database import Connection, Database
 from orderwright.infrastructure.postgres.event_rows import recorded
-from orderwright.infrastructure.postgres.projections.order_list import OrderFilter, statements
+from orderwright.infrastructure.postgres.projections.order_list import statements
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("read_models")
-
-
-class ListedOrder(NamedTuple):
-    """An order, and why it waits for a person; nothing if it does not."""
-
-    summary: OrderSummary
-    stuck: Sequence[str]
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,56 +30,6 @@ class TimelineEntry:
     version: int
     type: str
     summary: str
-
-
-@dataclass(frozen=True, slots=True)
-class StockRow:
-    """One SKU at one warehouse."""
-
-    warehouse: str
-    sku: str
-    on_hand: int
-    allocated: int
-    backordered: int
-    available: int
-    received: int
-    shipped: int
-    adjusted: int
-    updated_at: datetime
-
-
-class Rate(NamedTuple):
-    """Orders that were accepted and closed in a minute, and work that was given up."""
-
-    minute: datetime
-    accepted: int
-    closed: int
-    died: int
-
-
-class Decision(NamedTuple):
-    """`stream` is what it was about, `kind` the name of its event."""
-
-    at: datetime
-    who: str
-    stream: str
-    kind: str
-
-
-@dataclass(frozen=True, slots=True)
-class Total:
-    """Orders of one status on the payment and fulfillment axes, with one outcome ("" while open), in one currency."""
-
-    payment: str
-    fulfillment: str
-    outcome: str
-    currency: str
-    orders: int
-    total: int
-    authorized: int
-    captured: int
-    voided: int
-    refunded: int
 
 
 def _stuck(order: OrderSummary) -> list[str]:

@@ -8,11 +8,10 @@ Nothing else can be written: the transactions are read-only, in which Postgres t
 """
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
-from typing import Any, Literal
 
 from psycopg.sql import SQL
 
+from orderwright.application.projections.read_models import Difference
 from orderwright.infrastructure.postgres.database import Connection, translated
 from orderwright.infrastructure.postgres.projections.event_pages import Pages, Some
 from orderwright.infrastructure.postgres.projections.models import read_models
@@ -25,16 +24,6 @@ _COMPARE = """
     (SELECT 'stored', to_jsonb(a.*) FROM (TABLE {live} EXCEPT ALL TABLE {fold}) AS a LIMIT {limit})
     UNION ALL
     (SELECT 'folded', to_jsonb(a.*) FROM (TABLE {fold} EXCEPT ALL TABLE {live}) AS a LIMIT {limit})"""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Difference:
-    """A row that only one side has: `stored` without reason, or `folded` from the events and not stored like that."""
-
-    projection: str
-    table: str
-    side: Literal["stored", "folded", "unreadable"]
-    row: dict[str, Any]
 
 
 def verify(

@@ -9,6 +9,7 @@ from orderwright.application.doctor import orders
 from orderwright.application.engine.job_queue_repair import audit
 from orderwright.application.settings.model import load
 from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.bootstrap.doctor import health_checks
 from tests.application.dead_letters.conftest import ADA, only
 from tests.application.dead_letters.test_run_decisions import dead_order
 from tests.infrastructure.postgres.projections.read_side import catch_up, execute
@@ -22,7 +23,7 @@ def runtime(database: str) -> Iterator[Runtime]:
 
 
 def troubles(runtime: Runtime) -> list[tuple[str, str, str]]:
-    return [(one.state, one.check, one.promise) for one in orders.examine(runtime) if one.state != "ok"]
+    return [(one.state, one.check, one.promise) for one in health_checks(runtime).orders() if one.state != "ok"]
 
 
 def finish(shop: PostgresShop) -> None:
@@ -62,7 +63,7 @@ def test_an_order_that_lost_its_work_breaks_a_promise(
     if projected:
         catch_up(database)
     shop.store.sql("DELETE FROM step_runs WHERE order_id = 'o2'")
-    [lost] = [one for one in orders.examine(runtime) if one.state == "fail"]
+    [lost] = [one for one in health_checks(runtime).orders() if one.state == "fail"]
     assert (lost.promise, lost.why) == ("P26", "nothing will move o2")
 
 

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from orderwright.application.doctor.coordination import judge, judge_epochs
-from orderwright.entrypoints.bootstrap import Cluster, EpochStatus, Member
+from orderwright.application.ports.etcd_status import Cluster, EpochStatus, Member
 
 MEMBERS = tuple(
     Member(address=f"etcd{number}:2379", version="3.5.9", id=str(number), leader="1", size=2 * 1024 * 1024)

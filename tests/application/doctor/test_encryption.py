@@ -4,9 +4,9 @@ from collections.abc import Callable
 
 import pytest
 
-from orderwright.application.doctor import encryption
 from orderwright.application.settings.model import load
 from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.bootstrap.doctor import health_checks
 from tests.infrastructure.postgres.projections.read_side import execute
 
 OURS, ANOTHER = "a master key of our own, long enough", "another master key, as long as that"
@@ -21,7 +21,7 @@ def told(database: str) -> Callable[..., list[tuple[str, str]]]:
 
     def told(**settings: str) -> list[tuple[str, str]]:
         with Runtime(load({"database_url": database, **settings}, environment={})[0]) as runtime:
-            return [(one.state, one.fix) for one in encryption.examine(runtime) if one.state != "ok"]
+            return [(one.state, one.fix) for one in health_checks(runtime).encryption() if one.state != "ok"]
 
     return told
 

@@ -11,6 +11,7 @@ from orderwright.application.settings.model import load
 from orderwright.domain.process.runs import DesiredRun, RunKey, Step
 from orderwright.domain.stock import Stock
 from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.bootstrap.doctor import health_checks
 from tests.contracts.stock import CUPS, TEN, happen
 from tests.contracts.stores import HOUR, unit
 from tests.waiting import await_that
@@ -33,11 +34,11 @@ def waiting(runtime: Runtime, database: str) -> Runtime:
 
 
 def test_without_orders_that_wait_there_is_no_stall(runtime: Runtime) -> None:
-    assert [finding.state for finding in planning.examine(runtime)] == ["ok"]
+    assert [finding.state for finding in health_checks(runtime).planning()] == ["ok"]
 
 
 def test_orders_that_nobody_has_taken_on_want_a_worker(waiting: Runtime) -> None:
-    [finding] = planning.examine(waiting)
+    [finding] = health_checks(waiting).planning()
     assert finding.state == "warn"
     assert "2 orders" in finding.why
     assert finding.fix == "orderwright worker"
@@ -46,7 +47,7 @@ def test_orders_that_nobody_has_taken_on_want_a_worker(waiting: Runtime) -> None
 def test_a_worker_that_does_not_get_done_is_named(waiting: Runtime) -> None:
     store = waiting.storage.store()
     store.claim(["o1"], [Step.ALLOCATE], store.register("slow", HOUR))
-    found = planning.stall(waiting)
+    found = planning.stall(waiting.storage.diagnosis(), waiting.live.in_force)
     assert found is not None
     assert "worker slow has 1 of them" in found.why
     assert sorted(found.orders) == ["o1", "o2"]
@@ -62,7 +63,7 @@ def test_whoever_keeps_a_lock_that_they_need_is_named(waiting: Runtime, database
         keeper.execute(locking)
         pool.submit(waiter.execute, locking)
         await_that(lambda: waiting.storage.diagnosis().blocker() is not None)
-        found = planning.stall(waiting)
+        found = planning.stall(waiting.storage.diagnosis(), waiting.live.in_force)
         pid = keeper.info.backend_pid
     assert found is not None
     assert "old console" in found.why
@@ -73,6 +74,6 @@ def test_a_snapshot_that_differs_from_its_events_is_found(runtime: Runtime) -> N
     store = runtime.storage.store()
     state = happen(store, CUPS, TEN, TEN)
     store.stock.keep({CUPS: (state, 2)})
-    assert snapshots.examine(runtime).state == "ok"
+    assert snapshots.examine(runtime.storage.store().stock).state == "ok"
     store.stock.keep({CUPS: (Stock(on_hand=19), 2)})
-    assert "stock-north+cup" in snapshots.examine(runtime).why
+    assert "stock-north+cup" in snapshots.examine(runtime.storage.store().stock).why

@@ -5,12 +5,12 @@ from collections.abc import Iterator
 import psycopg
 import pytest
 
-from orderwright.application.doctor import read_models
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.settings.model import load
 from orderwright.domain import keys
 from orderwright.domain.process import order_stream
 from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.bootstrap.doctor import health_checks
 from tests.domain.examples import an_order
 
 
@@ -31,15 +31,15 @@ def replay(runtime: Runtime) -> None:
 
 
 def test_rows_that_the_projector_has_not_made_yet_are_no_fault(runtime: Runtime) -> None:
-    assert read_models.examine(runtime).state == "ok"
+    assert health_checks(runtime).order_rows()[0].state == "ok"
 
 
 @pytest.mark.parametrize("spoil", ["DELETE FROM order_summary_v1", "UPDATE order_summary_v1 SET total = 1"])
 def test_rows_that_somebody_spoiled_are_found(runtime: Runtime, database: str, spoil: str) -> None:
     replay(runtime)
-    assert read_models.examine(runtime).state == "ok"
+    assert health_checks(runtime).order_rows()[0].state == "ok"
     with psycopg.connect(database) as connection:
         connection.execute(spoil)
-    found = read_models.examine(runtime)
+    found = health_checks(runtime).order_rows()[0]
     assert (found.state, found.fix.split()[:2]) == ("fail", ["orderwright", "replay"])
     assert "says of #1001 is not" in found.why

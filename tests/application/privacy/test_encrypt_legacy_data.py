@@ -17,6 +17,7 @@ from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
 from orderwright.infrastructure.postgres.projections import PostgresRebuild, verify
 from orderwright.infrastructure.postgres.store import PostgresStore
 from orderwright.infrastructure.postgres.unencrypted_events import PlainText
+from orderwright.infrastructure.serialization import codec
 from tests.application.projections.histories import Company, store_events
 from tests.contracts.letters import message
 from tests.infrastructure.postgres.projections.read_side import catch_up
@@ -55,6 +56,7 @@ def seal(database: str, store: PostgresStore, *, batches: int = 1_000) -> int:
     left = iter(range(batches))
     with PlainText(database) as plain:
         run = LegacyDataEncryptor(
+            codec=codec,
             plain=plain,
             letters=letters_of(store),
             safe=safe_of(store),

@@ -10,9 +10,9 @@ import msgspec
 import pytest
 
 from orderwright.application.commands import refunds
-from orderwright.application.doctor import webhooks
 from orderwright.application.ports.webhooks import PaymentStatus, WebhookEvent
 from orderwright.domain.order import HoldReason
+from orderwright.entrypoints.bootstrap.doctor import health_checks
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
@@ -150,7 +150,7 @@ def test_a_dispute_is_named_until_it_is_closed(shop: PaidShop, stripe_account: S
     [dispute] = stripe_account.all("dispute")
     deliver(web, stripe_account)
     assert [
-        (found.state, dispute["id"] in found.why, "o1" in found.why) for found in webhooks.examine(web.runtime)
+        (found.state, dispute["id"] in found.why, "o1" in found.why) for found in health_checks(web.runtime).webhooks()
     ] == [
         ("ok", False, False),
         ("warn", True, True),
@@ -158,7 +158,7 @@ def test_a_dispute_is_named_until_it_is_closed(shop: PaidShop, stripe_account: S
     stripe_account.post(f"disputes/{dispute['id']}", {"evidence[uncategorized_text]": "losing_evidence"})
     deliver(web, stripe_account)
     deliver(web, stripe_account)
-    assert [found.state for found in webhooks.examine(web.runtime)] == ["ok"]
+    assert [found.state for found in health_checks(web.runtime).webhooks()] == ["ok"]
     assert [name for name in shop.names("o1") if name.startswith("Dispute")] == ["Disputed", "DisputeDecided"]
     assert shop.view("o1").payment.taken_back() == price()
 
@@ -185,7 +185,7 @@ def test_events_of_another_installation_change_nothing(stripe_account: StripeAcc
     stripe_account.later(days=4)
     stripe_account.get("refunds")
     deliver(web, stripe_account)
-    assert [found.state for found in webhooks.examine(web.runtime)] == ["ok"]
+    assert [found.state for found in health_checks(web.runtime).webhooks()] == ["ok"]
 
 
 def test_a_mistake_of_ours_in_one_hint_holds_up_no_other(

@@ -5,9 +5,10 @@ from random import Random
 
 import psycopg
 
+from orderwright.application.ports.alerts import DailyStats
 from orderwright.domain.order import OrderClosed, OrderPlaced
 from orderwright.domain.payment import Captured
-from orderwright.infrastructure.postgres.daily_stats import DailyStats, day
+from orderwright.infrastructure.postgres.daily_stats import day
 from tests.application.projections.histories import Company, store_events
 from tests.infrastructure.postgres.projections.read_side import catch_up
 

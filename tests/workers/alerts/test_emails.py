@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from orderwright.application.doctor import Finding
-from orderwright.entrypoints.bootstrap import DailyStats, Waiting
+from orderwright.application.ports.alerts import DailyStats, Waiting
 from orderwright.workers.alerts.disk_usage import disks, judge
 from orderwright.workers.alerts.emails import write
 from orderwright.workers.alerts.rules import saw_all, troubles

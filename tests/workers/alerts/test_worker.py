@@ -10,6 +10,7 @@ import pytest
 from orderwright.application.settings.model import load
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.bootstrap.alert_role import alert_worker, health_scanner
 from orderwright.workers.alerts.scanner import ScanResult
 from orderwright.workers.alerts.worker import AlertWorker
 from tests.contracts.letters import message
@@ -38,7 +39,13 @@ def watching(database: str, box: Postbox, clock: Clock) -> Iterator[AlertWorker]
         "alert_mail": "staff@shop.example",
     }
     with Runtime(load(settings, environment={})[0]) as runtime:
-        yield AlertWorker(runtime, clock=clock)
+        yield AlertWorker(
+            runtime.staff,
+            runtime.coordination.leases,
+            hour=runtime.settings.alert_hour,
+            look=health_scanner(runtime.settings).look,
+            clock=clock,
+        )
 
 
 def turn(watch: AlertWorker, clock: Clock, *, minutes: int) -> None:
@@ -97,7 +104,11 @@ def test_the_role_turns_until_it_is_stopped(database: str) -> None:
 
     settings = {"database_url": database, "mail_service": "smtp://127.0.0.1:1", "mail_from": "a@b.example"}
     with Runtime(load({**settings, "alert_mail": "c@b.example"}, environment={})[0]) as runtime:
-        with running(lambda pulse: AlertWorker(runtime, look=look, pulse=pulse)) as seen:
+        with running(
+            lambda pulse: AlertWorker(
+                runtime.staff, runtime.coordination.leases, hour=runtime.settings.alert_hour, look=look, pulse=pulse
+            )
+        ) as seen:
             await_that(lambda: seen.last() is True)
         assert len(looks) == 1
 
@@ -108,4 +119,4 @@ def test_the_role_turns_until_it_is_stopped(database: str) -> None:
 )
 def test_who_cannot_be_written_to_says_what_to_set(settings: dict[str, str], missing: str) -> None:
     with Runtime(load(settings, environment={})[0]) as runtime, pytest.raises(Misconfigured, match=missing):
-        AlertWorker(runtime)
+        alert_worker(runtime)

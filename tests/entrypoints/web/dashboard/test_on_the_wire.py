@@ -149,7 +149,7 @@ def test_an_error_that_nobody_foresaw_is_a_number_in_the_log(ada: Visitor, monke
     def fail(*_: Any, **__: Any) -> None:
         raise RuntimeError("secret words")
 
-    monkeypatch.setattr("orderwright.entrypoints.bootstrap.read_models.Views.orders", fail)
+    monkeypatch.setattr("orderwright.application.queries.order_list.OrderListQuery.find", fail)
     ada.sign_in()
     answer = ada.ask("GET", "/orders")
     assert answer.status == 500

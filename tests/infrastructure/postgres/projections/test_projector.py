@@ -15,10 +15,10 @@ import pytest
 
 from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS
+from orderwright.application.projections.read_models import OrderFilter
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.projections import PostgresProjector, Stopped, status, verify
 from orderwright.infrastructure.postgres.projections.models import OrderSummaries, StockLevels
-from orderwright.infrastructure.postgres.projections.order_list import OrderFilter
 from orderwright.infrastructure.postgres.projections.queries import ReadModelQueries
 from tests.application.projections.histories import company, store_events
 from tests.infrastructure.postgres.projections.read_side import (

@@ -1,0 +1,125 @@
+"""Read-only ports for health checks, and their result types."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from datetime import datetime
+from typing import Literal, NamedTuple, Protocol
+
+from orderwright.domain.process.runs import RunKey, Step
+
+PoolerStatus = Literal["none", "passed by", "in the way"]
+
+
+class Server(NamedTuple):
+    """The server and the settings that decide whether a commit survives a crash."""
+
+    version: str
+    version_number: int
+    fsync: str
+    synchronous_commit: str
+    full_page_writes: str
+    is_standby: bool
+
+    @property
+    def durability(self) -> dict[str, str]:
+        """Where one of these is `off`, a crash of the server may take back what it had committed."""
+        return {name: getattr(self, name) for name in ("fsync", "synchronous_commit", "full_page_writes")}
+
+
+class Work(NamedTuple):
+    """Job queue counts. `orphans` are running jobs whose worker is gone."""
+
+    due: int
+    later: int
+    running: int
+    dead: int
+    orphans: int
+    oldest_due_s: float
+
+
+class Unplanned(NamedTuple):
+    """Orders that could be planned now. `planned_s`: the age of the newest plan, None if there is none of late.
+
+    `held`: how many a worker has, one of which is `holder`. `long`: those that have waited for a minute, the longest first.
+    """
+
+    orders: int
+    waited_s: float
+    planned_s: float | None
+    held: int
+    holder: str
+    long: list[str]
+
+
+class Strain(NamedTuple):
+    """Server load: open transactions, connections and the fill level of the notification queue."""
+
+    prepared: int
+    oldest_transaction_s: float
+    oldest_pid: int
+    oldest_application: str
+    connections: int
+    max_connections: int
+    notify_queue: float
+
+
+class HeldMoney(NamedTuple):
+    """`until`: when the authorization ends by itself. `refused`: the gateway would not void it."""
+
+    order_id: str
+    until: datetime
+    refused: bool
+
+
+class Checked(NamedTuple):
+    """The health of a separately configured service. `trouble` is the error, or empty if the service works."""
+
+    name: str
+    choice: str
+    trouble: str = ""
+    remark: str = ""
+
+
+class BrokerStatus(Protocol):
+    """Queue depths and connection security of the message broker."""
+
+    def depths(self) -> Mapping[str, int | None]:
+        """Return the number of messages per queue, or None for a missing queue."""
+
+    def unencrypted_hosts(self) -> Sequence[str]: ...
+    def guest_hosts(self) -> Sequence[str]: ...
+
+
+class ServerDiagnosis(Protocol):
+    """The configuration and load of the database server."""
+
+    def server(self) -> Server: ...
+    def strain(self) -> Strain: ...
+    def pgmq(self) -> str: ...
+    def older_processes(self) -> list[str]: ...
+    def is_append_only(self) -> bool: ...
+    def unbound(self) -> dict[str, list[str]]: ...
+
+
+class JobDiagnosis(Protocol):
+    """The job queue and its workers."""
+
+    def work(self, *, resting: Iterable[Step] = ()) -> Work: ...
+    def unplanned(self) -> Unplanned: ...
+    def blocker(self) -> tuple[int, str] | None: ...
+    def holder(self, holder: int) -> str: ...
+    def processes(self) -> list[str]: ...
+    def dead_letters(self) -> int: ...
+
+
+class OrderDiagnosis(Protocol):
+    """Searches for orders, parcels and streams that need attention."""
+
+    def missing(self, keys: Iterable[RunKey]) -> list[RunKey]: ...
+    def unaccounted(self, limit: int) -> list[str]: ...
+    def unpaid(self, limit: int) -> list[str]: ...
+    def silent_parcels(self, limit: int, silence_s: float) -> list[tuple[str, int, str]]: ...
+    def late_picks(self, limit: int) -> list[tuple[str, int, str]]: ...
+    def sent_anyway(self, limit: int, *, newest: int) -> list[tuple[str, int, str]]: ...
+    def held_money(self, limit: int, *, newest: int | None = None) -> list[HeldMoney]: ...
+    def broken_streams(self) -> list[str]: ...
+    def shared_tracking(self) -> dict[str, list[str]]: ...

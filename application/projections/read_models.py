@@ -1,0 +1,149 @@
+"""The port for querying read models, with its filter and row types."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Literal, NamedTuple, Protocol, TypeVar
+
+from orderwright.application.projections.order_summary import OrderSummary
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OrderFilter:
+    """Conditions that a listed order must meet. None matches every order.
+
+    `prefix` (of the order ID) and `article` (a SKU) are encoded IDs. `customers` are pseudonyms. `stuck` selects
+    orders that need an operator.
+    """
+
+    stage: str | None = None
+    payment: str | None = None
+    fulfillment: str | None = None
+    hold: str | None = None
+    prefix: str | None = None
+    stuck: bool = False
+    customers: Sequence[str] | None = None
+    article: str | None = None
+
+
+class ListedOrder(NamedTuple):
+    """An order and the reasons, if any, why it needs an operator."""
+
+    summary: OrderSummary
+    stuck: Sequence[str]
+
+
+@dataclass(frozen=True, slots=True)
+class StockRow:
+    """One SKU at one warehouse."""
+
+    warehouse: str
+    sku: str
+    on_hand: int
+    allocated: int
+    backordered: int
+    available: int
+    received: int
+    shipped: int
+    adjusted: int
+    updated_at: datetime
+
+
+class Rate(NamedTuple):
+    """Accepted orders, closed orders and new dead letters in one minute."""
+
+    minute: datetime
+    accepted: int
+    closed: int
+    died: int
+
+
+class Decision(NamedTuple):
+    """An operator action. `kind` is the event type."""
+
+    at: datetime
+    who: str
+    stream: str
+    kind: str
+
+
+@dataclass(frozen=True, slots=True)
+class Total:
+    """Orders of one status on the payment and fulfillment axes, with one outcome ("" while open), in one currency."""
+
+    payment: str
+    fulfillment: str
+    outcome: str
+    currency: str
+    orders: int
+    total: int
+    authorized: int
+    captured: int
+    voided: int
+    refunded: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProjectionStatus:
+    """`position` is that of the last of its partitions; `lag_events` counts positions, holes of rollbacks included.
+
+    `lag_s` is the age of the oldest event not applied. While the number of partitions is to become `wanted`, none goes beyond `barrier`.
+    """
+
+    name: str
+    position: int
+    head: int
+    lag_events: int
+    lag_s: float
+    state: Literal["running", "stopped", "rebuilding", "repartitioning"]
+    reason: str
+    rebuilds: int
+    partitions: int
+    wanted: int | None
+    barrier: int | None
+    positions: Sequence[int]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Difference:
+    """A row that exists only in the table (`stored`) or only in a replay of the events (`folded`)."""
+
+    projection: str
+    table: str
+    side: Literal["stored", "folded", "unreadable"]
+    row: dict[str, Any]
+
+
+class ReadModels(Protocol):
+    """Queries on one database server. IDs are encoded in both arguments and results."""
+
+    def page(
+        self, wanted: OrderFilter, *, limit: int, before: int | None = None, stalled: bool = False
+    ) -> list[ListedOrder]: ...
+    def get_order(self, order_id: str) -> OrderSummary | None: ...
+    def stock(
+        self,
+        *,
+        sku: str | None = None,
+        warehouse: str | None = None,
+        after: tuple[str, str] | None = None,
+        limit: int = 1000,
+    ) -> list[StockRow]: ...
+    def picking(
+        self, *, warehouse: str | None = None, after: tuple[int, int] = (0, 0), limit: int = 100
+    ) -> list[tuple[str, int, int]]: ...
+    def rates(self, minutes: int) -> list[Rate]: ...
+    def decisions(self, limit: int) -> list[Decision]: ...
+    def counts(self) -> dict[str, int]: ...
+    def totals(self) -> list[Total]: ...
+
+
+class ReadModelRouter(Protocol):
+    """Chooses between the primary and a replica."""
+
+    def on_primary(self) -> ReadModels: ...
+
+    def ask(self, question: Callable[[ReadModels], T], *, models: Sequence[str], at_least: int = 0) -> T:
+        """Run a query, on the replica if it is current, once `models` have reached position `at_least`."""

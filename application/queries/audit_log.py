@@ -1,0 +1,61 @@
+"""The audit log: what operators did to orders, stock, dead letters, breakers and settings."""
+
+from dataclasses import dataclass
+from datetime import datetime
+from typing import NamedTuple
+
+from orderwright.application.breakers.control import BreakerControl
+from orderwright.application.projections.read_models import Decision, ReadModels
+from orderwright.application.settings.editor import SettingsEditor, told
+from orderwright.domain.keys import decode_id
+
+SETTINGS_LIMIT = 50
+
+
+class AuditEntry(NamedTuple):
+    """An operator action, with the type (`order`, `stock`, `letter`) and ID of its subject."""
+
+    decision: Decision
+    subject_type: str
+    subject_id: str
+
+
+class ConfigChange(NamedTuple):
+    """An operator's change to a breaker or a live setting."""
+
+    at: datetime
+    who: str
+    what: str
+    why: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AuditLogQuery:
+    """Both lists are newest first."""
+
+    models: ReadModels
+    breakers: BreakerControl
+    settings: SettingsEditor
+
+    def actions(self, limit: int) -> list[AuditEntry]:
+        return [AuditEntry(decision, *_subject(decision.stream)) for decision in self.models.decisions(limit)]
+
+    def config_changes(self, limit: int) -> list[ConfigChange]:
+        """Return the operator changes among the last `limit` breaker transitions, and the latest settings changes."""
+        breakers = [
+            ConfigChange(one.at, one.who, f"{one.dependency}: {one.before} to {one.after}", one.why)
+            for one in self.breakers.history(None, limit)
+            if one.who
+        ]
+        settings = [
+            ConfigChange(change.at, change.who, told(differences), change.why)
+            for change, differences in self.settings.history(min(limit, SETTINGS_LIMIT))
+        ]
+        return sorted([*breakers, *settings], reverse=True)
+
+
+def _subject(stream: str) -> tuple[str, str]:
+    kind, _, name = stream.partition("-")
+    if kind == "fulfillment":
+        name = name.rpartition("+")[0]
+    return ("order" if kind in {"payment", "process", "fulfillment"} else kind), decode_id(name)

@@ -1,0 +1,77 @@
+"""One dead letter, with its history and the ways to resolve it."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Literal, NamedTuple
+
+from orderwright.application.dead_letters import DeadLetterManager
+from orderwright.application.dead_letters.dry_run import DryRunResult
+from orderwright.application.engine.order_runner import view_of
+from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState
+from orderwright.application.ports.encryption import Decryptor
+from orderwright.application.queries.event_view import REDACTED
+from orderwright.domain.errors import Poison
+from orderwright.domain.process.steps import can_conclude
+from orderwright.domain.process.steps.manual_resolution import refused_refund
+
+Resolution = Literal["unknown_outcome", "refused_refund"]
+
+
+class HistoryEntry(NamedTuple):
+    at: datetime
+    type: str
+    by: str
+    note: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeadLetterDetail:
+    """`retry` is what a retry would do. `resolution` is set if an operator can resolve the dead letter manually."""
+
+    record: DeadLetterRecord
+    retry: DryRunResult
+    history: Sequence[HistoryEntry]
+    advice: str
+    resolution: Resolution | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeadLetterQuery:
+    manager: DeadLetterManager
+    keys: Callable[[], Decryptor]
+
+    def get(self, letter_id: int, *, personal_data: bool = False) -> DeadLetterDetail:
+        """Raises `CommandRefused` if it does not exist.
+
+        `personal_data` applies to the history. `record` is complete, so the caller decides whether to show its body.
+        """
+        record = self.manager.letter(letter_id)
+        [retry] = self.manager.foresee([letter_id])
+        events = self.manager.history(record)
+        keys = self.keys() if personal_data and events else REDACTED
+        history = [
+            HistoryEntry(one.recorded_at, type(one.event).__name__, one.event.by, keys.text(one.event.note))
+            for one in events
+        ]
+        return DeadLetterDetail(
+            record=record,
+            retry=retry,
+            history=history,
+            advice=self.manager.advice(record),
+            resolution=self._resolution(record),
+        )
+
+    def _resolution(self, record: DeadLetterRecord) -> Resolution | None:
+        run = record.run
+        if run is None or record.state not in {DeadLetterState.OPEN, DeadLetterState.DISCARDED}:
+            return None
+        try:
+            view = view_of(run.order_id, self.manager.store.read_orders([run.order_id]))
+        except Poison:  # the advice already reports an unreadable order
+            return None
+        if view.order.placed is None:
+            return None
+        if refused_refund(view, run):
+            return "refused_refund"
+        return "unknown_outcome" if can_conclude(view, run) else None

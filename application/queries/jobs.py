@@ -1,0 +1,32 @@
+"""The job queue, and the orders that are missing from it."""
+
+from dataclasses import dataclass, replace
+from typing import Protocol
+
+from orderwright.application.engine.job_queue_repair import Progress, StuckOrder, audit
+from orderwright.application.ports.diagnosis import JobDiagnosis, OrderDiagnosis, Work
+from orderwright.application.ports.store import QueryStore
+from orderwright.domain.keys import decode_id
+from orderwright.domain.process import Policy
+from orderwright.domain.process.runs import RunRow
+
+
+class _Diagnosis(JobDiagnosis, OrderDiagnosis, Protocol): ...
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class JobQuery:
+    store: QueryStore
+    diagnosis: _Diagnosis
+    policy: Policy
+
+    def find(self, *, order_id: str | None = None, state: str | None = None) -> list[RunRow]:
+        return [run for run in self.store.runs(order_id) if state in (None, run.state)]
+
+    def counts(self) -> Work:
+        return self.diagnosis.work()
+
+    def stuck_orders(self, on_progress: Progress) -> list[StuckOrder]:
+        """Return the open orders that no job will advance. Reads every event."""
+        found = audit(self.store, self.policy, self.diagnosis.missing, on_progress=on_progress)
+        return [replace(order, order_id=decode_id(order.order_id)) for order in found]

@@ -1,0 +1,120 @@
+"""One order with its status and events. It is read from the event store, so it never lags."""
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from orderwright.application.breakers.control import BreakerControl
+from orderwright.application.doctor.planning import Stall
+from orderwright.application.engine.order_runner import view_of
+from orderwright.application.ports.diagnosis import JobDiagnosis
+from orderwright.application.ports.encryption import Decryptor, KeyStore
+from orderwright.application.ports.store import QueryStore, Reader, RecordedEvent
+from orderwright.application.projections.order_summary import OrderSummary, fold_order
+from orderwright.application.projections.order_timeline import words
+from orderwright.application.queries.event_view import redacted, shown
+from orderwright.application.queries.order_status import BlockingReason, why
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.keys import decode_id
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.runs import RunRow, Step
+from orderwright.domain.process.steps.definitions import DEPENDENCY
+from orderwright.domain.process.steps.unpaid_parcels import unpaid
+from orderwright.domain.values import OrderLine
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OrderEvent:
+    """A stored event with a one-line `summary` and its decrypted or redacted `data`."""
+
+    recorded: RecordedEvent
+    stream: str
+    type: str
+    summary: str
+    data: Mapping[str, Any]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OrderDetail:
+    """`unpaid` lists parcels that shipped without payment. `stall` is set if a planning stall affects this order."""
+
+    summary: OrderSummary
+    view: OrderView
+    lines: Sequence[OrderLine]
+    events: Sequence[OrderEvent]
+    runs: Sequence[RunRow]
+    unpaid: Sequence[int]
+    stall: Stall | None
+    status: BlockingReason
+
+    @property
+    def person(self) -> Mapping[str, Any] | str:
+        """The latest personal data, or a placeholder if it is redacted or erased."""
+        versions: list[Mapping[str, Any] | str] = [
+            event.data["person"] for event in self.events if "person" in event.data
+        ]
+        return versions[-1]
+
+    @property
+    def notes(self) -> list[OrderEvent]:
+        """The events after placement that carry a note."""
+        return [event for event in self.events[1:] if event.data.get("note")]
+
+
+def order_events(store: Reader, order_id: str) -> Sequence[RecordedEvent]:
+    """Return all events of an order. Raises `CommandRefused` if it does not exist."""
+    events = store.read_orders([order_id])
+    if not events:
+        raise CommandRefused(f"there is no order {decode_id(order_id)}")
+    return events
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OrderDetailQuery:
+    store: QueryStore
+    diagnosis: JobDiagnosis
+    keys: Callable[[], KeyStore]
+    breakers: Callable[[], BreakerControl]
+    stall: Callable[[], Stall | None]
+
+    def get(self, order_id: str, *, personal_data: bool = False) -> OrderDetail:
+        """Raises `CommandRefused` if the order does not exist. The shop's customer ID is included even when redacted."""
+        events, keys = order_events(self.store, order_id), self.keys()
+        summary, view, runs = fold_order(events), view_of(order_id, events), self.store.runs(order_id)
+        summary.order_id = decode_id(summary.order_id)
+        summary.customer_id = keys.names([summary.customer_id]).get(summary.customer_id, summary.customer_id)
+        owed = unpaid(view) if summary.outcome is None else []
+        stall = self.stall() if any(run.key.step is Step.ALLOCATE for run in runs) else None
+        if stall and order_id not in stall.orders:
+            stall = None
+        return OrderDetail(
+            summary=summary,
+            view=view,
+            lines=events[0].event.lines,
+            events=[_event(event, keys if personal_data else None) for event in events],
+            runs=runs,
+            unpaid=owed,
+            stall=stall,
+            status=self._status(summary, runs, stall, is_unpaid=bool(owed)),
+        )
+
+    def _status(
+        self, summary: OrderSummary, runs: Sequence[RunRow], stall: Stall | None, *, is_unpaid: bool
+    ) -> BlockingReason:
+        services = {run.parked_on or DEPENDENCY.get(run.key.step, "") for run in runs if run.state == "ready"} - {""}
+        breakers = {one.dependency: one for one in self.breakers().view(services)} if services else {}
+        holder = next((run.holder for run in runs if run.state == "running" and run.holder), None)
+        worker = self.diagnosis.holder(holder) if holder else ""
+        stalled = stall.why if stall else ""
+        return why(summary, runs, breakers, now=self.store.now(), holder=worker, stalled=stalled, unpaid=is_unpaid)
+
+
+def _event(recorded: RecordedEvent, keys: Decryptor | None) -> OrderEvent:
+    event = recorded.event
+    return OrderEvent(
+        recorded=recorded,
+        stream=decode_id(recorded.stream),
+        type=type(event).__name__,
+        summary=words(event),
+        data=redacted(event) if keys is None else shown(event, keys),
+    )

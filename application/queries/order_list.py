@@ -1,0 +1,70 @@
+"""Order lists and totals, from the read models."""
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+
+from orderwright.application.doctor.planning import Stall
+from orderwright.application.ports.diagnosis import OrderDiagnosis
+from orderwright.application.ports.encryption import KeyStore
+from orderwright.application.projections.read_models import ListedOrder, OrderFilter, ReadModelRouter, ReadModels, Total
+from orderwright.domain.keys import decode_id
+
+PAGE = 500
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OrderListQuery:
+    """`keys` shows placeholders to a database login without access to customer keys; `search_keys` raises instead."""
+
+    models: ReadModelRouter
+    diagnosis: OrderDiagnosis
+    keys: Callable[[], KeyStore]
+    search_keys: Callable[[], KeyStore]
+    stall: Callable[[], Stall | None]
+
+    def find(
+        self,
+        wanted: OrderFilter,
+        *,
+        limit: int = 50,
+        before: int | None = None,
+        at_least: int = 0,
+        personal_data: bool = False,
+    ) -> Iterator[ListedOrder]:
+        """Yield matching orders, newest first.
+
+        `before` is a cursor: the `placed_position` of the last order seen. `at_least` is an event position that the
+        read models must have reached. `personal_data` replaces pseudonyms with the shop's customer IDs.
+        """
+        stalled = self.stall() is not None
+
+        def next_page(models: ReadModels) -> list[ListedOrder]:
+            return models.page(wanted, limit=min(limit, PAGE), before=before, stalled=stalled)
+
+        needed = ["order_summary", "overview"] if wanted.article else ["order_summary"]
+        while limit:
+            page = self.models.ask(next_page, models=needed, at_least=at_least)
+            names = self.keys().names([order.summary.customer_id for order in page]) if personal_data and page else {}
+            for order in page:
+                row = order.summary
+                row.order_id, row.customer_id = decode_id(row.order_id), names.get(row.customer_id, row.customer_id)
+                yield order
+            if len(page) < PAGE:
+                return
+            limit -= len(page)
+            before = page[-1].summary.placed_position
+
+    def customers_by_email(self, email: str) -> list[str]:
+        """Return the pseudonyms that used this address, for `OrderFilter.customers`."""
+        return self.search_keys().owners_by_email(email)
+
+    def counts(self) -> dict[str, int]:
+        """Return the number of orders in each stage."""
+        return self.models.on_primary().counts()
+
+    def totals(self) -> list[Total]:
+        return self.models.on_primary().totals()
+
+    def any_unpaid(self) -> bool:
+        """Return whether any order has a parcel that shipped without payment."""
+        return bool(self.diagnosis.unpaid(1))

@@ -1,0 +1,29 @@
+"""Compare the events with the payment gateway's records and with a stock count."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+
+from orderwright.application.ports.store import QueryStore
+from orderwright.application.reconcile.event_pages import Progress
+from orderwright.application.reconcile.payment_export import Export
+from orderwright.application.reconcile.payments import Money
+from orderwright.application.reconcile.stock import compare_goods
+from orderwright.domain.reconciliation.exported_payments import ExportedPayment
+from orderwright.domain.reconciliation.ledgers import Difference, Movement
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ReconciliationQuery:
+    """The payment comparisons stream their differences from `compare()`; their totals are complete afterwards."""
+
+    store: QueryStore
+
+    def statement(self, pages: Iterator[Sequence[Movement]], grace: timedelta, on_progress: Progress) -> Money:
+        return Money(self.store, pages, patience=grace, on_progress=on_progress)
+
+    def export(self, payments: Iterator[ExportedPayment], on_progress: Progress) -> Export:
+        return Export(self.store, payments, on_progress=on_progress)
+
+    def stock(self, counted: Mapping[str, int] | None, on_progress: Progress) -> Iterator[Difference]:
+        return compare_goods(self.store, counted, on_progress=on_progress)

@@ -1,0 +1,34 @@
+"""Stock levels by warehouse and SKU."""
+
+from dataclasses import dataclass, replace
+
+from orderwright.application.projections.read_models import ReadModelRouter, ReadModels, StockRow
+from orderwright.domain.keys import decode_id
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StockQuery:
+    models: ReadModelRouter
+
+    def levels(
+        self,
+        *,
+        sku: str | None = None,
+        warehouse: str | None = None,
+        after: tuple[str, str] | None = None,
+        limit: int = 100_000,
+        at_least: int | None = None,
+    ) -> list[StockRow]:
+        """Return the rows that follow the cursor `after` (warehouse, SKU).
+
+        Reads the primary, unless `at_least` allows a replica that has reached that event position.
+        """
+
+        def read(models: ReadModels) -> list[StockRow]:
+            return models.stock(sku=sku, warehouse=warehouse, after=after, limit=limit)
+
+        if at_least is None:
+            rows = read(self.models.on_primary())
+        else:
+            rows = self.models.ask(read, models=["stock_levels"], at_least=at_least)
+        return [replace(row, sku=decode_id(row.sku)) for row in rows]

@@ -1,0 +1,34 @@
+"""Build the alert worker and its health scanner."""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from orderwright.application.settings.model import Settings
+from orderwright.application.support.health import HeartbeatPort
+from orderwright.entrypoints.bootstrap.doctor import health_checks
+from orderwright.entrypoints.bootstrap.runtime import Runtime
+from orderwright.workers.alerts.scanner import HealthScanner, ScanTarget
+from orderwright.workers.alerts.worker import AlertWorker
+
+
+def health_scanner(settings: Settings) -> HealthScanner:
+    """Build a scanner that opens new connections for each scan."""
+
+    @contextmanager
+    def connect() -> Iterator[ScanTarget]:
+        with Runtime(settings) as runtime:
+            yield ScanTarget(health_checks(runtime), runtime.staff.server_folder)
+
+    return HealthScanner(connect, settings.data_dir)
+
+
+def alert_worker(runtime: Runtime, pulse: HeartbeatPort | None = None) -> AlertWorker:
+    """Raises `Misconfigured` if no recipient or mail server is set."""
+    settings = runtime.settings
+    return AlertWorker(
+        runtime.staff,
+        runtime.coordination.leases,
+        hour=settings.alert_hour,
+        look=health_scanner(settings).look,
+        pulse=pulse,
+    )

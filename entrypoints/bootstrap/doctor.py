@@ -1,0 +1,75 @@
+"""Bind each health check to its adapters."""
+
+from collections.abc import Callable, Iterator
+
+from orderwright.application.doctor import (
+    Checks,
+    coordination,
+    encryption,
+    full_scan,
+    guarantees,
+    installation,
+    job_queue,
+    live_settings,
+    orders,
+    planning,
+    read_models,
+    webhooks,
+)
+from orderwright.application.doctor.findings import Finding
+from orderwright.entrypoints.bootstrap.runtime import Runtime
+from orderwright.entrypoints.bootstrap.storage import Storage
+
+
+def health_checks(
+    runtime: Runtime,
+    *,
+    verify_all: bool = False,
+    on_progress: Callable[[int, int], object] = lambda _done, _total: None,
+) -> Checks:
+    """Build the checks. Each connects only when it runs, so that a connection error becomes its finding."""
+    settings, storage = runtime.settings, runtime.storage
+    embedded = settings.database_url is None
+    return Checks(
+        verify_all=verify_all,
+        services=lambda: installation.services(runtime.gateway, settings.gateway_url),
+        etcd=lambda: coordination.examine(runtime.coordination.cluster()),
+        database=lambda: installation.database(storage.diagnosis(), storage.pooler, embedded=embedded),
+        migrations=lambda: installation.migrations(storage.migrations().check(), storage.diagnosis()),
+        broker=lambda: installation.broker(
+            runtime.broker_admin, settings.broker_url.get_secret_value().partition(":")[0]
+        ),
+        etcd_epochs=lambda: coordination.epochs(runtime.coordination.epochs_going()),
+        settings=lambda: live_settings.examine(runtime.live, uses_etcd=settings.coordination_url is not None),
+        replica=lambda: installation.replica(lambda: storage.read_models().lag(), settings.replica_lag_s),
+        projections=lambda: installation.projections(storage.projections().status()),
+        order_rows=lambda: [
+            read_models.examine(storage.store(), storage.read_models().on_primary(), storage.projections().status())
+        ],
+        job_queue=lambda: job_queue.examine(storage.diagnosis(), runtime.breaking.control(), runtime.live.in_force),
+        planning=lambda: planning.examine(storage.diagnosis(), runtime.live.in_force),
+        encryption=lambda: _encryption(storage, embedded=embedded),
+        guarantees=lambda: guarantees.examine(storage.diagnosis(), embedded=embedded),
+        webhooks=lambda: webhooks.examine(runtime.hints.kept()),
+        orders=lambda: orders.examine(
+            storage.store(),
+            storage.diagnosis(),
+            runtime.policy(),
+            silence_s=settings.parcel_silence_s,
+            verify_all=verify_all,
+        ),
+        audit=lambda: orders.audit_all(storage.store(), storage.diagnosis(), runtime.policy(), on_progress),
+        full_scan=lambda: full_scan.examine(
+            storage.store(),
+            storage.store().stock,
+            storage.diagnosis(),
+            lambda: storage.projections().verify(on_progress=on_progress),
+            on_progress,
+        ),
+    )
+
+
+def _encryption(storage: Storage, *, embedded: bool) -> Iterator[Finding]:
+    yield from encryption.plain_text(found=storage.diagnosis().has_plain_text())
+    keys = storage.unchecked_safe()
+    yield from encryption.examine(keys.masters, storage.person_keys(), keys.check, embedded=embedded)

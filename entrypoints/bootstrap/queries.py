@@ -1,0 +1,150 @@
+"""Bind the read use cases to their adapters."""
+
+from collections.abc import Callable, Iterable
+from datetime import datetime
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from orderwright.application.ports.store import Reader
+from orderwright.application.settings.model import Settings
+from orderwright.application.support.ttl_cache import TtlCache
+from orderwright.entrypoints.bootstrap.breakers import BreakerFactory
+from orderwright.entrypoints.bootstrap.live_settings import LiveSettings
+from orderwright.entrypoints.bootstrap.role_config import policy
+from orderwright.entrypoints.bootstrap.storage import Storage
+
+if TYPE_CHECKING:
+    from orderwright.application.dead_letters import DeadLetterManager
+    from orderwright.application.doctor.planning import Stall
+    from orderwright.application.projections.read_models import ProjectionStatus
+    from orderwright.application.queries.audit_log import AuditLogQuery
+    from orderwright.application.queries.dead_letter_detail import DeadLetterQuery
+    from orderwright.application.queries.jobs import JobQuery
+    from orderwright.application.queries.order_detail import OrderDetailQuery
+    from orderwright.application.queries.order_list import OrderListQuery
+    from orderwright.application.queries.pick_list import PickListQuery
+    from orderwright.application.queries.pipeline import PipelineQuery
+    from orderwright.application.queries.reconciliation import ReconciliationQuery
+    from orderwright.application.queries.stock import StockQuery
+
+STALL_TTL_S = 10.0
+
+
+class Queries:
+    """Imports and connects each query on first use, so that a CLI command loads only what it needs."""
+
+    def __init__(
+        self,
+        settings: Settings,
+        storage: Storage,
+        live: LiveSettings,
+        breakers: BreakerFactory,
+        dead_letters: Callable[[], "DeadLetterManager"],
+    ) -> None:
+        self._settings = settings
+        self._storage = storage
+        self._live = live
+        self._breakers = breakers
+        self._dead_letters = dead_letters
+        self._stall = TtlCache(STALL_TTL_S, self._find_stall)
+
+    @cached_property
+    def order_detail(self) -> "OrderDetailQuery":
+        from orderwright.application.queries.order_detail import OrderDetailQuery
+
+        return OrderDetailQuery(
+            store=self._storage.store(),
+            diagnosis=self._storage.diagnosis(),
+            keys=self._storage.readers_safe,
+            breakers=self._breakers.control,
+            stall=self._stall,
+        )
+
+    @cached_property
+    def orders(self) -> "OrderListQuery":
+        from orderwright.application.queries.order_list import OrderListQuery
+
+        return OrderListQuery(
+            models=self._storage.read_models(),
+            diagnosis=self._storage.diagnosis(),
+            keys=self._storage.readers_safe,
+            search_keys=self._storage.safe,
+            stall=self._stall,
+        )
+
+    @cached_property
+    def stock(self) -> "StockQuery":
+        from orderwright.application.queries.stock import StockQuery
+
+        return StockQuery(models=self._storage.read_models())
+
+    @cached_property
+    def pick_list(self) -> "PickListQuery":
+        from orderwright.application.queries.pick_list import PickListQuery
+
+        return PickListQuery(
+            store=self._storage.store(),
+            models=self._storage.read_models().on_primary(),
+            keys=self._storage.readers_safe,
+        )
+
+    @cached_property
+    def jobs(self) -> "JobQuery":
+        from orderwright.application.queries.jobs import JobQuery
+
+        return JobQuery(store=self._storage.store(), diagnosis=self._storage.diagnosis(), policy=policy(self._settings))
+
+    @cached_property
+    def pipeline(self) -> "PipelineQuery":
+        from orderwright.application.queries.pipeline import PipelineQuery
+
+        return PipelineQuery(
+            store=self._storage.store(),
+            models=self._storage.read_models().on_primary(),
+            dead_letters=self._storage.letters(),
+            breakers=self._breakers.control().view,
+            projections=self.projection_status,
+            stall=self._stall,
+        )
+
+    @cached_property
+    def audit_log(self) -> "AuditLogQuery":
+        from orderwright.application.queries.audit_log import AuditLogQuery
+
+        return AuditLogQuery(
+            models=self._storage.read_models().on_primary(),
+            breakers=self._breakers.control(),
+            settings=self._live.changes(),
+        )
+
+    @cached_property
+    def dead_letter(self) -> "DeadLetterQuery":
+        from orderwright.application.queries.dead_letter_detail import DeadLetterQuery
+
+        return DeadLetterQuery(manager=self._dead_letters(), keys=self._storage.readers_safe)
+
+    @cached_property
+    def reconciliation(self) -> "ReconciliationQuery":
+        from orderwright.application.queries.reconciliation import ReconciliationQuery
+
+        return ReconciliationQuery(store=self._storage.store())
+
+    @property
+    def event_log(self) -> Reader:
+        """Read-only access to the events."""
+        return self._storage.store()
+
+    def event_count(self) -> int:
+        return self._storage.diagnosis().events()[0]
+
+    def now(self) -> datetime:
+        """Return the database's time."""
+        return self._storage.store().now()
+
+    def projection_status(self, names: Iterable[str] | None = None) -> "list[ProjectionStatus]":
+        return self._storage.projections().status(names)
+
+    def _find_stall(self) -> "Stall | None":
+        from orderwright.application.doctor.planning import stall
+
+        return stall(self._storage.diagnosis(), self._live.in_force)

@@ -1,0 +1,6 @@
+"""The service simulator, for the CLI. Requires the `simulator` extra."""
+
+from orderwright.infrastructure.simulator import Behaviour, SimulatorConfig, serve
+from orderwright.infrastructure.simulator.ledger import LedgerInUse
+
+__all__ = ["Behaviour", "LedgerInUse", "SimulatorConfig", "serve"]
