@@ -1,18 +1,16 @@
-"""Which of several servers may be written to, and how a server is known that has been passed over.
+"""PostgreSQL failover: connect to the current primary and detect a stale one.
 
-A DSN may name several hosts. libpq takes the first that takes writes (`target_session_attrs=read-write`, unless the DSN says otherwise),
-so a fleet follows a promoted replica by itself. It believes what it is told at the login, and a pooler (pgbouncer) tells what it heard at
-its own first login, whatever has become of that server: so `connect` asks the server itself.
+A DSN may list several hosts. libpq picks the first writable one (`target_session_attrs=read-write` unless overridden),
+so processes follow a promoted replica automatically. libpq trusts the status reported at login, but PgBouncer replays
+the status from its own first login, so `connect` also queries the server. The last host that responded is tried first,
+to avoid waiting for an unresponsive one on every connection.
 
-That leaves the former primary, which was only frozen or cut off and knows of nothing: it takes writes, and they will be thrown away. Every
-promotion begins a new timeline, so we remember the newest that was seen behind the hosts of a DSN. A clone has the system's identifier as
-well, and timelines of its own; it lives elsewhere.
+A former primary that was paused or partitioned still accepts writes, which will be lost. Every promotion starts a new
+timeline, so each process remembers the newest timeline it has seen and rejects new and existing connections to older
+ones with `StalePrimary`. Timelines are tracked per group of hosts, because a clone has the same system identifier.
 
-    a connection to an older timeline is refused (`StalePrimary`), and one that was open before is not used any more (`is_passed_over`)
-    the host that answered last is asked first, so a silent one before it in the DSN does not cost every connection its time-out
-
-It protects whoever has met the new primary once. Who meets the old one only cannot know: that takes an old primary that is switched off for
-certain, or synchronous replication, without which it cannot finish a commit. See docs/operations/postgres.md.
+This protects only processes that have connected to the new primary. To protect the others, shut the old primary down
+reliably or use synchronous replication, which prevents it from committing. See docs/operations/postgres.md.
 """
 
 import re
@@ -31,50 +29,54 @@ from orderwright.application.support.secret_files import current
 Connection = psycopg.Connection[Any]
 
 WRITABLE = "read-write"
-ASK_S = 3.0
+CHECK_TIMEOUT_S = 3.0
 _IS_READ_ONLY = {
     "read-write": "SELECT current_setting('transaction_read_only') = 'on'",
     "primary": "SELECT pg_is_in_recovery()",
 }
-_REFUSED = re.compile(
-    "read-only|hot.standby", re.IGNORECASE
-)  # libpq: "session is read-only", "server is in hot standby mode"
-_HISTORY = """SELECT (SELECT system_identifier FROM pg_control_system()),
+# libpq reports "session is read-only" or "server is in hot standby mode".
+_READ_ONLY_ERROR = re.compile("read-only|hot.standby", re.IGNORECASE)
+_TIMELINE_QUERY = """SELECT (SELECT system_identifier FROM pg_control_system()),
     ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint"""
-_UNTOLD = (pg.InsufficientPrivilege, pg.UndefinedFunction, pg.FeatureNotSupported, pg.ObjectNotInPrerequisiteState)
+_TIMELINE_ERRORS = (
+    pg.InsufficientPrivilege,
+    pg.UndefinedFunction,
+    pg.FeatureNotSupported,
+    pg.ObjectNotInPrerequisiteState,
+)
 
 Host = tuple[str, str]
 
 
 class StalePrimary(psycopg.OperationalError):
-    """The server was the primary once; another has been promoted since."""
+    """The server is a former primary; another server has been promoted."""
 
 
 class ReadOnly(psycopg.OperationalError):
-    """None of the servers takes writes."""
+    """None of the servers accepts writes."""
 
 
 class _Memory:
-    """What this process has seen. Only ever grows, so a race can lose nothing that matters."""
+    """Timelines and host groups observed by this process. They only grow, so races are harmless."""
 
     def __init__(self) -> None:
         self.lock = threading.Lock()
         self.timelines: dict[tuple[int, Host], int] = {}
-        self.others: dict[Host, frozenset[Host]] = {}
-        self.answered: dict[tuple[Host, ...], Host] = {}
+        self.groups: dict[Host, frozenset[Host]] = {}
+        self.last_connected: dict[tuple[Host, ...], Host] = {}
 
     def unite(self, hosts: Collection[Host]) -> frozenset[Host]:
-        """All hosts that lead to the same database as these, as far as we know."""
+        """Record that these hosts serve the same database, and return all hosts known to serve it."""
         with self.lock:
-            united = frozenset(hosts).union(*(self.others.get(host, ()) for host in hosts))
-            self.others |= dict.fromkeys(united, united)
-            return united
+            group = frozenset(hosts).union(*(self.groups.get(host, ()) for host in hosts))
+            self.groups |= dict.fromkeys(group, group)
+            return group
 
     def newest(self, system: int, hosts: Collection[Host]) -> int:
         return max(self.timelines.get((system, host), 0) for host in hosts)
 
     def observe(self, system: int, timeline: int, hosts: Collection[Host]) -> bool:
-        """False if the timeline is an old one."""
+        """Record a timeline. Return False if a newer one is known."""
         with self.lock:
             newest = max(timeline, self.newest(system, hosts))
             self.timelines |= dict.fromkeys(((system, host) for host in hosts), newest)
@@ -85,38 +87,38 @@ _memory = _Memory()
 
 
 class Primary(psycopg.Connection[Any]):
-    """A connection to the first server that takes writes, if the address asks for one; by its own word, not by that of a pooler."""
+    """A connection that verifies by query that its server is writable, if the DSN requires that."""
 
     @classmethod
     def connect(cls, conninfo: str = "", **options: Any) -> Self:  # noqa: ANN401 - psycopg's own
-        question = _IS_READ_ONLY.get(str(conninfo_to_dict(conninfo).get("target_session_attrs")))
-        if question is None:
+        query = _IS_READ_ONLY.get(str(conninfo_to_dict(conninfo).get("target_session_attrs")))
+        if query is None:
             return super().connect(conninfo, **options)
         try:
             connection = super().connect(conninfo, **options)
         except psycopg.OperationalError as error:
-            if _REFUSED.search(str(error)) is None:
+            if _READ_ONLY_ERROR.search(str(error)) is None:
                 raise
         else:
-            if connection._takes_writes(question):  # noqa: SLF001 - of this class
+            if connection._is_writable(query):  # noqa: SLF001 - of this class
                 return connection
-        return cls._ask_each(conninfo, question, options)
+        return cls._try_each_host(conninfo, query, options)
 
     @classmethod
-    def _ask_each(cls, conninfo: str, question: str, options: Mapping[str, Any]) -> Self:
-        """Whatever was said at the login."""
-        for address in _one_by_one(conninfo):
+    def _try_each_host(cls, conninfo: str, query: str, options: Mapping[str, Any]) -> Self:
+        """Connect to each host in turn and query it, ignoring the status reported at login."""
+        for address in _single_host_dsns(conninfo):
             with suppress(psycopg.OperationalError):
                 connection = super().connect(address, **options)
-                if connection._takes_writes(question):  # noqa: SLF001 - of this class
+                if connection._is_writable(query):  # noqa: SLF001 - of this class
                     return connection
-        raise ReadOnly("no server takes writes")
+        raise ReadOnly("no server accepts writes")
 
-    def _takes_writes(self, question: str) -> bool:
-        """If not, the connection is closed."""
+    def _is_writable(self, query: str) -> bool:
+        """Return whether the server accepts writes. Close the connection if it does not."""
         try:
-            with watchdog.limit(self.fileno(), ASK_S):
-                [(is_read_only,)] = self.execute(question.encode())
+            with watchdog.limit(self.fileno(), CHECK_TIMEOUT_S):
+                [(is_read_only,)] = self.execute(query.encode())
         except BaseException:
             self.close()
             raise
@@ -126,79 +128,79 @@ class Primary(psycopg.Connection[Any]):
 
 
 def address(dsn: str, defaults: Mapping[str, str], *, writable: bool = True) -> str:
-    """The DSN to connect with now: from its file if it has one, the host that answered last first, `defaults` where it says nothing."""
-    asked = {"target_session_attrs": WRITABLE} if writable else {}
-    given = _given(current(dsn))
-    return make_conninfo("", **{**defaults, **asked, **_ordered(given)})
+    """Build the DSN for a new connection: re-read its file, put the last working host first and apply `defaults`."""
+    session_attrs = {"target_session_attrs": WRITABLE} if writable else {}
+    params = _parse_dsn(current(dsn))
+    return make_conninfo("", **{**defaults, **session_attrs, **_prefer_last_host(params)})
 
 
 def greet(connection: Connection, dsn: str) -> None:
-    """Remember who answered. Raises `StalePrimary` if somebody else has been promoted since; says nothing where the server tells nothing."""
+    """Record a new connection's host and, if readable, its timeline. Raises `StalePrimary` for an old timeline."""
     history: tuple[int, int] | None = None
-    with suppress(*_UNTOLD):
-        history = connection.execute(_HISTORY).fetchone()
+    with suppress(*_TIMELINE_ERRORS):
+        history = connection.execute(_TIMELINE_QUERY).fetchone()
     connection.__dict__["history"] = history
-    hosts = _hosts(_given(dsn))
-    connection.__dict__["places"] = places = _memory.unite(_places(hosts))
-    if history is not None and not _memory.observe(*history, places):
+    hosts = _hosts(_parse_dsn(dsn))
+    connection.__dict__["places"] = group = _memory.unite(_with_default_port(hosts))
+    if history is not None and not _memory.observe(*history, group):
         connection.close()
-        raise StalePrimary(f"timeline {history[1]} is over: another server was promoted")
+        raise StalePrimary(f"timeline {history[1]} is stale: another server was promoted")
     if len(hosts) > 1:
-        _memory.answered[tuple(sorted(hosts))] = (connection.info.host, str(connection.info.port))
+        _memory.last_connected[tuple(sorted(hosts))] = (connection.info.host, str(connection.info.port))
 
 
 def is_passed_over(connection: Connection) -> bool:
-    """Another server was promoted since this connection was made."""
+    """Return whether another server has been promoted since this connection was opened."""
     history = connection.__dict__.get("history")
     return history is not None and _memory.newest(history[0], connection.__dict__["places"]) > history[1]
 
 
-def unite(one: str, other: str) -> None:
-    """Both DSNs lead to the same database, one of them perhaps past a pooler."""
-    _memory.unite([place for dsn in (one, other) for place in _places(_hosts(_given(dsn)))])
+def unite(first_dsn: str, second_dsn: str) -> None:
+    """Record that two DSNs refer to the same database, for example with and without a connection pooler."""
+    _memory.unite([host for dsn in (first_dsn, second_dsn) for host in _with_default_port(_hosts(_parse_dsn(dsn)))])
 
 
 def refuse_passed_over(connection: Connection) -> None:
-    """Close a connection that leads to a former primary. Raises `StalePrimary` if it was one."""
+    """Close the connection and raise `StalePrimary` if its server is a former primary."""
     if is_passed_over(connection):
         connection.close()
         raise StalePrimary("another server was promoted")
 
 
 def history_of(connection: Connection) -> tuple[int, int] | None:
-    """System and timeline that the connection leads to; None if the server did not tell."""
-    found: tuple[int, int] | None = connection.__dict__.get("history")
-    return found
+    """Return the server's system identifier and timeline, or None if they could not be read."""
+    history: tuple[int, int] | None = connection.__dict__.get("history")
+    return history
 
 
-def _given(dsn: str) -> dict[str, str]:
+def _parse_dsn(dsn: str) -> dict[str, str]:
     return {name: str(value) for name, value in conninfo_to_dict(dsn).items()}
 
 
-def _places(hosts: Collection[Host]) -> list[Host]:
+def _with_default_port(hosts: Collection[Host]) -> list[Host]:
     return [(host, port or "5432") for host, port in hosts]
 
 
-def _one_by_one(conninfo: str) -> Iterator[str]:
-    """The address of each host, to be connected to whatever it is."""
-    given = {**_given(conninfo), "target_session_attrs": "any"}
-    if "hostaddr" in given:
-        yield make_conninfo("", **given)
+def _single_host_dsns(conninfo: str) -> Iterator[str]:
+    """Yield one DSN per host, with `target_session_attrs=any`."""
+    params = {**_parse_dsn(conninfo), "target_session_attrs": "any"}
+    if "hostaddr" in params:
+        yield make_conninfo("", **params)
         return
-    for host, port in _hosts(given):
-        yield make_conninfo("", **given | ({"host": host} if host else {}) | ({"port": port} if port else {}))
+    for host, port in _hosts(params):
+        yield make_conninfo("", **params | ({"host": host} if host else {}) | ({"port": port} if port else {}))
 
 
-def _hosts(given: dict[str, str]) -> list[Host]:
-    hosts = given.get("host", "").split(",")
-    ports = given.get("port", "").split(",")
+def _hosts(params: dict[str, str]) -> list[Host]:
+    hosts = params.get("host", "").split(",")
+    ports = params.get("port", "").split(",")
     return list(zip(hosts, ports * len(hosts) if len(ports) == 1 else ports, strict=False))
 
 
-def _ordered(given: dict[str, str]) -> dict[str, str]:
-    hosts = _hosts(given)
-    first = _memory.answered.get(tuple(sorted(hosts)))
-    if len(hosts) < 2 or first not in hosts or "hostaddr" in given:
-        return given
+def _prefer_last_host(params: dict[str, str]) -> dict[str, str]:
+    hosts = _hosts(params)
+    first = _memory.last_connected.get(tuple(sorted(hosts)))
+    if len(hosts) < 2 or first not in hosts or "hostaddr" in params:
+        return params
     hosts.sort(key=lambda host: host != first)
-    return {**given, "host": ",".join(host for host, _ in hosts), "port": ",".join(port for _, port in hosts)}
+    return {**params, "host": ",".join(host for host, _ in hosts), "port": ",".join(port for _, port in hosts)}

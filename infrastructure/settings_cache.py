@@ -1,8 +1,8 @@
-"""The last settings that were in force here, on disk: what a process goes by while the store is away, also after a restart.
+"""Cache the latest live settings on disk, for use while the settings store is unavailable, even after a restart.
 
-One file for each store, shared by the processes of a host. It is written whole or not at all, and never over a newer version. It is
-also what keeps a store that lost its last changes (a restored backup, a replica that was behind) from taking anybody back: whoever
-means that to happen removes the file.
+The processes on a host share one file per store. Writes are atomic and never replace a newer version. This also
+prevents a rollback when the store loses recent changes (a restored backup or a lagging replica). To allow such a
+rollback, delete the file.
 """
 
 import fcntl
@@ -20,44 +20,44 @@ log = structlog.get_logger()
 
 
 class FileSettingsCache:
-    """`path` is made, with its folder, when there is something to keep."""
+    """A settings cache in a JSON file. The file and its directory are created on the first save."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
 
     def load(self) -> Revision | None:
-        """What was kept; None if there is nothing, or nothing that can be read."""
+        """Return the cached settings, or None if the file is missing or unreadable."""
         try:
-            kept: Any = json.loads(self.path.read_bytes())
-            return Revision(version=int(kept["version"]), values=dict(kept["values"]))
+            cached: Any = json.loads(self.path.read_bytes())
+            return Revision(version=int(cached["version"]), values=dict(cached["values"]))
         except FileNotFoundError:
             return None
         except (OSError, ValueError, KeyError, TypeError) as error:
-            log.warning("the kept settings cannot be read", file=str(self.path), reason=str(error))
+            log.warning("cannot read the settings cache", file=str(self.path), reason=str(error))
             return None
 
     def save(self, revision: Revision) -> None:
-        """Keep it unless a newer version is kept already. A disk that does not take it is logged, not raised."""
+        """Save a revision unless a newer one is cached. Write errors are logged, not raised."""
         try:
             self.path.parent.mkdir(parents=True, exist_ok=True)
             with self.path.with_suffix(".lock").open("ab") as lock:
                 fcntl.flock(lock, fcntl.LOCK_EX)
-                kept = self.load()
-                if kept is None or kept.version < revision.version:
+                cached = self.load()
+                if cached is None or cached.version < revision.version:
                     self._write(json.dumps({"version": revision.version, "values": revision.values}))
         except OSError as error:
-            log.warning("the settings cannot be kept on disk", file=str(self.path), reason=str(error))
+            log.warning("cannot write the settings cache", file=str(self.path), reason=str(error))
 
     def _write(self, text: str) -> None:
-        new = self.path.with_suffix(".new")
-        with new.open("w", encoding="utf-8") as file:
+        temporary = self.path.with_suffix(".new")
+        with temporary.open("w", encoding="utf-8") as file:
             file.write(text)
             file.flush()
             os.fsync(file.fileno())
-        new.replace(self.path)
-        with suppress(OSError):  # not every file system can
-            folder = os.open(self.path.parent, os.O_RDONLY)
+        temporary.replace(self.path)
+        with suppress(OSError):  # not every file system can fsync a directory
+            directory = os.open(self.path.parent, os.O_RDONLY)
             try:
-                os.fsync(folder)
+                os.fsync(directory)
             finally:
-                os.close(folder)
+                os.close(directory)

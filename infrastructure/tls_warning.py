@@ -1,6 +1,6 @@
-"""A loud word, once, about whoever talks to another machine in the open: to a server whose certificate nobody checks, or without any.
+"""Warn once about remote connections without verified TLS.
 
-On this machine (a socket file, 127.0.0.1, ::1, localhost) there is nobody in between, and nothing is said.
+Local connections (Unix sockets, 127.0.0.1, ::1, localhost) cannot be intercepted on the network and cause no warning.
 """
 
 from collections.abc import Iterable
@@ -16,7 +16,7 @@ VERIFIED = "verify-full"
 
 
 def is_this_machine(host: str) -> bool:
-    """A name is this machine's only if it is `localhost`; whatever else it may lead to is not ours to know."""
+    """Return whether the host is local. Names are not resolved, so only `localhost` counts as a local name."""
     if not host or host.startswith(("/", "@")) or host == "localhost":
         return True
     try:
@@ -26,15 +26,15 @@ def is_this_machine(host: str) -> bool:
 
 
 def warn_of_database(dsn: str, setting: str = "database_url") -> None:
-    """Say so if the DSN leads to another machine and does not have its certificate checked in full."""
-    given = conninfo_to_dict(dsn)
-    hosts = str(given.get("hostaddr") or given.get("host") or "").split(",")
-    if given.get("sslmode") != VERIFIED and not all(map(is_this_machine, hosts)):
+    """Warn if the DSN has a remote host and does not set `sslmode=verify-full`."""
+    params = conninfo_to_dict(dsn)
+    hosts = str(params.get("hostaddr") or params.get("host") or "").split(",")
+    if params.get("sslmode") != VERIFIED and not all(map(is_this_machine, hosts)):
         _warn(setting, "add sslmode=verify-full and sslrootcert=FILE")
 
 
 def warn_of(setting: str, hosts: Iterable[str], advice: str) -> None:
-    """The same for whatever else is known to be unchecked."""
+    """Warn if any of these hosts, which the caller connects to without verified TLS, is remote."""
     if not all(map(is_this_machine, hosts)):
         _warn(setting, advice)
 
@@ -42,7 +42,7 @@ def warn_of(setting: str, hosts: Iterable[str], advice: str) -> None:
 @cache
 def _warn(setting: str, advice: str) -> None:
     log.warning(
-        "THE CONNECTION TO ANOTHER MACHINE IS NOT PROTECTED: whoever is in between can read and change everything",
+        "INSECURE CONNECTION: without verified TLS, traffic to this remote host can be read and modified",
         setting=setting,
         advice=advice,
     )

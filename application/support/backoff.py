@@ -1,16 +1,16 @@
-"""How long to wait for what is away: longer after every failure, by chance, and not beyond an end.
+"""Exponential backoff with full jitter and an optional deadline.
 
     backoff = Backoff(within_s=10)
     while True:
         try:
-            return ask()
+            return query()
         except StoreUnavailable:
             if backoff.is_over():
                 raise
-        stop.wait(backoff.next_pause())     # or time.sleep, where nothing can stop it
+        stop.wait(backoff.next_pause())     # or time.sleep, if there is no stop event
 
-A pause is anything between nothing and a ceiling that doubles, so a fleet that failed together does not return together. Runs wait
-in the database, by `application/engine/retry.py`; this is for a thread that cannot go on without its store or broker.
+Jitter keeps processes that failed together from retrying together. Use this in a thread that is blocked on its
+database or broker. Retries of step runs are scheduled in the database instead; see `application/engine/retry.py`.
 """
 
 from collections.abc import Callable
@@ -20,9 +20,9 @@ from orderwright.application.support.randomness import chance
 
 
 class Backoff:
-    """For one thread. Pauses are below `first_s`, then below twice that, and at last below `longest_s`.
+    """Random delays below a ceiling that doubles from `first_s` up to `longest_s`. Not thread-safe.
 
-    The time of `within_s` begins now, and goes on whatever succeeds; `random` gives [0, 1).
+    The deadline is `within_s` after construction; `reset` does not extend it. `random` must return values in [0, 1).
     """
 
     def __init__(
@@ -38,25 +38,25 @@ class Backoff:
         self._longest_s = longest_s
         self._random = random
         self._clock = clock
-        self._until = clock() + within_s
+        self._deadline = clock() + within_s
         self.failures = 0
 
     def next_pause(self) -> float:
-        """Another try has failed: the seconds until the next one, which is made at the end of the time at the latest."""
+        """Record a failure and return the seconds to wait before the next attempt, capped at the deadline."""
         pause_s = self._ceiling_s * self._random()
         self._ceiling_s = min(2 * self._ceiling_s, self._longest_s)
         self.failures += 1
         return min(pause_s, self.left_s())
 
     def reset(self) -> None:
-        """A try has succeeded."""
+        """Restore the initial delay after a successful attempt."""
         self._ceiling_s = self._first_s
         self.failures = 0
 
     def left_s(self) -> float:
-        """What is left of the time."""
-        return max(0.0, self._until - self._clock())
+        """Return the seconds remaining until the deadline."""
+        return max(0.0, self._deadline - self._clock())
 
     def is_over(self) -> bool:
-        """The time is over, so the try that has just failed was the last."""
+        """Return whether the deadline has passed and the caller should stop retrying."""
         return not self.left_s()

@@ -1,15 +1,15 @@
-"""A total deadline for work on a socket, kept by one watchdog thread that shuts the socket down.
+"""Enforce a total deadline on socket I/O with a watchdog thread that shuts the socket down.
 
-Socket time-outs bound one `recv`, not a call: a peer that sends a byte a second keeps a caller for ever, and so does a library that
-calls `recv` itself (libpq). Shutting the connection down from outside ends every such wait at once, in whatever read or write it is.
+A socket timeout applies to one `recv`, not to a whole call. A peer that sends one byte per second can block the caller
+forever, and so can a library that calls `recv` itself (libpq). Shutting the socket down interrupts any read or write.
 
     with watchdog.limit(sock, 2.5) as limit:
-        talk(sock)                # raises, or sees the end of the stream, at the latest after 2.5 s
-    if limit.expired: ...         # then the connection is dead and must be thrown away
+        exchange(sock)            # raises or reads EOF after at most 2.5 s
+    if limit.expired: ...         # the connection is unusable and must be discarded
 
-Invariants: after the `with` block has ended the socket is never touched (both sides hold the lock while they decide). A file
-descriptor is duplicated on entry, so a number reused by somebody else is never shut down. The monotonic clock rules. One thread
-serves any number of limits; it is started by the first and is a daemon. Not across fork.
+A lock guarantees that the watchdog never touches the socket after the `with` block exits. A file descriptor is
+duplicated on entry, so a reused descriptor number is never shut down. Deadlines use the monotonic clock. One daemon
+thread, started on first use, handles all deadlines. Not fork-safe.
 """
 
 import os
@@ -21,11 +21,11 @@ from contextlib import contextmanager, suppress
 from heapq import heapify, heappop, heappush
 from itertools import count
 
-_SMALL_HEAP = 1024
+_MIN_COMPACTION_SIZE = 1024
 
 
 class Limit:
-    """One deadline. A socket that does not exist yet, or replaces another, is put under it with `watch`."""
+    """A deadline for one operation. Call `watch` to attach a socket that is created or replaced later."""
 
     __slots__ = ("_lock", "_socket", "deadline", "done", "expired")
 
@@ -44,7 +44,7 @@ class Limit:
         with self._lock:
             self._socket = sock
             if self.expired:
-                _shut(sock)
+                _shutdown(sock)
 
     def finish(self) -> None:
         with self._lock:
@@ -52,27 +52,27 @@ class Limit:
             self._socket = None
 
     def expire(self) -> None:
-        """Called with the lock held."""
+        """Shut the socket down unless the operation has finished. The caller must hold the lock."""
         if not self.done:
             self.expired = True
             if self._socket is not None:
-                _shut(self._socket)
+                _shutdown(self._socket)
 
 
 class Watchdog:
-    """Keeps the deadlines of a whole process."""
+    """Background thread that enforces all socket deadlines of the process."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._changed = threading.Condition(self._lock)
         self._heap: list[tuple[float, int, Limit]] = []
-        self._number = count()
-        self._compact_above = _SMALL_HEAP
+        self._sequence = count()
+        self._compact_above = _MIN_COMPACTION_SIZE
         self._thread: threading.Thread | None = None
 
     @contextmanager
     def limit(self, sock_or_fd: socket.socket | int | None, seconds: float) -> Iterator[Limit]:
-        """Shuts the socket down unless the block has ended within `seconds`; None: the socket comes later, by `watch`."""
+        """Shut the socket down unless the block exits within `seconds`. Pass None to attach it later with `watch`."""
         limit = Limit(time.monotonic() + seconds, self._lock)
         duplicate = socket.socket(fileno=os.dup(sock_or_fd)) if isinstance(sock_or_fd, int) else None
         sock = duplicate or sock_or_fd
@@ -93,15 +93,15 @@ class Watchdog:
                 self._thread.start()
             if len(self._heap) > self._compact_above:
                 self._compact()
-            heappush(self._heap, (limit.deadline, next(self._number), limit))
+            heappush(self._heap, (limit.deadline, next(self._sequence), limit))
             if self._heap[0][2] is limit:
                 self._changed.notify()
 
     def _compact(self) -> None:
-        """Drops what is done; the next time is when the heap has doubled again, so the cost per limit is constant."""
+        """Remove finished entries. Runs whenever the heap has doubled, so the amortized cost is constant."""
         self._heap = [entry for entry in self._heap if not entry[2].done]
         heapify(self._heap)
-        self._compact_above = max(_SMALL_HEAP, 2 * len(self._heap))
+        self._compact_above = max(_MIN_COMPACTION_SIZE, 2 * len(self._heap))
 
     def _run(self) -> None:
         with self._changed:
@@ -109,7 +109,7 @@ class Watchdog:
                 self._changed.wait(self._expire_due())
 
     def _expire_due(self) -> float | None:
-        """Expires what is due and tells how long nothing else will be; None: until something is added."""
+        """Expire overdue entries. Return the seconds until the next deadline, or None if there is none."""
         while self._heap:
             deadline, _, limit = self._heap[0]
             if not limit.done and deadline > time.monotonic():
@@ -119,8 +119,8 @@ class Watchdog:
         return None
 
 
-def _shut(sock: socket.socket) -> None:
-    """The plain shutdown also for TLS: that of `SSLSocket` would let a reader go on in clear text."""
+def _shutdown(sock: socket.socket) -> None:
+    """Shut down the underlying socket. `SSLSocket.shutdown` would let a reader continue in plaintext."""
     with suppress(OSError):
         socket.socket.shutdown(sock, socket.SHUT_RDWR)
 

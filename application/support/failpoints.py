@@ -1,25 +1,25 @@
-"""Fail points: named places at every boundary where a process may die, at which a test lets it.
+"""Fault injection: named fail points at which a test can crash, delay or disrupt the process.
 
-    reach("after_call_before_commit", order_id)         # one global None check, unless a plan is armed
+    reach("after_call_before_commit", order_id)         # costs one None check unless a plan is active
 
-A plan is armed only in a process that was started in test mode (`--test-mode`, or ORDERWRIGHT_TEST_MODE=1) with ORDERWRIGHT_FAILPOINTS
-set; anywhere else the variable means nothing. It is a list of rules with commas between:
+ORDERWRIGHT_FAILPOINTS holds the plan, a comma-separated list of rules. It is ignored unless the process runs in test
+mode (`--test-mode` or ORDERWRIGHT_TEST_MODE=1).
 
     POINT:ACTION[@WHEN][;OPTION...]           after_call_before_commit:kill@5%;seed=7,before_renew:raise@2
 
-    kill            signal 9 to this process            @3          the third time only
-    raise           an error that nobody expects        @3+         from the third time on
-    sleep(SECONDS)  this thread waits                   @5%         by chance; `seed` makes it another chance
-    spin(SECONDS)   a thread that keeps the processor   @key=A-7    whenever the point is reached for this order
-    hang            this thread never comes back        (none)      every time
-    drop-response   the answer is lost on its way
-    dup             every message twice                 ;times=2    at most so often in one process
-    reorder(N)      every other message waits, N at most, and is mixed with those that come later
-    lose            messages vanish, as if they had been sent                       ;seed=7
+    kill            send SIGKILL to this process        @3          on the third hit only
+    raise           raise an unexpected exception       @3+         from the third hit on
+    sleep(SECONDS)  block this thread                   @5%         on a random 5% of hits
+    spin(SECONDS)   busy-loop in this thread            @key=A-7    on every hit for this order
+    hang            block this thread forever           (none)      on every hit
+    drop-response   simulate a lost response
+    dup             duplicate every message             ;times=2    at most twice per process
+    lose            drop messages silently              ;seed=7     seed for random choices
+    reorder(N)      hold back half of the messages, at most N, and shuffle them with later ones
 
-`dup`, `reorder` and `lose` are for points that messages pass (`passing`); what waits when its process ends is lost, which a wake-up
-may be. With ORDERWRIGHT_FAILPOINTS_LOG every point that is reached, and every rule that fires, leaves a line in that file before anything
-happens, so a test knows how often it has struck, whatever died.
+`dup`, `reorder` and `lose` apply only to points that handle messages. Messages still held back at exit are lost, which
+is acceptable for wake-ups. If ORDERWRIGHT_FAILPOINTS_LOG names a file, each point reached and each rule fired is logged
+there before the action runs, so a test can count injected faults even after a crash.
 """
 
 import os
@@ -43,58 +43,58 @@ PLAN = "ORDERWRIGHT_FAILPOINTS"
 LOG = "ORDERWRIGHT_FAILPOINTS_LOG"
 
 POINTS: Mapping[str, str] = {
-    # a step worker
-    "before_claim": "woken, nothing claimed",
-    "after_claim_before_ack": "the claim is committed, the frames are not acknowledged",
-    "after_ack": "the frames are acknowledged, nothing is begun",
-    "after_sweep": "runs claimed that nobody announced",
-    "before_load": "the orders of a batch are not read yet",
-    "before_turn": "one order of a batch is about to be looked at (key: order)",
-    "in_turn": "a run of it is being decided (key: order)",
-    "before_append": "the batch is decided, nothing is written",
-    "in_stock_transaction": "stock is locked, nothing is written",
-    "before_stock_commit": "stock and orders are written, not committed",
-    "after_append_before_calls": "the intents are committed, nobody was called",
-    "before_call": "a call is about to be made (key: order)",
-    "after_call_before_commit": "the outside has answered, nothing of it is stored (key: order)",
-    "before_announce": "committed, nobody was woken for what follows",
-    "before_disown": "about to give back what the answer of the store left in doubt",
-    "before_register": "about to become a holder",
+    # Step worker
+    "before_claim": "wake-up received, no runs claimed",
+    "after_claim_before_ack": "claim committed, wake-ups not acknowledged",
+    "after_ack": "wake-ups acknowledged, no run started",
+    "after_sweep": "runs claimed by polling, without a wake-up",
+    "before_load": "about to load the orders of a batch",
+    "before_turn": "about to process one order of a batch (key: order)",
+    "in_turn": "deciding one run of an order (key: order)",
+    "before_append": "batch decided, nothing written",
+    "in_stock_transaction": "stock locked, nothing written",
+    "before_stock_commit": "stock and orders written, not committed",
+    "after_append_before_calls": "intents committed, no external service called",
+    "before_call": "about to call an external service (key: order)",
+    "after_call_before_commit": "external response received, not stored (key: order)",
+    "before_announce": "committed, wake-ups for the next steps not sent",
+    "before_disown": "about to release runs after an ambiguous database response",
+    "before_register": "about to register as a lease owner",
     "before_renew": "about to renew the lease",
-    "after_renew": "the lease is renewed",
-    "before_release": "drained, nothing given back",
-    # the store
-    "before_store_append": "a connection is taken, the statement not sent",
-    "after_store_append": "the statement has committed, its answer is not used",
-    "holding_connection": "a connection of the pool is taken",
-    # relay, keeper
-    "before_orphans": "the runs of the vanished are about to be made ready",
-    "after_wake_before_publish": "rows are marked as announced, nothing is published",
-    "after_publish_before_next": "published, the next look not begun",
-    "before_bury": "a dead letter is received, not stored",
-    "after_bury_before_ack": "a dead letter is stored, not acknowledged",
-    # the doors
-    "before_accept": "orders are read, nothing is stored",
-    "after_accept_before_announce": "orders are stored, nobody was woken",
-    "after_accept_before_reply": "orders from the broker are stored, their sender was not told",
-    "before_reply": "answers are written, nothing is sent",
-    "after_reply_before_ack": "the sender was told, the message is not acknowledged",
-    "before_command": "a person's command is decided, nothing is written",
-    # the broker
-    "before_publish": "messages are about to be sent (messages pass)",
-    "after_publish": "messages are confirmed",
-    "consuming": "one round of the consumer's loop",
-    # read models
-    "projector_began": "a round has begun, nothing is applied",
-    "before_checkpoint": "a page is applied, the checkpoint not moved",
-    "before_projector_commit": "rows and checkpoint are written, not committed",
-    "filling": "a page of a rebuild is applied",
-    "before_switch": "a rebuild is complete, the old read model serves",
-    "before_switch_commit": "the new read model is in place, not committed",
-    # schema and work list
-    "before_migration": "a migration is about to be applied",
-    "before_migration_commit": "a migration is applied, not committed",
-    "rebuilding_work": "a page of orders was looked at",
+    "after_renew": "lease renewed",
+    "before_release": "drained, runs not released",
+    # Event store
+    "before_store_append": "connection acquired, statement not sent",
+    "after_store_append": "statement committed, result not processed",
+    "holding_connection": "connection acquired from the pool",
+    # Relay and dead-letter consumer
+    "before_orphans": "about to requeue the runs of dead workers",
+    "after_wake_before_publish": "wake-ups marked as sent, not published",
+    "after_publish_before_next": "wake-ups published, next poll not started",
+    "before_bury": "dead letter received, not stored",
+    "after_bury_before_ack": "dead letter stored, not acknowledged",
+    # Intake and commands
+    "before_accept": "orders parsed, not stored",
+    "after_accept_before_announce": "orders stored, wake-ups not sent",
+    "after_accept_before_reply": "orders from the broker stored, reply not sent",
+    "before_reply": "replies encoded, not sent",
+    "after_reply_before_ack": "reply sent, message not acknowledged",
+    "before_command": "operator command decided, nothing written",
+    # Broker
+    "before_publish": "about to publish messages (supports dup, reorder and lose)",
+    "after_publish": "messages confirmed",
+    "consuming": "one iteration of the consumer loop",
+    # Read models
+    "projector_began": "iteration started, no events applied",
+    "before_checkpoint": "batch applied, checkpoint not advanced",
+    "before_projector_commit": "rows and checkpoint written, not committed",
+    "filling": "one batch of a rebuild applied",
+    "before_switch": "rebuild complete, old read model still in use",
+    "before_switch_commit": "new read model swapped in, not committed",
+    # Schema and job queue
+    "before_migration": "about to apply a migration",
+    "before_migration_commit": "migration applied, not committed",
+    "rebuilding_work": "one batch of orders scanned for missing runs",
 }
 
 _RULE = re.compile(
@@ -104,12 +104,12 @@ _ACTIONS = frozenset({"kill", "raise", "sleep", "spin", "hang", "drop-response",
 
 
 class InjectedFault(Exception):
-    """Raised by a fail point; nothing in the product knows it."""
+    """Raised by a fail point. Production code has no specific handler for it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rule:
-    """`nth` 0: any time; `share` of the times; `key` empty: for whomever."""
+    """A fault injection rule. `nth=0` matches every hit, and an empty `key` matches every order."""
 
     point: str
     action: str
@@ -123,61 +123,61 @@ class Rule:
 
 
 class Plan:
-    """The rules of one process, and what became of them. Used by many threads."""
+    """The active rules of a process and their hit counts. Thread-safe."""
 
     def __init__(self, rules: Sequence[Rule], log: str = "") -> None:
         self._rules = list(rules)
         self._lock = threading.Lock()
         self._reached: Counter[str] = Counter()
         self._fired: Counter[int] = Counter()
-        # each life draws anew, or a process that is started again would die at the same place for ever
-        self._chances = [Random(f"{rule.seed} {rule.point} {os.getpid()}") for rule in rules]
-        self._pool: list[Any] = []
+        # Seed with the PID, or a restarted process would always crash at the same hit.
+        self._rngs = [Random(f"{rule.seed} {rule.point} {os.getpid()}") for rule in rules]
+        self._delayed: list[Any] = []
         self._log = os.open(log, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644) if log else -1
 
     def reach(self, point: str, key: str) -> None:
-        for rule in self._struck(point, key):
-            _act(rule)
+        for rule in self._fire(point, key):
+            _run_action(rule)
 
     def passing(self, point: str, messages: Sequence[T]) -> Sequence[T]:
-        passed = list(messages)
-        for rule in self._struck(point, ""):
+        outgoing = list(messages)
+        for rule in self._fire(point, ""):
             if rule.action == "dup":
-                passed += passed
+                outgoing += outgoing
             elif rule.action == "lose":
-                passed = []
+                outgoing = []
             elif rule.action == "reorder":
-                passed = self._mix(passed, int(rule.argument), self._chances[self._rules.index(rule)])
+                outgoing = self._reorder(outgoing, int(rule.argument), self._rngs[self._rules.index(rule)])
             else:
-                _act(rule)
-        return passed
+                _run_action(rule)
+        return outgoing
 
-    def _mix(self, messages: list[T], size: int, chance: Random) -> list[T]:
+    def _reorder(self, messages: list[T], size: int, rng: Random) -> list[T]:
         with self._lock:
-            pool: list[T] = [*self._pool, *messages]
-            chance.shuffle(pool)
-            kept = min(size, len(pool) // 2)
-            self._pool = list(pool[:kept])
-            return pool[kept:]
+            pool: list[T] = [*self._delayed, *messages]
+            rng.shuffle(pool)
+            held_back = min(size, len(pool) // 2)
+            self._delayed = list(pool[:held_back])
+            return pool[held_back:]
 
-    def _struck(self, point: str, key: str) -> list[Rule]:
+    def _fire(self, point: str, key: str) -> list[Rule]:
         with self._lock:
             self._reached[point] += 1
             if self._reached[point] == 1:
                 self._write(f"reached {point}")
-            struck = [n for n, rule in enumerate(self._rules) if rule.point == point and self._strikes(n, key)]
-            for number in struck:
+            fired = [n for n, rule in enumerate(self._rules) if rule.point == point and self._should_fire(n, key)]
+            for number in fired:
                 self._fired[number] += 1
                 self._write(f"fired {point} {self._rules[number].action} {key}")
-        return [self._rules[number] for number in struck]
+        return [self._rules[number] for number in fired]
 
-    def _strikes(self, number: int, key: str) -> bool:
-        rule, time_ = self._rules[number], self._reached[self._rules[number].point]
+    def _should_fire(self, number: int, key: str) -> bool:
+        rule, hit_count = self._rules[number], self._reached[self._rules[number].point]
         if (rule.key and rule.key != key) or (rule.times and self._fired[number] >= rule.times):
             return False
-        if rule.nth and not (time_ == rule.nth or (rule.onwards and time_ > rule.nth)):
+        if rule.nth and not (hit_count == rule.nth or (rule.onwards and hit_count > rule.nth)):
             return False
-        return rule.share >= 1 or self._chances[number].random() < rule.share
+        return rule.share >= 1 or self._rngs[number].random() < rule.share
 
     def _write(self, line: str) -> None:
         if self._log >= 0:
@@ -188,19 +188,19 @@ _plan: Plan | None = None
 
 
 def reach(point: str, key: str = "") -> None:
-    """Something may happen here, in a test."""
+    """Run any faults configured for this point. Does nothing outside test mode."""
     if _plan is not None:
         _plan.reach(point, key)
 
 
 def passing(point: str, messages: Sequence[T]) -> Sequence[T]:
-    """As `reach`, for messages, which may come out doubled or in another order."""
+    """Run any faults configured for this point and return the messages, possibly duplicated, reordered or dropped."""
     return messages if _plan is None else _plan.passing(point, messages)
 
 
 def arm(environment: Mapping[str, str]) -> bool:
-    """Arm the plan of this process, if it is a test. Raises `Misconfigured` for a plan that cannot be read."""
-    global _plan  # noqa: PLW0603 - one plan a process, and `reach` must cost one look
+    """Activate the configured plan in test mode; return whether it was. Raises `Misconfigured` if it is invalid."""
+    global _plan  # noqa: PLW0603 - one plan per process, and `reach` must cost a single lookup
     if environment.get(TEST_MODE) != "1" or not environment.get(PLAN):
         return False
     _plan = Plan(read_plan(environment[PLAN]), environment.get(LOG, ""))
@@ -208,32 +208,32 @@ def arm(environment: Mapping[str, str]) -> bool:
 
 
 def disarm() -> None:
-    """No plan any more, for tests that share a process."""
+    """Deactivate the plan. Used by tests that share a process."""
     global _plan  # noqa: PLW0603 - as above
     _plan = None
 
 
 def read_plan(text: str) -> list[Rule]:
-    """The rules of a plan; `none` has no rule and only notes what is reached."""
-    return [_rule(part.strip()) for part in text.split(",") if part.strip() not in {"", "none"}]
+    """Parse a plan into rules. The plan `none` injects no faults and only logs the points reached."""
+    return [_parse_rule(part.strip()) for part in text.split(",") if part.strip() not in {"", "none"}]
 
 
-def _rule(text: str) -> Rule:
-    found = _RULE.fullmatch(text)
-    if found is None:
-        raise Misconfigured(f"{PLAN}: cannot read {text!r}; write POINT:ACTION[@WHEN][;OPTION=N]")
-    if found["point"] not in POINTS:
-        raise Misconfigured(f"{PLAN}: there is no fail point {found['point']!r}")
-    if found["action"] not in _ACTIONS:
-        raise Misconfigured(f"{PLAN}: there is no action {found['action']!r}; there are {', '.join(sorted(_ACTIONS))}")
-    options = {name: int(value) for name, value in re.findall(r";(\w+)=(\d+)", found["options"])}
+def _parse_rule(text: str) -> Rule:
+    parsed = _RULE.fullmatch(text)
+    if parsed is None:
+        raise Misconfigured(f"{PLAN}: cannot parse {text!r}; use POINT:ACTION[@WHEN][;OPTION=N]")
+    if parsed["point"] not in POINTS:
+        raise Misconfigured(f"{PLAN}: unknown fail point {parsed['point']!r}")
+    if parsed["action"] not in _ACTIONS:
+        raise Misconfigured(f"{PLAN}: unknown action {parsed['action']!r}; use one of {', '.join(sorted(_ACTIONS))}")
+    options = {name: int(value) for name, value in re.findall(r";(\w+)=(\d+)", parsed["options"])}
     if unknown := options.keys() - {"seed", "times"}:
-        raise Misconfigured(f"{PLAN}: there is no option {min(unknown)!r}; there are seed and times")
-    when, argument = _when(found["when"] or ""), float(found["argument"] or 0)
-    return Rule(point=found["point"], action=found["action"], argument=argument, **when, **options)  # type: ignore[arg-type]
+        raise Misconfigured(f"{PLAN}: unknown option {min(unknown)!r}; use seed or times")
+    when, argument = _parse_trigger(parsed["when"] or ""), float(parsed["argument"] or 0)
+    return Rule(point=parsed["point"], action=parsed["action"], argument=argument, **when, **options)  # type: ignore[arg-type]
 
 
-def _when(text: str) -> dict[str, object]:
+def _parse_trigger(text: str) -> dict[str, object]:
     if not text:
         return {}
     if text.startswith("key="):
@@ -243,10 +243,10 @@ def _when(text: str) -> dict[str, object]:
             return {"share": float(text[:-1]) / 100}
         return {"nth": int(text.rstrip("+")), "onwards": text.endswith("+")}
     except ValueError:
-        raise Misconfigured(f"{PLAN}: cannot read @{text}; write @3, @3+, @5% or @key=ORDER") from None
+        raise Misconfigured(f"{PLAN}: cannot parse @{text}; use @3, @3+, @5% or @key=ORDER") from None
 
 
-def _act(rule: Rule) -> None:
+def _run_action(rule: Rule) -> None:
     match rule.action:
         case "kill":
             os.kill(os.getpid(), signal.SIGKILL)
@@ -259,6 +259,6 @@ def _act(rule: Rule) -> None:
         case "hang":
             aside(threading.Event().wait)
         case "drop-response":
-            raise OutcomeUnknown(f"the answer was lost at {rule.point}")
+            raise OutcomeUnknown(f"the response was lost at {rule.point}")
         case _:
             raise InjectedFault(f"fail point {rule.point}")

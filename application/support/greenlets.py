@@ -1,13 +1,10 @@
-"""Strands: many calls made by one thread. While one of them waits for its socket, the others go on.
+"""A cooperative greenlet scheduler that runs many network calls concurrently in one thread.
 
-    strands.start(work)               begins `work` as a strand; any thread may say so
-    until_ready(sock, event, until)   in a strand the others go on meanwhile; an ordinary thread just waits
-    aside(work)                       for whatever waits in another way: a thread of its own does it, and the strand has its result
+The waiting functions yield to other greenlets when called in a scheduled greenlet, and block in an ordinary thread, so
+the same adapter code serves one caller or hundreds. A thread per call would cost two context switches and GIL
+contention each time; a greenlet switch costs about a microsecond (https://greenlet.readthedocs.io).
 
-So one adapter serves a single caller and hundreds of them. A thread for each call would cost two changes of threads and a fight for the
-interpreter every time, a strand costs about a microsecond (https://greenlet.readthedocs.io).
-
-What a strand does between two waits keeps the others waiting: it must be quick. It must hold no lock while it waits.
+Code between two waits blocks all other greenlets, so it must be fast. A greenlet must not hold a lock while it waits.
 """
 
 import select
@@ -25,71 +22,71 @@ from greenlet import getcurrent, greenlet
 T = TypeVar("T")
 
 READABLE, WRITABLE = select.POLLIN, select.POLLOUT
-"""The same numbers for `poll` and `epoll`."""
+"""Event masks, valid for both `poll` and `epoll`."""
 
-_READY, _LATE = True, False
-_LOOK_S = 0.05  # how late a time-out may be noticed
+_READY, _TIMED_OUT = True, False
+_TIMEOUT_CHECK_S = 0.05  # maximum delay in detecting a timeout
 
 
 class Waitable(Protocol):
-    """A socket, or whatever else has a file descriptor."""
+    """A socket or any other object with a file descriptor."""
 
     def fileno(self) -> int: ...
 
 
 def until_ready(sock: Waitable, event: int, until: float) -> bool:
-    """False if it is not ready when the monotonic clock shows `until`."""
-    strand = getcurrent()
-    if isinstance(strand, _Strand) and strand.wait(sock.fileno(), event, until):
+    """Wait for a socket event. Return False if the monotonic deadline `until` passes first."""
+    task = getcurrent()
+    if isinstance(task, _Task) and task.wait(sock.fileno(), event, until):
         return True
-    waiting = select.poll()  # in a strand for the last time: it may be its thread that was late
-    waiting.register(sock, event)
-    return bool(waiting.poll(max(0.0, until - time.monotonic()) * 1000))
+    poller = select.poll()  # Also recheck after a greenlet timeout: the scheduler thread may have been delayed.
+    poller.register(sock, event)
+    return bool(poller.poll(max(0.0, until - time.monotonic()) * 1000))
 
 
 def aside(work: Callable[[], T]) -> T:
-    """What `work` returns or raises. In an ordinary thread it is simply called."""
-    strand = getcurrent()
-    return strand.aside(work) if isinstance(strand, _Strand) else work()
+    """Run a blocking function in a helper thread and return its result. Outside a greenlet, call it directly."""
+    task = getcurrent()
+    return task.aside(work) if isinstance(task, _Task) else work()
 
 
 class GreenletScheduler:
-    """One thread and its strands. `fail` hears of an error that would have ended it."""
+    """A thread that runs greenlets. `fail` is called with any exception that terminates the thread."""
 
     def __init__(self, fail: Callable[[BaseException], None]) -> None:
-        self.sockets = _Sockets()
+        self.sockets = _Poller()
         self._fail = fail
-        self._soon: deque[Callable[[], object]] = deque()
-        self._ear, self._bell = socket.socketpair()
+        self._callbacks: deque[Callable[[], object]] = deque()
+        self._wake_reader, self._wake_writer = socket.socketpair()
         self._asleep = False
         self._closed = False
         self._unfinished = 0
         self._busy_since = float("inf")
-        self._look_at = 0.0
-        threading.Thread(target=self._run, name="strands", daemon=True).start()
+        self._next_timeout_check = 0.0
+        threading.Thread(target=self._run, name="greenlet-scheduler", daemon=True).start()
 
     def start(self, work: Callable[[], None]) -> None:
-        """Begin it soon. It has to deal with its errors."""
-        self.soon(lambda: _Strand(lambda: self._do(work), self).switch())
+        """Schedule `work` in a new greenlet. It must handle its own exceptions. Thread-safe."""
+        self.soon(lambda: _Task(lambda: self._run_task(work), self).switch())
 
     def soon(self, action: Callable[[], object]) -> None:
-        """Have it done between two strands; safe in any thread."""
-        self._soon.append(action)
+        """Schedule a callback on the scheduler thread. Thread-safe."""
+        self._callbacks.append(action)
         if self._asleep:
             self._asleep = False
-            with suppress(OSError):  # it has just ended
-                self._bell.send(b"!")
+            with suppress(OSError):  # the scheduler has just exited
+                self._wake_writer.send(b"!")
 
     def busy_s(self) -> float:
-        """For how long no strand that waits has had its turn."""
+        """Return the seconds for which the thread has been running without polling its sockets."""
         return max(0.0, time.monotonic() - self._busy_since)
 
     def close(self) -> None:
-        """End the thread when the last strand has ended."""
+        """Stop the thread after the last greenlet finishes."""
         self._closed = True
         self.soon(lambda: None)
 
-    def _do(self, work: Callable[[], None]) -> None:
+    def _run_task(self, work: Callable[[], None]) -> None:
         self._unfinished += 1
         try:
             work()
@@ -98,88 +95,88 @@ class GreenletScheduler:
 
     def _run(self) -> None:
         try:
-            self.sockets.listen_to(self._ear.fileno(), READABLE)
+            self.sockets.register(self._wake_reader.fileno(), READABLE)
             self._busy_since = time.monotonic()
-            while self._is_needed():
-                self._go_on(self._ready())
-        except BaseException as error:  # noqa: BLE001 - all its calls would wait for ever, in silence
+            while self._run_callbacks():
+                self._resume(self._poll_sockets())
+        except BaseException as error:  # noqa: BLE001 - otherwise all pending calls would hang silently
             self._fail(error)
         finally:
             self._busy_since = float("inf")
-            self._ear.close()
-            self._bell.close()
+            self._wake_reader.close()
+            self._wake_writer.close()
 
-    def _is_needed(self) -> bool:
-        """After what was to be done soon. What that brings about waits until the sockets were looked at."""
-        for _ in range(len(self._soon)):
-            self._soon.popleft()()
-        return bool(self._soon) or self._unfinished > 0 or not self._closed
+    def _run_callbacks(self) -> bool:
+        """Run queued callbacks and return whether to keep running. Callbacks they add run after the next poll."""
+        for _ in range(len(self._callbacks)):
+            self._callbacks.popleft()()
+        return bool(self._callbacks) or self._unfinished > 0 or not self._closed
 
-    def _ready(self) -> list[tuple[int, int]]:
-        """Whoever comes when `_asleep` is set wakes us, and who came before is seen."""
+    def _poll_sockets(self) -> list[tuple[int, int]]:
+        """Wait for socket events. `_asleep` is set before checking for callbacks, so no wake-up is missed."""
         self._busy_since = float("inf")
         self._asleep = True
-        ready = self.sockets.poll(0.0 if self._soon else _LOOK_S if self.sockets.waiting else None)
+        ready = self.sockets.poll(0.0 if self._callbacks else _TIMEOUT_CHECK_S if self.sockets.waiting else None)
         self._asleep = False
         self._busy_since = time.monotonic()
         return ready
 
-    def _go_on(self, ready: list[tuple[int, int]]) -> None:
-        """What has come goes on before anything is said to be late."""
-        now, waiting, ear = self._busy_since, self.sockets.waiting, self._ear.fileno()
+    def _resume(self, ready: list[tuple[int, int]]) -> None:
+        """Resume greenlets whose sockets are ready, then those that have timed out."""
+        now, waiting, wake_fd = self._busy_since, self.sockets.waiting, self._wake_reader.fileno()
         for fd, _ in ready:
-            if fd == ear:
-                self._ear.recv(4096)
+            if fd == wake_fd:
+                self._wake_reader.recv(4096)
             else:
                 waiting[fd].switch(_READY)
-        if now >= self._look_at:
-            self._look_at = now + _LOOK_S
-            for strand in [strand for strand in waiting.values() if strand.until <= now]:
-                strand.switch(_LATE)
+        if now >= self._next_timeout_check:
+            self._next_timeout_check = now + _TIMEOUT_CHECK_S
+            for task in [task for task in waiting.values() if task.until <= now]:
+                task.switch(_TIMED_OUT)
 
 
-class _Strand(greenlet):
-    """Made by the greenlet that the thread began with, to which it hands over when it waits."""
+class _Task(greenlet):
+    """A greenlet that switches back to the scheduler's main greenlet while it waits."""
 
-    def __init__(self, work: Callable[[], None], strands: GreenletScheduler) -> None:
+    def __init__(self, work: Callable[[], None], scheduler: GreenletScheduler) -> None:
         super().__init__(work)
-        self._strands = strands
-        self._others = getcurrent()
+        self._scheduler = scheduler
+        self._main_greenlet = getcurrent()
         self.until = float("inf")
 
     def wait(self, fd: int, event: int, until: float) -> bool:
-        sockets = self._strands.sockets
+        sockets = self._scheduler.sockets
         self.until = until
-        sockets.listen_to(fd, event)
+        sockets.register(fd, event)
         sockets.waiting[fd] = self
-        is_ready: bool = self._others.switch()
+        is_ready: bool = self._main_greenlet.switch()
         del sockets.waiting[fd]
-        sockets.forget(fd)
+        sockets.unregister(fd)
         return is_ready
 
     def aside(self, work: Callable[[], T]) -> T:
         result: Future[T] = Future()
 
-        def do() -> None:
+        def run() -> None:
             try:
                 result.set_result(work())
-            except BaseException as error:  # noqa: BLE001 - raised in the strand
+            except BaseException as error:  # noqa: BLE001 - re-raised in the greenlet
                 result.set_exception(error)
-            self._strands.soon(self.switch)
+            self._scheduler.soon(self.switch)
 
-        threading.Thread(target=do, name="aside", daemon=True).start()
-        self._others.switch()
+        threading.Thread(target=run, name="blocking-call", daemon=True).start()
+        self._main_greenlet.switch()
         return result.result()
 
 
-class _Sockets:
-    """Who waits for which. `epoll` costs the same however many there are; where there is none, `poll` does it."""
+class _Poller:
+    """Waiting greenlets by file descriptor. Uses `epoll` (constant cost) if available, otherwise `poll`."""
 
     def __init__(self) -> None:
-        self.waiting: dict[int, _Strand] = {}
+        self.waiting: dict[int, _Task] = {}
         poller = select.epoll() if hasattr(select, "epoll") else select.poll()
-        self.listen_to, self.forget = poller.register, poller.unregister
-        self._poll, self._second = poller.poll, 1 if hasattr(select, "epoll") else 1000
+        self.register, self.unregister = poller.register, poller.unregister
+        self._poll, self._units_per_second = poller.poll, 1 if hasattr(select, "epoll") else 1000
 
     def poll(self, timeout_s: float | None) -> list[tuple[int, int]]:
-        return self._poll(None if timeout_s is None else timeout_s * self._second)
+        return self._poll(None if timeout_s is None else timeout_s * self._units_per_second)

@@ -1,8 +1,9 @@
-"""Cuts a source into its JSON documents: one a line, or written over many lines, one after another or in an array.
+"""Split a byte stream into JSON documents. Accepts JSON Lines, concatenated multi-line objects and arrays.
 
-A line that is a whole object is taken as it is. The others are put together until their brackets are closed, so an array is never held whole, and
-not even a document that is longer than the limit. One that is never closed ends where the next one surely begins: at a line that is a whole
-document, or at a `{` that stands alone as far left as its own. A source whose line does not end at all (a device, a file of another kind) is given up.
+A line that holds a complete object is returned as is. Other lines are joined until their brackets balance, so neither
+a whole array nor an oversized document is held in memory. An unterminated document ends where the next one clearly
+starts: at a line with a complete document, or at a lone `{` with the same indentation as its own. Input with an
+endless line, such as a device or a binary file, is rejected.
 """
 
 import re
@@ -13,162 +14,164 @@ from orderwright.domain.errors import OrderwrightError
 
 GIVE_UP = 64 * 1_048_576
 
-_BETWEEN = re.compile(rb"[\s,\[\]]*+")
+_SEPARATORS = re.compile(rb"[\s,\[\]]*+")
 _TOKEN = re.compile(rb'"[^"\\]*+(?:\\.[^"\\]*+)*+("?)|[{}\[\]]', re.DOTALL)
 _BRACKET = re.compile(rb"[{}\[\]]")
-_ALONE = re.compile(rb"\{\s*+\Z")
-_OPENS = frozenset(b"{[")
-_TEXT = b'"'
+_LONE_BRACE = re.compile(rb"\{\s*+\Z")
+_OPENING_BRACKETS = frozenset(b"{[")
+_QUOTE = b'"'
 
 
 @dataclass(frozen=True, slots=True)
 class NumberedLine:
-    """A document and the line where it begins, from 1. `raw` None: it was too long to be kept."""
+    """A document and its 1-based starting line. `raw` is None if the document exceeded the size limit."""
 
     number: int
     raw: bytes | None
 
 
 class EndlessLineError(OrderwrightError):
-    """The source has no line end where one must be."""
+    """A line of the input exceeds the maximum length."""
 
     def __init__(self, number: int) -> None:
         self.number = number
-        super().__init__(f"line {number} does not end within {GIVE_UP // 1_048_576} MB: this is no file of JSON")
+        super().__init__(f"line {number} does not end within {GIVE_UP // 1_048_576} MB: check that the input is JSON")
 
 
-def read_documents(pieces: Iterable[bytes], *, limit: int, key: bytes = b'"order_id"') -> Iterator[list[NumberedLine]]:
-    """The documents that each piece of the source completes. `key` is a field of every document and of nothing in it.
+def read_documents(chunks: Iterable[bytes], *, limit: int, key: bytes = b'"order_id"') -> Iterator[list[NumberedLine]]:
+    """Yield, for each input chunk, the documents that it completes. Raises `EndlessLineError`.
 
-    Raises `EndlessLineError`.
+    `key` must be a field that occurs in every top-level document and in no nested object.
     """
-    cutter = _Cutter(limit, key)
-    for piece in pieces:
-        yield cutter.cut(piece)
-    yield cutter.end()
+    splitter = _Splitter(limit, key)
+    for chunk in chunks:
+        yield splitter.feed(chunk)
+    yield splitter.end()
 
 
-class _Cutter:
-    """`_rest` is the beginning of a line; `_parts` those of the document that is open, as deep as `_depth`."""
+class _Splitter:
+    """Incremental splitter. `_parts` buffers the current document and `_depth` counts its open brackets."""
 
     def __init__(self, limit: int, key: bytes) -> None:
         self._key = key
-        self._longest = limit + 1  # with the CR of its line
-        self._found: list[NumberedLine] = []
-        self._number = 1
-        self._rest = b""
-        self._since_end = 0
+        self._max_size = limit + 1  # allow for a trailing CR
+        self._documents: list[NumberedLine] = []
+        self._line_number = 1
+        self._partial_line = b""
+        self._bytes_since_boundary = 0
         self._in_line = False
-        self._passes_line = False
+        self._skip_line = False
         self._depth = 0
-        self._begun = 1
+        self._start_line = 1
         self._parts: list[bytes] = []
         self._size = 0
-        self._margin: bytes | None = None
+        self._indent: bytes | None = None
 
-    def cut(self, piece: bytes) -> list[NumberedLine]:
-        self._found, self._since_end = [], self._since_end + len(piece)
-        *lines, rest = (self._rest + piece).split(b"\n")
+    def feed(self, chunk: bytes) -> list[NumberedLine]:
+        self._documents, self._bytes_since_boundary = [], self._bytes_since_boundary + len(chunk)
+        *lines, rest = (self._partial_line + chunk).split(b"\n")
         for line in lines:
-            self._take(line)
-        self._rest = self._read(rest, ends=False) if len(rest) > self._longest else rest
-        if self._since_end > GIVE_UP:
-            raise EndlessLineError(self._number)
-        return self._found
+            self._process_line(line)
+        self._partial_line = self._read(rest, ends_line=False) if len(rest) > self._max_size else rest
+        if self._bytes_since_boundary > GIVE_UP:
+            raise EndlessLineError(self._line_number)
+        return self._documents
 
     def end(self) -> list[NumberedLine]:
-        self._found = []
-        self._take(self._rest)
+        self._documents = []
+        self._process_line(self._partial_line)
         if self._depth:
             self._close()
-        return self._found
+        return self._documents
 
-    def _take(self, line: bytes) -> None:
-        """A whole line, or the last part of a long one."""
-        if self._number > self._begun + 1 and self._depth and not self._in_line and not _BRACKET.search(line):
-            self._keep(line + b"\n")
-            self._number += 1
-            self._since_end = 0
+    def _process_line(self, line: bytes) -> None:
+        """Process a complete line, or the final part of a long one."""
+        if self._line_number > self._start_line + 1 and self._depth and not self._in_line and not _BRACKET.search(line):
+            self._append(line + b"\n")
+            self._line_number += 1
+            self._bytes_since_boundary = 0
             return
-        if self._depth and not self._in_line and self._begins_anew(line):
+        if self._depth and not self._in_line and self._starts_new_document(line):
             self._close()
         if line.startswith(b"{") and line.rstrip().endswith(b"}") and not self._depth and not self._in_line:
-            self._found.append(NumberedLine(self._number, line if len(line) <= self._longest else None))
+            self._documents.append(NumberedLine(self._line_number, line if len(line) <= self._max_size else None))
         else:
-            self._read(line, ends=True)
-        self._in_line = self._passes_line = False
-        self._number += 1
-        self._since_end = 0
+            self._read(line, ends_line=True)
+        self._in_line = self._skip_line = False
+        self._line_number += 1
+        self._bytes_since_boundary = 0
 
-    def _begins_anew(self, line: bytes) -> bool:
-        """The open document should have been closed before this line."""
+    def _starts_new_document(self, line: bytes) -> bool:
+        """Return whether this line starts a document although the current one is unterminated."""
         if self._key in line and line.lstrip(b" \t[,").startswith(b"{") and line.rstrip(b" \t\r],").endswith(b"}"):
             return True
-        if self._margin is None:
+        if self._indent is None:
             return False
-        if self._number == self._begun + 1 and not line.startswith((self._margin + b" ", self._margin + b"\t")):
-            self._margin = None  # nothing is indented here
+        if self._line_number == self._start_line + 1 and not line.startswith(
+            (self._indent + b" ", self._indent + b"\t")
+        ):
+            self._indent = None  # the input is not indented
             return False
-        return line.rstrip() == self._margin + b"{"
+        return line.rstrip() == self._indent + b"{"
 
-    def _read(self, text: bytes, *, ends: bool) -> bytes:
-        """Read on in a line. Returns what cannot be judged before more of it is there."""
-        place = 0
-        while not self._passes_line:
+    def _read(self, text: bytes, *, ends_line: bool) -> bytes:
+        """Scan part of a line. Return the remainder that cannot be parsed without more input."""
+        offset = 0
+        while not self._skip_line:
             if not self._depth:
-                place = _BETWEEN.match(text, place).end()  # type: ignore[union-attr]  # it matches nothing as well
-                if place == len(text):
+                offset = _SEPARATORS.match(text, offset).end()  # type: ignore[union-attr]  # always matches
+                if offset == len(text):
                     break
-                if text[place] != b"{"[0]:
-                    is_whole = ends and not self._in_line and len(text) <= self._longest
-                    self._found.append(NumberedLine(self._number, text[place:] if is_whole else None))
-                    self._passes_line = True
+                if text[offset] != b"{"[0]:
+                    is_whole = ends_line and not self._in_line and len(text) <= self._max_size
+                    self._documents.append(NumberedLine(self._line_number, text[offset:] if is_whole else None))
+                    self._skip_line = True
                     break
-                self._begun = self._number
-                self._margin = text[:place] if _ALONE.match(text, place) and not text[:place].strip() else None
-            place, is_judged = self._read_document(text, place, ends=ends)
-            if not is_judged:
-                return self._shortened(text[place:])
+                self._start_line = self._line_number
+                self._indent = text[:offset] if _LONE_BRACE.match(text, offset) and not text[:offset].strip() else None
+            offset, is_consumed = self._read_document(text, offset, ends_line=ends_line)
+            if not is_consumed:
+                return self._truncate_string(text[offset:])
             if self._depth:
                 break
-        self._in_line = not ends
+        self._in_line = not ends_line
         return b""
 
-    def _read_document(self, text: bytes, place: int, *, ends: bool) -> tuple[int, bool]:
-        """Up to the end of the document or the text; False: there begins a string that does not end here."""
-        for token in _TOKEN.finditer(text, place):
-            sign = token[0][0]
-            if sign == _TEXT[0]:
-                if not token[1] and not ends:
-                    self._keep(text[place : token.start()])
+    def _read_document(self, text: bytes, offset: int, *, ends_line: bool) -> tuple[int, bool]:
+        """Scan to the end of the document or text. Return the offset, and False if it is at an unfinished string."""
+        for token in _TOKEN.finditer(text, offset):
+            first_byte = token[0][0]
+            if first_byte == _QUOTE[0]:
+                if not token[1] and not ends_line:
+                    self._append(text[offset : token.start()])
                     self._in_line = True
                     return token.start(), False
                 continue
-            self._depth += 1 if sign in _OPENS else -1
+            self._depth += 1 if first_byte in _OPENING_BRACKETS else -1
             if not self._depth:
-                self._keep(text[place : token.end()])
+                self._append(text[offset : token.end()])
                 self._close()
                 return token.end(), True
-        self._keep(text[place:] + b"\n" if ends else text[place:])
+        self._append(text[offset:] + b"\n" if ends_line else text[offset:])
         return len(text), True
 
-    def _shortened(self, string: bytes) -> bytes:
-        """The beginning of a string; of one that is longer than any document only that it is one."""
-        if len(string) <= self._longest:
+    def _truncate_string(self, string: bytes) -> bytes:
+        """Reduce an unfinished string that exceeds the size limit to its opening quote and any pending escape."""
+        if len(string) <= self._max_size:
             return string
-        self._keep(string)
+        self._append(string)
         slashes = len(string) - len(string.rstrip(b"\\"))
-        return _TEXT + b"\\" * (slashes % 2)
+        return _QUOTE + b"\\" * (slashes % 2)
 
-    def _keep(self, part: bytes) -> None:
+    def _append(self, part: bytes) -> None:
         self._size += len(part)
         self._parts.append(part)
-        if self._size > self._longest:
+        if self._size > self._max_size:
             self._parts.clear()
 
     def _close(self) -> None:
-        raw = b"".join(self._parts).removesuffix(b"\n") if self._size <= self._longest else None
-        self._found.append(NumberedLine(self._begun, raw))
+        raw = b"".join(self._parts).removesuffix(b"\n") if self._size <= self._max_size else None
+        self._documents.append(NumberedLine(self._start_line, raw))
         self._parts.clear()
-        self._depth = self._size = self._since_end = 0
-        self._margin = None
+        self._depth = self._size = self._bytes_since_boundary = 0
+        self._indent = None

@@ -1,4 +1,4 @@
-"""Packages that offer names and load each when somebody asks for it."""
+"""Lazy package exports: import each name on first access."""
 
 from collections.abc import Callable, Mapping, Sequence
 from importlib import import_module
@@ -6,18 +6,22 @@ from importlib import import_module
 ROOT = "orderwright."
 
 
-def loader(package: str, homes: Mapping[str, Sequence[str]], **others: str) -> Callable[[str], object]:
-    """The `__getattr__` of a package. `homes`: the modules of the names; `others`: whole modules, or `module:name` by another name."""
-    places = {name: (home, name) for home, names in homes.items() for name in names}
-    places |= {
-        name: (home, own) for name, (home, _, own) in ((name, path.partition(":")) for name, path in others.items())
+def loader(package: str, exports: Mapping[str, Sequence[str]], **aliases: str) -> Callable[[str], object]:
+    """Build a module-level `__getattr__` for a package.
+
+    `exports` maps modules to the names they provide. `aliases` maps a name to a whole `module` or to `module:name`.
+    """
+    locations = {name: (source, name) for source, names in exports.items() for name in names}
+    locations |= {
+        name: (source, attribute)
+        for name, (source, _, attribute) in ((name, path.partition(":")) for name, path in aliases.items())
     }
 
     def get(name: str) -> object:
-        if name not in places:
+        if name not in locations:
             raise AttributeError(f"module {package!r} has no attribute {name!r}")
-        home, own = places[name]
-        module = import_module(ROOT + home)
-        return getattr(module, own) if own else module
+        source, attribute = locations[name]
+        module = import_module(ROOT + source)
+        return getattr(module, attribute) if attribute else module
 
     return get

@@ -1,7 +1,7 @@
-"""Logging: structlog for all, the standard library's loggers routed through it.
+"""Structured logging with structlog, including records from standard library loggers.
 
-Pretty on a terminal, one JSON line an entry otherwise. Keys are an allow-list and values are cut and escaped, so neither a payload
-nor a forged line nor a terminal sequence gets into a log; tracebacks carry no local variables.
+Output is formatted text on a terminal and JSON lines otherwise. Keys are allowlisted and values are truncated and
+escaped, which keeps payloads, forged lines and terminal escape sequences out of the log. Tracebacks omit locals.
 """
 
 import logging
@@ -16,16 +16,17 @@ from orderwright.domain.keys import decode_id
 ALLOWED = frozenset(
     {
         "event", "level", "timestamp", "logger", "exception", "exc_info",
-        "order_id", "correlation_id", "causation_id", "event_id", "message_id", "run", "runs", "step", "worker", "holder", "epoch",
-        "attempt", "attempts", "reason", "failures", "orders", "events", "batches", "conflicts", "fenced", "dead", "swept",
-        "wake_ups", "queue", "size", "sha256", "position", "projection", "name", "port", "url", "pid", "path", "count", "seconds",
-        "accepted", "refused", "already_known", "read", "signal", "version", "role", "lag_events", "state", "requests", "queues", "calls",
-        "open_connections", "ledger", "seed", "dependency", "before", "after", "who", "elapsed_s", "thread", "lost", "lease", "letter",
+        "order_id", "correlation_id", "causation_id", "event_id", "message_id", "run", "runs", "step", "worker",
+        "holder", "epoch", "attempt", "attempts", "reason", "failures", "orders", "events", "batches", "conflicts",
+        "fenced", "dead", "swept", "wake_ups", "queue", "size", "sha256", "position", "projection", "name", "port",
+        "url", "pid", "path", "count", "seconds", "accepted", "refused", "already_known", "read", "signal", "version",
+        "role", "lag_events", "state", "requests", "queues", "calls", "open_connections", "ledger", "seed",
+        "dependency", "before", "after", "who", "elapsed_s", "thread", "lost", "lease", "letter",
         "setting", "advice", "file", "changed", "kept", "seen", "found", "why", "service", "hint", "kind", "subject",
     }
 )  # fmt: skip
-KEYS = frozenset({"order_id", "correlation_id"})
-"""Shown as people write them."""
+ID_KEYS = frozenset({"order_id", "correlation_id"})
+"""Log keys that hold encoded IDs, which are decoded for output."""
 VALUE_LIMIT = 1000
 TRACEBACK_LIMIT = 20_000
 
@@ -33,15 +34,15 @@ TRACEBACK_LIMIT = 20_000
 def configure(
     *, pretty: bool, level: Literal["debug", "info", "warning", "error"], stream: TextIO | None = None
 ) -> None:
-    """Set up logging for this process; `stream` is standard error unless told."""
+    """Set up logging for this process. `stream` defaults to standard error."""
     out = stream or sys.stderr
     shared: list[Any] = [
         structlog.contextvars.merge_contextvars,
         structlog.processors.add_log_level,
         structlog.processors.TimeStamper(fmt="iso", utc=True),
         structlog.processors.format_exc_info,
-        _only_allowed,
-        _harmless,
+        _drop_unlisted_keys,
+        _sanitize,
     ]
     renderer: Any = (
         structlog.dev.ConsoleRenderer(colors=out.isatty(), exception_formatter=structlog.dev.plain_traceback)
@@ -54,35 +55,35 @@ def configure(
         logger_factory=structlog.PrintLoggerFactory(file=out),
         cache_logger_on_first_use=True,
     )
-    handler = _ToStructlog()
+    handler = _StructlogHandler()
     root = logging.getLogger()
     root.handlers[:] = [handler]
     root.setLevel(max(logging.WARNING, getattr(logging, level.upper())))
 
 
-class _ToStructlog(logging.Handler):
-    """Hands records of the standard library's loggers to structlog."""
+class _StructlogHandler(logging.Handler):
+    """Forward standard library log records to structlog."""
 
     def emit(self, record: logging.LogRecord) -> None:
         try:
             message = record.getMessage()
-        except Exception:  # noqa: BLE001 - a slip in somebody's log call must not fail what he was doing
+        except Exception:  # noqa: BLE001 - a malformed log call must not break the caller
             message = str(record.msg)
         structlog.get_logger().log(record.levelno, message, logger=record.name, exc_info=record.exc_info)
 
 
-def _only_allowed(_: object, __: str, entry: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
+def _drop_unlisted_keys(_: object, __: str, entry: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
     for key in [key for key in entry if key not in ALLOWED]:
         del entry[key]
     return entry
 
 
-def _harmless(_: object, __: str, entry: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
+def _sanitize(_: object, __: str, entry: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
     for key, value in entry.items():
         if key == "exception" and isinstance(value, str):
             entry[key] = "\n".join(printable(line) for line in value[-TRACEBACK_LIMIT:].split("\n"))
         elif isinstance(value, str):
-            entry[key] = printable((decode_id(value) if key in KEYS else value)[:VALUE_LIMIT])
+            entry[key] = printable((decode_id(value) if key in ID_KEYS else value)[:VALUE_LIMIT])
         elif isinstance(value, (list, tuple)):
             entry[key] = [printable(str(item)[:VALUE_LIMIT]) for item in value[:50]]
     return entry
@@ -92,7 +93,7 @@ _BIDI = {chr(code) for code in (0x061C, 0x200E, 0x200F, *range(0x202A, 0x202F), 
 
 
 def printable(text: str) -> str:
-    """The text with control and bidi characters written out, so that it can do nothing to a terminal or a reader."""
+    """Escape control and bidirectional characters, which could manipulate a terminal or mislead a reader."""
     if text.isascii() and text.isprintable():
         return text
     return "".join(c if c.isprintable() and c not in _BIDI else c.encode("unicode_escape").decode() for c in text)

@@ -1,4 +1,4 @@
-"""Chance for pauses and choices, from a generator of our own: background threads leave the program's global one and its seed alone."""
+"""A private random number generator, so that background threads do not disturb the application's global seed."""
 
 from random import Random
 

@@ -1,8 +1,8 @@
-"""Secrets that lie in files, as container engines and secret managers hand them over, and that may change while we run.
+"""Read secrets from files, as mounted by container runtimes and secret managers, with support for rotation.
 
-A `FileText` is the text that its file had when the settings were read; everybody may use it as such. Whoever is about to connect asks
-`current` first, so a password that was changed in the file is used from the next connection on, without a restart. A file that is
-just being replaced, or is gone, or is empty, says nothing new: the last text that was read is used, and the server will judge it.
+A `FileText` is a string with the file's content at the time the settings were loaded. Clients re-read it before each
+connection, so a rotated password takes effect without a restart. If the file is missing, empty or being replaced, the
+last valid value is used.
 """
 
 from pathlib import Path
@@ -17,7 +17,7 @@ _latest: dict[Path, "FileText"] = {}
 
 
 class FileText(str):
-    """What a file said; it knows which file."""
+    """A string that remembers the file it was read from."""
 
     __slots__ = ("path",)
 
@@ -25,27 +25,27 @@ class FileText(str):
 
     @classmethod
     def read(cls, path: Path) -> Self:
-        """Without the line break at its end, which editors leave. Raises `Misconfigured`, and repeats nothing of the content."""
+        """Read a one-line file, without its trailing newline. Raises `Misconfigured`, never quoting the content."""
         try:
             with path.open("rb") as file:
                 text = decoded(file.read(LARGEST + 1))
         except UnreadableTextError:
-            raise Misconfigured(f"{path}: holds no text") from None
+            raise Misconfigured(f"{path}: not a text file; save it as UTF-8") from None
         except OSError as error:
             raise Misconfigured(f"{path}: {error.strerror}") from None
-        found = cls(text.removesuffix("\n"))
-        found.path = path
-        if not found or len(text) > LARGEST or not found.isprintable():
-            raise Misconfigured(f"{path}: should hold one line and nothing else")
-        return found
+        secret = cls(text.removesuffix("\n"))
+        secret.path = path
+        if not secret or len(text) > LARGEST or not secret.isprintable():
+            raise Misconfigured(f"{path}: must contain exactly one line of printable text")
+        return secret
 
 
 def current(text: str) -> str:
-    """What the file says now, or said last if it says nothing fit; the text itself if it is from no file."""
+    """Re-read a file-backed secret, falling back to its last valid value. Return an ordinary string unchanged."""
     if not isinstance(text, FileText):
         return text
     try:
-        now = _latest[text.path] = FileText.read(text.path)
+        secret = _latest[text.path] = FileText.read(text.path)
     except Misconfigured:
         return _latest.get(text.path, text)
-    return now
+    return secret

@@ -1,8 +1,8 @@
-"""The one way to read text that people saved: whatever Windows, spreadsheets and editors make of it.
+"""Read user-supplied text files in the encodings that Windows, spreadsheets and editors produce.
 
-A byte order mark is skipped, and UTF-16 and UTF-32 are told by it or by the places of their NULs. What is not UTF-8 either is in a legacy code
-page, and no byte says in which: whoever reads words that matter takes the name of the code page (`encoding`) or refuses, whoever reads keys
-and numbers may take Windows-1252 for granted (`TextLines`).
+A byte order mark (BOM) is skipped. UTF-16 and UTF-32 are detected by their BOM or by the positions of NUL bytes. Legacy
+code pages cannot be detected, so callers that need exact text must pass `encoding` or reject the file. Callers that
+read only IDs and numbers can use `TextLines`, which falls back to Windows-1252.
 """
 
 import codecs
@@ -17,62 +17,65 @@ from orderwright.domain.errors import OrderwrightError
 CHUNK = 262_144
 LONGEST_LINE = 1_048_576
 
-_MARK = codecs.BOM_UTF8
-_MARKS = (_MARK, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
+_UTF8_BOM = codecs.BOM_UTF8
+_BOMS = (_UTF8_BOM, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 _COMPRESSED = (b"PK\x03\x04", b"\x1f\x8b")
-_LEGACY = "cp1252"  # what Excel and Notepad write in Western Europe and America
+_FALLBACK_ENCODING = "cp1252"  # used by Excel and Notepad in Western Europe and the Americas
 
 
 class UnreadableTextError(OrderwrightError):
-    """This is no text; the message says what it seems to be."""
+    """The input cannot be read as text. The message gives the likely cause."""
 
 
 def encoding_of(start: bytes) -> str:
-    """By a mark or by the places of NULs among the first four bytes, as RFC 4627 tells it for JSON; otherwise `utf-8`."""
-    says = start.startswith(_MARKS) or (len(start) >= 4 and start[:4].strip(b"\0"))
-    return json.detect_encoding(start) if says else "utf-8"
+    """Detect the encoding from a BOM or the NULs in the first four bytes (RFC 4627). Defaults to `utf-8`."""
+    is_detectable = start.startswith(_BOMS) or (len(start) >= 4 and start[:4].strip(b"\0"))
+    return json.detect_encoding(start) if is_detectable else "utf-8"
 
 
-def as_utf8(pieces: Iterable[bytes], encoding: str | None = None) -> Iterator[bytes]:
-    """The same text in UTF-8 without a mark. Bytes that are no text in their encoding become U+FFFD; UTF-8 goes through unseen.
+def as_utf8(chunks: Iterable[bytes], encoding: str | None = None) -> Iterator[bytes]:
+    """Transcode to UTF-8 without a BOM. Undecodable bytes become U+FFFD; UTF-8 input passes through unvalidated.
 
-    Raises `UnreadableTextError` and, for an `encoding` that nobody knows, `LookupError`.
+    Raises `UnreadableTextError` for compressed input and `LookupError` for an unknown `encoding`.
     """
-    rest = iter(pieces)
+    rest = iter(chunks)
     start = b""
-    while len(start) < len(codecs.BOM_UTF32_LE) and (piece := next(rest, b"")):
-        start += piece
+    while len(start) < len(codecs.BOM_UTF32_LE) and (chunk := next(rest, b"")):
+        start += chunk
     if start.startswith(_COMPRESSED):
-        raise UnreadableTextError("it is compressed, or a spreadsheet of .xlsx or .ods: unpack it, or save it as text")
-    found = encoding or encoding_of(start)
-    if codecs.lookup(found).name in {"utf-8", "utf-8-sig"}:
-        yield start.removeprefix(_MARK)
+        raise UnreadableTextError(
+            "the file is compressed or is an .xlsx or .ods spreadsheet: unpack it, or save it as text"
+        )
+    source_encoding = encoding or encoding_of(start)
+    if codecs.lookup(source_encoding).name in {"utf-8", "utf-8-sig"}:
+        yield start.removeprefix(_UTF8_BOM)
         yield from rest
         return
-    decoder = codecs.getincrementaldecoder(found)(errors="replace")
+    decoder = codecs.getincrementaldecoder(source_encoding)(errors="replace")
     yield decoder.decode(start).encode()
-    yield from (decoder.decode(piece).encode() for piece in rest)
+    yield from (decoder.decode(chunk).encode() for chunk in rest)
     yield decoder.decode(b"", final=True).encode()
 
 
 def read_text(path: Path) -> str:
-    """A whole small file, with plain line ends. Raises `OSError` and `UnreadableTextError`."""
+    """Read a small file and normalize its line endings. Raises `OSError` or `UnreadableTextError`."""
     return decoded(path.read_bytes())
 
 
 def decoded(data: bytes) -> str:
-    """The same for the content of one."""
+    """Decode file content and normalize its line endings. Raises `UnreadableTextError`."""
     try:
         text = b"".join(as_utf8([data])).decode()
     except UnicodeDecodeError:
-        raise UnreadableTextError("it is not UTF-8: save it as UTF-8") from None
+        raise UnreadableTextError("the file is not UTF-8: save it as UTF-8") from None
     return text.replace("\r\n", "\n").replace("\r", "\n")
 
 
 class TextLines:
-    """The lines of a file, one by one and without their ends. `was_guessed`: some were no UTF-8 and were read as Windows-1252.
+    """Iterate over the lines of a file, without line endings.
 
-    Raises `OSError` and `UnreadableTextError`, also for a line without end.
+    Lines that are not valid UTF-8 are decoded as Windows-1252, which sets `was_guessed`. Iteration raises `OSError`,
+    or `UnreadableTextError` for compressed input or an overlong line.
     """
 
     def __init__(self, path: Path) -> None:
@@ -84,22 +87,22 @@ class TextLines:
             utf8 = codecs.getincrementaldecoder("utf-8")(errors="surrogateescape")
             decoder = io.IncrementalNewlineDecoder(utf8, translate=True)
             number, rest = 1, ""
-            for piece in chain(as_utf8(iter(lambda: file.read(CHUNK), b"")), [None]):
-                *whole, rest = (rest + decoder.decode(piece or b"", final=piece is None)).split("\n")
-                yield from map(self._told, whole)
-                number += len(whole)
+            for chunk in chain(as_utf8(iter(lambda: file.read(CHUNK), b"")), [None]):
+                *lines, rest = (rest + decoder.decode(chunk or b"", final=chunk is None)).split("\n")
+                yield from map(self._decode_legacy, lines)
+                number += len(lines)
                 if len(rest) > LONGEST_LINE:
                     raise UnreadableTextError(f"line {number} does not end within {LONGEST_LINE} characters")
             if rest:
-                yield self._told(rest)
+                yield self._decode_legacy(rest)
 
-    def _told(self, line: str) -> str:
-        """What stands for bytes that are no UTF-8 cannot be encoded."""
+    def _decode_legacy(self, line: str) -> str:
+        """Decode the line as Windows-1252 if it contains surrogate escapes, which mark invalid UTF-8."""
         if line.isascii():
             return line
         try:
             line.encode()
         except UnicodeEncodeError:
             self.was_guessed = True
-            return line.encode(errors="surrogateescape").decode(_LEGACY, errors="replace")
+            return line.encode(errors="surrogateescape").decode(_FALLBACK_ENCODING, errors="replace")
         return line

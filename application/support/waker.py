@@ -1,6 +1,6 @@
-"""Lets any thread end the wait of another one that sits in `select`.
+"""A self-pipe that lets one thread wake another that is blocked in `select` or `poll`.
 
-This is why an idle consumer costs nothing and an acknowledgement still leaves at once: nobody polls for it.
+It allows an idle consumer to sleep without polling and still send acknowledgements immediately.
 """
 
 import contextlib
@@ -16,35 +16,35 @@ class Waker:
         self._reader, self._writer = os.pipe()
         os.set_blocking(self._reader, False)
         os.set_blocking(self._writer, False)
-        self._rung = False
-        self._open = threading.Lock()
+        self._signaled = False
+        self._lock = threading.Lock()
 
     def fileno(self) -> int:
         return self._reader
 
     def wake(self) -> None:
-        if self._rung:
+        if self._signaled:
             return
-        with self._open:  # against `close`: a closed descriptor may already belong to somebody else
-            if not self._rung:
-                self._rung = True
+        with self._lock:  # excludes `close`: a closed descriptor may already have been reused
+            if not self._signaled:
+                self._signaled = True
                 os.write(self._writer, b"\0")
 
-    def sleep(self, seconds: float, *others: int) -> None:
-        """Until it is rung, one of the other files has something to read, or the time is over."""
-        poll = select.poll()  # takes files of any number
-        for fileno in (self._reader, *others):
+    def sleep(self, seconds: float, *other_fds: int) -> None:
+        """Block until `wake` is called, one of `other_fds` is readable, or the timeout expires."""
+        poll = select.poll()  # unlike `select`, supports high descriptor numbers
+        for fileno in (self._reader, *other_fds):
             poll.register(fileno, select.POLLIN)
         poll.poll(1000 * seconds)
 
     def clear(self) -> None:
-        """To be called by the sleeper before it looks for what it was woken for."""
+        """Reset the signal. The woken thread must call this before it checks for work."""
         with contextlib.suppress(BlockingIOError):
             os.read(self._reader, 64)
-        self._rung = False
+        self._signaled = False
 
     def close(self) -> None:
-        with self._open:
-            self._rung = True
+        with self._lock:
+            self._signaled = True
             os.close(self._reader)
             os.close(self._writer)

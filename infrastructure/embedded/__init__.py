@@ -1,8 +1,8 @@
-"""An own PostgreSQL server for one folder, so that Orderwright runs on a machine that has only Python.
+"""An embedded PostgreSQL server, so that Orderwright runs on a machine with only Python installed.
 
-The programs come from conda-forge or from the machine; the life of the server is ours, because what decides here is what happens after a
-kill: a server that outlived its owner is adopted, a zombie or a stranger with the same pid is not taken for a server, and
-`postmaster.pid` is never removed by us, since PostgreSQL protects the data with it.
+The binaries come from conda-forge or the system. This package manages the server's lifecycle itself to recover
+correctly from crashes: it adopts a server that outlived its owner, does not mistake a zombie or a reused PID for the
+server, and never removes `postmaster.pid`, which PostgreSQL uses to protect the data.
 """
 
 from orderwright.infrastructure.embedded.binaries import Binaries, find_binaries

@@ -1,10 +1,10 @@
-"""Under which account the server runs. PostgreSQL refuses to run as root, and we do not add accounts to a machine.
+"""Choose the OS account for the embedded server. PostgreSQL cannot run as root, and no accounts are created.
 
-    ordinary user            -> as that user
-    root, `unshare` works    -> same kernel user, shown as `nobody` inside a user namespace: no change of any file
-    root, it does not        -> as `nobody`, which then owns the data and socket folders (nothing else), and must be able to reach them
+    ordinary user            -> that user
+    root, `unshare` works    -> root mapped to `nobody` in a user namespace; file ownership is unchanged
+    root, `unshare` fails    -> `nobody`, which owns only the data and socket directories and needs access to them
 
-The owner of an existing data folder decides, because PostgreSQL refuses a folder that belongs to somebody else.
+The owner of an existing data directory takes precedence, because PostgreSQL rejects one owned by another user.
 """
 
 import os
@@ -23,7 +23,7 @@ UNSHARE = ("unshare", "--user", f"--map-user={NOBODY}", f"--map-group={NOBODY}",
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Account:
-    """How to start a program, and who shall own what it writes (None: we ourselves)."""
+    """The command prefix and (UID, GID) used to run the server. `owner=None` means the current user."""
 
     prefix: tuple[str, ...] = ()
     owner: tuple[int, int] | None = None
@@ -44,7 +44,7 @@ class Account:
         return None if self.owner is None else []
 
     def hand_over(self, path: Path) -> None:
-        """Make the path the server's own."""
+        """Change the owner of `path` to the server account."""
         if self.owner is not None:
             os.chown(path, *self.owner)
 
@@ -52,15 +52,15 @@ class Account:
 def choose_account(data: Path) -> Account:
     if os.geteuid() != 0:
         return Account()
-    held_by_root = not data.exists() or data.stat().st_uid == 0
-    if held_by_root and user_namespaces_work():
+    owned_by_root = not data.exists() or data.stat().st_uid == 0
+    if owned_by_root and user_namespaces_work():
         return Account(prefix=UNSHARE)
-    if data.exists() and held_by_root:
+    if data.exists() and owned_by_root:
         raise Misconfigured(
             f"{data} belongs to root and this system does not let root run PostgreSQL in a user namespace:"
-            " run as an ordinary user, set DATABASE_URL, or choose another folder."
+            " run as an ordinary user, set DATABASE_URL, or choose another directory."
         )
-    return _nobody(data)
+    return _nobody_account(data)
 
 
 def user_namespaces_work() -> bool:
@@ -73,17 +73,18 @@ def user_namespaces_work() -> bool:
     return True
 
 
-def _nobody(data: Path) -> Account:
+def _nobody_account(data: Path) -> Account:
     try:
         entry = pwd.getpwnam("nobody")
     except KeyError:
         raise Misconfigured(
-            "PostgreSQL does not run as root and there is no account `nobody`: run as an ordinary user or set DATABASE_URL."
+            "PostgreSQL does not run as root and there is no account `nobody`:"
+            " run as an ordinary user or set DATABASE_URL."
         ) from None
-    closed = [folder for folder in data.parent.parents if not folder.stat().st_mode & stat.S_IXOTH]
-    if closed:
+    inaccessible = [directory for directory in data.parent.parents if not directory.stat().st_mode & stat.S_IXOTH]
+    if inaccessible:
         raise Misconfigured(
-            f"PostgreSQL does not run as root, and `nobody` cannot enter {closed[-1]}:"
-            " choose a data folder elsewhere (for instance under /var/lib), run as an ordinary user, or set DATABASE_URL."
+            f"PostgreSQL does not run as root, and the user `nobody` cannot access {inaccessible[-1]}:"
+            " choose another data directory (for example under /var/lib), run as an ordinary user, or set DATABASE_URL."
         )
     return Account(owner=(entry.pw_uid, entry.pw_gid))

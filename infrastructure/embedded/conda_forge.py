@@ -1,6 +1,6 @@
-"""PostgreSQL from conda-forge, fetched once for the installation, where the extra `embedded` is installed.
+"""Download PostgreSQL from conda-forge, once per installation. Requires the `embedded` extra.
 
-It lies where pip puts data files: of the environment, or of the user if the environment is not ours to write to.
+The files go into the Python environment's data directory, or the user's if the environment is not writable.
 """
 
 import asyncio
@@ -16,74 +16,74 @@ import structlog
 log = structlog.get_logger()
 
 CHANNEL = "conda-forge"
-MAJOR = 18  # a data folder belongs to one major version
-OLDEST = f"{MAJOR}.6"  # to raise it is to have a newer one fetched by every installation
+MAJOR = 18  # a data directory is tied to one major version
+OLDEST = f"{MAJOR}.6"  # raising this makes every installation download a newer release
 PACKAGE = f"postgresql >={OLDEST},<{MAJOR + 1}"
 FOLDER = f"share/orderwright/postgresql-{OLDEST}"
 LONGEST_S = 300.0
-WHOLE = "whole"  # a file that is written last
+WHOLE = "whole"  # marker file, written when the installation is complete
 
 
 class NotFetched(Exception):
-    """There is no PostgreSQL from conda-forge, and why."""
+    """PostgreSQL could not be downloaded from conda-forge."""
 
 
 def is_possible() -> bool:
-    """Whether the extra is installed."""
+    """Return whether the `embedded` extra is installed."""
     return importlib.util.find_spec("rattler") is not None
 
 
 def folders() -> Iterator[Path]:
-    """Where the programs may lie."""
+    """Yield the possible installation directories in order of preference."""
     for scheme in (sysconfig.get_default_scheme(), sysconfig.get_preferred_scheme("user")):
         yield Path(sysconfig.get_path("data", scheme)) / FOLDER
 
 
 def installed() -> Path | None:
-    """The folder with the programs, if they have been fetched."""
-    return next((folder / "bin" for folder in folders() if (folder / WHOLE).exists()), None)
+    """Return the `bin` directory of a completed download, or None."""
+    return next((directory / "bin" for directory in folders() if (directory / WHOLE).exists()), None)
 
 
 def fetch() -> Path:
-    """The folder with the programs, which are fetched if that has not been done. One process at a time does it, the others wait."""
-    folder = _writable()
-    with _lock_of(folder).open("ab") as lock:
+    """Download PostgreSQL if necessary and return its `bin` directory. A file lock serializes concurrent calls."""
+    directory = _writable_directory()
+    with _lock_path(directory).open("ab") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if (found := installed()) is not None:
-            return found
-        log.info("fetching PostgreSQL from conda-forge", path=str(folder))
-        shutil.rmtree(folder, ignore_errors=True)  # left by an attempt that was killed
+        if (existing := installed()) is not None:
+            return existing
+        log.info("fetching PostgreSQL from conda-forge", path=str(directory))
+        shutil.rmtree(directory, ignore_errors=True)  # left by an attempt that was killed
         try:
-            asyncio.run(asyncio.wait_for(_install(folder), LONGEST_S))
+            asyncio.run(asyncio.wait_for(_install(directory), LONGEST_S))
         except TimeoutError:
-            raise NotFetched(f"it did not come within {LONGEST_S:.0f} s") from None
-        except Exception as error:  # the library has many of its own, without a common root
+            raise NotFetched(f"the download timed out after {LONGEST_S:.0f} s") from None
+        except Exception as error:  # rattler's exceptions have no common base class
             raise NotFetched(" ".join(str(error).split())) from error
-        (folder / WHOLE).touch()
-    return folder / "bin"
+        (directory / WHOLE).touch()
+    return directory / "bin"
 
 
-def _writable() -> Path:
-    """The first folder that we can make."""
-    refusals = []
-    for folder in folders():
+def _writable_directory() -> Path:
+    """Return the first installation directory that can be created."""
+    errors = []
+    for directory in folders():
         try:
-            folder.parent.mkdir(parents=True, exist_ok=True)
-            _lock_of(folder).touch()
+            directory.parent.mkdir(parents=True, exist_ok=True)
+            _lock_path(directory).touch()
         except OSError as error:
-            refusals.append(f"{folder.parent}: {error.strerror}")
+            errors.append(f"{directory.parent}: {error.strerror}")
         else:
-            return folder
-    raise NotFetched(f"there is no folder for it ({'; '.join(refusals)})")
+            return directory
+    raise NotFetched(f"no writable installation directory ({'; '.join(errors)})")
 
 
-def _lock_of(folder: Path) -> Path:
-    return folder.with_name(f"{folder.name}.lock")
+def _lock_path(directory: Path) -> Path:
+    return directory.with_name(f"{directory.name}.lock")
 
 
-async def _install(folder: Path) -> None:
-    """Newest of the series: minor releases mend faults and read the same data."""
+async def _install(directory: Path) -> None:
+    """Install the latest minor release; minor releases fix bugs and share the data format."""
     from rattler import VirtualPackage, install, solve
 
     packages = await solve([CHANNEL], [PACKAGE], virtual_packages=VirtualPackage.detect())
-    await install(packages, folder, show_progress=False)
+    await install(packages, directory, show_progress=False)

@@ -1,7 +1,7 @@
-"""Stops the server of a data folder soon after its last user was killed.
+"""Watchdog process that stops the embedded server after the last process using it is killed.
 
-Run as a script of its own that imports next to nothing: it sleeps in the kernel for as long as the folder is used, and there it has to
-stay small. Who leaves in the ordinary way stops the server himself; then there is nothing left to do here.
+This standalone script blocks on a file lock while the data directory is in use, so it minimizes imports to save memory.
+On a clean exit, the last process stops the server itself and the watchdog has nothing to do.
 """
 
 import fcntl
@@ -10,15 +10,15 @@ import sys
 
 
 def main() -> None:
-    """Arguments: the data folder, and a program for `python -c` that stops its server."""
-    folder, stop = sys.argv[1:]
+    """Wait for the lock, then stop the server. Arguments: the data directory and a stop script for `python -c`."""
+    directory, stop_script = sys.argv[1:]
     if os.fork():
-        return  # whoever started this need not wait for it, nor bury it
-    users = os.open(f"{folder}/users.lock", os.O_RDWR | os.O_CREAT, 0o600)
-    fcntl.flock(users, fcntl.LOCK_EX)
-    if os.path.exists(f"{folder}/postgres/data/postmaster.pid"):  # noqa: PTH110 - pathlib is larger than all the rest
-        os.set_inheritable(users, True)  # noqa: FBT003 - nobody may enter until the server has ended
-        os.execv(sys.executable, [sys.executable, "-c", stop, folder])  # noqa: S606 - no shell is wanted
+        return  # daemonize, so the parent need not wait for or reap the watchdog
+    users_lock = os.open(f"{directory}/users.lock", os.O_RDWR | os.O_CREAT, 0o600)
+    fcntl.flock(users_lock, fcntl.LOCK_EX)
+    if os.path.exists(f"{directory}/postgres/data/postmaster.pid"):  # noqa: PTH110 - pathlib is a large import
+        os.set_inheritable(users_lock, True)  # noqa: FBT003 - block new users until the server has stopped
+        os.execv(sys.executable, [sys.executable, "-c", stop_script, directory])  # noqa: S606 - no shell is wanted
 
 
 if __name__ == "__main__":

@@ -1,7 +1,7 @@
-"""Making a cluster and starting its server: the two programs, their arguments, and what their failures mean.
+"""Run `initdb` and `postgres` for the embedded server and translate their failures into errors.
 
-A cluster is made beside its place and renamed into it, so a kill in the middle leaves nothing half made. A start that fails because
-the orphans of a killed server still hold its memory is tried again until they are gone.
+The cluster is created in a temporary directory and renamed, so a crash cannot leave a partial one. Startup is retried
+while orphaned backends of a killed server still hold its shared memory.
 """
 
 import os
@@ -48,8 +48,10 @@ INITDB_FLAGS = [
     "--no-instructions",
     f"--username={SUPERUSER}",
 ]
-ORPHANS = re.compile(r"pre-existing shared memory block|lock file .* already exists|is still in use", re.IGNORECASE)
-BUSY = re.compile(r"could not bind|Address already in use|could not create any TCP/IP sockets", re.IGNORECASE)
+ORPHAN_ERRORS = re.compile(
+    r"pre-existing shared memory block|lock file .* already exists|is still in use", re.IGNORECASE
+)
+PORT_ERRORS = re.compile(r"could not bind|Address already in use|could not create any TCP/IP sockets", re.IGNORECASE)
 
 
 class PortBusy(Misconfigured):
@@ -58,7 +60,7 @@ class PortBusy(Misconfigured):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Launch:
-    """Everything that one start needs to know."""
+    """Parameters for starting the server."""
 
     layout: Layout
     binaries: Binaries
@@ -67,12 +69,12 @@ class Launch:
     listen_tcp: bool
     settings: Mapping[str, str]
 
-    def arguments(self, socket_folder: Path) -> list[str]:
+    def arguments(self, socket_directory: Path) -> list[str]:
         settings = {
             **SETTINGS,
             "listen_addresses": "127.0.0.1" if self.listen_tcp else "",
             "port": str(self.port),
-            "unix_socket_directories": str(socket_folder),
+            "unix_socket_directories": str(socket_directory),
             **self.settings,
         }
         flags = [part for name, value in settings.items() for part in ("-c", f"{name}={value}")]
@@ -80,15 +82,14 @@ class Launch:
 
 
 def make_cluster(layout: Layout, binaries: Binaries, account: Account, *, sync: bool) -> None:
-    """Run `initdb` with scram passwords, never trust; a leftover of a killed attempt is thrown away."""
+    """Run `initdb` with SCRAM authentication (never `trust`), discarding any interrupted earlier attempt."""
     unfinished = layout.directory / "data.unfinished"
     shutil.rmtree(unfinished, ignore_errors=True)
     unfinished.mkdir(mode=0o700)
     account.hand_over(unfinished)
     if account.owner is not None:
-        layout.directory.chmod(
-            layout.directory.stat().st_mode | stat.S_IXOTH
-        )  # `nobody` must pass through to its own folders
+        # The user `nobody` must be able to traverse this directory.
+        layout.directory.chmod(layout.directory.stat().st_mode | stat.S_IXOTH)
     password = layout.socket_folder(account) / "initdb.password"
     command = account.command(binaries.initdb, "-D", unfinished, f"--pwfile={password}", *INITDB_FLAGS)
     try:
@@ -102,12 +103,12 @@ def make_cluster(layout: Layout, binaries: Binaries, account: Account, *, sync: 
     try:
         unfinished.replace(layout.data)
     except OSError as error:
-        raise Misconfigured(f"{layout.data} holds something else than a database: move it away.") from error
+        raise Misconfigured(f"{layout.data} is not a PostgreSQL data directory: move it elsewhere.") from error
 
 
-def _run_initdb(account: Account, command: list[str], folder: Path) -> None:
+def _run_initdb(account: Account, command: list[str], directory: Path) -> None:
     try:
-        made = subprocess.run(
+        result = subprocess.run(
             command,
             env=environment(),
             cwd="/",
@@ -120,44 +121,44 @@ def _run_initdb(account: Account, command: list[str], folder: Path) -> None:
             extra_groups=account.extra_groups,
         )
     except (OSError, subprocess.TimeoutExpired) as error:
-        raise Misconfigured(f"A database folder could not be made in {folder}: {error}.") from error
-    if made.returncode != 0:
-        raise Misconfigured(f"A database folder could not be made in {folder}: {_last_line(made.stderr)}")
+        raise Misconfigured(f"Could not initialize a database in {directory}: {error}.") from error
+    if result.returncode != 0:
+        raise Misconfigured(f"Could not initialize a database in {directory}: {_last_error(result.stderr)}")
 
 
 def start_server(launch: Launch, *, timeout_s: float) -> subprocess.Popen[bytes]:
-    """Start the server and wait until it takes connections, again and again while orphans of a killed one are in the way."""
+    """Start the server and wait until it accepts connections. Retry while orphaned backends block startup."""
     deadline = time.monotonic() + timeout_s
     while True:
-        since = launch.layout.log.stat().st_size if launch.layout.log.exists() else 0
+        log_offset = launch.layout.log.stat().st_size if launch.layout.log.exists() else 0
         child = _spawn(launch)
         if _became_ready(launch.layout, child, timeout_s=max(deadline - time.monotonic(), 1.0)):
             return child
-        said = _tail(launch.layout.log, since)
+        log_output = _tail(launch.layout.log, log_offset)
         if child.returncode is None:
-            _give_up(child)
+            _abort(child)
             raise Misconfigured(f"PostgreSQL was not ready within {timeout_s:.0f} s; see {launch.layout.log}.")
-        if not ORPHANS.search(said) or time.monotonic() > deadline:
-            raise _refusal(launch, said)
+        if not ORPHAN_ERRORS.search(log_output) or time.monotonic() > deadline:
+            raise _startup_error(launch, log_output)
         time.sleep(RETRY_PAUSE_S)
 
 
 def _spawn(launch: Launch) -> subprocess.Popen[bytes]:
     account = launch.account
     sockets = launch.layout.socket_folder(account)
-    (sockets / f".s.PGSQL.{launch.port}.lock").unlink(missing_ok=True)  # of a killed server: only we use this folder
+    (sockets / f".s.PGSQL.{launch.port}.lock").unlink(missing_ok=True)  # stale: no other server uses this directory
     command = launch.arguments(sockets)
-    stranger = stranger_pid(launch.layout)
+    stale_pid = stranger_pid(launch.layout)
     try:
         with os.fdopen(os.open(launch.layout.log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600), "ab") as log:
             return subprocess.Popen(
                 command,
-                env=environment(stranger),
+                env=environment(stale_pid),
                 cwd="/",
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
-                start_new_session=True,  # Ctrl-C in the terminal is for us; we stop the server afterwards
+                start_new_session=True,  # Ctrl-C reaches only this process, which then stops the server
                 user=account.user,
                 group=account.group,
                 extra_groups=account.extra_groups,
@@ -166,41 +167,41 @@ def _spawn(launch: Launch) -> subprocess.Popen[bytes]:
         raise Misconfigured(f"PostgreSQL could not be started: {error}.") from error
 
 
-def environment(stranger: int | None = None) -> dict[str, str]:
-    """No PG* setting of the user reaches the server, and its messages are English, because we read them.
+def environment(stale_pid: int | None = None) -> dict[str, str]:
+    """Build the server's environment: no inherited PG* variables, and English messages because the log is parsed.
 
-    PostgreSQL refuses to start while the pid in `postmaster.pid` is alive, also as a zombie or as another program. Once we know
-    that it is no server of this folder we name it as PG_GRANDPARENT_PID, which PostgreSQL takes for a coincidence (`pg_ctl` uses
-    it so); its check of the shared memory stays in force.
+    PostgreSQL does not start while the PID in `postmaster.pid` exists, even as a zombie or an unrelated program.
+    Passing a known stale PID as PG_GRANDPARENT_PID, as `pg_ctl` does, makes PostgreSQL ignore it. The shared memory
+    check still applies.
     """
-    kept = {name: value for name, value in os.environ.items() if not name.startswith("PG")}
-    kept["LC_ALL"] = "C"
-    if stranger is not None:
-        kept["PG_GRANDPARENT_PID"] = str(stranger)
-    return kept
+    variables = {name: value for name, value in os.environ.items() if not name.startswith("PG")}
+    variables["LC_ALL"] = "C"
+    if stale_pid is not None:
+        variables["PG_GRANDPARENT_PID"] = str(stale_pid)
+    return variables
 
 
 def _became_ready(layout: Layout, child: subprocess.Popen[bytes], *, timeout_s: float) -> bool:
-    def settled() -> bool:
+    def exited_or_ready() -> bool:
         return child.poll() is not None or _is_ready(layout, child)
 
-    wait_until(settled, timeout_s=timeout_s)
+    wait_until(exited_or_ready, timeout_s=timeout_s)
     return child.poll() is None and _is_ready(layout, child)
 
 
 def _is_ready(layout: Layout, child: subprocess.Popen[bytes]) -> bool:
-    found = find_postmaster(layout)
-    return found is not None and found.pid == child.pid and found.ready
+    postmaster = find_postmaster(layout)
+    return postmaster is not None and postmaster.pid == child.pid and postmaster.ready
 
 
-def _give_up(child: subprocess.Popen[bytes]) -> None:
+def _abort(child: subprocess.Popen[bytes]) -> None:
     child.send_signal(signal.SIGQUIT)
     with suppress(subprocess.TimeoutExpired):
         child.wait(timeout=10)
 
 
 def stop_server(server: Postmaster, *, timeout_s: float) -> bool:
-    """Fast shutdown, then immediate; never SIGKILL, which would leave orphans. False if it is still there."""
+    """Try a fast, then an immediate shutdown, and return whether the server exited. SIGKILL would leave orphans."""
     for number in (signal.SIGINT, signal.SIGQUIT):
         server.signal(number)
         if wait_until(server.is_gone, timeout_s=timeout_s):
@@ -208,20 +209,20 @@ def stop_server(server: Postmaster, *, timeout_s: float) -> bool:
     return False
 
 
-def _refusal(launch: Launch, said: str) -> Misconfigured:
-    if BUSY.search(said):
+def _startup_error(launch: Launch, log_output: str) -> Misconfigured:
+    if PORT_ERRORS.search(log_output):
         return PortBusy(
-            f"Port {launch.port} on 127.0.0.1 is busy: end the program that uses it, or choose another port."
+            f"Port {launch.port} on 127.0.0.1 is busy: stop the program that uses it, or choose another port."
         )
-    return Misconfigured(f"PostgreSQL did not start: {_last_line(said)} The whole log is in {launch.layout.log}.")
+    return Misconfigured(f"PostgreSQL did not start: {_last_error(log_output)} See {launch.layout.log}.")
 
 
-def _last_line(text: str) -> str:
-    told = [line for line in text.splitlines() if re.search(r"FATAL|error|could not", line)] or text.splitlines()
-    return re.sub(r"^.*?(FATAL|LOG|initdb: error):\s*", "", told[-1]).rstrip(".") + "." if told else "it said nothing."
+def _last_error(text: str) -> str:
+    lines = [line for line in text.splitlines() if re.search(r"FATAL|error|could not", line)] or text.splitlines()
+    return re.sub(r"^.*?(FATAL|LOG|initdb: error):\s*", "", lines[-1]).rstrip(".") + "." if lines else "no output."
 
 
-def _tail(path: Path, since: int) -> str:
+def _tail(path: Path, log_offset: int) -> str:
     with path.open("rb") as file:
-        file.seek(since)
+        file.seek(log_offset)
         return file.read().decode(errors="replace")

@@ -1,9 +1,9 @@
-"""The server process of one data folder, as `postmaster.pid` tells and the process table confirms.
+"""Find the running PostgreSQL server by checking `postmaster.pid` against the process table.
 
-    line 1 pid   2 data folder   3 start   4 port   5 socket folder   6 TCP address   7 shared memory   8 status
+    line 1 PID   2 data directory   3 start time   4 port   5 socket directory   6 address   7 shared memory   8 status
 
-The file outlives a kill. It is believed only when that pid runs a program called `postgres` with our data folder among its arguments.
-It is never removed here: PostgreSQL finds orphans of a killed server by its line 7.
+The file survives a crash, so it is trusted only if the PID runs `postgres` with this data directory as an argument.
+It is never removed here, because PostgreSQL uses line 7 to detect orphaned backends.
 """
 
 import os
@@ -17,7 +17,7 @@ from orderwright.infrastructure.embedded.processes import Process, find_process
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Postmaster:
-    """A running server of ours; `ready` when it takes connections, be it only to be read as a standby."""
+    """A running server. `ready` means that it accepts connections, possibly as a read-only standby."""
 
     process: Process
     port: int
@@ -34,12 +34,12 @@ class Postmaster:
             os.kill(self.pid, number)
 
     def is_gone(self) -> bool:
-        now = find_process(self.pid)
-        return now is None or now.started != self.process.started
+        process = find_process(self.pid)
+        return process is None or process.started != self.process.started
 
 
 def find_postmaster(layout: Layout) -> Postmaster | None:
-    """The live server of this folder, or None."""
+    """Return the running server for this directory, or None."""
     lines = _lines(layout.pid_file)
     process = find_process(_number(lines, 0))
     if process is None or not _serves(process, layout.data):
@@ -54,7 +54,7 @@ def find_postmaster(layout: Layout) -> Postmaster | None:
 
 
 def stranger_pid(layout: Layout) -> int | None:
-    """A pid in `postmaster.pid` that is not our server, if the file names one that is not ours."""
+    """Return the PID in `postmaster.pid` if it no longer belongs to this server, otherwise None."""
     pid = _number(_lines(layout.pid_file), 0)
     return pid if pid > 0 and find_postmaster(layout) is None else None
 

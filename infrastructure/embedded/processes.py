@@ -1,6 +1,6 @@
-"""Who is behind a pid. A number alone proves nothing: it may be a zombie, or belong to a stranger by now.
+"""Look up a process by PID, using /proc on Linux and `ps` elsewhere.
 
-Linux answers from /proc, other systems through `ps`. A process is the same one only when its start time is the same too.
+A PID may belong to a zombie or have been reused, so a process is identified by its PID and start time together.
 """
 
 import subprocess
@@ -12,7 +12,7 @@ PROC = Path("/proc")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Process:
-    """A process that runs now: neither gone nor a zombie."""
+    """A running process that is not a zombie."""
 
     pid: int
     started: str
@@ -20,7 +20,7 @@ class Process:
 
 
 def find_process(pid: int) -> Process | None:
-    """Look the process up; None when it is gone or only waits to be reaped."""
+    """Return the process, or None if it has exited or is a zombie."""
     if pid <= 0:
         return None
     return _from_proc(pid) if (PROC / "self" / "stat").exists() else _from_ps(pid)
@@ -32,7 +32,7 @@ def _from_proc(pid: int) -> Process | None:
         command = (PROC / str(pid) / "cmdline").read_text(encoding="utf-8", errors="surrogateescape")
     except OSError:
         return None
-    fields = stat[stat.rindex(")") + 2 :].split()  # the name in brackets may hold anything
+    fields = stat[stat.rindex(")") + 2 :].split()  # the parenthesized name may contain any character
     if fields[0] in "ZX":
         return None
     return Process(pid=pid, started=fields[19], arguments=tuple(command.rstrip("\0").split("\0")))
@@ -47,7 +47,7 @@ def _from_ps(pid: int) -> Process | None:
 
 
 def _ps_column(pid: int, column: str) -> str:
-    answer = subprocess.run(
+    result = subprocess.run(
         ["ps", "-ww", "-p", str(pid), "-o", f"{column}="], capture_output=True, text=True, timeout=10, check=False
     )
-    return answer.stdout.strip()
+    return result.stdout.strip()

@@ -1,12 +1,12 @@
-"""The life of one embedded server, from any state that a kill may have left.
+"""Start and stop the embedded PostgreSQL server, recovering from any state left by a crash.
 
-    nothing there          -> make the cluster, start, own it
-    stopped or killed      -> start (waiting for orphans), own it
-    running, owner lives   -> attach: use it, leave it running
-    running, owner gone    -> adopt: own it from now on
+    no data                -> create the cluster, start the server, become its owner
+    stopped or killed      -> wait for orphaned backends, start the server, become its owner
+    running, owner alive   -> attach to the server and leave it running
+    running, owner dead    -> adopt the server as its new owner
 
-The owner is the process that stops the server. It is noted with its start time, so a reused pid is no owner. Two processes that start
-at once are put in order by a file lock: the second attaches.
+The owner is the process that stops the server. Its start time is recorded to guard against PID reuse. A file lock
+serializes concurrent starts, so the second process attaches.
 """
 
 import os
@@ -38,7 +38,7 @@ from orderwright.infrastructure.embedded.postmaster import Postmaster, find_post
 from orderwright.infrastructure.embedded.processes import find_process
 from orderwright.infrastructure.embedded.waiting import wait_until
 
-SOCKET_PORT = 5432  # only part of a file name while there is no TCP
+SOCKET_PORT = 5432  # without TCP, only used in the socket's file name
 START_TIMEOUT_S = 60.0
 STOP_TIMEOUT_S = 20.0
 PORT_ATTEMPTS = 5
@@ -47,7 +47,7 @@ NOT_DURABLE = {"fsync": "off", "synchronous_commit": "off", "full_page_writes": 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ServerAddress:
-    """How to reach a server: by its socket, and on 127.0.0.1 where it listens there."""
+    """Connection details for the server's Unix socket and, if enabled, TCP on 127.0.0.1."""
 
     socket_folder: Path
     port: int
@@ -57,18 +57,18 @@ class ServerAddress:
 
     @property
     def dsn(self) -> str:
-        """The way through the socket."""
+        """The DSN for the Unix socket."""
         return self.dsn_for(self.database)
 
     @property
     def tcp_dsn(self) -> str:
-        """The way over 127.0.0.1, for clients that know no sockets."""
+        """The DSN for 127.0.0.1, for clients that do not support Unix sockets."""
         if not self.listens_on_tcp:
             raise Misconfigured("The embedded server was started without TCP.")
         return self.dsn_for(self.database, host="127.0.0.1")
 
     def dsn_for(self, database: str, *, host: str | None = None) -> str:
-        """A libpq string with the deadlines that libpq itself does not set."""
+        """Build a DSN with timeouts, which libpq does not set by default."""
         return make_conninfo(
             host=host or str(self.socket_folder),
             port=self.port,
@@ -85,7 +85,7 @@ class ServerAddress:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EmbeddedStatus:
-    """What is known about the server of a folder."""
+    """Current state of an embedded server."""
 
     running: bool
     pid: int | None
@@ -94,9 +94,9 @@ class EmbeddedStatus:
 
 
 class EmbeddedPostgres:
-    """The server of one folder. `start` and `stop` may be called in any order and more than once."""
+    """A PostgreSQL server stored in one directory. `start` and `stop` are idempotent and may be called in any order."""
 
-    def __init__(  # noqa: PLR0913 - one knob each, all with a default
+    def __init__(  # noqa: PLR0913 - independent options with defaults
         self,
         directory: Path,
         *,
@@ -119,32 +119,32 @@ class EmbeddedPostgres:
 
     @property
     def owns(self) -> bool:
-        """Whether our `stop` ends the server."""
+        """Whether this instance owns the server, so that `stop` shuts it down."""
         return self._owns
 
     def start(self) -> ServerAddress:
-        """Start, attach or adopt; when it returns, the database is there and takes connections."""
+        """Start, attach to or adopt the server. Return once the database exists and accepts connections."""
         self._layout.create()
         with self._layout.lock(timeout_s=START_TIMEOUT_S + STOP_TIMEOUT_S):
             try:
-                return self._enter()
+                return self._start_or_attach()
             except psycopg.OperationalError as error:
                 if not wait_until(lambda: find_postmaster(self._layout) is None, timeout_s=STOP_TIMEOUT_S):
-                    raise Misconfigured(f"The server in {self._layout.directory} refuses us: {error}") from error
-                return self._enter()  # it had been killed just now and only looked alive
+                    raise Misconfigured(f"Cannot connect to the server in {self._layout.directory}: {error}") from error
+                return self._start_or_attach()  # the server had just been killed but still appeared to be running
 
     def stop(self) -> None:
-        """End the server if it is ours to end; what others own keeps running."""
+        """Stop the server if this instance owns it."""
         if not self._owns:
             return
         with self._layout.lock(timeout_s=START_TIMEOUT_S + STOP_TIMEOUT_S):
             self._owns = False
             self._reap()
             if self._layout.owner() != find_process(os.getpid()):
-                return  # our server had died, and what runs now was started by somebody else
+                return  # the original server died and another process started the current one
             server = find_postmaster(self._layout)
             if server is not None and not stop_server(server, timeout_s=STOP_TIMEOUT_S):
-                raise Misconfigured(f"The PostgreSQL server {server.pid} does not stop; see {self._layout.log}.")
+                raise Misconfigured(f"PostgreSQL (pid {server.pid}) did not stop; see {self._layout.log}.")
             self._layout.forget_owner()
             self._layout.remove_runtime_folder()
             self._reap()
@@ -166,8 +166,8 @@ class EmbeddedPostgres:
     ) -> None:
         self.stop()
 
-    def _enter(self) -> ServerAddress:
-        server = self._running()
+    def _start_or_attach(self) -> ServerAddress:
+        server = self._find_ready_server()
         if server is None:
             server = self._start()
             self._become_owner()
@@ -177,34 +177,34 @@ class EmbeddedPostgres:
         _create_database(address)
         return address
 
-    def _running(self) -> Postmaster | None:
-        """The server, once it is ready; one that is just going down is waited for until it is gone."""
+    def _find_ready_server(self) -> Postmaster | None:
+        """Wait for any startup or shutdown in progress, then return the running server or None."""
         self._reap()
 
-        def settled() -> bool:
-            found = find_postmaster(self._layout)
-            return found is None or found.ready
+        def exited_or_ready() -> bool:
+            existing = find_postmaster(self._layout)
+            return existing is None or existing.ready
 
-        if not wait_until(settled, timeout_s=START_TIMEOUT_S):
-            raise Misconfigured(f"A PostgreSQL server in {self._layout.directory} hangs; see {self._layout.log}.")
+        if not wait_until(exited_or_ready, timeout_s=START_TIMEOUT_S):
+            raise Misconfigured(f"PostgreSQL in {self._layout.directory} is not responding; see {self._layout.log}.")
         return find_postmaster(self._layout)
 
     def _start(self) -> Postmaster:
         binaries = self._binaries or find_binaries(self._layout.major())
-        self._refuse_other_major(binaries)
+        self._check_major_version(binaries)
         account = choose_account(self._layout.data)
         if self._layout.major() is None:
             make_cluster(self._layout, binaries, account, sync=self._durable)
         self._layout.trim_log()
-        self._bury()
+        self._wait_for_child()
         self._child = self._launch(binaries, account)
         server = find_postmaster(self._layout)
         if server is None:
-            raise Misconfigured(f"PostgreSQL ended right after its start; see {self._layout.log}.")
+            raise Misconfigured(f"PostgreSQL exited immediately after startup; see {self._layout.log}.")
         return server
 
     def _launch(self, binaries: Binaries, account: Account) -> Popen[bytes]:
-        """Start on our port; one that we chose ourselves is chosen anew when somebody was faster."""
+        """Start the server. If another process takes an automatically chosen port first, retry with a new one."""
         attempt = 1
         while True:
             launch = Launch(
@@ -227,12 +227,12 @@ class EmbeddedPostgres:
             return self._port
         return free_port() if self._listen_tcp else SOCKET_PORT
 
-    def _refuse_other_major(self, binaries: Binaries) -> None:
-        held = self._layout.major()
-        if held is not None and held != binaries.major:
+    def _check_major_version(self, binaries: Binaries) -> None:
+        data_major = self._layout.major()
+        if data_major is not None and data_major != binaries.major:
             raise Misconfigured(
-                f"The data in {self._layout.data} belongs to PostgreSQL {held}, but {binaries.folder} has {binaries.major}:"
-                f" install PostgreSQL {held}, or move the folder away to start empty."
+                f"The data in {self._layout.data} belongs to PostgreSQL {data_major}, but {binaries.folder} has"
+                f" {binaries.major}: install PostgreSQL {data_major}, or move the directory to start with no data."
             )
 
     def _address(self, server: Postmaster) -> ServerAddress:
@@ -247,25 +247,25 @@ class EmbeddedPostgres:
         )
 
     def _become_owner(self) -> None:
-        myself = find_process(os.getpid())
-        if myself is not None:
-            self._layout.note_owner(myself)
+        process = find_process(os.getpid())
+        if process is not None:
+            self._layout.note_owner(process)
         self._owns = True
 
-    def _bury(self) -> None:
-        """A child that has just been killed may still be on its way out; without this it would stay a zombie."""
+    def _wait_for_child(self) -> None:
+        """Wait for a recently killed child to exit, so that it does not remain a zombie."""
         if self._child is not None:
             with suppress(TimeoutExpired):
                 self._child.wait(timeout=STOP_TIMEOUT_S)
 
     def _reap(self) -> None:
-        """Let an ended child go, so that it is no zombie."""
+        """Reap the child process if it has exited."""
         if self._child is not None and self._child.poll() is not None:
             self._child = None
 
 
 def free_port() -> int:
-    """A port of 127.0.0.1 that is free just now."""
+    """Return a currently unused TCP port on 127.0.0.1."""
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
         return int(probe.getsockname()[1])
@@ -273,6 +273,6 @@ def free_port() -> int:
 
 def _create_database(address: ServerAddress) -> None:
     with psycopg.connect(address.dsn_for(SUPERUSER), autocommit=True) as connection:
-        found = connection.execute("SELECT 1 FROM pg_database WHERE datname = %s", [address.database]).fetchone()
-        if found is None:
+        existing = connection.execute("SELECT 1 FROM pg_database WHERE datname = %s", [address.database]).fetchone()
+        if existing is None:
             connection.execute(sql.SQL("CREATE DATABASE {}").format(sql.Identifier(address.database)))

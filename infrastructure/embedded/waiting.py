@@ -1,4 +1,4 @@
-"""Waiting for a condition, always with a deadline."""
+"""Poll for a condition with a timeout."""
 
 import time
 from collections.abc import Callable
@@ -7,7 +7,7 @@ PAUSE_S = 0.02
 
 
 def wait_until(condition: Callable[[], bool], *, timeout_s: float) -> bool:
-    """Poll until the condition holds; False when the time is over first."""
+    """Poll until the condition is true. Return False on timeout."""
     deadline = time.monotonic() + timeout_s
     while not condition():
         if time.monotonic() >= deadline:

@@ -1,1 +1,1 @@
-"""Seals personal data with a key for each person, and opens them for whoever may see them. A key that is destroyed takes all of it along."""
+"""Encrypt personal data with one key per customer. Destroying a key erases that data (crypto-shredding)."""

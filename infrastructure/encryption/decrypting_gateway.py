@@ -1,7 +1,7 @@
-"""The outside world as the domain may ask it: requests that are about a person are opened on the way out, and nobody inside sees more.
+"""Decrypt personal data just before it is sent to an external service, so the domain never sees plaintext.
 
-The other side may repeat in its answer what it was told ("no such street: ..."), and answers and errors are kept in events, runs and dead letters. So
-whatever is the person's is taken out of them here.
+A service may echo personal data ("no such street: ..."). Responses and errors are stored in events, runs and dead
+letters, so that data is redacted from them here.
 """
 
 import re
@@ -17,13 +17,13 @@ from orderwright.domain.outside import Answer, AssessRisk, BuyLabel, NotifyCusto
 from orderwright.domain.personal import Person, Sealed
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 
-_ABOUT_PEOPLE = (AssessRisk, BuyLabel, PickParcel, NotifyCustomer)
-_TELLING = 3
-"""Letters of a text that tells of somebody."""
+_PERSONAL_REQUESTS = (AssessRisk, BuyLabel, PickParcel, NotifyCustomer)
+_MIN_REDACTED_LENGTH = 3
+"""Shorter strings do not identify a person."""
 
 
-class World(Protocol):
-    """Whoever makes the calls."""
+class Gateway(Protocol):
+    """Interface for calling external services."""
 
     def call(
         self, request: Request, *, inquire_first: bool, act: bool = True, before_acting: Callable[[], object]
@@ -31,67 +31,69 @@ class World(Protocol):
 
 
 class DecryptingGateway:
-    """Makes the calls of `world`. A guest has no customer id at the shop; outside he is called by his pseudonym."""
+    """Gateway wrapper that decrypts requests. Guests have no customer ID, so their pseudonym is sent instead."""
 
-    def __init__(self, world: World, safe: EnvelopeKeyStore) -> None:
-        self._world = world
-        self._safe = safe
+    def __init__(self, gateway: Gateway, key_store: EnvelopeKeyStore) -> None:
+        self._gateway = gateway
+        self._key_store = key_store
 
     def prepare(self, requests: Iterable[Request]) -> None:
-        """These are about to be made: get all their keys at once."""
-        with suppress(StoreUnavailable):  # then each looks for its own
-            self._safe.fetch({_sealed(request).owner for request in requests if isinstance(request, _ABOUT_PEOPLE)})
+        """Prefetch the keys for upcoming requests in one query."""
+        with suppress(StoreUnavailable):  # each call then fetches its own key
+            self._key_store.fetch(
+                {_encrypted_person(request).owner for request in requests if isinstance(request, _PERSONAL_REQUESTS)}
+            )
 
     def call(
         self, request: Request, *, inquire_first: bool, act: bool = True, before_acting: Callable[[], object]
     ) -> Answer:
-        """See `workers.step_worker.calls.World`."""
-        if not isinstance(request, _ABOUT_PEOPLE):
-            return self._world.call(request, inquire_first=inquire_first, act=act, before_acting=before_acting)
-        person = self._opened(_sealed(request))
+        """Decrypt and send the request, then redact personal data from the response or error."""
+        if not isinstance(request, _PERSONAL_REQUESTS):
+            return self._gateway.call(request, inquire_first=inquire_first, act=act, before_acting=before_acting)
+        person = self._decrypt(_encrypted_person(request))
         request = replace(request, person=person)
         try:
-            answer = self._world.call(request, inquire_first=inquire_first, act=act, before_acting=before_acting)
+            response = self._gateway.call(request, inquire_first=inquire_first, act=act, before_acting=before_acting)
         except OrderwrightError as error:
-            hide = _hiding(person)
-            error.args = tuple(hide(text) if isinstance(text, str) else text for text in error.args)
+            redact = _redactor(person)
+            error.args = tuple(redact(text) if isinstance(text, str) else text for text in error.args)
             if isinstance(error, Transient):
-                error.reason = hide(error.reason)
+                error.reason = redact(error.reason)
             raise
-        if isinstance(answer, RiskVerdict) and answer.reasons:
-            return replace(answer, reasons=tuple(map(_hiding(person), answer.reasons)))
-        return answer
+        if isinstance(response, RiskVerdict) and response.reasons:
+            return replace(response, reasons=tuple(map(_redactor(person), response.reasons)))
+        return response
 
-    def _opened(self, sealed: Sealed) -> Person:
+    def _decrypt(self, encrypted: Sealed) -> Person:
         try:
-            person = self._safe.person(sealed)
+            person = self._key_store.person(encrypted)
         except StoreUnavailable as error:
-            raise Transient(f"the keys of personal data cannot be read: {error.reason}") from None
+            raise Transient(f"cannot read the encryption keys for personal data: {error.reason}") from None
         if person is None:
-            raise Poison("the personal data of this order were erased")
-        return person if person.customer_id else replace(person, customer_id=sealed.owner)
+            raise Poison("the personal data of this order was erased")
+        return person if person.customer_id else replace(person, customer_id=encrypted.owner)
 
 
-def _hiding(person: Person) -> Callable[[str], str]:
-    """Takes out of a text what the other side can have only from us, in upper or lower case."""
-    values = {*_texts(to_builtins(person)), *person.ship_to.name.split()} - {person.ship_to.country}
-    known = sorted((value for value in values if len(value) >= _TELLING), key=len, reverse=True)
-    if not known:
+def _redactor(person: Person) -> Callable[[str], str]:
+    """Return a function that redacts this person's data from a string, ignoring case."""
+    values = {*_strings(to_builtins(person)), *person.ship_to.name.split()} - {person.ship_to.country}
+    sensitive = sorted((value for value in values if len(value) >= _MIN_REDACTED_LENGTH), key=len, reverse=True)
+    if not sensitive:
         return lambda text: text
-    pattern = re.compile("|".join(rf"(?<!\w){re.escape(value)}(?!\w)" for value in known), re.IGNORECASE)
+    pattern = re.compile("|".join(rf"(?<!\w){re.escape(value)}(?!\w)" for value in sensitive), re.IGNORECASE)
     return lambda text: pattern.sub("(personal)", text)
 
 
-def _texts(value: object) -> Iterator[str]:
+def _strings(value: object) -> Iterator[str]:
     if isinstance(value, str):
         yield value
     elif isinstance(value, Mapping):
-        yield from (text for part in value.values() for text in _texts(part))
+        yield from (text for part in value.values() for text in _strings(part))
     elif isinstance(value, Sequence):
-        yield from (text for part in value for text in _texts(part))
+        yield from (text for part in value for text in _strings(part))
 
 
-def _sealed(request: AssessRisk | BuyLabel | PickParcel | NotifyCustomer) -> Sealed:
+def _encrypted_person(request: AssessRisk | BuyLabel | PickParcel | NotifyCustomer) -> Sealed:
     if not isinstance(request.person, Sealed):
-        raise TypeError("personal data were opened before their time")
+        raise TypeError("the request's personal data must still be encrypted when it reaches the gateway")
     return request.person

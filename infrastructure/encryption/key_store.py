@@ -1,8 +1,8 @@
-"""The safe: gives out the keys of people, makes those that are missing, and opens what they sealed.
+"""Create, cache and use per-customer encryption keys (envelope encryption).
 
-A key is committed before anything is sealed with it, so nothing that is stored can become unreadable by a crash. Who a key belongs to can only be
-found by a keyed hash: `customer` and the shop's own key, `order` and the order's for guests, and the hashes of e-mail addresses. The key of these
-hashes is itself a row of the table. Keys are remembered for a minute at most, so a person who is forgotten is soon forgotten everywhere.
+A key is committed before it encrypts anything, so a crash cannot make stored data unreadable. Keys are looked up only
+by keyed hashes of the customer ID, the order ID (for guests) or an email address. The hash key is itself a row in the
+key table. Keys are cached for at most a minute, so an erasure soon takes effect in every process.
 """
 
 import os
@@ -20,95 +20,99 @@ from orderwright.infrastructure.encryption.person_key import PersonKey, read_per
 
 ERASED = "erased"
 REMEMBERED_S = 60.0
-_MOST = 50_000
+_MAX_CACHED_KEYS = 50_000
 _INDEX = "index"
 
 
 class EnvelopeKeyStore:
-    """Safe for use by many threads. `unread` stands for what cannot be opened."""
+    """Store of per-customer keys. `unread` is the placeholder for text that cannot be decrypted. Thread-safe."""
 
     def __init__(self, table: KeyTable, masters: MasterKeys, *, unread: str = ERASED) -> None:
         self.unread = unread
         self._table = table
         self.masters = masters
         self._index: bytes | None = None
-        self._known: dict[str, PersonKey | None] = {}
-        self._known_until = 0.0
+        self._cache: dict[str, PersonKey | None] = {}
+        self._cache_expires_at = 0.0
 
     def check(self) -> None:
-        """Raises `Misconfigured` if the master key is not the one under which this installation seals."""
+        """Raise `Misconfigured` if the master key does not match this installation's data."""
         self._hash("")
 
     def keys_of(self, people: Sequence[CustomerIdentity]) -> list[PersonKey]:
-        """One for each, in their order; those that are new are made and committed."""
-        wanted = {self.lookup(who): who for who in people}
-        rows = self._table.find(list(wanted))
-        missing = [self._new(lookup, who) for lookup, who in wanted.items() if lookup not in rows]
+        """Return each customer's key, in order. Create and commit any that are missing."""
+        identities = {self.lookup(identity): identity for identity in people}
+        rows = self._table.find(list(identities))
+        missing = [self._new_row(lookup, identity) for lookup, identity in identities.items() if lookup not in rows]
         if missing:
             rows = {**rows, **self._table.add(missing)}
-        self._note_emails(wanted, rows)
-        return [self._unwrapped(rows[self.lookup(who)]) for who in people]
+        self._index_emails(identities, rows)
+        return [self._unwrap(rows[self.lookup(identity)]) for identity in people]
 
-    def lookup(self, who: CustomerIdentity) -> bytes:
-        """By which the key of a person is found."""
-        return self._hash(who.unique())
+    def lookup(self, identity: CustomerIdentity) -> bytes:
+        """Return the keyed hash that identifies a customer's key row."""
+        return self._hash(identity.unique())
 
     def fetch(self, owners: Iterable[str]) -> Mapping[str, PersonKey | None]:
-        """Have the keys of all of them at hand, with one question. None: it was destroyed."""
-        if monotonic() > self._known_until or len(self._known) > _MOST:
-            self._known, self._known_until = {}, monotonic() + REMEMBERED_S
-        known = self._known
-        if missing := {owner for owner in owners if owner and owner not in known}:
+        """Load any uncached keys in one query and return the cache. Destroyed keys map to None."""
+        if monotonic() > self._cache_expires_at or len(self._cache) > _MAX_CACHED_KEYS:
+            self._cache, self._cache_expires_at = {}, monotonic() + REMEMBERED_S
+        cache = self._cache
+        if missing := {owner for owner in owners if owner and owner not in cache}:
             rows = aside(lambda: self._table.read(sorted(missing)))
-            known.update({owner: self._key(rows.get(owner)) for owner in missing})
-        return known
+            cache.update({owner: self._key(rows.get(owner)) for owner in missing})
+        return cache
 
     def key(self, owner: str) -> PersonKey | None:
-        """None if it was destroyed."""
+        """Return the owner's key, or None if it was destroyed."""
         return self.fetch([owner])[owner]
 
-    def open(self, sealed: Sealed) -> bytes | None:
-        """None if the key was destroyed."""
-        if not sealed.owner:
-            return sealed.text.encode()
-        key = self.key(sealed.owner)
-        return None if key is None else key.open(sealed)
+    def open(self, encrypted: Sealed) -> bytes | None:
+        """Decrypt a value. Return None if its key was destroyed."""
+        if not encrypted.owner:
+            return encrypted.text.encode()
+        key = self.key(encrypted.owner)
+        return None if key is None else key.open(encrypted)
 
-    def person(self, sealed: Sealed) -> Person | None:
-        """What an order says of its people; None if they were forgotten."""
-        data = self.open(sealed)
+    def person(self, encrypted: Sealed) -> Person | None:
+        """Decrypt an order's personal data. Return None if it was erased."""
+        data = self.open(encrypted)
         return None if data is None else read_person(data)
 
     def text(self, note: Note) -> str:
-        """What a person wrote, or that it was erased."""
+        """Decrypt a free-text note. Return the placeholder if its key is unavailable."""
         if isinstance(note, str):
             return note
         data = self.open(note)
         return self.unread if data is None else data.decode()
 
     def note(self, owner: str, text: str) -> Note:
-        """What a person wrote, closed: `domain.personal.Seal`. Of somebody who was forgotten nothing is noted any more."""
+        """Encrypt a free-text note. For an erased customer, discard the text and return `erased`."""
         if not owner or not text:
             return text
         key = self.key(owner)
         return ERASED if key is None else key.seal(text)
 
     def names(self, owners: Iterable[str]) -> dict[str, str]:
-        """What the shop calls these customers; a guest by his pseudonym, and who was forgotten `erased`."""
+        """Map key owners to customer IDs. Guests map to their pseudonym and erased customers to `erased`."""
         rows = self._table.read(sorted(set(owners)))
         return {owner: self._name(row) for owner, row in rows.items()}
 
     def rewrapped(self, row: KeyRow) -> KeyRow:
-        """The same key, wrapped by the current master key."""
+        """Return the row with its key re-encrypted under the current master key."""
         key = self.masters.unwrap(row.wrapped or b"", row.owner, row.master)
         return replace(row, wrapped=self.masters.wrap(key, row.owner), master=self.masters.current)
 
     def owners_by_email(self, email: str) -> list[str]:
-        """Whose keys are kept with this address."""
-        return self._table.by_email(self._hash(_mail(email)))
+        """Return the key owners associated with an email address."""
+        return self._table.by_email(self._hash(_email_lookup_text(email)))
 
-    def _note_emails(self, wanted: Mapping[bytes, CustomerIdentity], rows: Mapping[bytes, KeyRow]) -> None:
-        emails = {rows[lookup].owner: self._hash(_mail(who.email)) for lookup, who in wanted.items() if who.email}
+    def _index_emails(self, identities: Mapping[bytes, CustomerIdentity], rows: Mapping[bytes, KeyRow]) -> None:
+        emails = {
+            rows[lookup].owner: self._hash(_email_lookup_text(identity.email))
+            for lookup, identity in identities.items()
+            if identity.email
+        }
         new = {
             row.owner: emails[row.owner]
             for row in rows.values()
@@ -117,9 +121,9 @@ class EnvelopeKeyStore:
         if new:
             self._table.add_emails(new)
 
-    def _new(self, lookup: bytes, who: CustomerIdentity) -> KeyRow:
+    def _new_row(self, lookup: bytes, identity: CustomerIdentity) -> KeyRow:
         owner, key = uuid.uuid4().hex, os.urandom(32)
-        name = PersonKey(owner, key).seal(who.customer_id).text if who.customer_id else ""
+        name = PersonKey(owner, key).seal(identity.customer_id).text if identity.customer_id else ""
         wrapped = self.masters.wrap(key, owner)
         return KeyRow(owner=owner, lookup=lookup, wrapped=wrapped, master=self.masters.current, name=name)
 
@@ -130,19 +134,19 @@ class EnvelopeKeyStore:
         return key.open(Sealed(owner=row.owner, text=row.name)).decode() if row.name else row.owner
 
     def _key(self, row: KeyRow | None) -> PersonKey | None:
-        return None if row is None or row.wrapped is None else self._unwrapped(row)
+        return None if row is None or row.wrapped is None else self._unwrap(row)
 
-    def _unwrapped(self, row: KeyRow) -> PersonKey:
+    def _unwrap(self, row: KeyRow) -> PersonKey:
         return PersonKey(row.owner, self.masters.unwrap(row.wrapped or b"", row.owner, row.master))
 
     def _hash(self, name: str) -> bytes:
-        """By which a row is found without saying whose it is."""
+        """Compute a keyed hash that finds a row without revealing the customer's identity."""
         if self._index is None:
             self._index = self._index_key()
         return blake2b(name.encode(), key=self._index, digest_size=16).digest()
 
     def _index_key(self) -> bytes:
-        """Made by whoever comes first."""
+        """Return the key for lookup hashes, creating it on first use."""
         lookup = _INDEX.encode()
         rows = self._table.find([lookup])
         if lookup not in rows:
@@ -152,5 +156,5 @@ class EnvelopeKeyStore:
         return self.masters.unwrap(row.wrapped or b"", row.owner, row.master)
 
 
-def _mail(email: str) -> str:
+def _email_lookup_text(email: str) -> str:
     return f"email {email.strip().casefold()}"

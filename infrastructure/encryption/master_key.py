@@ -1,7 +1,7 @@
-"""The master key: it wraps the keys of people, so the table of these is worth nothing without it.
+"""Master keys, which encrypt (wrap) the per-customer keys so that the key table alone is useless.
 
-It is any text of at least 32 characters, best made by `orderwright customers master-key`. The first of several is used for what is made
-now, the others only open what was made with them, until `orderwright customers rewrap` has wrapped all keys anew.
+A master key is any string of at least 32 characters; generate one with `orderwright customers master-key`. During
+rotation, the first key encrypts and the others only decrypt, until `orderwright customers rewrap` has finished.
 """
 
 import os
@@ -15,40 +15,42 @@ from orderwright.domain.errors import Misconfigured
 
 DEVELOPMENT = "orderwright: the key of development, which everybody knows"
 SHORTEST = 32
-_NONCE = 12
+_NONCE_BYTES = 12
 
 
 class MasterKeys:
-    """Wraps with the first, unwraps with any; what was wrapped with the key of development is always opened."""
+    """The configured master keys. The first wraps; any of them, or the built-in development key, can unwrap."""
 
     def __init__(self, texts: Sequence[str]) -> None:
         if any(len(text) < SHORTEST for text in texts):
-            raise Misconfigured(f"master_key has less than {SHORTEST} characters")
+            raise Misconfigured(f"master_key must have at least {SHORTEST} characters")
         keys = [blake2b(text.encode(), digest_size=32, person=b"ow master").digest() for text in (*texts, DEVELOPMENT)]
-        self._ciphers = {_name(key): AESGCM(key) for key in keys}
+        self._ciphers = {_fingerprint(key): AESGCM(key) for key in keys}
         self.current = next(iter(self._ciphers))
         self.is_development = not texts
 
     def wrap(self, key: bytes, owner: str) -> bytes:
-        """With the current master key; it is bound to its owner."""
-        nonce = os.urandom(_NONCE)
+        """Encrypt a key with the current master key, using `owner` as associated data."""
+        nonce = os.urandom(_NONCE_BYTES)
         return nonce + self._ciphers[self.current].encrypt(nonce, key, owner.encode())
 
     def unwrap(self, wrapped: bytes, owner: str, master: str) -> bytes:
-        """Raises `Misconfigured` if `master` names a key that is not ours."""
+        """Decrypt a key. Raises `Misconfigured` if the master key `master` is not configured or decryption fails."""
         cipher = self._ciphers.get(master)
         if cipher is None:
-            ours = "is not set" if self.is_development else f"holds {next(iter(self._ciphers))}"
+            configured = "is not set" if self.is_development else f"has fingerprint {next(iter(self._ciphers))}"
             raise Misconfigured(
-                f"personal data are sealed under the master key {master}, but master_key {ours}: set ORDERWRIGHT_MASTER_KEY_FILE "
-                "to the file with the key of this installation"
+                f"personal data is encrypted with the master key {master}, but master_key {configured}: "
+                "set ORDERWRIGHT_MASTER_KEY_FILE to this installation's key file"
             )
         try:
-            return cipher.decrypt(wrapped[:_NONCE], wrapped[_NONCE:], owner.encode())
+            return cipher.decrypt(wrapped[:_NONCE_BYTES], wrapped[_NONCE_BYTES:], owner.encode())
         except InvalidTag:
-            raise Misconfigured(f"the key of {owner} is damaged, or belongs to another installation") from None
+            raise Misconfigured(
+                f"the encryption key of {owner} is damaged, or belongs to another installation"
+            ) from None
 
 
-def _name(key: bytes) -> str:
-    """By which a master key is known without being told."""
+def _fingerprint(key: bytes) -> str:
+    """Return a short hash that identifies a master key without revealing it."""
     return blake2b(key, digest_size=6, person=b"ow name").hexdigest()

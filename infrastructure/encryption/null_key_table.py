@@ -1,4 +1,4 @@
-"""`domain.personal.KeyTable` for whoever may not see the keys of people: there are none."""
+"""An empty `KeyTable` for database roles that may not read encryption keys."""
 
 from collections.abc import Mapping, Sequence
 
@@ -6,7 +6,7 @@ from orderwright.domain.personal import KeyRow
 
 
 class NullKeyTable:
-    """Whatever was sealed stays closed."""
+    """A key table without keys, so nothing can be decrypted."""
 
     def find(self, _lookups: Sequence[bytes]) -> Mapping[bytes, KeyRow]:
         return {}

@@ -1,4 +1,4 @@
-"""The key of one person: seals what is about them, opens it, and tells whether two texts are the same without showing them."""
+"""AES-GCM encryption and keyed hashing with one customer's key."""
 
 import os
 from base64 import b64decode, b64encode
@@ -11,14 +11,14 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from orderwright.domain.errors import Poison
 from orderwright.domain.personal import Person, Sealed
 
-_NONCE = 12
-OVERHEAD = _NONCE + 16
-_write = msgspec.json.Encoder().encode
-_read = msgspec.json.Decoder(Person).decode
+_NONCE_BYTES = 12
+OVERHEAD = _NONCE_BYTES + 16
+_encode_json = msgspec.json.Encoder().encode
+_decode_person = msgspec.json.Decoder(Person).decode
 
 
 class PersonKey:
-    """`owner` is its name. Safe for use by many threads."""
+    """A customer's encryption key, identified by the pseudonym `owner`. Thread-safe."""
 
     __slots__ = ("_cipher", "_key", "owner")
 
@@ -28,39 +28,39 @@ class PersonKey:
         self._cipher = AESGCM(key)
 
     def close(self, data: bytes) -> bytes:
-        """AES-GCM under a nonce of its own, bound to the owner; `OVERHEAD` bytes longer."""
-        nonce = os.urandom(_NONCE)
+        """Encrypt with a random nonce and the owner as associated data. Adds `OVERHEAD` bytes."""
+        nonce = os.urandom(_NONCE_BYTES)
         return nonce + self._cipher.encrypt(nonce, data, self.owner.encode())
 
-    def disclose(self, closed: bytes) -> bytes:
-        """What was closed. Raises `Poison` if it was not with this key, or changed since."""
+    def disclose(self, ciphertext: bytes) -> bytes:
+        """Decrypt bytes. Raises `Poison` if they were modified or encrypted with another key."""
         try:
-            return self._cipher.decrypt(closed[:_NONCE], closed[_NONCE:], self.owner.encode())
+            return self._cipher.decrypt(ciphertext[:_NONCE_BYTES], ciphertext[_NONCE_BYTES:], self.owner.encode())
         except (InvalidTag, ValueError):
-            raise Poison(f"what is sealed for {self.owner} is damaged") from None
+            raise Poison(f"the encrypted data of {self.owner} is damaged") from None
 
     def seal(self, text: str | bytes) -> Sealed:
-        """The same as text."""
+        """Encrypt a value and encode it as base64."""
         data = text.encode() if isinstance(text, str) else text
         return Sealed(owner=self.owner, text=b64encode(self.close(data)).decode())
 
     def seal_person(self, person: Person) -> Sealed:
-        """What an order says of its people."""
-        return self.seal(_write(person))
+        """Encrypt an order's personal data."""
+        return self.seal(_encode_json(person))
 
-    def open(self, sealed: Sealed) -> bytes:
-        """As `disclose`."""
+    def open(self, encrypted: Sealed) -> bytes:
+        """Decrypt a base64-encoded value. Raises `Poison` if it was modified or encrypted with another key."""
         try:
-            closed = b64decode(sealed.text, validate=True)
+            ciphertext = b64decode(encrypted.text, validate=True)
         except ValueError:
-            closed = b""
-        return self.disclose(closed)
+            ciphertext = b""
+        return self.disclose(ciphertext)
 
     def digest(self, text: str) -> str:
-        """The same for the same text, and of no use to anybody without the key."""
+        """Return a keyed hash, which allows equality checks without revealing the text."""
         return blake2b(text.encode(), key=self._key, digest_size=32, person=b"ow content").hexdigest()
 
 
 def read_person(data: str | bytes) -> Person:
-    """What was sealed as a person."""
-    return _read(data)
+    """Parse decrypted JSON into a `Person`."""
+    return _decode_person(data)

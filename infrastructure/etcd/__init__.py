@@ -1,9 +1,6 @@
-"""etcd, where there are several hosts: the live settings and the leases of the whole fleet, kept by Raft.
+"""etcd backend for live settings and leases in multi-host deployments.
 
-    address    what `coordination_url` says        transport   endpoints, deadlines, failover, identity, errors
-    client     keys, transactions, leases, watches  wire        how the JSON gateway writes them
-    settings_store, leases                          the two ports
-
-The client speaks the v3 API's JSON gateway, which every member has, by urllib3 (extra `etcd`). Nothing here is imported unless a
+`settings_store` and `leases` implement the application ports on top of `client`. The client calls the JSON gateway of
+the v3 API, which every member provides, using urllib3 (the `etcd` extra). This package is imported only if
 `coordination_url` is set.
 """

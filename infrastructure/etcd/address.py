@@ -1,4 +1,4 @@
-"""What leads to a cluster: `etcd://host:port,host:port` or `etcds://...`, and who we are there."""
+"""Parse and validate etcd connection settings: `etcd[s]://host:port,host:port` and credentials."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -7,13 +7,13 @@ from urllib.parse import urlsplit
 from orderwright.domain.errors import Misconfigured
 
 SCHEMES = {"etcd": "http", "etcds": "https"}
-PORT = 2379
-FORM = "coordination_url: is not of the form etcd://host:port,host:port"
+DEFAULT_PORT = 2379
+INVALID_URL = "coordination_url: must be of the form etcd://host:port,host:port"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Endpoint:
-    """One member, as clients reach it."""
+    """The client address of one cluster member."""
 
     host: str
     port: int
@@ -24,7 +24,7 @@ class Endpoint:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Access:
-    """The members of one cluster and how we show who we are. `prefix` is the first part of all our keys."""
+    """Endpoints and credentials of a cluster. `prefix` is prepended to every key."""
 
     endpoints: tuple[Endpoint, ...]
     tls: bool = False
@@ -37,26 +37,26 @@ class Access:
 
 
 def read_url(url: str) -> tuple[tuple[Endpoint, ...], bool]:
-    """The members, and whether to encrypt. Raises `Misconfigured`; nothing of the URL is repeated, it may hold what it should not."""
+    """Return the endpoints and whether to use TLS. Raises `Misconfigured` without the URL, which may hold secrets."""
     scheme, separator, rest = url.partition("://")
     if not separator or scheme not in SCHEMES:
         raise Misconfigured("coordination_url: must begin with etcd:// or etcds://")
-    endpoints = tuple(_endpoint(place) for place in rest.rstrip("/").split(","))
+    endpoints = tuple(_endpoint(address) for address in rest.rstrip("/").split(","))
     if len(set(endpoints)) != len(endpoints):
-        raise Misconfigured("coordination_url: names a member twice")
+        raise Misconfigured("coordination_url: lists the same member twice")
     return endpoints, SCHEMES[scheme] == "https"
 
 
-def _endpoint(place: str) -> Endpoint:
-    if "@" in place:
-        raise Misconfigured("coordination_url: no user here, use etcd_user and etcd_password")
+def _endpoint(address: str) -> Endpoint:
+    if "@" in address:
+        raise Misconfigured("coordination_url: must not contain credentials; use etcd_user and etcd_password")
     try:
-        parts = urlsplit(f"//{place.strip()}")
-        host, port = parts.hostname, parts.port or PORT
+        parts = urlsplit(f"//{address.strip()}")
+        host, port = parts.hostname, parts.port or DEFAULT_PORT
     except ValueError:
-        raise Misconfigured(FORM) from None
+        raise Misconfigured(INVALID_URL) from None
     if not host or parts.path or parts.query or parts.fragment or any(c.isspace() for c in host):
-        raise Misconfigured(FORM)
+        raise Misconfigured(INVALID_URL)
     return Endpoint(host=host, port=port)
 
 
@@ -70,12 +70,12 @@ def access(  # noqa: PLR0913 - one for each setting
     user: str | None = None,
     password: str | None = None,
 ) -> Access:
-    """Put together what the settings say. Raises `Misconfigured` for what does not go together."""
+    """Build the connection settings. Raises `Misconfigured` for an invalid combination."""
     endpoints, tls = read_url(url)
     if not tls and (ca or cert or key):
         raise Misconfigured("etcd_ca, etcd_cert and etcd_key need a coordination_url that begins with etcds://")
     if (cert is None) != (key is None):
-        raise Misconfigured("etcd_cert and etcd_key belong together")
+        raise Misconfigured("etcd_cert and etcd_key must be set together")
     if (user is None) != (password is None):
-        raise Misconfigured("etcd_user and etcd_password belong together")
+        raise Misconfigured("etcd_user and etcd_password must be set together")
     return Access(endpoints=endpoints, tls=tls, prefix=prefix, ca=ca, cert=cert, key=key, user=user, password=password)

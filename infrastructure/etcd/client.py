@@ -1,4 +1,4 @@
-"""Keys, transactions, leases and watches of etcd, as far as we need them. Reads are linearizable: they never tell the past."""
+"""A minimal etcd client for keys, transactions, leases and watches. Reads are linearizable."""
 
 from collections.abc import Iterator, Sequence
 
@@ -11,7 +11,7 @@ DEADLINE_S = 5.0
 
 
 class Etcd:
-    """A client of one cluster. Thread-safe. Every call has a deadline and may raise `StoreUnavailable` or `Misconfigured`."""
+    """A thread-safe etcd client. Every call has a deadline and may raise `StoreUnavailable` or `Misconfigured`."""
 
     def __init__(self, access: Access, *, deadline_s: float = DEADLINE_S) -> None:
         self.prefix = access.prefix
@@ -19,19 +19,19 @@ class Etcd:
         self._transport = Transport(access)
 
     def key(self, *parts: str) -> str:
-        """A key of ours."""
+        """Build a key under the configured prefix."""
         return "/".join((self.prefix, *parts))
 
     def get(self, key: str) -> Answer:
-        """The key, if there is one."""
+        """Read one key. The result has no entries if the key does not exist."""
         return self._range({"key": text(key)})
 
     def below(self, prefix: str, *, limit: int = 0, newest_before: str | None = None) -> Answer:
-        """Keys that begin with the prefix, in order; with `newest_before` the last of those before that key, the last one first."""
-        wanted: Json = {"key": text(prefix), "range_end": end_of(prefix), "limit": str(limit)}
+        """List keys with a prefix in ascending order, or those before the key `newest_before` in descending order."""
+        request: Json = {"key": text(prefix), "range_end": end_of(prefix), "limit": str(limit)}
         if newest_before is not None:
-            wanted |= {"range_end": text(newest_before), "sort_order": "DESCEND", "sort_target": "KEY"}
-        return self._range(wanted)
+            request |= {"range_end": text(newest_before), "sort_order": "DESCEND", "sort_target": "KEY"}
+        return self._range(request)
 
     def transact(
         self,
@@ -41,46 +41,47 @@ class Etcd:
         *,
         deadline_s: float | None = None,
     ) -> Answer:
-        """All of `then` if the comparison holds, else all of `otherwise`. May be sent twice: see `transport`."""
+        """Run `then` if all comparisons hold, else `otherwise`. Must be safe to send twice; see `transport`."""
         body = {"compare": list(compare), "success": list(then), "failure": list(otherwise)}
         return answer(self._call("/v3/kv/txn", body, deadline_s))
 
     def grant(self, seconds: int, *, deadline_s: float | None = None) -> int:
-        """A lease that runs out after so many seconds."""
+        """Create a lease with this TTL and return its ID."""
         reply = self._call("/v3/lease/grant", {"TTL": str(seconds)}, deadline_s)
         return number(reply.found, "ID")
 
     def revoke(self, lease: int) -> None:
-        """End a lease now, and all keys with it."""
+        """Revoke a lease, deleting the keys attached to it."""
         try:
             self._call("/v3/lease/revoke", {"ID": str(lease)})
-        except Refused as refused:
-            if refused.code != NOT_FOUND:
+        except Refused as error:
+            if error.code != NOT_FOUND:
                 raise
 
     def left_s(self, lease: int) -> int:
-        """Seconds until it runs out; 0 if it has."""
+        """Return the remaining TTL of a lease in seconds, or 0 if it has expired."""
         reply = self._call("/v3/lease/timetolive", {"ID": str(lease)})
         return max(0, number(reply.found, "TTL"))
 
     def status(self) -> Json:
-        """What the member that answers says of itself, from its own memory: also one that has no majority."""
+        """Return the responding member's local status. Does not require a quorum."""
         return self._call("/v3/maintenance/status", {}).found
 
     def alarms(self) -> Sequence[str]:
-        """What the cluster complains of, such as NOSPACE. Asks the majority."""
-        found = self._call("/v3/maintenance/alarm", {"action": "GET"}).found
-        return sorted({str(one["alarm"]) for one in found.get("alarms", ())})
+        """Return the active cluster alarms, such as NOSPACE. Requires a quorum."""
+        response = self._call("/v3/maintenance/alarm", {"action": "GET"}).found
+        return sorted({str(alarm["alarm"]) for alarm in response.get("alarms", ())})
 
     def changes(self, key: str, after: int, *, silence_s: float) -> Iterator[int]:
-        """The revision of each change of the key after a revision, as they come.
+        """Watch a key and yield the revision of each change after revision `after`.
 
-        Ends when nothing was heard for so long, when the member goes away or has forgotten that revision: then read, and watch again.
+        Stops after `silence_s` without data, if the member disconnects, or if the revision has been compacted. The
+        caller should then read the key and watch again.
         """
-        wanted = {"create_request": {"key": text(key), "start_revision": str(after + 1)}}
-        for found in self._transport.stream("/v3/watch", wanted, silence_s=silence_s):
-            result = found.get("result", {})
-            if "error" in found or result.get("canceled"):
+        request = {"create_request": {"key": text(key), "start_revision": str(after + 1)}}
+        for response in self._transport.stream("/v3/watch", request, silence_s=silence_s):
+            result = response.get("result", {})
+            if "error" in response or result.get("canceled"):
                 return
             if result.get("events"):
                 yield number(result.get("header", {}), "revision")
@@ -88,8 +89,8 @@ class Etcd:
     def close(self) -> None:
         self._transport.close()
 
-    def _range(self, wanted: Json) -> Answer:
-        return answer(self._call("/v3/kv/range", wanted))
+    def _range(self, request: Json) -> Answer:
+        return answer(self._call("/v3/kv/range", request))
 
     def _call(self, path: str, body: Json, deadline_s: float | None = None) -> Reply:
         return self._transport.call(path, body, deadline_s=min(deadline_s or self.deadline_s, self.deadline_s))

@@ -1,4 +1,4 @@
-"""The way in: a client, or a clear word about the package that is missing."""
+"""Create an etcd client. Requires the `etcd` extra."""
 
 from typing import TYPE_CHECKING
 
@@ -11,7 +11,10 @@ if TYPE_CHECKING:
 
 
 def connect(access: Access) -> "Etcd":
-    """A client; nothing is sent yet. Says so, loudly, if other machines are to be reached in the open. Raises `Misconfigured` where urllib3 is not installed."""
+    """Create a client without connecting, warning about remote endpoints that do not use TLS.
+
+    Raises `Misconfigured` if urllib3 is not installed.
+    """
     try:
         from orderwright.infrastructure.etcd.client import Etcd
     except ModuleNotFoundError as error:

@@ -1,7 +1,7 @@
-"""How a cluster is: what each member says of itself, whether a majority answers, and where the epochs of leases would go on.
+"""etcd health checks: member status, quorum, alarms and the next fencing token.
 
-A member's own word is from its memory: it may be frozen, cut off, or the leader of nobody. So each is asked by a client that knows only it,
-and whether the cluster can be used is shown by a read that the majority has to confirm.
+A member reports its local view, which is stale if it was paused or partitioned. Each member is therefore queried
+separately, and cluster availability is tested with a read that requires a quorum.
 """
 
 from collections.abc import Sequence
@@ -20,8 +20,8 @@ MAJORITY_S = 5.0
 
 
 def examine(access: Access) -> Cluster:
-    """Ask each member, then the majority. Raises `Misconfigured` where the way in is wrong for all of them."""
-    members = [_member(replace(access, endpoints=(endpoint,))) for endpoint in access.endpoints]
+    """Check each member, then the quorum. Raises `Misconfigured` if the connection settings work for no member."""
+    members = [_check_member(replace(access, endpoints=(endpoint,))) for endpoint in access.endpoints]
     with closing(Etcd(access, deadline_s=MAJORITY_S)) as client:
         try:
             client.get(client.key("base"))
@@ -31,35 +31,35 @@ def examine(access: Access) -> Cluster:
 
 
 def reached(client: Etcd) -> int | None:
-    """No epoch that the cluster gives out from now on is less than this; None if it would ask PostgreSQL first."""
-    found = client.get(client.key("base"))
-    return next((int(kept.value) + found.revision for kept in found.kept), None)
+    """Return a lower bound for future fencing tokens, or None if the base has yet to be read from PostgreSQL."""
+    result = client.get(client.key("base"))
+    return next((int(entry.value) + result.revision for entry in result.kept), None)
 
 
-def _member(access: Access) -> Member:
+def _check_member(access: Access) -> Member:
     address = str(access.endpoints[0])
     with closing(Etcd(access, deadline_s=MEMBER_S)) as client:
         try:
-            return _told(address, client.status())
-        except Denied:  # 3.5.28 to 3.5.31 and 3.6.9 to 3.6.11 tell root alone; whoever says no is there
+            return _parse_status(address, client.status())
+        except Denied:  # The member is up; etcd 3.5.28-3.5.31 and 3.6.9-3.6.11 report status only to root.
             return Member(address=address, tells=False)
         except (StoreUnavailable, Misconfigured) as error:
             return Member(address=address, trouble=str(error))
 
 
-def _told(address: str, said: Json) -> Member:
-    leader = str(said.get("leader") or "")
+def _parse_status(address: str, status: Json) -> Member:
+    leader = str(status.get("leader") or "")
     return Member(
         address=address,
-        version=str(said.get("version", "?")),
-        id=str(said.get("header", {}).get("member_id", "")),
+        version=str(status.get("version", "?")),
+        id=str(status.get("header", {}).get("member_id", "")),
         leader="" if leader == "0" else leader,
-        size=number(said, "dbSize"),
+        size=number(status, "dbSize"),
     )
 
 
 def _alarms(client: Etcd) -> Sequence[str] | None:
-    """Newer servers tell them to nobody but root."""
+    """Return the alarms, or None if they cannot be read. Newer servers report them only to root."""
     try:
         return client.alarms()
     except (StoreUnavailable, Misconfigured):

@@ -1,6 +1,6 @@
-"""How the JSON gateway writes things: keys and values in base64, 64-bit numbers as strings, and what is false or zero not at all.
+"""Build requests and parse responses for etcd's JSON gateway.
 
-The functions that build parts of a transaction return plain objects, ready to be sent.
+The gateway encodes keys and values as base64 and 64-bit integers as strings. It omits false and zero fields.
 """
 
 from base64 import b64decode, b64encode
@@ -14,7 +14,7 @@ Json = dict[str, Any]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Kept:
-    """A key as it is kept. `created` and `changed` are revisions of the cluster; `lease` 0: none."""
+    """A stored key-value pair. `created` and `changed` are cluster revisions; `lease` is 0 if there is none."""
 
     key: str
     value: bytes
@@ -25,10 +25,10 @@ class Kept:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Answer:
-    """What came of a read or a transaction: keys by operation, whether the comparison held, as of which revision and moment.
+    """The result of a read or transaction: the entries read and whether the comparisons succeeded.
 
-    `at` is the clock of the member that answered, to the second; `parts` are the answers of nested transactions. `again`: it was sent more
-    than once, so an earlier attempt may be what this answer found done.
+    `at` is the responding member's time, to the second. `parts` holds the results of nested transactions. If the
+    request was retried, the result may reflect the effects of an earlier attempt.
     """
 
     revision: int
@@ -41,24 +41,24 @@ class Answer:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reply:
-    """What came back, from a member whose clock said `at`. `again`: it was sent more than once."""
+    """A JSON response body, the responding member's time, and whether the request was retried."""
 
     found: Json
     at: datetime
     again: bool = False
 
 
-def text(of: str | bytes) -> str:
-    return b64encode(of.encode() if isinstance(of, str) else of).decode()
+def text(value: str | bytes) -> str:
+    return b64encode(value.encode() if isinstance(value, str) else value).decode()
 
 
 def end_of(prefix: str) -> str:
-    """The first key after all that begin with the prefix."""
+    """Return the exclusive range end that covers all keys with this prefix."""
     return text(prefix[:-1] + chr(ord(prefix[-1]) + 1))
 
 
-def number(found: Mapping[str, Any], name: str) -> int:
-    return int(found.get(name) or 0)
+def number(body: Mapping[str, Any], name: str) -> int:
+    return int(body.get(name) or 0)
 
 
 def absent(key: str) -> Json:
@@ -70,7 +70,7 @@ def present(key: str) -> Json:
 
 
 def unchanged(key: str, since: int) -> Json:
-    """Not written since that revision; 0: it does not exist."""
+    """Build a comparison that the key was last modified at revision `since`. Use 0 for a missing key."""
     return {"key": text(key), "target": "MOD", "result": "EQUAL", "mod_revision": str(since)}
 
 
@@ -91,7 +91,7 @@ def delete(key: str) -> Json:
 
 
 def if_then(compare: Sequence[Json], then: Sequence[Json], otherwise: Sequence[Json] = ()) -> Json:
-    """A transaction, also as a part of another."""
+    """Build a transaction, which can be nested in another."""
     return {"compare": list(compare), "success": list(then), "failure": list(otherwise)}
 
 
@@ -99,29 +99,29 @@ def nested(transaction: Json) -> Json:
     return {"request_txn": transaction}
 
 
-def kept(found: Mapping[str, Any]) -> Kept:
+def kept(body: Mapping[str, Any]) -> Kept:
     return Kept(
-        key=b64decode(found.get("key", "")).decode(),
-        value=b64decode(found.get("value", "")),
-        created=number(found, "create_revision"),
-        changed=number(found, "mod_revision"),
-        lease=number(found, "lease"),
+        key=b64decode(body.get("key", "")).decode(),
+        value=b64decode(body.get("value", "")),
+        created=number(body, "create_revision"),
+        changed=number(body, "mod_revision"),
+        lease=number(body, "lease"),
     )
 
 
 def answer(reply: Reply) -> Answer:
-    """Of a range or a transaction."""
-    return _answer(reply.found, reply)
+    """Parse the response to a range request or transaction."""
+    return _parse_result(reply.found, reply)
 
 
-def _answer(found: Json, reply: Reply) -> Answer:
-    responses = found.get("responses", ())
-    ranges = [found, *(one["response_range"] for one in responses if "response_range" in one)]
+def _parse_result(body: Json, reply: Reply) -> Answer:
+    responses = body.get("responses", ())
+    ranges = [body, *(item["response_range"] for item in responses if "response_range" in item)]
     return Answer(
-        revision=number(found.get("header", {}), "revision"),
+        revision=number(body.get("header", {}), "revision"),
         at=reply.at,
-        held=bool(found.get("succeeded", False)),
-        kept=[kept(one) for found in ranges for one in found.get("kvs", ())],
-        parts=[_answer(one["response_txn"], reply) for one in responses if "response_txn" in one],
+        held=bool(body.get("succeeded", False)),
+        kept=[kept(item) for body in ranges for item in body.get("kvs", ())],
+        parts=[_parse_result(item["response_txn"], reply) for item in responses if "response_txn" in item],
         again=reply.again,
     )

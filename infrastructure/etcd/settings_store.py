@@ -1,15 +1,15 @@
-"""The settings that change while the program runs, in etcd: `application.ports.settings_store.SettingsStore`.
+"""Store live settings (those that can change at runtime) in etcd.
 
-    <prefix>/settings/current               the version in force, with who, why and when
+    <prefix>/settings/current               the current version, with author, reason and time
     <prefix>/settings/changes/<number>      every version
-    <prefix>/settings/requests/<request>    which version a request made
+    <prefix>/settings/requests/<request>    the version created by each request
 
-One transaction writes all three if `current` is as it was read: so whoever was slower changes nothing, a change that is sent twice is
-made once, and what it made is found by its request whatever came after. A watch only wakes: what is returned is read again, by
-consensus, so a member that is behind can delay news by `SILENCE_S`, and never tells old ones.
+One compare-and-swap transaction on `current` writes all three keys. The loser of a race changes nothing, and a repeated
+request returns its original result. A watch only triggers a new linearizable read, so a lagging member can delay an
+update by `WATCH_TIMEOUT_S` but cannot return stale settings.
 
-A cluster that was wiped or set back has lost versions that processes go by, and nobody follows it back. `restore` puts what a host has kept
-in force again, far beyond whatever version anybody may have seen.
+Processes never go back to an older version, even if the cluster is wiped or restored from a backup. `restore`
+republishes a host's cached settings with a version far above any that a process may have seen.
 """
 
 import json
@@ -23,14 +23,14 @@ from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.infrastructure.etcd.client import Etcd
 from orderwright.infrastructure.etcd.json_encoding import Answer, Kept, absent, put, read, unchanged
 
-SILENCE_S = 1.0
-BREATH_S = 0.05
+WATCH_TIMEOUT_S = 1.0
+WATCH_RETRY_S = 0.05
 BEYOND = 1000
-NOTHING = Change(version=0, values={}, who="", why="", at=datetime.min.replace(tzinfo=UTC))
+INITIAL = Change(version=0, values={}, who="", why="", at=datetime.min.replace(tzinfo=UTC))
 
 
 class EtcdSettings:
-    """Thread-safe. The client is closed with it."""
+    """etcd implementation of `SettingsStore`. Thread-safe."""
 
     def __init__(self, client: Etcd) -> None:
         self._client = client
@@ -38,85 +38,90 @@ class EtcdSettings:
         self._closed = threading.Event()
 
     def read(self) -> Revision:
-        """See `application.ports.settings_store.SettingsStore.read`."""
-        return _revision(self._newest(self._look()))
+        """Return the current settings."""
+        return _revision(self._newest(self._read_current()))
 
     def change(self, expected: int, values: Mapping[str, Value], *, who: str, why: str, request: str) -> Revision:
-        """See `application.ports.settings_store.SettingsStore.change`."""
+        """Store a new version. Raises `StaleVersion` if the current version is not `expected`."""
         text = document(values, who=who, why=why, request=request)
-        found = self._look()
-        newest = self._newest(found)
+        current = self._read_current()
+        newest = self._newest(current)
         if newest.version != expected:
-            return self._by_request(request) or _stale(expected, newest.version)
-        at = max(newest.at, found.at)  # the members' clocks may differ
+            return self._by_request(request) or _raise_stale(expected, newest.version)
+        at = max(newest.at, current.at)  # the members' clocks may differ
         change = Change(version=expected + 1, values=json.loads(text), who=who, why=why, at=at)
-        done = self._put(found, change, text, request)
-        if done.held:
+        result = self._put(current, change, text, request)
+        if result.held:
             return _revision(change)
-        return self._by_request(request) or _stale(expected, self._newest(done).version)
+        return self._by_request(request) or _raise_stale(expected, self._newest(result).version)
 
-    def restore(self, kept: Revision, *, who: str, why: str, request: str) -> Revision:
-        """Put in force again what the cluster has lost. Raises `CommandRefused` if it has lost nothing of that, `StaleVersion` as a change."""
-        text = document(kept.values, who=who, why=why, request=request)
-        found = self._look()
-        newest = self._newest(found)
-        if newest.version >= kept.version:
-            raise CommandRefused(f"nothing is lost: version {newest.version} is in force, {kept.version} was kept here")
-        version = kept.version + BEYOND
-        change = Change(version=version, values=json.loads(text), who=who, why=why, at=max(newest.at, found.at))
-        done = self._put(found, change, text, request)
-        if done.held:
+    def restore(self, cached: Revision, *, who: str, why: str, request: str) -> Revision:
+        """Republish cached settings that the cluster has lost.
+
+        Raises `CommandRefused` if the cluster is not behind the cache, or `StaleVersion` on a concurrent change.
+        """
+        text = document(cached.values, who=who, why=why, request=request)
+        current = self._read_current()
+        newest = self._newest(current)
+        if newest.version >= cached.version:
+            raise CommandRefused(
+                f"nothing to restore: etcd has version {newest.version}, the local cache has {cached.version}"
+            )
+        version = cached.version + BEYOND
+        change = Change(version=version, values=json.loads(text), who=who, why=why, at=max(newest.at, current.at))
+        result = self._put(current, change, text, request)
+        if result.held:
             return _revision(change)
-        return self._by_request(request) or _stale(newest.version, self._newest(done).version)
+        return self._by_request(request) or _raise_stale(newest.version, self._newest(result).version)
 
     def history(self, *, limit: int = 50, before: int | None = None) -> Sequence[Change]:
-        """See `application.ports.settings_store.SettingsStore.history`."""
+        """Return changes, newest first."""
         if limit <= 0 or (before is not None and before <= 1):
             return []
         end = self._key_of(before) if before is not None else self._client.key("settings", "changes0")
-        found = self._client.below(self._client.key("settings", "changes/"), limit=limit, newest_before=end)
-        return [_change(kept) for kept in found.kept]
+        current = self._client.below(self._client.key("settings", "changes/"), limit=limit, newest_before=end)
+        return [_change(entry) for entry in current.kept]
 
     def wait(self, after: int, timeout_s: float) -> Revision | None:
-        """See `application.ports.settings_store.SettingsStore.wait`."""
-        until = time.monotonic() + timeout_s
+        """Wait for a version newer than `after`. Return None on timeout or if the store is closed."""
+        deadline = time.monotonic() + timeout_s
         while not self._closed.is_set():
-            found = self._look()
-            newest = self._newest(found)
-            left_s = until - time.monotonic()
+            current = self._read_current()
+            newest = self._newest(current)
+            remaining_s = deadline - time.monotonic()
             if newest.version > after:
                 return _revision(newest)
-            if left_s <= 0:
+            if remaining_s <= 0:
                 return None
-            self._watch(found.revision, min(left_s, SILENCE_S))
+            self._watch(current.revision, min(remaining_s, WATCH_TIMEOUT_S))
         return None
 
     def close(self) -> None:
-        """See `application.ports.settings_store.SettingsStore.close`."""
+        """Close the store and its client."""
         self._closed.set()
         self._client.close()
 
     def _watch(self, revision: int, silence_s: float) -> None:
-        """Until somebody changed the settings, or it cannot be told whether."""
-        began = time.monotonic()
+        """Block until the settings change or the watch ends."""
+        started_at = time.monotonic()
         for _ in self._client.changes(self._current, revision, silence_s=silence_s):
             return
-        if time.monotonic() - began < min(BREATH_S, silence_s):
-            self._closed.wait(min(BREATH_S, silence_s))  # it need not grow: the look that follows waits for a member
+        if time.monotonic() - started_at < min(WATCH_RETRY_S, silence_s):
+            self._closed.wait(min(WATCH_RETRY_S, silence_s))  # a fixed delay is enough: the next read backs off
 
-    def _look(self) -> Answer:
+    def _read_current(self) -> Answer:
         if self._closed.is_set():
             raise StoreUnavailable("the settings store is closed")
         return self._client.get(self._current)
 
-    def _newest(self, found: Answer) -> Change:
-        return next((_change(kept) for kept in found.kept if kept.key == self._current), NOTHING)
+    def _newest(self, current: Answer) -> Change:
+        return next((_change(entry) for entry in current.kept if entry.key == self._current), INITIAL)
 
-    def _put(self, found: Answer, change: Change, text: str, request: str) -> Answer:
-        written = {"version": change.version, "document": text, "who": change.who, "why": change.why}
-        value = json.dumps({**written, "at": change.at.isoformat()}).encode()
+    def _put(self, current: Answer, change: Change, text: str, request: str) -> Answer:
+        fields = {"version": change.version, "document": text, "who": change.who, "why": change.why}
+        value = json.dumps({**fields, "at": change.at.isoformat()}).encode()
         by_request = self._key_of_request(request)
-        before = next((kept.changed for kept in found.kept), 0)
+        before = next((entry.changed for entry in current.kept), 0)
         return self._client.transact(
             [unchanged(self._current, before), absent(by_request)],
             [
@@ -128,10 +133,10 @@ class EtcdSettings:
         )
 
     def _by_request(self, request: str) -> Revision | None:
-        """What an earlier attempt of the same change made."""
-        for made in self._client.get(self._key_of_request(request)).kept:
-            for kept in self._client.get(self._key_of(int(made.value))).kept:
-                return _revision(_change(kept))
+        """Return the revision created by an earlier attempt of this request, if any."""
+        for request_entry in self._client.get(self._key_of_request(request)).kept:
+            for entry in self._client.get(self._key_of(int(request_entry.value))).kept:
+                return _revision(_change(entry))
         return None
 
     def _key_of(self, version: int) -> str:
@@ -141,14 +146,14 @@ class EtcdSettings:
         return self._client.key("settings", "requests", request)
 
 
-def _stale(expected: int, found: int) -> Revision:
-    raise StaleVersion(expected, found)
+def _raise_stale(expected: int, current: int) -> Revision:
+    raise StaleVersion(expected, current)
 
 
-def _change(kept: Kept) -> Change:
-    told = json.loads(kept.value)
-    values = json.loads(told.pop("document"))
-    return Change(values=values, **{**told, "at": datetime.fromisoformat(told["at"])})
+def _change(entry: Kept) -> Change:
+    fields = json.loads(entry.value)
+    values = json.loads(fields.pop("document"))
+    return Change(values=values, **{**fields, "at": datetime.fromisoformat(fields["at"])})
 
 
 def _revision(change: Change) -> Revision:

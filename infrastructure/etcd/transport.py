@@ -1,13 +1,13 @@
-"""Requests to a cluster: one JSON object to one member, the next member when that one is away, an answer or an error in time.
+"""HTTP transport for etcd, with failover between members, authentication and deadlines.
 
-    a member refuses, resets, has no leader        the next one, at once; after a round of all, a short breath
-    a member hangs (frozen, cut off)               the next one after `TRY_S`, which is far below any deadline
-    nobody answers before the deadline             `StoreUnavailable` with what each of them did
-    a certificate that does not fit, at all of them, or a user whom etcd does not want        `Misconfigured`
-    etcd says no to what was asked                 `Refused`, with its code
+    connection refused or reset, or no leader      try the next member; back off briefly after trying all
+    a member hangs                                 try the next member after `TRY_S`, well within the deadline
+    no member responds before the deadline         raise `StoreUnavailable` with each member's error
+    no valid certificate, or rejected credentials  raise `Misconfigured`
+    etcd rejects the request                       raise `Refused` with the status code
 
-A request may have happened although its answer was lost, and then it is sent again. So only such requests come here as may happen twice:
-reads, leases that would run out unused, and transactions that compare first and tell in their other branch what is there.
+A request whose response is lost is sent again, so all requests must be safe to repeat: reads, lease grants (an unused
+lease expires), and conditional transactions whose failure branch reads the current state.
 """
 
 import json
@@ -31,43 +31,43 @@ from orderwright.infrastructure.etcd.address import Access, Endpoint
 from orderwright.infrastructure.etcd.json_encoding import Json, Reply
 
 TRY_S = 1.0
-BREATH_S = 0.1
-LIMIT = 16 * 1024 * 1024
+MAX_BACKOFF_S = 0.1
+MAX_RESPONSE_BYTES = 16 * 1024 * 1024
 OK = 200
 
 INVALID, DENIED, PRECONDITION, UNAUTHENTICATED = 3, 7, 9, 16
-AWAY = {1, 4, 8, 13, 14}  # canceled, deadline exceeded, exhausted, internal, unavailable
+RETRYABLE_CODES = {1, 4, 8, 13, 14}  # canceled, deadline exceeded, exhausted, internal, unavailable
 STALE_TOKEN = ("invalid auth token", "revision of auth store is old")
 COMMON_NAME = b"CommonName of client"
-IDENTITY = ("user name is empty", "authentication failed", "authentication is not enabled")
+AUTH_ERRORS = ("user name is empty", "authentication failed", "authentication is not enabled")
 
 
 class Refused(StoreUnavailable):
-    """etcd answered, and the answer was no."""
+    """etcd rejected the request with the gRPC status `code`."""
 
     def __init__(self, code: int, reason: str) -> None:
         self.code = code
-        super().__init__(f"etcd refused: {reason}")
+        super().__init__(f"etcd rejected the request: {reason}")
 
 
 class Denied(Misconfigured):
-    """etcd knows who asks, and does not let them."""
+    """The authenticated user lacks permission for the request."""
 
 
-class _Away(Exception):
-    """This member cannot serve now."""
+class _MemberUnavailable(Exception):
+    """The member cannot serve requests at the moment."""
 
 
-class _Silent(_Away):
-    """This member did not come to the end of an answer in time."""
+class _MemberTimeout(_MemberUnavailable):
+    """The member did not complete its response in time."""
 
 
 class _StaleToken(Exception):
-    """We have to say again who we are."""
+    """The authentication token is no longer valid."""
 
 
 class Transport:
-    """Thread-safe. Members are asked one after the other, beginning with the one that answered last."""
+    """Send requests to each member in turn, starting with the last one that responded. Thread-safe."""
 
     def __init__(self, access: Access) -> None:
         self._access = access
@@ -75,45 +75,45 @@ class Transport:
         self._preferred = chance.randrange(len(access.endpoints))
         self._token = ""
         if access.tls:
-            self._context()  # files that cannot be read are known at once
+            self._ssl_context()  # fail early on unreadable certificate files
 
     def call(self, path: str, body: Json, *, deadline_s: float) -> Reply:
-        """The answer of whoever gives one first."""
-        backoff = Backoff(longest_s=BREATH_S, within_s=deadline_s)
+        """Send a request and return the first successful response."""
+        backoff = Backoff(longest_s=MAX_BACKOFF_S, within_s=deadline_s)
         problems: dict[Endpoint, Exception] = {}
-        for number in count(1):
-            left_s = backoff.left_s()
-            if not left_s:
+        for attempt in count(1):
+            remaining_s = backoff.left_s()
+            if not remaining_s:
                 break
-            place = self._preferred
-            endpoint = self._access.endpoints[place]
+            index = self._preferred
+            endpoint = self._access.endpoints[index]
             try:
-                reply = self._identified(endpoint, path, body, min(left_s, TRY_S))
-                return replace(reply, again=number > 1)
-            except _Away as away:
-                # The last try may have had no time for an answer: silence tells less than what a member said before.
-                if not isinstance(away, _Silent) or endpoint not in problems:
-                    problems[endpoint] = away
-                self._give_up_on(place)
-            if number % len(self._access.endpoints) == 0:
+                reply = self._call_authenticated(endpoint, path, body, min(remaining_s, TRY_S))
+                return replace(reply, again=attempt > 1)
+            except _MemberUnavailable as error:
+                # The deadline may have cut the last attempt short, so prefer an earlier error to a timeout.
+                if not isinstance(error, _MemberTimeout) or endpoint not in problems:
+                    problems[endpoint] = error
+                self._fail_over(index)
+            if attempt % len(self._access.endpoints) == 0:
                 time.sleep(backoff.next_pause())
-        raise self._nobody(problems, deadline_s)
+        raise self._cluster_error(problems, deadline_s)
 
     def stream(self, path: str, body: Json, *, silence_s: float) -> Iterator[Json]:
-        """The objects of an answer that does not end, until the member goes away or says nothing for so long."""
-        place = self._preferred
+        """Yield objects from a streaming response until the member disconnects or is idle for `silence_s`."""
+        index = self._preferred
         try:
-            self._identify()
-            response = self._send(self._access.endpoints[place], path, body, read_s=silence_s)
-        except (_Away, _StaleToken):
-            self._give_up_on(place)
+            self._authenticate()
+            response = self._send(self._access.endpoints[index], path, body, read_s=silence_s)
+        except (_MemberUnavailable, _StaleToken):
+            self._fail_over(index)
             return
         rest = b""
         try:
             for chunk in response.stream(65536):
                 *lines, rest = (rest + chunk).split(b"\n")
-                yield from (_object(line) for line in lines if line.strip())
-        except (HTTPError, OSError, _Away):
+                yield from (_parse_object(line) for line in lines if line.strip())
+        except (HTTPError, OSError, _MemberUnavailable):
             return
         finally:
             response.close()
@@ -122,17 +122,17 @@ class Transport:
         for pool in list(self._pools.values()):
             pool.close()
 
-    def _identified(self, endpoint: Endpoint, path: str, body: Json, try_s: float) -> Reply:
-        """Once more with a fresh token if etcd has forgotten the one we had."""
+    def _call_authenticated(self, endpoint: Endpoint, path: str, body: Json, timeout_s: float) -> Reply:
+        """Send an authenticated request, retrying once with a new token if the current one is invalid."""
         for _ in range(2):
             try:
-                self._identify()
-                return self._receive(self._send(endpoint, path, body, read_s=try_s), try_s)
+                self._authenticate()
+                return self._receive(self._send(endpoint, path, body, read_s=timeout_s), timeout_s)
             except _StaleToken:
                 self._token = ""
-        raise _Away("forgets at once who we are")
+        raise _MemberUnavailable("rejected a new authentication token")
 
-    def _identify(self) -> None:
+    def _authenticate(self) -> None:
         user, password = self._access.user, self._access.password
         if user is None or self._token:
             return
@@ -157,49 +157,51 @@ class Transport:
                 preload_content=False,
             )
         except SSLError as error:
-            self._pools.pop(endpoint, None)  # the files may be renewed by the next time
-            raise _Away(f"TLS: {_reason(error)}") from error
+            self._pools.pop(endpoint, None)  # reload the certificate files next time; they may have been renewed
+            raise _MemberUnavailable(f"TLS: {_reason(error)}") from error
         except Timeout as error:
-            raise _Silent(type(error).__name__) from error
+            raise _MemberTimeout(type(error).__name__) from error
         except (HTTPError, OSError) as error:
-            raise _Away(type(error).__name__) from error
+            raise _MemberUnavailable(type(error).__name__) from error
 
-    def _receive(self, response: urllib3.BaseHTTPResponse, try_s: float) -> Reply:
-        deadline = time.monotonic() + try_s
+    def _receive(self, response: urllib3.BaseHTTPResponse, timeout_s: float) -> Reply:
+        deadline = time.monotonic() + timeout_s
         parts: list[bytes] = []
         try:
             for chunk in response.stream(65536):
                 parts.append(chunk)
-                if time.monotonic() > deadline or sum(map(len, parts)) > LIMIT:
-                    raise _Silent("answers without end")
+                if time.monotonic() > deadline or sum(map(len, parts)) > MAX_RESPONSE_BYTES:
+                    raise _MemberTimeout("response too slow or too large")
         except SSLError as error:
-            raise _Away(f"TLS: {_reason(error)}") from error
+            raise _MemberUnavailable(f"TLS: {_reason(error)}") from error
         except Timeout as error:
-            raise _Silent(type(error).__name__) from error
+            raise _MemberTimeout(type(error).__name__) from error
         except (HTTPError, OSError) as error:
-            raise _Away(type(error).__name__) from error
+            raise _MemberUnavailable(type(error).__name__) from error
         finally:
             response.release_conn() if parts else response.close()
         body = b"".join(parts)
         if COMMON_NAME in body:
-            raise Misconfigured("etcd has users, so its gateway wants a certificate (etcd_cert) without a common name")
-        found = _object(body)
+            raise Misconfigured(
+                "etcd has authentication enabled, so etcd_cert must be a certificate without a common name"
+            )
+        document = _parse_object(body)
         if response.status != OK:
-            raise _problem(found, response.status)
-        return Reply(found=found, at=_clock(response))
+            raise _response_error(document, response.status)
+        return Reply(found=document, at=_server_time(response))
 
     def _pool(self, endpoint: Endpoint) -> urllib3.HTTPConnectionPool:
         pool = self._pools.get(endpoint)
         if pool is None:
             host, port = endpoint.host, endpoint.port
             if self._access.tls:
-                pool = urllib3.HTTPSConnectionPool(host, port, maxsize=8, ssl_context=self._context())
+                pool = urllib3.HTTPSConnectionPool(host, port, maxsize=8, ssl_context=self._ssl_context())
             else:
                 pool = urllib3.HTTPConnectionPool(host, port, maxsize=8)
             self._pools[endpoint] = pool
         return pool
 
-    def _context(self) -> ssl.SSLContext:
+    def _ssl_context(self) -> ssl.SSLContext:
         try:
             context = ssl.create_default_context(cafile=self._access.ca)
             if self._access.cert is not None:
@@ -208,53 +210,53 @@ class Transport:
             raise Misconfigured(f"etcd_ca, etcd_cert or etcd_key cannot be used: {_reason(error)}") from None
         return context
 
-    def _give_up_on(self, place: int) -> None:
-        if self._preferred == place:
-            self._preferred = (place + 1) % len(self._access.endpoints)
+    def _fail_over(self, index: int) -> None:
+        if self._preferred == index:
+            self._preferred = (index + 1) % len(self._access.endpoints)
 
-    def _nobody(self, problems: dict[Endpoint, Exception], deadline_s: float) -> Exception:
-        told = "; ".join(f"{endpoint}: {problem}" for endpoint, problem in problems.items()) or "no time"
+    def _cluster_error(self, problems: dict[Endpoint, Exception], deadline_s: float) -> Exception:
+        details = "; ".join(f"{endpoint}: {problem}" for endpoint, problem in problems.items()) or "no attempt made"
         if len(problems) == len(self._access.endpoints) and all(
             "CERTIFICATE_VERIFY" in str(p) for p in problems.values()
         ):
-            return Misconfigured(f"etcd's certificates are not those of etcd_ca: {told}")
-        return StoreUnavailable(f"etcd did not answer within {deadline_s:g} s ({told})")
+            return Misconfigured(f"cannot verify etcd's certificates against etcd_ca: {details}")
+        return StoreUnavailable(f"etcd did not respond within {deadline_s:g} s ({details})")
 
 
-def _object(line: bytes) -> dict[str, Any]:
+def _parse_object(line: bytes) -> dict[str, Any]:
     try:
-        found = json.loads(line)
+        document = json.loads(line)
     except ValueError:
-        raise _Away("answers no JSON") from None
-    if not isinstance(found, dict):
-        raise _Away("answers no object")
-    return found
+        raise _MemberUnavailable("response is not JSON") from None
+    if not isinstance(document, dict):
+        raise _MemberUnavailable("response is not a JSON object")
+    return document
 
 
-def _problem(found: Json, status: int) -> Exception:
-    """What an answer that is no success means."""
-    reason = str(found.get("message") or found.get("error") or f"status {status}")
-    code = int(found.get("code") or 0)
-    if code == UNAUTHENTICATED or any(one in reason for one in STALE_TOKEN):
+def _response_error(document: Json, status: int) -> Exception:
+    """Map an error response to an exception."""
+    reason = str(document.get("message") or document.get("error") or f"status {status}")
+    code = int(document.get("code") or 0)
+    if code == UNAUTHENTICATED or any(fragment in reason for fragment in STALE_TOKEN):
         return _StaleToken()
     if code == DENIED:
-        return Denied(f"etcd says no to etcd_user: {reason}")
-    if any(one in reason for one in IDENTITY):
-        return Misconfigured(f"etcd says no to etcd_user: {reason}")
-    if code in AWAY or code == 0:
-        return _Away(reason)
+        return Denied(f"etcd rejected etcd_user: {reason}")
+    if any(fragment in reason for fragment in AUTH_ERRORS):
+        return Misconfigured(f"etcd rejected etcd_user: {reason}")
+    if code in RETRYABLE_CODES or code == 0:
+        return _MemberUnavailable(reason)
     return Refused(code, reason)
 
 
-def _clock(response: urllib3.BaseHTTPResponse) -> datetime:
-    """Every member says what time it is."""
+def _server_time(response: urllib3.BaseHTTPResponse) -> datetime:
+    """Return the member's time from the Date header."""
     try:
         return parsedate_to_datetime(response.headers.get("Date", "")).astimezone(UTC)
     except ValueError:
-        raise _Away("does not say what time it is") from None
+        raise _MemberUnavailable("response has no valid Date header") from None
 
 
 def _reason(error: Exception) -> str:
-    """Without paths and objects: the last of what they say, such as CERTIFICATE_VERIFY_FAILED."""
+    """Return the underlying reason, such as CERTIFICATE_VERIFY_FAILED, without paths or object addresses."""
     inner = error.args[0] if error.args and isinstance(error.args[0], Exception) else error
     return getattr(inner, "reason", None) or getattr(inner, "strerror", None) or type(inner).__name__

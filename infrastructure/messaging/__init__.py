@@ -1,5 +1,5 @@
-"""Messaging over kombu: one code path, three brokers, chosen by the URL.
+"""Message broker adapters for RabbitMQ, PGMQ and in-memory queues, built on kombu and selected by URL.
 
-`broker.connect(settings)` gives publishers and consumers. Below it lie `publisher` (confirmed batches) and `consumer` (our own loop
-in its own thread); both work on a `Wire`, which is one kombu connection. The wires differ only in what kombu's transports differ in.
+`broker.connect(settings)` returns a factory for publishers, which send confirmed batches, and consumers, which each run
+in a thread. Both use a `BrokerConnection`, whose subclasses handle the differences between kombu's transports.
 """

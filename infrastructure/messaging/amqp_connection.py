@@ -1,8 +1,8 @@
-"""RabbitMQ: quorum queues, mandatory publishes, confirms for a whole batch at a time.
+"""RabbitMQ connection with quorum queues, mandatory publishing and batched publisher confirms.
 
-py-amqp's own `confirm_publish` costs a round trip a message and takes any acknowledgement for the awaited one. Here a batch is sent
-whole and then every delivery tag must be confirmed; after a timeout the connection is worthless, because late confirmations of
-old tags may still arrive on it.
+py-amqp's `confirm_publish` costs one round trip per message and accepts any acknowledgement as the awaited one. This
+module sends a whole batch and then waits for every delivery tag. After a timeout the connection must be discarded,
+because late confirms for old tags may still arrive.
 """
 
 import select
@@ -26,7 +26,7 @@ from orderwright.infrastructure.messaging.untyped import Untyped
 
 
 class Channel(pyamqp.Channel):
-    """py-amqp decodes bodies by the codec that the sender names (punycode of 32 MB takes hours): never."""
+    """A channel that never decodes bodies: the sender picks the codec, and 32 MB of punycode takes hours."""
 
     def __init__(self, *args: Untyped, **kwargs: Untyped) -> None:
         super().__init__(*args, **kwargs, auto_decode=False)
@@ -37,7 +37,7 @@ class Connection(pyamqp.Connection):
 
 
 class Transport(pyamqp.Transport):
-    """Remembers the connection while it is being made, so that it can be cut then too."""
+    """A transport that exposes its connection during the handshake, so that another thread can interrupt it."""
 
     latest: Untyped = None
 
@@ -47,13 +47,13 @@ class Transport(pyamqp.Transport):
 
 
 class Confirms:
-    """Which messages the broker has not answered for yet, and which it did not take."""
+    """Track the unconfirmed, rejected and unroutable messages of a channel."""
 
     def __init__(self, channel: Untyped) -> None:
         self._last_tag = 0
-        self._open: dict[int, Outbound] = {}
-        self._refused: list[Outbound] = []
-        self.homeless: set[str] = set()
+        self._unconfirmed: dict[int, Outbound] = {}
+        self._rejected: list[Outbound] = []
+        self.unroutable: set[str] = set()
         channel.events["basic_ack"].add(self._on_ack)
         channel.events["basic_nack"].add(self._on_nack)
         channel.events["basic_return"].add(self._on_return)
@@ -61,30 +61,30 @@ class Confirms:
 
     def expect(self, message: Outbound) -> None:
         self._last_tag += 1
-        self._open[self._last_tag] = message
+        self._unconfirmed[self._last_tag] = message
 
     @property
     def missing(self) -> int:
-        return len(self._open)
+        return len(self._unconfirmed)
 
-    def not_taken(self, messages: Sequence[Outbound]) -> list[Outbound]:
-        """Of these, the last batch. Starts the next one."""
-        refused, self._refused = self._refused, []
-        homeless, self.homeless = self.homeless, set()
-        return [*(message for message in messages if message.queue in homeless), *refused]
+    def pop_failed(self, messages: Sequence[Outbound]) -> list[Outbound]:
+        """Return the unroutable and rejected messages of this batch, and reset for the next batch."""
+        rejected, self._rejected = self._rejected, []
+        unroutable, self.unroutable = self.unroutable, set()
+        return [*(message for message in messages if message.queue in unroutable), *rejected]
 
-    def _answered(self, tag: int, multiple: bool) -> list[Outbound]:  # noqa: FBT001 - py-amqp passes it so
-        tags = [old for old in self._open if old <= tag] if multiple else [tag]
-        return [self._open.pop(old) for old in tags if old in self._open]
+    def _pop_confirmed(self, tag: int, multiple: bool) -> list[Outbound]:  # noqa: FBT001 - py-amqp passes it so
+        tags = [old for old in self._unconfirmed if old <= tag] if multiple else [tag]
+        return [self._unconfirmed.pop(old) for old in tags if old in self._unconfirmed]
 
     def _on_ack(self, tag: int, multiple: bool) -> None:  # noqa: FBT001
-        self._answered(tag, multiple)
+        self._pop_confirmed(tag, multiple)
 
     def _on_nack(self, tag: int, multiple: bool) -> None:  # noqa: FBT001
-        self._refused += self._answered(tag, multiple)
+        self._rejected += self._pop_confirmed(tag, multiple)
 
     def _on_return(self, _error: Exception, _exchange: str, routing_key: str, _message: Untyped) -> None:
-        self.homeless.add(routing_key)
+        self.unroutable.add(routing_key)
 
 
 class AmqpConnection(BrokerConnection):
@@ -93,14 +93,14 @@ class AmqpConnection(BrokerConnection):
     def __init__(self, settings: BrokerSettings, *, consuming: bool) -> None:
         super().__init__(settings, consuming=consuming)
         self._confirms: Confirms | None = None
-        self._homeless: frozenset[str] = frozenset()
+        self._unroutable: frozenset[str] = frozenset()
         self._blocked = False
-        self._was_cut = False
+        self._interrupted = False
         self._node = settings.nodes[0]
 
     def options(self) -> dict[str, Untyped]:
         return {
-            "read_timeout": self.settings.io_timeout_s,  # bounds the synchronous methods, which py-amqp waits for without end
+            "read_timeout": self.settings.io_timeout_s,  # otherwise py-amqp waits forever on synchronous methods
             "write_timeout": self.settings.io_timeout_s,
             "socket_settings": {socket.TCP_USER_TIMEOUT: 15_000} if hasattr(socket, "TCP_USER_TIMEOUT") else {},
             "frame_handler": tolerant_frames,
@@ -113,8 +113,8 @@ class AmqpConnection(BrokerConnection):
         return {"ssl": tls_options(self.settings, url)} if url.startswith("amqps://") else {}
 
     def open(self) -> None:
-        """At the first node that answers. Those that do not are given up after a while, together after twice as long."""
-        until = monotonic() + 2 * self.settings.connect_timeout_s
+        """Connect to the first node that responds. Stop trying further nodes after twice the connect timeout."""
+        deadline = monotonic() + 2 * self.settings.connect_timeout_s
         nodes = in_order(self.settings.nodes)
         for self._node in nodes:
             try:
@@ -122,8 +122,8 @@ class AmqpConnection(BrokerConnection):
                 break
             except Exception as error:
                 self.blame()
-                hopeless = self._was_cut or isinstance(error, amqp.exceptions.AccessRefused)
-                if hopeless or self._node is nodes[-1] or monotonic() >= until:
+                is_fatal = self._interrupted or isinstance(error, amqp.exceptions.AccessRefused)
+                if is_fatal or self._node is nodes[-1] or monotonic() >= deadline:
                     if isinstance(error, ssl.SSLError):
                         raise said_clearly(error, self._node) from error
                     raise
@@ -138,110 +138,119 @@ class AmqpConnection(BrokerConnection):
     def _on_unblocked(self) -> None:
         self._blocked = False
 
-    # --- queues -------------------------------------------------------------------------------------------------------------------
+    # Queues
 
     def declare_one(self, queue: str) -> None:
-        """Look first: most users may not make queues, and an operator's own arguments stand."""
+        """Declare a queue only if it is missing: most users lack permission, and an operator's arguments must stay."""
         if self.depth(queue) is None:
-            channel = self.new_channel()  # a refusal costs the channel
+            channel = self.new_channel()  # an error closes the channel
             try:
                 channel.queue_declare(
                     queue=queue, durable=True, auto_delete=False, arguments=queue_arguments(self.settings, queue)
                 )
             except amqp.exceptions.AccessRefused:
                 raise BrokerUnavailable(
-                    f"{queue} is missing and this user may not make it: run `orderwright broker setup` as one who may"
+                    f"{queue} is missing and this user may not create it: "
+                    "run `orderwright broker setup` as a user with configure permission"
                 ) from None
             channel.close()
 
     @property
     def server_properties(self) -> dict[str, Untyped]:
-        """What the node says about itself."""
+        """The properties that the node reported during the handshake."""
         return dict(self._raw.server_properties)
 
     def depth(self, queue: str) -> int | None:
-        """0 too where we may not look: it may be there, and a message that finds no queue comes back."""
+        """Return the message count, or None if the queue is missing.
+
+        If access is denied, assume an empty queue. The broker returns a published message if the queue is missing.
+        """
         try:
             return self.look(queue)
         except amqp.exceptions.AccessRefused:
             return 0
 
     def look(self, queue: str) -> int | None:
-        """Raises `AccessRefused` where RabbitMQ tells us nothing: 4.2.6 and 4.3.0 answer only who may configure the queue, later ones who has any right."""
-        channel = self.new_channel()  # asking for a queue that is not there costs the channel
+        """Return the message count using a passive declare, or None if the queue is missing.
+
+        May raise `AccessRefused`: RabbitMQ 4.2.6 and 4.3.0 require configure permission, later versions any permission.
+        """
+        channel = self.new_channel()  # a missing queue closes the channel
         try:
-            answer = channel.queue_declare(queue=queue, passive=True)
+            response = channel.queue_declare(queue=queue, passive=True)
         except amqp.exceptions.NotFound:
             return None
-        except amqp.exceptions.ResourceLocked:  # another connection's exclusive queue: it is there, and takes messages
+        except amqp.exceptions.ResourceLocked:  # another connection's exclusive queue, which still accepts messages
             return 0
         channel.close()
-        return int(answer.message_count)
+        return int(response.message_count)
 
     def drop_one(self, queue: str) -> None:
         channel = self.new_channel()
         channel.queue_delete(queue)
         channel.close()
 
-    # --- sending ------------------------------------------------------------------------------------------------------------------
+    # Sending
 
     def transmit(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
         confirms = self._confirms = self._confirms or Confirms(self.channel)
         for message in messages:
             confirms.expect(message)
             self.put(message)
-        self._await(confirms)
-        self._homeless = frozenset(confirms.homeless)
-        refused = confirms.not_taken(messages)
-        if refused:
+        self._wait_for_confirms(confirms)
+        self._unroutable = frozenset(confirms.unroutable)
+        rejected = confirms.pop_failed(messages)
+        if rejected:
             self._renew_channel()
-        return refused
+        return rejected
 
     def answer(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
-        """All at once: the broker gives back what has no queue. Only what a queue refused is worth another try."""
+        """Send replies in one batch and return the undelivered ones. Retry rejected but not unroutable messages."""
         lost: list[Outbound] = []
-        left = messages
+        remaining = messages
         for pause_s in SEND_PAUSES_S:
             sleep(pause_s)
-            refused = self.transmit(left)
-            lost += [message for message in refused if message.queue in self._homeless]
-            left = [message for message in refused if message.queue not in self._homeless]
-            if not left:
+            rejected = self.transmit(remaining)
+            lost += [message for message in rejected if message.queue in self._unroutable]
+            remaining = [message for message in rejected if message.queue not in self._unroutable]
+            if not remaining:
                 break
-        return [*lost, *left]
+        return [*lost, *remaining]
 
     def _renew_channel(self) -> None:
-        """A channel remembers what a queue's leader told it. If the leader dies at the wrong moment, it refuses for ever (seen on 3.10)."""
+        """Replace the channel. After a queue leader fails, a channel can reject messages forever (seen on 3.10)."""
         old, self.channel, self._confirms = self.channel, self.new_channel(), None
         old.close()
 
-    def _await(self, confirms: Confirms) -> None:
+    def _wait_for_confirms(self, confirms: Confirms) -> None:
         deadline = monotonic() + self.settings.confirm_timeout_s
         while confirms.missing:
-            left = deadline - monotonic()
-            if left <= 0:
-                why = ": the broker blocks publishers (memory or disk alarm)" if self._blocked else ""
-                raise Silent(f"{confirms.missing} messages not confirmed in {self.settings.confirm_timeout_s:g} s{why}")
-            self.transport.drain_events(self._raw, timeout=left)
+            remaining = deadline - monotonic()
+            if remaining <= 0:
+                cause = ": the broker blocks publishers (memory or disk alarm)" if self._blocked else ""
+                raise Silent(
+                    f"{confirms.missing} messages not confirmed in {self.settings.confirm_timeout_s:g} s{cause}"
+                )
+            self.transport.drain_events(self._raw, timeout=remaining)
 
-    # --- receiving ----------------------------------------------------------------------------------------------------------------
+    # Receiving
 
     def fileno(self) -> int:
         return int(self._raw.transport.sock.fileno())
 
     def drain(self) -> bool:
-        """Up to the end of a message, frame by frame: py-amqp's `drain_events` takes a heartbeat for the beginning of one, and waits.
+        """Read available frames up to the end of a message. The timeout applies to a partially received frame.
 
-        The timeout is for a frame that has come in half.
+        py-amqp's `drain_events` is not used, because it blocks after receiving a heartbeat.
         """
-        came = False
-        while self._has_come():
-            came = True
+        received = False
+        while self._is_readable():
+            received = True
             if self._raw.blocking_read(timeout=self.settings.io_timeout_s):
                 break
-        return came
+        return received
 
-    def _has_come(self) -> bool:
+    def _is_readable(self) -> bool:
         sock = self._raw.transport.sock
         if isinstance(sock, ssl.SSLSocket) and sock.pending():
             return True
@@ -250,7 +259,7 @@ class AmqpConnection(BrokerConnection):
         return bool(poll.poll(0))
 
     def widen(self, queue: str, prefetch: int, on_message: OnMessage) -> None:
-        """A consumer's prefetch is fixed when it begins, and a cancel would send back what is on its way: so another one joins it."""
+        """Raise the prefetch by adding a consumer. An existing one's is fixed, and cancelling it requeues messages."""
         if prefetch > 1:
             self._consumers[queue].append(self.consumer(queue, prefetch - 1, on_message))
 
@@ -258,7 +267,7 @@ class AmqpConnection(BrokerConnection):
         return whole_size(self._raw, message)
 
     def deliveries(self, message: Untyped) -> int:
-        """A quorum queue counts failed deliveries in a header, which a sender may forge: it counts for nothing on a first delivery."""
+        """Return the quorum queue's delivery count. A sender can forge the header, so ignore it on first delivery."""
         failed = message.headers.get("x-delivery-count")
         if not message.delivery_info.get("redelivered"):
             return 1
@@ -267,14 +276,14 @@ class AmqpConnection(BrokerConnection):
     def beat(self) -> None:
         self.transport.heartbeat_check(self._raw)
 
-    # --- the end ------------------------------------------------------------------------------------------------------------------
+    # Shutdown
 
     def close(self) -> None:
         try:
             if self._raw is not None and self._raw.connected:
                 self._raw.transport.sock.settimeout(1.0)
                 self._raw.close()
-        except Exception:  # noqa: BLE001, S110 - whatever it is, the connection ends in the next line
+        except Exception:  # noqa: BLE001, S110 - the connection is discarded either way
             pass
         self.collect()
 
@@ -285,12 +294,12 @@ class AmqpConnection(BrokerConnection):
         self._client = None
 
     def cut(self) -> None:
-        self._was_cut = True
+        self._interrupted = True
         connection = self.transport.latest if self.transport is not None else None
         transport = getattr(connection, "_transport", None)
         sock = getattr(transport, "sock", None)
         if sock is not None:
             try:
                 sock.shutdown(socket.SHUT_RDWR)
-            except OSError:  # it has just ended by itself
+            except OSError:  # already closed
                 return

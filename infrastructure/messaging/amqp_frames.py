@@ -1,8 +1,8 @@
-"""What py-amqp is spared: content headers that it cannot read, and bodies that would fill the memory.
+"""Protect py-amqp from malformed content headers and oversized message bodies.
 
-A header that cannot be read would end the connection and come again for ever: it is stripped to its fixed part, and the message goes on without
-any label. Of a body that is longer than anything we take, only the beginning is let through, so
-that refusing 32 megabytes costs no 64. The last byte is held back until the whole body has come: the message is complete when it was.
+A malformed header would close the connection and be redelivered forever, so its properties are stripped. An oversized
+body is truncated, so rejecting a 32 MB message does not use 64 MB of memory. The last byte is withheld until the whole
+body has arrived, so py-amqp completes the message at the correct frame.
 """
 
 import amqp
@@ -15,37 +15,37 @@ LONGEST = 4_194_304
 _SIZE = slice(4, 12)
 
 
-class Cut:
-    """One body that is too long: how much may still pass, and how much is still to come."""
+class BodyTruncator:
+    """Truncate one oversized body as its frames arrive."""
 
     def __init__(self, size: int) -> None:
-        self._room = LONGEST - 1
-        self._to_come = size
+        self._capacity = LONGEST - 1
+        self._remaining = size
 
     def take(self, payload: bytes) -> bytes:
-        self._to_come -= len(payload)
-        part = payload[: self._room]
-        self._room -= len(part)
-        return part if self._to_come > 0 else part.ljust(len(part) + self._room + 1, b" ")
+        self._remaining -= len(payload)
+        part = payload[: self._capacity]
+        self._capacity -= len(part)
+        return part if self._remaining > 0 else part.ljust(len(part) + self._capacity + 1, b" ")
 
 
 def tolerant_frames(connection: Untyped, callback: Untyped) -> Untyped:
-    """The frame handler of a connection."""
+    """Wrap py-amqp's frame handler to strip malformed headers and truncate oversized bodies."""
     on_frame = method_framing.frame_handler(connection, callback)
     connection.sizes = sizes = dict[int, int]()
-    cuts: dict[int, Cut] = {}
+    truncators: dict[int, BodyTruncator] = {}
 
     def on_any_frame(frame: tuple[int, int, bytes]) -> Untyped:
         kind, channel, payload = frame
         if kind == HEADER_FRAME:
             payload = bytes(payload) if _is_readable(payload) else bytes(payload[:12]) + b"\0\0"
             sizes[channel] = size = int.from_bytes(payload[_SIZE], "big")
-            cuts.pop(channel, None)
+            truncators.pop(channel, None)
             if size > LONGEST:
-                cuts[channel] = Cut(size)
+                truncators[channel] = BodyTruncator(size)
                 payload = payload[:4] + LONGEST.to_bytes(8, "big") + payload[12:]
-        elif kind == BODY_FRAME and channel in cuts:
-            payload = cuts[channel].take(bytes(payload))
+        elif kind == BODY_FRAME and channel in truncators:
+            payload = truncators[channel].take(bytes(payload))
             if not payload:
                 return False
         return on_frame((kind, channel, payload))
@@ -54,7 +54,7 @@ def tolerant_frames(connection: Untyped, callback: Untyped) -> Untyped:
 
 
 def whole_size(connection: Untyped, message: Untyped) -> int:
-    """How long the body was of the message that is being delivered now, if it was cut; else 0."""
+    """Return the original body size of the message being delivered if it was truncated, otherwise 0."""
     size = int(connection.sizes.get(message.channel.channel_id, 0))
     return size if size > LONGEST else 0
 

@@ -1,4 +1,4 @@
-"""The one place that turns a broker URL into publishers and consumers."""
+"""Create publishers and consumers from a broker URL."""
 
 import logging
 from collections.abc import Callable, Sequence
@@ -19,18 +19,22 @@ log = logging.getLogger(__name__)
 
 _warned: set[str] = set()
 
-wires: dict[str, type[BrokerConnection]] = {"amqp": AmqpConnection, "memory": MemoryConnection, "pgmq": PgmqConnection}
+CONNECTION_CLASSES: dict[str, type[BrokerConnection]] = {
+    "amqp": AmqpConnection,
+    "memory": MemoryConnection,
+    "pgmq": PgmqConnection,
+}
 
 
 @dataclass(frozen=True, slots=True)
 class Broker:
-    """Connects nothing by itself: every publisher and consumer has a connection of its own."""
+    """A factory for publishers and consumers, each of which opens its own connection."""
 
     settings: BrokerSettings
     keyring: Keyring | None = None
 
     def publisher(self) -> KombuPublisher:
-        return KombuPublisher(lambda: self._wire(consuming=False), keyring=self.keyring)
+        return KombuPublisher(lambda: self._new_connection(consuming=False), keyring=self.keyring)
 
     def consumer(
         self,
@@ -40,9 +44,12 @@ class Broker:
         prefetch: int = 20,
         check: Check | None = None,
     ) -> KombuConsumer:
-        """`check` decides which messages are refused unread; by default what is empty, too long or compressed, and what is not signed, if we have keys."""
+        """Create a consumer. `check` rejects messages before they are parsed.
+
+        The default rejects empty, oversized and compressed messages, and unsigned ones if signing keys are configured.
+        """
         return KombuConsumer(
-            lambda: self._wire(consuming=True),
+            lambda: self._new_connection(consuming=True),
             queues=queues,
             prefetch=prefetch,
             on_unreadable=on_unreadable,
@@ -54,26 +61,26 @@ class Broker:
         keyring = self.keyring
         return check if keyring is None else lambda inbound: check(inbound) or keyring.trouble(inbound)
 
-    def doubt(self, letter: Inbound) -> str | None:
-        """Why a dead letter may be forged; None if it is not, or if we have no keys."""
-        return None if self.keyring is None else self.keyring.doubt(letter)
+    def doubt(self, dead_letter: Inbound) -> str | None:
+        """Return why a dead letter's signature is invalid, or None if it is valid or signing is disabled."""
+        return None if self.keyring is None else self.keyring.doubt(dead_letter)
 
     def declare(self, queues: Sequence[str]) -> None:
-        """Create the queues that are missing, the dead-letter queue included."""
+        """Create any missing queues, including the dead-letter queue."""
         with self.publisher() as publisher:
             publisher.declare([*queues, self.settings.dead_queue])
 
-    def _wire(self, *, consuming: bool) -> BrokerConnection:
-        return wires[self.settings.kind](self.settings, consuming=consuming)
+    def _new_connection(self, *, consuming: bool) -> BrokerConnection:
+        return CONNECTION_CLASSES[self.settings.kind](self.settings, consuming=consuming)
 
 
 def connect(settings: BrokerSettings) -> Broker:
-    """Check the settings (a bad URL or DSN is `Misconfigured`) and choose the transport."""
+    """Validate the settings and return a `Broker`. Raises `Misconfigured` for an invalid URL or DSN."""
     if settings.kind == "pgmq":
         _ = settings.postgres_dsn
     check_nodes(settings)
     for host in set(settings.exposed) - _warned:
         _warned.add(host)
-        log.warning("amqp:// to %s: orders and the broker's password travel in the clear; use amqps://", host)
+        log.warning("amqp:// to %s: orders and the broker password are sent unencrypted; use amqps://", host)
     keys = settings.message_keys
     return Broker(settings, None if keys is None else Keyring(keys))

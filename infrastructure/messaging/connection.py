@@ -1,7 +1,6 @@
-"""A wire: one kombu connection with one channel, used by one thread at a time.
+"""Base class for broker connections: one kombu connection and channel, used by one thread at a time.
 
-Everything that is alike for all brokers is here and goes through kombu's channel and consumer. A subclass says which transport, with
-which options, how a batch is confirmed, and how to tell that something may have come.
+Subclasses choose the transport and its options, confirm batches, and detect incoming messages.
 """
 
 from abc import ABC, abstractmethod
@@ -18,20 +17,20 @@ from orderwright.domain.errors import BrokerUnavailable
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.messaging.untyped import Untyped
 
-SEND_PAUSES_S = (0.0, 0.1, 0.4)  # not by chance: a queue in the making needs this time
+SEND_PAUSES_S = (0.0, 0.1, 0.4)  # no jitter: a queue that is being created needs the full delay
 
-DIRECT = "amq.rabbitmq.reply-to."
-"""Addresses of RabbitMQ for answers without a queue. It delivers what is sent there, but RabbitMQ 3 also gives it back as homeless."""
+DIRECT_REPLY_PREFIX = "amq.rabbitmq.reply-to."
+"""RabbitMQ direct reply-to. RabbitMQ 3 delivers such messages but also returns them as unroutable if mandatory."""
 
 OnMessage = Callable[[str, Message], None]
 
 
 class Silent(ConnectionError):
-    """The broker did not answer in time."""
+    """The broker did not respond in time."""
 
 
 class BrokerConnection(ABC):
-    """Lives from `open` to `close` or to its first error; it never reconnects."""
+    """A connection that is usable from `open` until `close` or its first error. It never reconnects."""
 
     transport_class: ClassVar[type]
 
@@ -49,7 +48,7 @@ class BrokerConnection(ABC):
         self.open_at(self.url)
 
     def open_at(self, url: str) -> None:
-        # kombu's own `connect` sleeps and tries again, and its `connection` property reconnects behind our back: neither is used.
+        # Avoid kombu's `connect`, which sleeps and retries, and its `connection` property, which reconnects implicitly.
         self._client = kombu.Connection(
             url,
             transport=self.transport_class,
@@ -68,7 +67,7 @@ class BrokerConnection(ABC):
 
     @abstractmethod
     def options(self) -> dict[str, Untyped]:
-        """The transport options of kombu."""
+        """Return the kombu transport options."""
 
     def connection_arguments(self, url: str) -> dict[str, Untyped]:
         return {}
@@ -76,7 +75,7 @@ class BrokerConnection(ABC):
     def new_channel(self) -> Untyped:
         return self.transport.create_channel(self._raw)
 
-    # --- queues -------------------------------------------------------------------------------------------------------------------
+    # Queues
 
     def declare(self, queues: Iterable[str]) -> None:
         for queue in queues:
@@ -100,44 +99,44 @@ class BrokerConnection(ABC):
     def tidy(self) -> int:
         return 0
 
-    # --- sending ------------------------------------------------------------------------------------------------------------------
+    # Sending
 
     def send(self, messages: Sequence[Outbound]) -> None:
-        """Return when the broker has taken all of them.
+        """Publish messages and wait until the broker has accepted all of them. Raises `BrokerUnavailable`.
 
-        What it did not take gets two more chances behind a new declaration: the queue may have vanished, or be in the making.
-        A queue for answers is made by its reader alone: one that has left would else get it back, and nobody would drop it.
+        Failed messages are retried twice after redeclaring the queue, which may be deleted or still initializing.
+        Reply queues are declared only by their consumers; recreating one after its consumer left would leak it.
         """
-        left = messages
+        remaining = messages
         for pause_s in SEND_PAUSES_S:
             sleep(pause_s)
-            self.declare({message.queue for message in left if not message.queue.startswith(REPLIES)})
-            left = self.transmit(left)
-            self._declared -= {message.queue for message in left}
-            if not left:
+            self.declare({message.queue for message in remaining if not message.queue.startswith(REPLIES)})
+            remaining = self.transmit(remaining)
+            self._declared -= {message.queue for message in remaining}
+            if not remaining:
                 return
-        queues = ", ".join(sorted({message.queue for message in left}))
+        queues = ", ".join(sorted({message.queue for message in remaining}))
         raise BrokerUnavailable(
-            f"the broker refused {len(left)} of {len(messages)} messages (is {queues} full, or gone?)"
+            f"the broker rejected {len(remaining)} of {len(messages)} messages (is {queues} full or deleted?)"
         )
 
     def answer(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
-        """Send to queues that only their readers make. Return what nobody took.
+        """Send replies without declaring their queues, and return the undelivered ones.
 
-        Queue by queue, so that one that vanishes takes no other's answers with it.
+        Each queue gets its own batch, so a deleted queue does not affect replies to the others.
         """
         lost: list[Outbound] = []
         for queue in {message.queue: None for message in messages}:
-            theirs = [message for message in messages if message.queue == queue]
-            lost += theirs if self.depth(queue) is None else self.transmit(theirs)
+            batch = [message for message in messages if message.queue == queue]
+            lost += batch if self.depth(queue) is None else self.transmit(batch)
         return lost
 
     @abstractmethod
     def transmit(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
-        """Send and confirm. Return what the broker did not take."""
+        """Publish a batch, wait for confirmation, and return the messages that the broker did not accept."""
 
     def put(self, message: Outbound) -> None:
-        labels = {
+        properties = {
             "message_id": message.message_id,
             "correlation_id": message.correlation_id,
             "reply_to": message.reply_to,
@@ -147,22 +146,22 @@ class BrokerConnection(ABC):
             content_type=message.content_type,
             content_encoding="utf-8",
             headers=dict(message.headers),
-            properties={"delivery_mode": 2, **{name: value for name, value in labels.items() if value is not None}},
+            properties={"delivery_mode": 2, **{name: value for name, value in properties.items() if value is not None}},
         )
-        is_queue = not message.queue.startswith(DIRECT)
+        is_queue = not message.queue.startswith(DIRECT_REPLY_PREFIX)
         self.channel.basic_publish(prepared, exchange="", routing_key=message.queue, mandatory=is_queue)
 
-    # --- receiving ----------------------------------------------------------------------------------------------------------------
+    # Receiving
 
     def consume(self, queues: Sequence[str], *, prefetch: int, on_message: OnMessage) -> None:
-        """One consumer a queue, so that a message tells which queue it came from, whatever its routing key says."""
+        """Start one consumer per queue, so a message's source queue is known regardless of its routing key."""
         self.declare(queues)
         for queue in queues:
             self._consumers[queue] = [self.consumer(queue, prefetch, on_message)]
 
     def consumer(self, queue: str, prefetch: int, on_message: OnMessage) -> kombu.Consumer:
         deliver = partial(on_message, queue)
-        made = kombu.Consumer(
+        consumer = kombu.Consumer(
             self.channel,
             [kombu.Queue(queue, no_declare=True)],
             auto_declare=False,
@@ -170,66 +169,66 @@ class BrokerConnection(ABC):
             on_message=deliver,
             on_decode_error=lambda message, _error: deliver(message),
         )
-        made.consume()
-        return made
+        consumer.consume()
+        return consumer
 
     def widen(self, queue: str, prefetch: int, on_message: OnMessage) -> None:
-        """Take more at once from a queue that is consumed."""
+        """Raise the prefetch count of a queue that is being consumed."""
         self._consumers[queue][0].qos(prefetch_count=prefetch)
 
     def pause(self, queue: str) -> None:
-        """Take nothing more from a queue. What the broker has sent already still comes."""
+        """Stop consuming from a queue. Messages already in transit are still delivered."""
         for consumer in self._consumers.pop(queue):
             consumer.cancel()
 
     def size(self, message: Message) -> int:
-        """How long the body of the message that is being delivered was, if it was so long that the wire has cut it; else 0."""
+        """Return the original body size of the message being delivered if it was truncated, otherwise 0."""
         return 0
 
     def deliveries(self, message: Message) -> int:
-        """How often the message was given out, this time included; 1 if the broker does not count."""
+        """Return the delivery count including this delivery, or 1 if the broker does not track it."""
         return 1
 
     @abstractmethod
     def drain(self) -> bool:
-        """Hand over what is there, without waiting. False: nothing was."""
+        """Dispatch available messages without blocking. Return whether anything was received."""
 
     def acknowledge(self, messages: Sequence[Message]) -> None:
         for message in messages:
             message.ack()
 
     def fileno(self) -> int | None:
-        """What to watch while there is nothing to drain."""
+        """Return the file descriptor to wait on for incoming messages, if there is one."""
         return None
 
-    def listen(self, ring: Callable[[], None]) -> None:
-        """`ring` may be called from another thread when something has come: for brokers without a file to watch."""
+    def listen(self, notify: Callable[[], None]) -> None:
+        """Register a new-message callback, for brokers without a file descriptor. Any thread may call it."""
         return
 
     def on_readable(self) -> None:
-        """The file is readable."""
+        """Handle the file descriptor becoming readable."""
         return
 
     def beat(self) -> None:
-        """Called about once a second by the owner, also while it is busy."""
+        """Keep the connection alive. The consumer calls this about once per second, even while busy."""
         return
 
     def blame(self) -> None:
-        """An error ended this wire: where there is a choice, others should not begin with the same node."""
+        """Record that this node failed, so that new connections try other nodes first."""
         return
 
-    # --- the end ------------------------------------------------------------------------------------------------------------------
+    # Shutdown
 
     def close(self) -> None:
-        """Part politely, within about a second. Safe on a broken wire."""
+        """Close gracefully within about a second. Safe to call on a broken connection."""
         self.collect()
 
     def collect(self) -> None:
-        """Drop everything without a word to the other side."""
+        """Release local resources without contacting the broker."""
         client, self._client = self._client, None
         if client is not None:
             client.collect()
 
     def cut(self) -> None:
-        """End a call that another thread is blocked in. The wire is useless afterwards."""
+        """Interrupt a call that is blocking another thread. The connection is unusable afterwards."""
         return

@@ -1,4 +1,7 @@
-"""Our own consumer loop, instead of kombu's ConsumerMixin, which drops what it cannot decode and does not stop while the broker is away."""
+"""A message consumer that runs in a background thread and reconnects after errors.
+
+kombu's ConsumerMixin is not used: it drops undecodable messages and cannot be stopped while the broker is unavailable.
+"""
 
 import logging
 import threading
@@ -16,29 +19,29 @@ from orderwright.infrastructure.messaging.settings import checked_queues
 
 log = logging.getLogger(__name__)
 
-POLITE_S = 1.0
+GRACE_PERIOD_S = 1.0
 
 
 class KombuConsumer:
-    """A thread that owns its connection and makes a new one after every error, pausing longer each time."""
+    """A consumer thread that owns its connection and reconnects with exponential backoff."""
 
     def __init__(
         self,
-        new_wire: Callable[[], BrokerConnection],
+        new_connection: Callable[[], BrokerConnection],
         *,
         queues: Sequence[str],
         prefetch: int,
         on_unreadable: Callable[[Inbound, str], None],
         check: Check,
     ) -> None:
-        self._new_wire = new_wire
+        self._new_connection = new_connection
         self._queues = checked_queues(queues)
         self._prefetch = prefetch
         self._on_unreadable = on_unreadable
         self._check = check
         self._stopping = threading.Event()
         self._waker = Waker()
-        self._wire: BrokerConnection | None = None
+        self._connection: BrokerConnection | None = None
         self._thread: threading.Thread | None = None
         self._paused: frozenset[str] = frozenset()
         self.connected = False
@@ -54,7 +57,7 @@ class KombuConsumer:
 
     def start(self, on_message: Callable[[Inbound], None]) -> None:
         if self._thread is not None:
-            raise RuntimeError("a consumer is started once; make a new one")
+            raise RuntimeError("a consumer can only be started once; create a new one")
         handlers = Handlers(on_message=on_message, on_unreadable=self._on_unreadable, check=self._check)
         name = f"consumer-{self._queues[0]}" if self._queues else "consumer"
         self._thread = threading.Thread(target=self._run, args=(handlers,), name=name, daemon=True)
@@ -66,11 +69,11 @@ class KombuConsumer:
         thread = self._thread
         if thread is None:
             return True
-        until = monotonic() + timeout_s
-        thread.join(min(POLITE_S, timeout_s))
-        if thread.is_alive() and self._wire is not None:
-            self._wire.cut()
-        thread.join(max(0.0, until - monotonic()))
+        deadline = monotonic() + timeout_s
+        thread.join(min(GRACE_PERIOD_S, timeout_s))
+        if thread.is_alive() and self._connection is not None:
+            self._connection.cut()
+        thread.join(max(0.0, deadline - monotonic()))
         return not thread.is_alive()
 
     def _run(self, handlers: Handlers) -> None:
@@ -78,21 +81,21 @@ class KombuConsumer:
         try:
             while not self._stopping.is_set():
                 self.turned_at = monotonic()
-                if self._live_once(handlers):
+                if self._run_session(handlers):
                     backoff.reset()
                 self._stopping.wait(backoff.next_pause())
         finally:
             self._waker.close()
 
-    def _live_once(self, handlers: Handlers) -> bool:
-        """Run one session to its end. True if it had worked."""
-        self._wire = wire = self._new_wire()
-        session = Session(wire, self._waker, handlers)
+    def _run_session(self, handlers: Handlers) -> bool:
+        """Run one session until it stops or fails. Return whether it received any messages."""
+        self._connection = connection = self._new_connection()
+        session = Session(connection, self._waker, handlers)
         try:
             self._serve(session)
-        except Exception as error:  # noqa: BLE001 - whatever ended it, the next session starts afresh
-            log.warning("connection to the broker ended: %s: %s", type(error).__name__, error)
-            wire.blame()
+        except Exception as error:  # noqa: BLE001 - reconnect after any error
+            log.warning("connection to the broker failed: %s: %s", type(error).__name__, error)
+            connection.blame()
             session.collect()
         finally:
             self.connected = False

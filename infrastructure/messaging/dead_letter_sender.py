@@ -1,4 +1,4 @@
-"""Where messages go that are not done with: the broker's dead-letter queue, from which the keeper stores them, or back to their own."""
+"""Move rejected messages to the broker's dead-letter queue, where the dead-letter consumer picks them up."""
 
 import hashlib
 import uuid
@@ -11,9 +11,9 @@ from orderwright.application.ports.messaging import Inbound, Outbound, Publisher
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeadLetterSender:
-    """To be given to consumers as `on_unreadable`. The message is settled only when its copies are confirmed.
+    """An `on_unreadable` handler that acknowledges a message only after the broker confirms its dead-letter copy.
 
-    If they cannot be sent, the error ends the consumer's session, and the message comes again after a pause.
+    If publishing fails, the error ends the consumer session and the message is redelivered after a delay.
     """
 
     publisher: Publisher
@@ -21,19 +21,19 @@ class DeadLetterSender:
     give_up_after: int = 20
 
     def __call__(self, inbound: Inbound, reason: str) -> None:
-        """Keep the beginning of what cannot be read; what only came too often could be read, or it had been refused at once."""
+        """Dead-letter a message. Keep only the start of an unreadable one; one over the delivery limit was readable."""
         limit = BODY_LIMIT if inbound.deliveries > self.give_up_after else UNREADABLE_LIMIT
         self.publisher.publish([self._copy(inbound, reason, limit)])
         inbound.settle()
 
     def refused(self, inbound: Inbound, parts: Mapping[bytes, str]) -> None:
-        """Keep, of a message that could be read, the parts that were refused: each is a letter of its own, with its reason."""
-        letters = [(replace(inbound, body=body, size=0), reason) for body, reason in parts.items()]
-        self.publisher.publish([self._copy(letter, reason, BODY_LIMIT) for letter, reason in letters])
+        """Dead-letter each rejected part of a readable message separately. `parts` maps bodies to reasons."""
+        rejected = [(replace(inbound, body=body, size=0), reason) for body, reason in parts.items()]
+        self.publisher.publish([self._copy(part, reason, BODY_LIMIT) for part, reason in rejected])
         inbound.settle()
 
     def afresh(self, inbound: Inbound) -> None:
-        """Put it back into its queue as a new message, whose past is forgotten."""
+        """Republish a message to its own queue, resetting its delivery count."""
         copy = Outbound(
             queue=inbound.queue,
             body=inbound.body,

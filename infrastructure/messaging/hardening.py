@@ -1,7 +1,7 @@
-"""Takes from kombu what a stranger's message could use against us, and says which messages are refused unread.
+"""Harden kombu against untrusted messages, and validate messages before they are parsed.
 
-kombu decompresses a body before anybody has looked at it (1 MB becomes 1 GB), and its serializers run what they read. Nothing of
-ours needs either, so they are removed from the whole process as soon as messaging is imported.
+kombu decompresses bodies before validation (1 MB can expand to 1 GB), and some of its serializers execute code.
+Orderwright needs neither feature, so importing this module disables both for the whole process.
 """
 
 from collections.abc import Callable
@@ -20,10 +20,10 @@ Check = Callable[[Inbound], str | None]
 def harden_kombu() -> None:
     kombu.compression._decoders.clear()  # noqa: SLF001 - there is no public way
     for name in ("pickle", "yaml", "msgpack", "application/data", "application/text"):
-        _forget_serializer(name)
+        _remove_serializer(name)
 
 
-def _forget_serializer(name: str) -> None:
+def _remove_serializer(name: str) -> None:
     registry = kombu.serialization.registry
     content_type = registry.name_to_type.get(name)
     for table in (registry._encoders, registry._decoders):  # noqa: SLF001 - `unregister` raises for what is not installed
@@ -35,28 +35,28 @@ def _forget_serializer(name: str) -> None:
 
 
 def json_only(limit: int, deliveries: int = 20) -> Check:
-    """Refuse what is empty, longer than `limit` bytes, declared as compressed, or was given out too often.
+    """Return a check that rejects empty, compressed, oversized (`limit` bytes) or too often redelivered messages.
 
-    What the sender calls the body decides nothing: honest clients leave the content type out, add a charset, or say `text/plain`. Whoever
-    takes the message reads the body as JSON, or refuses it.
+    The content type is ignored, because legitimate clients omit it, add a charset or send `text/plain`. The handler
+    parses the body as JSON or rejects it.
     """
 
     def check(inbound: Inbound) -> str | None:
         if inbound.deliveries > deliveries:
-            return f"was given out {inbound.deliveries} times and never settled: it may end whoever takes it"
+            return f"delivered {inbound.deliveries} times without acknowledgement: it may be crashing its consumer"
         if inbound.content_type == MALFORMED:
             return "the transport's envelope cannot be read"
         size = max(len(inbound.body), inbound.size)
         if not 0 < size <= limit:
-            return f"{size} bytes, more than {limit}" if size else "an empty body"
-        packed = "compression" in inbound.headers or (inbound.content_encoding or "").lower() in COMPRESSED
-        return "a compressed body: send the JSON as it is" if packed else None
+            return f"the body has {size} bytes, more than {limit}" if size else "an empty body"
+        compressed = "compression" in inbound.headers or (inbound.content_encoding or "").lower() in COMPRESSED
+        return "a compressed body is not supported: send uncompressed JSON" if compressed else None
 
     return check
 
 
 def anything(_inbound: Inbound) -> str | None:
-    """Refuse nothing: for the keeper of dead letters."""
+    """Accept every message. Used by the dead-letter consumer."""
     return None
 
 

@@ -1,7 +1,7 @@
-"""`memory://`: queues inside this process, for tests and for a pipeline in one process.
+"""In-process broker (`memory://`) for tests and single-process pipelines.
 
-kombu's memory transport forgets unacknowledged messages when a consumer closes and is polled; this one gives them back and rings.
-The URL's path is a name space: `memory:///a` and `memory:///b` share nothing.
+Unlike kombu's memory transport, it requeues unacknowledged messages when a consumer closes and notifies consumers
+instead of polling. The URL path is a namespace: `memory:///a` and `memory:///b` share nothing.
 """
 
 import threading
@@ -17,23 +17,23 @@ from orderwright.infrastructure.messaging.virtual_transport import PromptTranspo
 
 
 class QueueRegistry:
-    """The queues of one name space and those who want to know when something was put into one."""
+    """The queues of one namespace and the listeners to notify of new messages."""
 
-    _all: ClassVar[dict[str, "QueueRegistry"]] = {}
-    _guard: ClassVar[threading.Lock] = threading.Lock()
+    _namespaces: ClassVar[dict[str, "QueueRegistry"]] = {}
+    _lock: ClassVar[threading.Lock] = threading.Lock()
 
     def __init__(self) -> None:
         self.queues: dict[str, Queue[Untyped]] = {}
-        self.bells: dict[int, Callable[[], None]] = {}
+        self.listeners: dict[int, Callable[[], None]] = {}
 
     @classmethod
     def named(cls, name: str) -> "QueueRegistry":
-        with cls._guard:
-            return cls._all.setdefault(name, cls())
+        with cls._lock:
+            return cls._namespaces.setdefault(name, cls())
 
-    def ring(self) -> None:
-        for bell in tuple(self.bells.values()):
-            bell()
+    def notify(self) -> None:
+        for listener in tuple(self.listeners.values()):
+            listener()
 
 
 class Channel(memory.Channel):
@@ -41,15 +41,15 @@ class Channel(memory.Channel):
 
     def __init__(self, connection: Untyped, **kwargs: Untyped) -> None:
         super().__init__(connection, **kwargs)  # type: ignore[no-untyped-call]
-        self.house = QueueRegistry.named(connection.client.virtual_host or "/")
-        self.queues = self.house.queues
+        self.registry = QueueRegistry.named(connection.client.virtual_host or "/")
+        self.queues = self.registry.queues
 
     def _queue_for(self, queue: str) -> Untyped:
-        return self.house.queues.setdefault(queue, Queue())
+        return self.registry.queues.setdefault(queue, Queue())
 
     def _put(self, queue: str, message: Untyped, **kwargs: Untyped) -> None:
         super()._put(queue, message, **kwargs)  # type: ignore[no-untyped-call]
-        self.house.ring()
+        self.registry.notify()
 
 
 class Transport(PromptTransport, memory.Transport):
@@ -63,23 +63,23 @@ class MemoryConnection(PromptWire):
         return {}
 
     def depth(self, queue: str) -> int | None:
-        waiting = self.channel.house.queues.get(queue)
+        waiting = self.channel.registry.queues.get(queue)
         return None if waiting is None else waiting.qsize()
 
     def drop_one(self, queue: str) -> None:
-        self.channel.house.queues.pop(queue, None)
+        self.channel.registry.queues.pop(queue, None)
 
     def transmit(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
-        homeless = [message for message in messages if message.queue not in self.channel.house.queues]
+        unroutable = [message for message in messages if message.queue not in self.channel.registry.queues]
         for message in messages:
-            if message not in homeless:
+            if message not in unroutable:
                 self.put(message)
-        return homeless
+        return unroutable
 
-    def listen(self, ring: Callable[[], None]) -> None:
-        self.channel.house.bells[id(self)] = ring
+    def listen(self, notify: Callable[[], None]) -> None:
+        self.channel.registry.listeners[id(self)] = notify
 
     def collect(self) -> None:
         if self.channel is not None:
-            self.channel.house.bells.pop(id(self), None)
+            self.channel.registry.listeners.pop(id(self), None)
         super().collect()

@@ -1,7 +1,7 @@
-"""In which order the nodes of a cluster are tried: shuffled, and those that have just failed last.
+"""Choose the order in which to try RabbitMQ nodes: shuffled, with recently failed nodes last.
 
-Shuffled, so that clients spread over the nodes and no node is the one that everybody waits for. What one connection learned about a node,
-the others of this process need not learn again: a node that takes connections and then says nothing costs its deadline each time.
+Shuffling spreads clients across the cluster. Failures are shared within the process, because an unresponsive node would
+otherwise cost every connection a full timeout.
 """
 
 from collections.abc import Sequence
@@ -15,10 +15,10 @@ _failed_at: dict[str, float] = {}
 
 
 def in_order(nodes: Sequence[str]) -> list[str]:
-    """All of them; the one that failed last comes last."""
-    forgotten = monotonic() - REMEMBERED_S
+    """Return all nodes in connection order, with the most recently failed one last."""
+    cutoff = monotonic() - REMEMBERED_S
     shuffled = chance.sample(nodes, len(nodes))
-    return sorted(shuffled, key=lambda node: failed if (failed := _failed_at.get(node, 0.0)) > forgotten else 0.0)
+    return sorted(shuffled, key=lambda node: failed if (failed := _failed_at.get(node, 0.0)) > cutoff else 0.0)
 
 
 def has_failed(node: str) -> None:

@@ -1,4 +1,4 @@
-"""`pgmq://`: the queues are tables in the same Postgres, so one machine needs no other service."""
+"""PGMQ broker connection (`pgmq://`). Queues are PostgreSQL tables, so no separate broker is needed."""
 
 import re
 from collections.abc import Sequence
@@ -13,17 +13,17 @@ from orderwright.infrastructure.messaging.pgmq_transport import Transport
 from orderwright.infrastructure.messaging.untyped import Untyped
 from orderwright.infrastructure.messaging.virtual_transport import PromptWire
 
-POSSIBLE = r"[A-Za-z0-9_]{1,47}"
-"""What PGMQ takes as the name of a queue; it fails on others."""
+VALID_QUEUE_NAME = r"[A-Za-z0-9_]{1,47}"
+"""PGMQ raises an error for any other queue name."""
 
 
 class PgmqConnection(PromptWire):
     transport_class = Transport
-    _keep_at = 0.0
+    _next_extension = 0.0
 
     @property
     def url(self) -> str:
-        return "pgmq://"  # the transport takes the DSN from the settings, whole
+        return "pgmq://"  # the transport reads the full DSN from the settings
 
     def options(self) -> dict[str, Untyped]:
         return {
@@ -39,7 +39,7 @@ class PgmqConnection(PromptWire):
             raise BrokerUnavailable("PGMQ is not installed in this database: run `orderwright migrate`") from None
 
     def depth(self, queue: str) -> int | None:
-        if re.fullmatch(POSSIBLE, queue) is None:
+        if re.fullmatch(VALID_QUEUE_NAME, queue) is None:
             return None
         try:
             return int(self.channel._size(queue))  # noqa: SLF001 - kombu's name for it
@@ -57,7 +57,7 @@ class PgmqConnection(PromptWire):
             self.put(message)
         try:
             self.channel.flush()
-        except psycopg.errors.UndefinedTable:  # of one queue, but the whole batch was rolled back
+        except psycopg.errors.UndefinedTable:  # one queue is missing, but the whole batch was rolled back
             return messages
         return []
 
@@ -68,9 +68,9 @@ class PgmqConnection(PromptWire):
         return int(message.delivery_info["read_ct"])
 
     def beat(self) -> None:
-        """Renew the hold on what is in hand long before it runs out."""
-        if self.consuming and monotonic() >= self._keep_at:
-            self._keep_at = monotonic() + self.settings.visibility_timeout_s / 3
+        """Extend the visibility timeout of unacknowledged messages well before it expires."""
+        if self.consuming and monotonic() >= self._next_extension:
+            self._next_extension = monotonic() + self.settings.visibility_timeout_s / 3
             self.channel.keep_all()
 
     def fileno(self) -> int:
@@ -83,7 +83,7 @@ class PgmqConnection(PromptWire):
         try:
             if self.consuming and self.channel is not None:
                 self.channel.give_back_all()
-        except psycopg.Error:  # they come again after the visibility timeout
+        except psycopg.Error:  # the messages are redelivered after the visibility timeout
             pass
         finally:
             self.collect()

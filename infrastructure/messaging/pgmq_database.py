@@ -1,10 +1,10 @@
-"""The Postgres connection under `pgmq://`: one, owned by one thread, with a deadline on every call.
+"""The PostgreSQL connection used by the PGMQ transport. It belongs to one thread, and every call has a deadline.
 
-kombu's transport would open a pool with threads of its own and a second connection for LISTEN, from a DSN that it rebuilds unquoted
-and without TLS. PGMQ's client takes any pool, so it gets this one: a single connection from the caller's own DSN.
+kombu would open a threaded pool and a second LISTEN connection, from a DSN that it rebuilds without quoting or TLS
+options. The PGMQ client accepts any pool object, so it is given a single connection made from the original DSN.
 
-Behind a pooler that lends sessions (the process that answers is not the one that the login named) nothing may be left in a session:
-no setting, no LISTEN, no lock. Queues are then looked into every second instead.
+A connection pooler is detected when the backend PID differs from the one reported at login. Session state (settings,
+LISTEN, locks) is then avoided, and queues are polled every second instead.
 """
 
 import contextlib
@@ -24,8 +24,8 @@ from orderwright.infrastructure.primary import Primary, address, greet, refuse_p
 
 Row = tuple[Any, ...]
 
-# A read, an acknowledgement or a release that a crash of the server undoes brings the message again: no need to wait for the disk.
-DURABLE = "SELECT set_config('synchronous_commit', %s, false) WHERE pg_backend_pid() = %s"
+# Consumers can commit asynchronously: if a crash undoes a read, ack or release, the message is simply redelivered.
+SET_DURABILITY = "SELECT set_config('synchronous_commit', %s, false) WHERE pg_backend_pid() = %s"
 
 defaults = {
     "application_name": "orderwright-messaging",
@@ -37,7 +37,7 @@ defaults = {
 
 
 class Link:
-    """Looks like a connection pool to PGMQ's client."""
+    """A single connection with the pool interface that the PGMQ client expects."""
 
     def __init__(self, settings: BrokerSettings, *, consuming: bool) -> None:
         self._settings = settings
@@ -51,7 +51,9 @@ class Link:
         with self.connection():
             greet(connection, self._settings.postgres_dsn)
             durable = "on" if self._settings.durable and not self._consuming else "off"
-            self.is_pooled = connection.execute(DURABLE, [durable, connection.info.backend_pid]).fetchone() is None
+            self.is_pooled = (
+                connection.execute(SET_DURABILITY, [durable, connection.info.backend_pid]).fetchone() is None
+            )
         if self.is_pooled:
             connection.prepare_threshold = None
 
@@ -65,7 +67,7 @@ class Link:
                 yield self._connection
             except psycopg.Error as error:
                 if limit.expired:
-                    raise Silent(f"the database did not answer in {self._io_timeout_s:g} s") from error
+                    raise Silent(f"the database did not respond in {self._io_timeout_s:g} s") from error
                 raise
 
     def listen(self, channel: str) -> None:
@@ -74,12 +76,12 @@ class Link:
         with self.connection() as connection:
             connection.execute(sql.SQL("LISTEN {}").format(sql.Identifier(channel)))
 
-    def on_notify(self, heard: Callable[[str], None]) -> None:
+    def on_notify(self, callback: Callable[[str], None]) -> None:
         with self.connection() as connection:
-            connection.add_notify_handler(lambda notify: heard(notify.channel))
+            connection.add_notify_handler(lambda notify: callback(notify.channel))
 
     def collect_notifies(self, *, from_socket: bool) -> None:
-        """Tell the handler what the server has pushed: on the socket, or with an answer, in libpq's memory, where `select` sees nothing."""
+        """Dispatch pending notifications, including those already buffered by libpq, which `select` cannot see."""
         with self.connection() as connection:
             if from_socket:
                 connection.pgconn.consume_input()
@@ -97,15 +99,15 @@ class Link:
             connection.close()
 
     def cut(self) -> None:
-        """Wake whoever waits for the server, from another thread: shut the socket down under it."""
+        """Shut the socket down to interrupt a thread that is waiting for the server."""
         connection = self._connection
         with contextlib.suppress(psycopg.Error, OSError):
             if connection is not None:
-                with socket.socket(fileno=os.dup(connection.fileno())) as twin:
-                    twin.shutdown(socket.SHUT_RDWR)
+                with socket.socket(fileno=os.dup(connection.fileno())) as duplicate:
+                    duplicate.shutdown(socket.SHUT_RDWR)
 
 
 def completed(settings: BrokerSettings) -> str:
-    """The caller's DSN as it is now, plus what it should have said about time."""
-    connect_timeout = str(max(2, round(settings.connect_timeout_s)))  # libpq takes 1 for 2
+    """Return the current DSN with default timeouts and keepalives added."""
+    connect_timeout = str(max(2, round(settings.connect_timeout_s)))  # libpq's minimum is 2
     return address(settings.postgres_dsn, {**defaults, "connect_timeout": connect_timeout})

@@ -1,7 +1,7 @@
-"""kombu's `pgmq://` transport, made fit to run for ever next to strangers.
+"""A hardened version of kombu's PGMQ transport for long-running consumers and untrusted producers.
 
-Differences: one connection without a pool; reading that survives any row; a batch of messages or acknowledgements in one statement;
-no DDL unless a queue is missing; a notification tells which queue to look into instead of asking all of them.
+It uses one connection instead of a pool, tolerates malformed rows, batches sends and acknowledgements, runs DDL only
+for missing queues, and uses notifications to read only the queues that have new messages.
 """
 
 from base64 import b64decode
@@ -28,36 +28,36 @@ from orderwright.infrastructure.messaging.untyped import Untyped
 from orderwright.infrastructure.messaging.virtual_transport import PromptTransport
 
 EXISTS = "SELECT to_regclass(format('pgmq.%%I', 'q_' || %s::text)) IS NOT NULL"
-# `pgmq.read` takes the oldest messages, but returns them as its UPDATE met them: in no order that Postgres promises.
+# `pgmq.read` selects the oldest messages but returns them in unspecified order.
 READ = """
     SELECT msg_id, read_ct, left(message::text, %s) FROM pgmq.read(%s::text, %s::integer, %s::integer) ORDER BY msg_id
 """
 SEND = """WITH sent AS (SELECT * FROM pgmq.send_batch(%s::text, %s::jsonb[]))
 SELECT count(*), pg_notify(%s, '') FROM sent"""
-# One by one: PGMQ takes many ids at once from 1.8 on, and managed databases have 1.4 and 1.5.
-HIDE = "SELECT count(*) FROM unnest(%s::bigint[]) AS held(id), pgmq.set_vt(%s::text, held.id, %s::integer)"
-TELL = "SELECT pg_notify(%s, '')"
-FILLED = "SELECT {} WHERE EXISTS (SELECT FROM {} q WHERE q.vt <= now())"
+# One call per ID: the array form needs PGMQ 1.8, and managed databases provide 1.4 and 1.5.
+SET_VISIBILITY = "SELECT count(*) FROM unnest(%s::bigint[]) AS held(id), pgmq.set_vt(%s::text, held.id, %s::integer)"
+NOTIFY = "SELECT pg_notify(%s, '')"
+HAS_MESSAGES = "SELECT {} WHERE EXISTS (SELECT FROM {} q WHERE q.vt <= now())"
 LENGTH = "SELECT queue_length FROM pgmq.metrics(%s::text)"
 DROP = "SELECT pgmq.drop_queue(%s::text)"
 
-UNTOLD_S = 1.0  # between two looks, where nobody can tell us of a message
+POOLED_POLL_INTERVAL_S = 1.0  # LISTEN is unavailable behind a connection pooler
 
-READER = 7305
-HOLD = "SELECT pg_advisory_lock_shared(%s, hashtext(%s))"
-LET_ALONE = """SELECT queue_name FROM pgmq.meta
+CONSUMER_LOCK_CLASS = 7305
+LOCK_QUEUE = "SELECT pg_advisory_lock_shared(%s, hashtext(%s))"
+OLD_REPLY_QUEUES = """SELECT queue_name FROM pgmq.meta
 WHERE starts_with(queue_name, %s) AND created_at < clock_timestamp() - make_interval(secs => %s)"""
-DROP_UNHELD = """SELECT pgmq.drop_queue(%(queue)s::text)
+DROP_IF_UNLOCKED = """SELECT pgmq.drop_queue(%(queue)s::text)
 WHERE pg_try_advisory_xact_lock(%(reader)s, hashtext(%(queue)s))"""
 
 
 def notify_channel(queue: str) -> str:
-    """The name that PGMQ's own trigger uses, so that a foreign producer's trigger wakes us as well."""
+    """Return the channel name that PGMQ's trigger uses, so third-party producers also wake consumers."""
     return f"pgmq.q_{queue}.INSERT"
 
 
 def heal(text: str, *, limit: int) -> dict[str, Untyped]:
-    """Untyped row as an envelope that kombu can open. What cannot be one is carried as the body of a message that will be refused."""
+    """Parse a row into a kombu envelope. Wrap a malformed row in a message that the consumer will reject."""
     if len(text) >= limit:
         return _malformed(text)
     try:
@@ -66,12 +66,7 @@ def heal(text: str, *, limit: int) -> dict[str, Untyped]:
         body = _decoded(envelope.get("body"), encoding)
         if not isinstance(envelope.get("headers") or {}, dict):
             return _malformed(text)
-    except (
-        ValueError,
-        KeyError,
-        TypeError,
-        AttributeError,
-    ):  # orjson refuses deep nesting and huge numbers with ValueError
+    except (ValueError, KeyError, TypeError, AttributeError):  # orjson: ValueError for deep nesting and huge numbers
         return _malformed(text)
     return {**envelope, "body": body, "properties": {**envelope["properties"], "body_encoding": None}}
 
@@ -96,7 +91,7 @@ def _malformed(text: str) -> dict[str, Untyped]:
 
 
 class Channel(kombu_pgmq.Channel):
-    """Sends and acknowledges in batches: `basic_publish` collects until `flush`."""
+    """A channel that batches sends and acknowledgements. `basic_publish` buffers messages until `flush`."""
 
     def __init__(self, connection: Untyped, **kwargs: Untyped) -> None:
         super().__init__(connection, **kwargs)  # type: ignore[no-untyped-call]
@@ -107,7 +102,7 @@ class Channel(kombu_pgmq.Channel):
         link: Link = self.connection.link
         return link
 
-    # --- queues -------------------------------------------------------------------------------------------------------------------
+    # Queues
 
     def _has_queue(self, queue: str, **kwargs: Untyped) -> bool:
         with self.link.connection() as connection:
@@ -117,7 +112,7 @@ class Channel(kombu_pgmq.Channel):
     def _new_queue(self, queue: str, **kwargs: Untyped) -> None:
         if self.link.is_pooled and queue.startswith(TEMPORARY_REPLIES):
             raise Misconfigured(
-                "answers over pgmq:// need a database session of their own: name the way past the connection pooler"
+                "replies over pgmq:// need a dedicated database session: use a URL that bypasses the connection pooler"
             )
         if not self._has_queue(queue):
             self.pgmq.create_queue(queue)
@@ -127,14 +122,14 @@ class Channel(kombu_pgmq.Channel):
             connection.execute(DROP, [queue])
 
     def tidy(self, older_than_s: float) -> int:
-        """A reader holds a lock as long as it is connected, so a queue whose lock is free has none."""
+        """Drop old reply queues that have no consumer, and return the count. A connected consumer holds a lock."""
         with self.link.connection() as connection:
-            old = connection.execute(LET_ALONE, [TEMPORARY_REPLIES, older_than_s]).fetchall()
-        return sum(self._drop_unheld(queue) for (queue,) in old)
+            old = connection.execute(OLD_REPLY_QUEUES, [TEMPORARY_REPLIES, older_than_s]).fetchall()
+        return sum(self._drop_if_unlocked(queue) for (queue,) in old)
 
-    def _drop_unheld(self, queue: str) -> int:
+    def _drop_if_unlocked(self, queue: str) -> int:
         with self.link.connection() as connection:
-            return connection.execute(DROP_UNHELD, {"queue": queue, "reader": READER}).rowcount
+            return connection.execute(DROP_IF_UNLOCKED, {"queue": queue, "reader": CONSUMER_LOCK_CLASS}).rowcount
 
     def _size(self, queue: str) -> int:
         with self.link.connection() as connection:
@@ -142,19 +137,19 @@ class Channel(kombu_pgmq.Channel):
         return int(row[0]) if row else 0
 
     def queue_declare(self, queue: str | None = None, passive: bool = False, **kwargs: Untyped) -> Untyped:  # noqa: FBT001, FBT002
-        """Kombu counts the whole queue at every declaration: leave it out."""
+        """Declare a queue without counting its messages, as kombu would."""
         if queue is not None:
             self._new_queue(queue)
         return virtual.base.queue_declare_ok_t(queue, 0, 0)
 
     def _maybe_enable_notify(self, queue: str, queue_name: str | None = None) -> None:
-        """PGMQ's trigger updates one row a queue at every insert, which makes senders wait for each other: `flush` notifies instead."""
+        """Listen without PGMQ's trigger, which serializes senders on one row per queue. `flush` notifies instead."""
         self.link.listen(notify_channel(queue))
         if queue.startswith(TEMPORARY_REPLIES):
             with self.link.connection() as connection:
-                connection.execute(HOLD, [READER, queue])
+                connection.execute(LOCK_QUEUE, [CONSUMER_LOCK_CLASS, queue])
 
-    # --- sending ------------------------------------------------------------------------------------------------------------------
+    # Sending
 
     def _put(self, queue: str, message: Untyped, **kwargs: Untyped) -> None:
         self.outbox[queue].append(Jsonb(message, dumps=orjson.dumps))
@@ -165,22 +160,22 @@ class Channel(kombu_pgmq.Channel):
             for queue in sorted(outbox):
                 connection.execute(SEND, [queue, outbox[queue], notify_channel(queue)])
 
-    # --- receiving ----------------------------------------------------------------------------------------------------------------
+    # Receiving
 
     def _get_bulk(
         self, queue: str, callback: Untyped = None, timeout: Untyped = None, max_if_unlimited: int = 10
     ) -> None:
-        wanted = min(self.qos.can_consume_max_estimate() or 0, self.connection.read_at_once)
-        if not wanted or not self.connection.is_ripe(queue):
+        batch_size = min(self.qos.can_consume_max_estimate() or 0, self.connection.max_batch_size)
+        if not batch_size or not self.connection.may_have_messages(queue):
             raise Empty
-        self.connection.ripe.discard(queue)
+        self.connection.ready_queues.discard(queue)
         limit = self.connection.row_limit
         with self.link.connection() as connection:
-            rows = connection.execute(READ, [limit, queue, self.visibility_timeout, wanted]).fetchall()
+            rows = connection.execute(READ, [limit, queue, self.visibility_timeout, batch_size]).fetchall()
         if not rows:
             raise Empty
-        if len(rows) == wanted:
-            self.connection.ripe.add(queue)
+        if len(rows) == batch_size:
+            self.connection.ready_queues.add(queue)
         for msg_id, read_ct, text in rows:
             self._deliver(queue, msg_id, read_ct, heal(text, limit=limit))
 
@@ -204,28 +199,30 @@ class Channel(kombu_pgmq.Channel):
     def basic_reject(self, delivery_tag: str, requeue: bool = False) -> None:  # noqa: FBT001, FBT002
         message = self.qos.get(delivery_tag)
         if requeue:
-            self._hide([message], 0)
-            self.connection.ripe.add(message.delivery_info["pgmq_queue"])
+            self._set_visibility([message], 0)
+            self.connection.ready_queues.add(message.delivery_info["pgmq_queue"])
             self.qos.ack(delivery_tag)
         else:
             self.acknowledge([message])
 
     def give_back_all(self) -> None:
-        """Else they would stay invisible until the visibility timeout."""
+        """Requeue all unacknowledged messages now instead of waiting for their visibility timeout."""
         self.qos._flush()  # noqa: SLF001 - acknowledged ones are only marked until the next append
-        self._hide(list(self.qos._delivered.values()), 0)  # noqa: SLF001
+        self._set_visibility(list(self.qos._delivered.values()), 0)  # noqa: SLF001
 
     def keep_all(self) -> None:
-        """What is in hand is nobody else's: given out again it would look like something that ends whoever takes it."""
+        """Extend the visibility timeout of unacknowledged messages. Redelivery would make them poison suspects."""
         self.qos._flush()  # noqa: SLF001
-        self._hide(list(self.qos._delivered.values()), self.visibility_timeout)  # noqa: SLF001
+        self._set_visibility(list(self.qos._delivered.values()), self.visibility_timeout)  # noqa: SLF001
 
-    def _hide(self, messages: Sequence[Message], seconds: int) -> None:
+    def _set_visibility(self, messages: Sequence[Message], seconds: int) -> None:
         for queue, held in _by_queue(messages).items():
             with self.link.connection() as connection:
-                connection.execute(HIDE, [[message.delivery_info["pgmq_msg_id"] for message in held], queue, seconds])
+                connection.execute(
+                    SET_VISIBILITY, [[message.delivery_info["pgmq_msg_id"] for message in held], queue, seconds]
+                )
                 if not seconds:
-                    connection.execute(TELL, [notify_channel(queue)])
+                    connection.execute(NOTIFY, [notify_channel(queue)])
 
 
 def _by_queue(messages: Sequence[Message]) -> dict[str, list[Message]]:
@@ -236,7 +233,7 @@ def _by_queue(messages: Sequence[Message]) -> dict[str, list[Message]]:
 
 
 class Transport(PromptTransport, kombu_pgmq.Transport):
-    """`ripe` holds the queues that may have something; a sweep now and then looks into all of them."""
+    """A transport that reads only `ready_queues`, which notifications and a periodic poll keep up to date."""
 
     Channel = Channel
 
@@ -245,16 +242,16 @@ class Transport(PromptTransport, kombu_pgmq.Transport):
         options = client.transport_options
         settings = options["settings"]
         self.link = Link(settings, consuming=options["consuming"])
-        self.ripe: set[str] = set()
-        self.read_at_once = 50
+        self.ready_queues: set[str] = set()
+        self.max_batch_size = 50
         self.row_limit = 2 * settings.body_limit + 65_536
         self._poll_interval_s = settings.poll_interval_s
-        self._next_sweep = 0.0
-        self._heard = False
+        self._next_poll = 0.0
+        self._notified = False
 
     def establish_connection(self) -> Untyped:
         self.link.open()
-        self.link.on_notify(self._hear)
+        self.link.on_notify(self._on_notify)
         return virtual.Transport.establish_connection(self)
 
     def _create_pgmq_client(self) -> PGMQueue:
@@ -262,36 +259,38 @@ class Transport(PromptTransport, kombu_pgmq.Transport):
 
     def drain_events(self, connection: Untyped, timeout: float | None = None, **_: Untyped) -> None:
         now = monotonic()
-        if now >= self._next_sweep:
-            self._next_sweep = now + min(self._poll_interval_s, UNTOLD_S if self.link.is_pooled else inf)
-            self.ripe |= self._filled(self._callbacks)
+        if now >= self._next_poll:
+            self._next_poll = now + min(self._poll_interval_s, POOLED_POLL_INTERVAL_S if self.link.is_pooled else inf)
+            self.ready_queues |= self._nonempty_queues(self._callbacks)
         while True:
-            self._heard = False
+            self._notified = False
             try:
                 return super().drain_events(connection, timeout=timeout)
             except TimeoutError:
                 self.link.collect_notifies(from_socket=False)
-                if not self._heard:
+                if not self._notified:
                     raise
 
-    def _filled(self, queues: Iterable[str]) -> set[str]:
-        """Those that have something to read, by one question for all: a worker has a dozen queues, and mostly they are empty."""
-        questions = [SQL(FILLED).format(Literal(queue), Identifier("pgmq", f"q_{queue}")) for queue in sorted(queues)]
-        if not questions:
+    def _nonempty_queues(self, queues: Iterable[str]) -> set[str]:
+        """Find queues with visible messages in one query. A worker has about a dozen queues, most of them empty."""
+        queries = [
+            SQL(HAS_MESSAGES).format(Literal(queue), Identifier("pgmq", f"q_{queue}")) for queue in sorted(queues)
+        ]
+        if not queries:
             return set()
         with self.link.connection() as connection:
-            return {queue for (queue,) in connection.execute(SQL(" UNION ALL ").join(questions))}
+            return {queue for (queue,) in connection.execute(SQL(" UNION ALL ").join(queries))}
 
-    def _hear(self, channel: str) -> None:
-        """Called in the midst of any call to the database."""
-        self._heard = True
-        self.ripe.add(channel.removeprefix("pgmq.q_").removesuffix(".INSERT"))
+    def _on_notify(self, channel: str) -> None:
+        """Mark a queue as ready. May be called during any database call."""
+        self._notified = True
+        self.ready_queues.add(channel.removeprefix("pgmq.q_").removesuffix(".INSERT"))
 
-    def is_ripe(self, queue: str) -> bool:
-        return queue in self.ripe
+    def may_have_messages(self, queue: str) -> bool:
+        return queue in self.ready_queues
 
     def verify_connection(self, connection: Untyped) -> bool:
-        return True  # kombu's lists all queues, at every glance at `Connection.connection`
+        return True  # kombu's implementation lists all queues on every access to `Connection.connection`
 
     def close_connection(self, connection: Untyped) -> None:
         self._pgmq_client = None

@@ -1,4 +1,4 @@
-"""Sends batches and returns when the broker has taken them."""
+"""Publish message batches and wait for the broker to confirm them."""
 
 import threading
 from collections.abc import Callable, Sequence
@@ -15,41 +15,41 @@ from orderwright.infrastructure.messaging.signing import Keyring
 T = TypeVar("T")
 
 
-class Broken(BrokerUnavailable):
-    """The connection is gone; on another one it may work at once."""
+class ConnectionLost(BrokerUnavailable):
+    """The connection failed. If `retryable` is set, a new connection may succeed immediately."""
 
-    def __init__(self, reason: str, *, may_be_tried_again: bool) -> None:
-        self.may_be_tried_again = may_be_tried_again
+    def __init__(self, reason: str, *, retryable: bool) -> None:
+        self.retryable = retryable
         super().__init__(reason)
 
 
 class KombuPublisher:
-    """One connection of its own behind a lock, made at first use and again after every error.
+    """A thread-safe publisher with one connection, opened on first use and reopened after errors.
 
-    An error on an open connection mostly means that the broker was restarted meanwhile, so the batch is tried once more on
-    a fresh one. A time-out is not tried again: the caller's patience is used up.
+    An error on an open connection usually means that the broker restarted, so the batch is retried once on a new
+    connection. Timeouts are not retried, because the caller has already waited for the full limit.
     """
 
-    def __init__(self, new_wire: Callable[[], BrokerConnection], *, keyring: Keyring | None = None) -> None:
-        self._new_wire = new_wire
+    def __init__(self, new_connection: Callable[[], BrokerConnection], *, keyring: Keyring | None = None) -> None:
+        self._new_connection = new_connection
         self._keyring = keyring
-        self._wire: BrokerConnection | None = None
+        self._connection: BrokerConnection | None = None
         self._lock = threading.Lock()
 
     def publish(self, messages: Sequence[Outbound]) -> None:
         if messages:
             checked_queues({message.queue for message in messages})
-            passed = self._signed(passing("before_publish", messages))
-            self._do(lambda wire: wire.send(passed))
+            outgoing = self._signed(passing("before_publish", messages))
+            self._with_retry(lambda connection: connection.send(outgoing))
             reach("after_publish")
 
     def answer(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
         if not messages:
             return []
-        passed = self._signed(passing("before_publish", messages))
-        homeless = self._do(lambda wire: wire.answer(passed))
+        outgoing = self._signed(passing("before_publish", messages))
+        undelivered = self._with_retry(lambda connection: connection.answer(outgoing))
         reach("after_publish")
-        return homeless
+        return undelivered
 
     def _signed(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
         keyring = self._keyring
@@ -57,24 +57,24 @@ class KombuPublisher:
 
     def declare(self, queues: Sequence[str]) -> None:
         names = checked_queues(queues)
-        self._do(lambda wire: wire.declare(names))
+        self._with_retry(lambda connection: connection.declare(names))
 
     def depth(self, queue: str) -> int | None:
         checked_queues([queue])
-        return self._do(lambda wire: wire.depth(queue))
+        return self._with_retry(lambda connection: connection.depth(queue))
 
     def drop(self, queue: str) -> None:
         checked_queues([queue])
-        self._do(lambda wire: wire.drop(queue))
+        self._with_retry(lambda connection: connection.drop(queue))
 
     def tidy(self) -> int:
-        return self._do(lambda wire: wire.tidy())
+        return self._with_retry(lambda connection: connection.tidy())
 
     def close(self) -> None:
         with self._lock:
-            wire, self._wire = self._wire, None
-            if wire is not None:
-                wire.close()
+            connection, self._connection = self._connection, None
+            if connection is not None:
+                connection.close()
 
     def __enter__(self) -> Self:
         return self
@@ -84,36 +84,36 @@ class KombuPublisher:
     ) -> None:
         self.close()
 
-    def _do(self, work: Callable[[BrokerConnection], T]) -> T:
+    def _with_retry(self, operation: Callable[[BrokerConnection], T]) -> T:
         with self._lock:
             try:
-                return self._attempt(work)
-            except Broken as broken:
-                if not broken.may_be_tried_again:
+                return self._attempt(operation)
+            except ConnectionLost as error:
+                if not error.retryable:
                     raise
-            return self._attempt(work)
+            return self._attempt(operation)
 
-    def _attempt(self, work: Callable[[BrokerConnection], T]) -> T:
+    def _attempt(self, operation: Callable[[BrokerConnection], T]) -> T:
         was_open = False
         try:
-            wire = self._connected()
+            connection = self._connected()
             was_open = True
-            return work(wire)
+            return operation(connection)
         except (Misconfigured, Poison, BrokerUnavailable):
             raise
         except Exception as error:
             self._discard()
-            silent = isinstance(error, (Silent, TimeoutError, BlockingIOError))
-            raise Broken(f"{type(error).__name__}: {error}", may_be_tried_again=was_open and not silent) from error
+            timed_out = isinstance(error, (Silent, TimeoutError, BlockingIOError))
+            raise ConnectionLost(f"{type(error).__name__}: {error}", retryable=was_open and not timed_out) from error
 
     def _connected(self) -> BrokerConnection:
-        if self._wire is None:
-            self._wire = self._new_wire()
-            self._wire.open()
-        return self._wire
+        if self._connection is None:
+            self._connection = self._new_connection()
+            self._connection.open()
+        return self._connection
 
     def _discard(self) -> None:
-        wire, self._wire = self._wire, None
-        if wire is not None:
-            wire.blame()
-            wire.collect()
+        connection, self._connection = self._connection, None
+        if connection is not None:
+            connection.blame()
+            connection.collect()

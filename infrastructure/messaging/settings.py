@@ -1,4 +1,4 @@
-"""What a broker connection can be told, checked before anything connects."""
+"""Broker connection settings and their validation."""
 
 import re
 from collections.abc import Iterable
@@ -15,7 +15,7 @@ from orderwright.application.ports.messaging import LONGEST_BODY, QUEUE_NAME
 from orderwright.application.support.secret_files import current
 from orderwright.domain.errors import Misconfigured
 
-type_of_scheme: dict[str, Literal["amqp", "memory", "pgmq"]] = {
+KIND_BY_SCHEME: dict[str, Literal["amqp", "memory", "pgmq"]] = {
     "amqp": "amqp",
     "amqps": "amqp",
     "memory": "memory",
@@ -25,13 +25,14 @@ type_of_scheme: dict[str, Literal["amqp", "memory", "pgmq"]] = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BrokerSettings:
-    """What every broker is told.
+    """Settings shared by all broker types.
 
-    A message that was given out `give_up_after` times and never settled is refused; RabbitMQ's own limit (`delivery_limit`) is far above it, because
-    it would count the neighbours of a message that kills its consumer as well.
-    `url` may name several nodes of one RabbitMQ cluster, with `;` between them; one from a file is read again before every connection.
-    `durable` False: whoever sends to `pgmq://` does not wait for the disk, and a crash of the server may take what was sent just now.
-    `dsn` is the libpq DSN or URL of the database that holds the queues; only `pgmq://` without a host of its own needs it.
+    Attributes:
+        url: May list several RabbitMQ nodes separated by `;`. A file-backed URL is re-read before each connection.
+        dsn: The libpq DSN or URL of the queue database. Required only for `pgmq://` without a host.
+        give_up_after: The number of unacknowledged deliveries after which a message is rejected.
+        delivery_limit: RabbitMQ's own limit. Much higher, as it also affects messages prefetched with a poison message.
+        durable: If False, PGMQ publishers commit asynchronously, so a server crash may lose recent messages.
     """
 
     url: str = field(repr=False)
@@ -59,18 +60,18 @@ class BrokerSettings:
     def kind(self) -> Literal["amqp", "memory", "pgmq"]:
         scheme = urlsplit(self.url).scheme
         try:
-            return type_of_scheme[scheme]
+            return KIND_BY_SCHEME[scheme]
         except KeyError:
             raise Misconfigured(
-                f"broker URL with scheme {scheme!r}: use pgmq://, amqp://, amqps:// or memory:// "
+                f"unsupported broker URL scheme {scheme!r}: use pgmq://, amqp://, amqps:// or memory:// "
                 "(other transports lose messages when a worker is killed)"
             ) from None
 
     @property
     def current_url(self) -> str:
-        """As its file says it now, if it came from one. What is no URL of the same kind is no news: another broker takes a restart."""
-        now = current(self.url)
-        return now if _is_alike(now, self.url) else self.url
+        """The URL, re-read if file-backed. An invalid URL is ignored, and changing the scheme requires a restart."""
+        latest = current(self.url)
+        return latest if _is_compatible(latest, self.url) else self.url
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -81,60 +82,60 @@ class BrokerSettings:
 
     @property
     def exposed(self) -> tuple[str, ...]:
-        """Hosts outside this machine to which everything, the password included, goes in the clear."""
-        plain = [parts.hostname or "" for node in self.nodes if (parts := urlsplit(node)).scheme == "amqp"]
-        return tuple(host for host in plain if not _is_loopback(host))
+        """Remote hosts that receive all traffic, including the password, unencrypted."""
+        unencrypted = [parts.hostname or "" for node in self.nodes if (parts := urlsplit(node)).scheme == "amqp"]
+        return tuple(host for host in unencrypted if not _is_loopback(host))
 
     @property
     def guests(self) -> tuple[str, ...]:
-        """Hosts where we log in as RabbitMQ's well-known user."""
+        """Hosts that are accessed as RabbitMQ's default `guest` user."""
         logins = [urlsplit(node) for node in self.nodes if self.kind == "amqp"]
         return tuple(parts.hostname or "" for parts in logins if parts.username in {None, "guest"})
 
     @property
     def needs_dsn(self) -> bool:
-        """The URL names no database of its own, though the broker is one."""
+        """Whether the URL is a bare `pgmq://`, which requires `dsn`."""
         return self.kind == "pgmq" and len(self.url) <= len("pgmq://")
 
     @property
     def postgres_dsn(self) -> str:
-        """The database behind `pgmq://`: the URL's own if it names one, else the given DSN."""
+        """The DSN of the PGMQ database: from the URL if it names one, otherwise `dsn`."""
         dsn = self.dsn if self.needs_dsn else _as_libpq(self.current_url)
         if not dsn:
             raise Misconfigured("pgmq:// needs the database's DSN: set it, or write pgmq://user:password@host/database")
-        if not _is_readable(dsn):  # libpq's own message may repeat the password
+        if not _is_valid_dsn(dsn):  # libpq's own message may repeat the password
             raise Misconfigured("the database's DSN cannot be read: write key=value pairs or a postgresql:// URL")
         return dsn
 
 
 def check_nodes(settings: BrokerSettings) -> None:
-    """Every node is one of RabbitMQ, reached as safely as the others, and the files for TLS can be read."""
+    """Raise `Misconfigured` unless all nodes have a host and the same scheme, and the TLS files exist."""
     schemes = {urlsplit(node).scheme for node in settings.nodes}
-    if len(schemes) != 1 or not schemes <= set(type_of_scheme):
+    if len(schemes) != 1 or not schemes <= set(KIND_BY_SCHEME):
         raise Misconfigured("broker URL with several nodes: all of them must be amqp://, or all of them amqps://")
     if any(not urlsplit(node).hostname for node in settings.nodes if settings.kind == "amqp"):
         raise Misconfigured("broker URL: a node has no host; write amqps://user:password@host:5671/vhost")
     files = {"broker_ca": settings.ca, "broker_cert": settings.certificate, "broker_key": settings.key}
-    given = {name: path for name, path in files.items() if path is not None}
-    if given and schemes == {"amqp"}:
-        raise Misconfigured(f"{', '.join(given)}: of no use with amqp://; write amqps://")
+    configured = {name: path for name, path in files.items() if path is not None}
+    if configured and schemes == {"amqp"}:
+        raise Misconfigured(f"{', '.join(configured)}: cannot be used with amqp://; use amqps://")
     if settings.key is not None and settings.certificate is None:
-        raise Misconfigured("broker_key without broker_cert")
-    for name, path in given.items():
+        raise Misconfigured("broker_key requires broker_cert")
+    for name, path in configured.items():
         if not path.is_file():
             raise Misconfigured(f"{name}: there is no file {path}")
 
 
-def _is_alike(now: str, before: str) -> bool:
-    scheme = before.partition("://")[0]
-    return now.startswith(f"{scheme}://") and (scheme != "pgmq" or _is_readable(_as_libpq(now)))
+def _is_compatible(latest: str, original: str) -> bool:
+    scheme = original.partition("://")[0]
+    return latest.startswith(f"{scheme}://") and (scheme != "pgmq" or _is_valid_dsn(_as_libpq(latest)))
 
 
 def _as_libpq(url: str) -> str:
     return "postgresql" + url[len("pgmq") :]
 
 
-def _is_readable(dsn: str) -> bool:
+def _is_valid_dsn(dsn: str) -> bool:
     try:
         conninfo_to_dict(dsn)
     except ProgrammingError:
@@ -150,9 +151,9 @@ def _is_loopback(host: str) -> bool:
 
 
 def checked_queues(queues: Iterable[str]) -> tuple[str, ...]:
-    """PGMQ maps punctuation to `_` and fails on long names, so names that could collide there are refused everywhere."""
+    """Validate queue names. All brokers follow PGMQ's rules: it maps punctuation to `_` and fails on long names."""
     names = tuple(queues)
     for name in names:
         if not re.fullmatch(QUEUE_NAME, name):
-            raise Misconfigured(f"queue name {name!r}: use 1 to 40 of a-z, 0-9 and _")
+            raise Misconfigured(f"invalid queue name {name!r}: use 1 to 40 lowercase letters, digits or underscores")
     return names

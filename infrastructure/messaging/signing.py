@@ -1,14 +1,13 @@
-"""Signed messages, for a broker that others can write to as well: who does not know a key cannot make us do anything.
+"""Sign and verify messages with HMAC-SHA256, for brokers that untrusted clients can also publish to.
 
-    keyring file:   one `id secret` a line. The first key signs, all of them are taken. `#` begins a comment.
+The key file has one `id secret` pair per line; `#` starts a comment. The first key signs, and all keys verify.
 
-The signature is HMAC-SHA256 over the body and every label that somebody acts on: queue, content type, ids, address for answers, and our
-own headers (`ow-...`). Each part is written with its length, so that no two messages are written alike. Headers of the broker are not
-covered: it adds some on the way. A message that is sent a second time by somebody who copied it is taken; as everywhere, doing
-a thing twice is doing it once.
+The signature covers the body, queue, content type, IDs, reply address and `ow-...` headers. Fields are length-prefixed
+to make the encoding unambiguous. Other headers are excluded because the broker adds some in transit. Replayed messages
+are accepted, since all handlers are idempotent.
 
-To change the key: put the new one behind the old one everywhere, then in front of it everywhere, then remove the old one. The file
-is looked at again once a second; one that cannot be read leaves the keys as they are.
+To rotate a key, append the new one on all hosts, then move it to the top on all hosts, then remove the old one. The
+file is checked for changes once per second. If it is unreadable, the previous keys stay in use.
 """
 
 import hmac
@@ -29,7 +28,7 @@ from orderwright.domain.errors import Misconfigured
 log = logging.getLogger(__name__)
 
 KEY, SIGNATURE = "ow-key", "ow-signature"
-OURS = "ow"
+HEADER_PREFIX = "ow"
 SHORTEST_SECRET = 32
 LOOK_AGAIN_S = 1.0
 
@@ -37,64 +36,66 @@ _LINE = re.compile(r"([A-Za-z0-9._-]{1,32})\s+(\S+)")
 
 
 class Keyring:
-    """The keys of a file. May be shared between threads."""
+    """Signing keys that are loaded from a file and reloaded when it changes. Thread-safe."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
         self._lock = threading.Lock()
-        self._state = _state(path)
+        self._file_version = _file_version(path)
         self._keys = read_keys(path)
-        self._look_at = monotonic() + LOOK_AGAIN_S
+        self._next_reload = monotonic() + LOOK_AGAIN_S
 
     def signed(self, message: Outbound) -> Outbound:
-        """The message with the name of the key and the signature in its headers."""
+        """Return a copy of the message with key ID and signature headers."""
         keys = self._current()
         name = next(iter(keys))
-        labels = {**message.headers, KEY: name}
-        body = _written(message.queue, message.body, _labels_of(message), labels)
-        return replace(message, headers={**labels, SIGNATURE: hmac.digest(keys[name], body, "sha256").hex()})
+        headers = {**message.headers, KEY: name}
+        body = _signing_input(message.queue, message.body, _properties(message), headers)
+        return replace(message, headers={**headers, SIGNATURE: hmac.digest(keys[name], body, "sha256").hex()})
 
     def trouble(self, message: Inbound) -> str | None:
-        """Why the message is not to be trusted; None if it is."""
+        """Verify the signature. Return the reason for a failure, or None if it is valid."""
         name, signature = message.headers.get(KEY), message.headers.get(SIGNATURE)
         if not isinstance(name, str) or not isinstance(signature, str):
             return "not signed"
         secret = self._current().get(name)
         if secret is None:
-            return f"signed with a key that is unknown here: {ascii(name)[:40]}"
-        body = _written(message.queue, message.body, _labels_of(message), message.headers)
-        right = hmac.digest(secret, body, "sha256").hex()
-        if not hmac.compare_digest(right.encode(), signature.encode("utf-8", "replace")):
-            return f"wrongly signed with the key {ascii(name)[:40]}"
+            return f"signed with an unknown key: {ascii(name)[:40]}"
+        body = _signing_input(message.queue, message.body, _properties(message), message.headers)
+        expected = hmac.digest(secret, body, "sha256").hex()
+        if not hmac.compare_digest(expected.encode(), signature.encode("utf-8", "replace")):
+            return f"invalid signature for the key {ascii(name)[:40]}"
         return None
 
-    def doubt(self, letter: Inbound) -> str | None:
-        """Why what a dead letter says is not to be trusted. One that the broker has moved is signed for the queue where it was first."""
-        first = letter.headers.get("x-first-death-queue")
-        return self.trouble(replace(letter, queue=first) if isinstance(first, str) else letter)
+    def doubt(self, dead_letter: Inbound) -> str | None:
+        """Return a dead letter's signature error, if any. One moved by the broker is signed for its original queue."""
+        original_queue = dead_letter.headers.get("x-first-death-queue")
+        return self.trouble(
+            replace(dead_letter, queue=original_queue) if isinstance(original_queue, str) else dead_letter
+        )
 
     def _current(self) -> Mapping[str, bytes]:
         with self._lock:
-            if monotonic() >= self._look_at:
-                self._look_at = monotonic() + LOOK_AGAIN_S
-                self._look_again()
+            if monotonic() >= self._next_reload:
+                self._next_reload = monotonic() + LOOK_AGAIN_S
+                self._reload()
             return self._keys
 
-    def _look_again(self) -> None:
-        state = _state(self._path)
-        if state == self._state:
+    def _reload(self) -> None:
+        version = _file_version(self._path)
+        if version == self._file_version:
             return
-        self._state = state
+        self._file_version = version
         try:
             self._keys = read_keys(self._path)
         except Misconfigured as error:
-            log.error("the keys of messages stay as they were: %s", error)  # noqa: TRY400 - the sentence says it all
+            log.error("cannot reload signing keys; keeping the previous ones: %s", error)  # noqa: TRY400 - no traceback
         else:
-            log.info("keys of messages: %s; the first one signs", ", ".join(self._keys))
+            log.info("reloaded signing keys: %s; signing with the first", ", ".join(self._keys))
 
 
 def read_keys(path: Path) -> Mapping[str, bytes]:
-    """By name, in the order of the file. Raises `Misconfigured`, which never repeats a secret."""
+    """Read secrets by key ID, in file order. Raises `Misconfigured`, never quoting a secret."""
     try:
         lines = read_text(path).splitlines()
     except (OSError, UnreadableTextError) as error:
@@ -102,53 +103,55 @@ def read_keys(path: Path) -> Mapping[str, bytes]:
     keys: dict[str, bytes] = {}
     for number, line in enumerate(lines, 1):
         if line.strip() and not line.lstrip().startswith("#"):
-            name, secret = _key(line.strip(), f"message_keys_file {path}, line {number}")
+            name, secret = _parse_key(line.strip(), f"message_keys_file {path}, line {number}")
             if name in keys:
-                raise Misconfigured(f"message_keys_file {path}, line {number}: the name {name} is there twice")
+                raise Misconfigured(f"message_keys_file {path}, line {number}: duplicate key name {name}")
             keys[name] = secret
     if not keys:
-        raise Misconfigured(f"message_keys_file {path}: has no key; write `name secret`, one a line")
+        raise Misconfigured(f"message_keys_file {path}: has no keys; add one `name secret` pair per line")
     return keys
 
 
-def _key(line: str, place: str) -> tuple[str, bytes]:
-    found = _LINE.fullmatch(line)
-    if found is None:
-        raise Misconfigured(f"{place}: write `name secret`, the name of up to 32 letters, digits, `.`, `_` and `-`")
-    if len(found[2]) < SHORTEST_SECRET:
-        raise Misconfigured(f"{place}: a secret has at least {SHORTEST_SECRET} characters (openssl rand -hex 32)")
-    return found[1], found[2].encode()
+def _parse_key(line: str, location: str) -> tuple[str, bytes]:
+    match = _LINE.fullmatch(line)
+    if match is None:
+        raise Misconfigured(
+            f"{location}: expected `name secret`, with a name of up to 32 letters, digits, `.`, `_` or `-`"
+        )
+    if len(match[2]) < SHORTEST_SECRET:
+        raise Misconfigured(f"{location}: a secret needs at least {SHORTEST_SECRET} characters (openssl rand -hex 32)")
+    return match[1], match[2].encode()
 
 
-def _state(path: Path) -> tuple[int, int, int] | None:
-    """Another one when the file is another one, or was written to."""
+def _file_version(path: Path) -> tuple[int, int, int] | None:
+    """Return a value that changes when the file is modified or replaced."""
     try:
-        found = path.stat()
+        stat = path.stat()
     except OSError:
         return None
-    return found.st_mtime_ns, found.st_size, found.st_ino
+    return stat.st_mtime_ns, stat.st_size, stat.st_ino
 
 
-def _labels_of(message: Inbound | Outbound) -> tuple[str | None, ...]:
+def _properties(message: Inbound | Outbound) -> tuple[str | None, ...]:
     return message.content_type, message.message_id, message.correlation_id, message.reply_to
 
 
-def _written(queue: str, body: bytes, labels: tuple[str | None, ...], headers: Mapping[str, object]) -> bytes:
-    parts = [queue, *labels]
-    for name in sorted(name for name in headers if name.startswith(OURS) and name != SIGNATURE):
-        parts += [name, _plain(headers[name])]
-    return b"".join([*map(_measured, parts), body])
+def _signing_input(queue: str, body: bytes, properties: tuple[str | None, ...], headers: Mapping[str, object]) -> bytes:
+    parts = [queue, *properties]
+    for name in sorted(name for name in headers if name.startswith(HEADER_PREFIX) and name != SIGNATURE):
+        parts += [name, _canonical_json(headers[name])]
+    return b"".join([*map(_length_prefixed, parts), body])
 
 
-def _measured(part: str | None) -> bytes:
+def _length_prefixed(part: str | None) -> bytes:
     if part is None:
         return b"\xff\xff\xff\xff"
     text = part.encode("utf-8", "surrogatepass")
     return len(text).to_bytes(4, "big") + text
 
 
-def _plain(value: object) -> str:
-    """A header as JSON; what is no JSON is signed by nobody."""
+def _canonical_json(value: object) -> str:
+    """Encode a header as canonical JSON. Other values get a placeholder that no legitimate sender signs."""
     try:
         return orjson.dumps(value, option=orjson.OPT_SORT_KEYS).decode()
     except (TypeError, orjson.JSONEncodeError):

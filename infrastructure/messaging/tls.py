@@ -1,6 +1,6 @@
-"""`amqps://`: the broker must show a certificate of the right authority, for the host in the URL. There is no way to say "never mind".
+"""TLS options for `amqps://`. Certificate and hostname verification cannot be disabled.
 
-The files are read at every connection, so a certificate that is renewed on disk needs no restart.
+Certificate files are read for each connection, so renewing them does not require a restart.
 """
 
 import ssl
@@ -11,11 +11,11 @@ from orderwright.infrastructure.messaging.untyped import Untyped
 
 
 class Untrusted(ConnectionError):
-    """Whoever listens there could not prove to be our broker; nothing was told to it."""
+    """The TLS handshake with the broker failed. No credentials or messages were sent."""
 
 
 def tls_options(settings: BrokerSettings, url: str) -> dict[str, Untyped]:
-    """What py-amqp is told. It checks the host name if, and only if, it is given one."""
+    """Return py-amqp's SSL options. It verifies the hostname only if `server_hostname` is set."""
     return {
         "cert_reqs": ssl.CERT_REQUIRED,
         "server_hostname": urlsplit(url).hostname,
@@ -26,17 +26,17 @@ def tls_options(settings: BrokerSettings, url: str) -> dict[str, Untyped]:
 
 
 def place_of(url: str) -> str:
-    """Host and port, without the password."""
+    """Return the host and port of a URL, without credentials."""
     return urlsplit(url).netloc.rpartition("@")[2]
 
 
 def said_clearly(error: ssl.SSLError, url: str) -> Untrusted:
-    """What a person can act on, for what TLS says in its own words."""
-    place = place_of(url)
+    """Convert an SSL error into one that tells the operator what to check."""
+    address = place_of(url)
     if isinstance(error, ssl.SSLCertVerificationError):
         return Untrusted(
-            f"{place} is not our broker: {error.verify_message}. broker_ca names the authority to be trusted"
+            f"cannot verify the broker certificate of {address}: {error.verify_message}. Check the host and broker_ca"
         )
     return Untrusted(
-        f"{place}: no TLS connection ({error.reason}): is it the TLS port, and does it ask for broker_cert?"
+        f"{address}: TLS handshake failed ({error.reason}): check the TLS port and whether broker_cert is required"
     )

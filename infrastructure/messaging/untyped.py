@@ -1,4 +1,4 @@
-"""A name for what comes from kombu, py-amqp and pgmq without a type worth writing down."""
+"""Type alias for values from kombu, py-amqp and pgmq that have no useful type annotations."""
 
 from typing import Any, TypeAlias
 

@@ -1,4 +1,4 @@
-"""What the two brokers share whose protocol kombu only emulates: a drain that never sleeps."""
+"""Non-blocking base classes for kombu's virtual (non-AMQP) transports: PGMQ and in-memory."""
 
 import socket
 from queue import Empty
@@ -10,13 +10,13 @@ from orderwright.infrastructure.messaging.untyped import Untyped
 
 
 class PromptTransport(virtual.Transport):
-    """kombu's virtual transports sleep in `drain_events` between polls, where nobody can wake them. The waiting is our loop's."""
+    """A transport that polls once. kombu would sleep uninterruptibly between polls; the consumer loop waits instead."""
 
     def drain_events(self, connection: Untyped, timeout: float | None = None, **_: Untyped) -> None:
         try:
             self.cycle.get(self._deliver, timeout=timeout)  # type: ignore[union-attr]
         except Empty:
-            raise socket.timeout from None  # noqa: UP041 - kombu's name for "nothing there"
+            raise socket.timeout from None  # noqa: UP041 - kombu's signal for "no messages"
 
 
 class PromptWire(BrokerConnection):
@@ -28,7 +28,7 @@ class PromptWire(BrokerConnection):
         return True
 
     def collect(self) -> None:
-        """Local only, but needed: an open channel of kombu's is kept alive by its exit handler."""
+        """Release local resources. Otherwise kombu's exit handler would keep the channel alive."""
         transport, self.transport = self.transport, None
         if transport is not None:
             transport.close_connection(self._raw)

@@ -1,4 +1,4 @@
-"""Frames to bytes and back. Reading is strict: a frame is exactly what `encode_frame` writes, or it is refused."""
+"""Encode and strictly decode wake-ups: broker messages that tell workers which orders may have work."""
 
 from collections.abc import Iterable, Iterator
 from itertools import islice
@@ -18,39 +18,39 @@ OrderId = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9%][A-Za-z0-9%._-
 StepName = Annotated[str, StringConstraints(pattern=r"^[a-z][a-z_]{0,31}\z")]
 
 
-class _Sheet(BaseModel):
-    """The frame as it is written: `{"v":1,"step":"risk","orders":["A-1"]}`."""
+class _Payload(BaseModel):
+    """The message format: `{"v":1,"step":"risk","orders":["A-1"]}`."""
 
     model_config = ConfigDict(strict=True, extra="forbid", frozen=True, hide_input_in_errors=True)
 
-    v: Annotated[int, Field(ge=1, le=1)]  # Literal[1] would take true and 1.0
+    v: Annotated[int, Field(ge=1, le=1)]  # Literal[1] would also accept true and 1.0
     step: StepName
     orders: Annotated[tuple[OrderId, ...], Field(min_length=1, max_length=MAX_ORDERS)]
 
 
-def encode_wakeups(frame: WakeUpBatch) -> bytes:
-    return _Sheet(v=1, step=frame.step, orders=frame.orders).model_dump_json().encode()
+def encode_wakeups(batch: WakeUpBatch) -> bytes:
+    return _Payload(v=1, step=batch.step, orders=batch.orders).model_dump_json().encode()
 
 
 def decode_wakeups(body: bytes) -> WakeUpBatch:
-    """Raise `UndecodableMessage` for anything that is not a frame; its reason never repeats the body."""
+    """Parse a wake-up batch. Raises `UndecodableMessage`, never quoting the body."""
     if len(body) > MAX_BYTES:
-        raise UndecodableMessage(f"a frame of {len(body)} bytes, more than {MAX_BYTES}")
+        raise UndecodableMessage(f"the wake-up message has {len(body)} bytes, more than {MAX_BYTES}")
     try:
-        sheet = _Sheet.model_validate_json(body)
+        payload = _Payload.model_validate_json(body)
     except ValidationError as invalid:
-        raise UndecodableMessage(f"not a frame: {_first(invalid)}") from None
-    return WakeUpBatch(step=sheet.step, orders=sheet.orders)
+        raise UndecodableMessage(f"invalid wake-up message: {_first_error(invalid)}") from None
+    return WakeUpBatch(step=payload.step, orders=payload.orders)
 
 
-def _first(invalid: ValidationError) -> str:
+def _first_error(invalid: ValidationError) -> str:
     error = invalid.errors(include_input=False, include_url=False, include_context=False)[0]
-    place = ".".join(ascii(part)[:40] for part in error["loc"]) or "document"
-    return f"{place}: {error['type']}"
+    location = ".".join(ascii(part)[:40] for part in error["loc"]) or "document"
+    return f"{location}: {error['type']}"
 
 
 def frames(step: str, orders: Iterable[str], *, size: int = DEFAULT_ORDERS) -> Iterator[WakeUpBatch]:
-    """Cut the orders of one step into frames of at most `size`."""
+    """Split the orders of one step into batches of at most `size`."""
     rest = iter(orders)
     while chunk := tuple(islice(rest, size)):
         yield WakeUpBatch(step=step, orders=chunk)

@@ -1,4 +1,4 @@
-"""Wake-ups over a publisher: (step, order id) pairs in, frames out, one publish for all of them."""
+"""Publish wake-ups: broker messages that tell a step's workers which orders may have work."""
 
 from collections.abc import Iterable
 
@@ -7,29 +7,29 @@ from orderwright.infrastructure.messaging.wakeup_codec import encode_wakeups, fr
 
 
 def queue_of(step: str) -> str:
-    """The queue that workers of a step listen to."""
+    """Return the name of the queue that a step's workers consume."""
     return f"ow_{step}"
 
 
 class WakeUps:
-    """Announces work. Raises `BrokerUnavailable`; the rows stay due, so nothing is lost by it."""
+    """Wake-up publisher. May raise `BrokerUnavailable`; no work is lost, because runs stay due in the database."""
 
     def __init__(self, publisher: Publisher) -> None:
         self._publisher = publisher
 
     def announce(self, pairs: Iterable[tuple[str, str]]) -> None:
-        """Frames for these (step, order id) pairs."""
+        """Publish wake-ups for (step, order ID) pairs in one call, batched by step."""
         by_step: dict[str, dict[str, None]] = {}
         for step, order_id in pairs:
             by_step.setdefault(step, {})[order_id] = None
         messages = [
-            Outbound(queue=queue_of(step), body=encode_wakeups(frame))
+            Outbound(queue=queue_of(step), body=encode_wakeups(batch))
             for step, orders in by_step.items()
-            for frame in frames(step, orders)
+            for batch in frames(step, orders)
         ]
         if messages:
             self._publisher.publish(messages)
 
     def backlog(self, step: str) -> int | None:
-        """How many frames wait for a step."""
+        """Return the number of wake-up messages queued for a step, or None if its queue is missing."""
         return self._publisher.depth(queue_of(step))

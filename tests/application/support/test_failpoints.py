@@ -1,4 +1,4 @@
-"""Fail points: inert without a test, exact within one."""
+"""Tests for fault injection rules and their restriction to test mode."""
 
 import ast
 import os
@@ -30,71 +30,73 @@ def plan(text: str, log: Path | None = None) -> None:
     assert arm({"ORDERWRIGHT_TEST_MODE": "1", "ORDERWRIGHT_FAILPOINTS": text, failpoints.LOG: str(log or "")})
 
 
-def strikes(times: int, key: str = "") -> list[int]:
-    """At which of so many visits the relay's point raised."""
-    struck = []
+def firing_hits(times: int, key: str = "") -> list[int]:
+    """Hit a fail point repeatedly and return the 1-based numbers of the hits that raised."""
+    fired = []
     for number in range(1, times + 1):
         try:
             reach("before_orphans", key)
         except InjectedFault:
-            struck.append(number)
-    return struck
+            fired.append(number)
+    return fired
 
 
-def named_in_code() -> list[str]:
-    """The first argument of every call of `reach` and `passing`."""
+def points_in_source() -> list[str]:
+    """Return the fail point names used in the source code."""
     calls = [node for path in CODE for node in ast.walk(ast.parse(path.read_text())) if isinstance(node, ast.Call)]
-    ours = [call for call in calls if isinstance(call.func, ast.Name) and call.func.id in {"reach", "passing"}]
-    return [str(call.args[0].value) for call in ours if isinstance(call.args[0], ast.Constant)]
+    fail_point_calls = [
+        call for call in calls if isinstance(call.func, ast.Name) and call.func.id in {"reach", "passing"}
+    ]
+    return [str(call.args[0].value) for call in fail_point_calls if isinstance(call.args[0], ast.Constant)]
 
 
-def test_every_named_point_is_in_the_code_and_every_point_in_the_code_has_a_name() -> None:
-    assert set(named_in_code()) == set(failpoints.POINTS)
+def test_registered_points_match_those_in_the_source() -> None:
+    assert set(points_in_source()) == set(failpoints.POINTS)
     assert len(failpoints.POINTS) >= 25
 
 
 @pytest.mark.parametrize("environment", [{}, {"ORDERWRIGHT_TEST_MODE": "0"}, {"ORDERWRIGHT_TEST_MODE": "yes"}])
-def test_outside_test_mode_a_plan_means_nothing(environment: dict[str, str]) -> None:
+def test_plan_is_ignored_outside_test_mode(environment: dict[str, str]) -> None:
     assert not arm({**environment, "ORDERWRIGHT_FAILPOINTS": "before_orphans:raise"})
-    assert strikes(3) == []
+    assert firing_hits(3) == []
 
 
-def test_a_rule_strikes_every_time_unless_it_says_when() -> None:
+def test_rule_without_a_trigger_fires_on_every_hit() -> None:
     plan("before_orphans:raise")
-    assert strikes(3) == [1, 2, 3]
+    assert firing_hits(3) == [1, 2, 3]
 
 
 @pytest.mark.parametrize(
-    ("when", "struck"), [("@3", [3]), ("@3+", [3, 4, 5]), ("@3+;times=2", [3, 4]), (";times=1", [1]), ("@0%", [])]
+    ("when", "fired"), [("@3", [3]), ("@3+", [3, 4, 5]), ("@3+;times=2", [3, 4]), (";times=1", [1]), ("@0%", [])]
 )
-def test_a_rule_strikes_at_the_times_that_it_names(when: str, struck: list[int]) -> None:
+def test_rule_fires_on_the_specified_hits(when: str, fired: list[int]) -> None:
     plan(f"before_orphans:raise{when}")
-    assert strikes(5) == struck
+    assert firing_hits(5) == fired
 
 
-def test_a_rule_may_wait_for_one_order() -> None:
+def test_rule_can_target_one_order() -> None:
     plan("before_orphans:raise@key=A-7")
-    assert strikes(2, "A-8") == []
-    assert strikes(2, "A-7") == [1, 2]
+    assert firing_hits(2, "A-8") == []
+    assert firing_hits(2, "A-7") == [1, 2]
 
 
-def test_a_share_strikes_about_as_often_as_it_says() -> None:
+def test_percentage_rule_fires_at_about_that_rate() -> None:
     plan("before_orphans:raise@20%;seed=7")
-    assert 120 < len(strikes(1000)) < 280
+    assert 120 < len(firing_hits(1000)) < 280
 
 
-def test_an_answer_is_dropped_as_if_the_outcome_were_unknown() -> None:
+def test_drop_response_raises_outcome_unknown() -> None:
     plan("after_call_before_commit:drop-response")
     with pytest.raises(OutcomeUnknown):
         reach("after_call_before_commit", "A-1")
 
 
-def test_messages_pass_unchanged_doubled_or_out_of_order() -> None:
+def test_messages_can_be_duplicated_reordered_or_lost() -> None:
     assert passing("before_publish", [1, 2]) == [1, 2]
     plan("before_publish:dup")
     assert passing("before_publish", [1, 2]) == [1, 2, 1, 2]
     plan("before_publish:reorder(10)")
-    passed = [one for start in range(0, 100, 5) for one in passing("before_publish", range(start, start + 5))]
+    passed = [message for start in range(0, 100, 5) for message in passing("before_publish", range(start, start + 5))]
     assert 90 <= len(passed) <= 99
     assert passed != sorted(passed)
     plan("before_publish:lose")
@@ -104,14 +106,14 @@ def test_messages_pass_unchanged_doubled_or_out_of_order() -> None:
 @pytest.mark.parametrize(
     "text", ["nowhere:kill", "before_orphans:melt", "before_orphans", "before_orphans:kill@often", "a:kill;loud=1"]
 )
-def test_a_plan_that_cannot_be_read_is_refused(text: str) -> None:
+def test_invalid_plan_is_rejected(text: str) -> None:
     with pytest.raises(Misconfigured):
         plan(text)
 
 
-def test_what_was_reached_and_what_fired_is_on_record_before_anything_happens(tmp_path: Path) -> None:
+def test_reached_points_and_fired_rules_are_logged(tmp_path: Path) -> None:
     plan("before_orphans:raise@2", tmp_path / "log")
-    strikes(3, "A-1")
+    firing_hits(3, "A-1")
     assert (tmp_path / "log").read_text().splitlines() == [
         "reached before_orphans",
         "fired before_orphans raise A-1",
@@ -130,9 +132,9 @@ def test_the_program_dies_at_a_fail_point_only_in_test_mode(
     )
 
 
-def test_a_plan_that_cannot_be_read_ends_the_program_with_one_sentence() -> None:
+def test_invalid_plan_exits_with_a_one_line_error() -> None:
     environment = {**os.environ, failpoints.TEST_MODE: "1", failpoints.PLAN: "nowhere:kill"}
     command = [sys.executable, "-m", "orderwright", "--help"]
-    seen = subprocess.run(command, env=environment, cwd=ROOT, check=False, timeout=60, capture_output=True, text=True)
-    assert (seen.returncode, seen.stderr.count("\n")) == (1, 1)
-    assert "there is no fail point 'nowhere'" in seen.stderr
+    result = subprocess.run(command, env=environment, cwd=ROOT, check=False, timeout=60, capture_output=True, text=True)
+    assert (result.returncode, result.stderr.count("\n")) == (1, 1)
+    assert "unknown fail point 'nowhere'" in result.stderr

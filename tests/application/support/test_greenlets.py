@@ -1,4 +1,4 @@
-"""Strands: one thread makes many calls, and each of them behaves as if it were alone."""
+"""Tests for the greenlet scheduler that runs concurrent network calls in one thread."""
 
 import socket
 import threading
@@ -17,148 +17,148 @@ from tests.waiting import await_that
 Pairs = Callable[[], tuple[socket.socket, socket.socket]]
 
 
-class Own:
-    """Strands of a test, and what became of their work."""
+class Harness:
+    """A scheduler that records fatal errors and returns futures for its tasks."""
 
     def __init__(self) -> None:
         self.errors: list[BaseException] = []
-        self.strands = GreenletScheduler(self.errors.append)
+        self.scheduler = GreenletScheduler(self.errors.append)
 
-    def do(self, work: Callable[[], Any]) -> Future[Any]:
-        return begun(self.strands, work)
+    def submit(self, work: Callable[[], Any]) -> Future[Any]:
+        return begun(self.scheduler, work)
 
 
 @pytest.fixture
-def own() -> Iterator[Own]:
-    own = Own()
-    yield own
-    own.strands.close()
-    assert not own.errors
+def harness() -> Iterator[Harness]:
+    harness = Harness()
+    yield harness
+    harness.scheduler.close()
+    assert not harness.errors
 
 
 @pytest.fixture
 def pairs() -> Iterator[Pairs]:
-    """Makes two sockets that are connected with each other."""
+    """Provide a factory for connected socket pairs."""
     with ExitStack() as stack:
 
         def pair() -> tuple[socket.socket, socket.socket]:
-            one, other = socket.socketpair()
-            return stack.enter_context(closing(one)), stack.enter_context(closing(other))
+            local, peer = socket.socketpair()
+            return stack.enter_context(closing(local)), stack.enter_context(closing(peer))
 
         yield pair
 
 
-def soon(seconds: float = 30.0) -> float:
+def deadline_in(seconds: float = 30.0) -> float:
     return time.monotonic() + seconds
 
 
-def test_hundreds_wait_in_one_thread_and_each_goes_on_when_its_socket_is_ready(own: Own, pairs: Pairs) -> None:
+def test_hundreds_of_greenlets_wait_concurrently_in_one_thread(harness: Harness, pairs: Pairs) -> None:
     sockets = [pairs() for _ in range(300)]
     threads = set()
 
     def read(sock: socket.socket) -> bytes:
-        assert until_ready(sock, READABLE, soon())
+        assert until_ready(sock, READABLE, deadline_in())
         threads.add(threading.get_ident())
         return sock.recv(10)
 
-    results = [own.do(lambda sock=ours: read(sock)) for ours, _ in sockets]
-    await_that(lambda: len(own.strands.sockets.waiting) == 300)
+    results = [harness.submit(lambda sock=local: read(sock)) for local, _ in sockets]
+    await_that(lambda: len(harness.scheduler.sockets.waiting) == 300)
     for number in reversed(range(300)):
         sockets[number][1].send(b"%d" % number)
         assert results[number].result(30) == b"%d" % number
     assert len(threads) == 1
 
 
-def test_who_waits_too_long_is_told_and_the_others_go_on_waiting(own: Own, pairs: Pairs) -> None:
-    (late, _), (patient, other) = pairs(), pairs()
-    waits = own.do(lambda: until_ready(patient, READABLE, soon()))
-    assert own.do(lambda: until_ready(late, READABLE, soon(0.05))).result(30) is False
-    assert not waits.done()
-    other.send(b"!")
-    assert waits.result(30) is True
+def test_timeout_affects_only_its_own_greenlet(harness: Harness, pairs: Pairs) -> None:
+    (short_wait, _), (long_wait, peer) = pairs(), pairs()
+    waiter = harness.submit(lambda: until_ready(long_wait, READABLE, deadline_in()))
+    assert harness.submit(lambda: until_ready(short_wait, READABLE, deadline_in(0.05))).result(30) is False
+    assert not waiter.done()
+    peer.send(b"!")
+    assert waiter.result(30) is True
 
 
-def test_what_has_come_counts_although_the_time_is_over(own: Own, pairs: Pairs) -> None:
-    ours, other = pairs()
-    other.send(b"!")
-    assert own.do(lambda: until_ready(ours, READABLE, soon(-1))).result(30) is True
-    assert until_ready(ours, READABLE, soon(-1))
+def test_available_data_takes_precedence_over_an_expired_deadline(harness: Harness, pairs: Pairs) -> None:
+    local, peer = pairs()
+    peer.send(b"!")
+    assert harness.submit(lambda: until_ready(local, READABLE, deadline_in(-1))).result(30) is True
+    assert until_ready(local, READABLE, deadline_in(-1))
 
 
-def test_what_came_while_the_thread_was_held_up_counts(own: Own, pairs: Pairs) -> None:
-    (ours, other), gate, until = pairs(), threading.Event(), soon(0.05)
-    waits = own.do(lambda: until_ready(ours, READABLE, until))
-    await_that(lambda: own.strands.sockets.waiting)
-    own.do(lambda: gate.wait(30))
+def test_data_received_while_the_scheduler_is_blocked_is_not_a_timeout(harness: Harness, pairs: Pairs) -> None:
+    (local, peer), gate, until = pairs(), threading.Event(), deadline_in(0.05)
+    waiter = harness.submit(lambda: until_ready(local, READABLE, until))
+    await_that(lambda: harness.scheduler.sockets.waiting)
+    harness.submit(lambda: gate.wait(30))
     await_that(lambda: time.monotonic() > until)
-    other.send(b"!")
+    peer.send(b"!")
     gate.set()
-    assert waits.result(30) is True
+    assert waiter.result(30) is True
 
 
-def test_who_comes_back_again_and_again_keeps_no_socket_waiting(own: Own, pairs: Pairs) -> None:
-    (ours, other), over = pairs(), threading.Event()
+def test_frequent_callbacks_do_not_starve_sockets(harness: Harness, pairs: Pairs) -> None:
+    (local, peer), stop = pairs(), threading.Event()
 
-    def restless() -> None:
-        while not over.is_set():
+    def offload_repeatedly() -> None:
+        while not stop.is_set():
             aside(lambda: None)
 
-    busy = [own.do(restless) for _ in range(8)]
-    waits = own.do(lambda: until_ready(ours, READABLE, soon()))
-    await_that(lambda: own.strands.sockets.waiting)
-    other.send(b"!")
-    assert waits.result(30) is True
-    over.set()
-    assert all(one.result(30) is None for one in busy)
+    busy = [harness.submit(offload_repeatedly) for _ in range(8)]
+    waiter = harness.submit(lambda: until_ready(local, READABLE, deadline_in()))
+    await_that(lambda: harness.scheduler.sockets.waiting)
+    peer.send(b"!")
+    assert waiter.result(30) is True
+    stop.set()
+    assert all(future.result(30) is None for future in busy)
 
 
-def test_what_is_done_aside_keeps_nobody_waiting(own: Own) -> None:
+def test_offloaded_call_does_not_block_other_greenlets(harness: Harness) -> None:
     gate = threading.Event()
-    waits = own.do(lambda: aside(lambda: (gate.wait(30), threading.get_ident())))
-    mine = own.do(threading.get_ident).result(30)
-    assert not waits.done()
+    waiter = harness.submit(lambda: aside(lambda: (gate.wait(30), threading.get_ident())))
+    scheduler_thread = harness.submit(threading.get_ident).result(30)
+    assert not waiter.done()
     gate.set()
-    opened, theirs = waits.result(30)
+    opened, helper_thread = waiter.result(30)
     assert opened
-    assert theirs != mine
+    assert helper_thread != scheduler_thread
 
 
-def test_an_error_aside_is_raised_in_the_strand(own: Own) -> None:
+def test_error_in_an_offloaded_call_is_raised_in_the_greenlet(harness: Harness) -> None:
     with pytest.raises(ZeroDivisionError):
-        own.do(lambda: aside(lambda: 1 // 0)).result(30)
+        harness.submit(lambda: aside(lambda: 1 // 0)).result(30)
 
 
-def test_in_an_ordinary_thread_everything_is_done_on_the_spot(pairs: Pairs) -> None:
-    ours, _ = pairs()
+def test_calls_run_inline_outside_a_greenlet(pairs: Pairs) -> None:
+    local, _ = pairs()
     assert aside(threading.get_ident) == threading.get_ident()
-    assert not until_ready(ours, READABLE, soon(0.01))
+    assert not until_ready(local, READABLE, deadline_in(0.01))
 
 
-def test_a_strand_that_lets_no_other_go_on_is_noticed(own: Own) -> None:
+def test_blocking_greenlet_is_reported_as_busy_time(harness: Harness) -> None:
     gate = threading.Event()
-    assert own.strands.busy_s() == 0
-    done = own.do(lambda: gate.wait(30))
-    await_that(lambda: own.strands.busy_s() > 0.05)
+    assert harness.scheduler.busy_s() == 0
+    done = harness.submit(lambda: gate.wait(30))
+    await_that(lambda: harness.scheduler.busy_s() > 0.05)
     gate.set()
     assert done.result(30)
-    await_that(lambda: own.strands.busy_s() == 0)
+    await_that(lambda: harness.scheduler.busy_s() == 0)
 
 
-def test_the_thread_ends_after_the_last_strand(pairs: Pairs) -> None:
-    before, own = set(threading.enumerate()), Own()
+def test_thread_exits_after_the_last_greenlet(pairs: Pairs) -> None:
+    before, harness = set(threading.enumerate()), Harness()
     (thread,) = set(threading.enumerate()) - before
-    ours, other = pairs()
-    waits = own.do(lambda: until_ready(ours, READABLE, soon()))
-    await_that(lambda: own.strands.sockets.waiting)
-    own.strands.close()
+    local, peer = pairs()
+    waiter = harness.submit(lambda: until_ready(local, READABLE, deadline_in()))
+    await_that(lambda: harness.scheduler.sockets.waiting)
+    harness.scheduler.close()
     assert thread.is_alive()
-    other.send(b"!")
+    peer.send(b"!")
     thread.join(30)
     assert not thread.is_alive()
-    assert waits.result(0)
+    assert waiter.result(0)
 
 
-def test_an_error_that_ends_the_thread_is_told() -> None:
-    own = Own()
-    own.strands.start(lambda: 1 // 0)
-    await_that(lambda: [type(error) for error in own.errors] == [ZeroDivisionError])
+def test_fatal_scheduler_error_is_reported() -> None:
+    harness = Harness()
+    harness.scheduler.start(lambda: 1 // 0)
+    await_that(lambda: [type(error) for error in harness.errors] == [ZeroDivisionError])

@@ -1,4 +1,4 @@
-"""Documents come out whole however a program or a person wrote them down, and a broken one takes no other with it."""
+"""Tests for splitting JSON input into documents, in all supported layouts and with malformed input."""
 
 import json
 import re
@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orderwright.application.support import json_documents as cutting
+from orderwright.application.support import json_documents
 from orderwright.application.support.json_documents import EndlessLineError, NumberedLine, read_documents
 
 ORDERS = [
@@ -30,56 +30,63 @@ LAYOUTS = {
 }
 
 
-def pieces(data: bytes, size: int) -> Iterator[bytes]:
+def chunks(data: bytes, size: int) -> Iterator[bytes]:
     return (data[start : start + size] for start in range(0, len(data), size))
 
 
-def found(data: Iterable[bytes], *, limit: int = 1_000) -> list[NumberedLine]:
-    return [one for some in read_documents(data, limit=limit) for one in some if one.raw is None or one.raw.strip()]
+def split(data: Iterable[bytes], *, limit: int = 1_000) -> list[NumberedLine]:
+    return [
+        document
+        for batch in read_documents(data, limit=limit)
+        for document in batch
+        if document.raw is None or document.raw.strip()
+    ]
 
 
 @given(st.sampled_from(sorted(LAYOUTS)), st.lists(st.sampled_from(ORDERS), min_size=1), st.integers(1, 500))
 def test_orders_are_the_same_in_every_layout(layout: str, orders: list[dict[str, Any]], size: int) -> None:
     data = LAYOUTS[layout](orders).encode()
-    assert [json.loads(one.raw or b"") for one in found(pieces(data, size))] == orders
+    assert [json.loads(document.raw or b"") for document in split(chunks(data, size))] == orders
 
 
-def test_documents_are_known_by_the_lines_where_they_begin() -> None:
+def test_documents_report_their_starting_line() -> None:
     data = LAYOUTS["pretty"](ORDERS[:2]) + "\n\n" + json.dumps(ORDERS[2])
-    begins = [number for number, line in enumerate(data.split("\n"), 1) if line.startswith("{")]
-    assert [one.number for one in found([data.encode()])] == begins
+    start_lines = [number for number, line in enumerate(data.split("\n"), 1) if line.startswith("{")]
+    assert [document.number for document in split([data.encode()])] == start_lines
 
 
 @pytest.mark.parametrize("layout", ["lines", "pretty", "array, one order a line", "pretty array"])
 @pytest.mark.parametrize("limit", [1_000, 220])
-def test_an_order_that_is_never_closed_takes_no_other_with_it(layout: str, limit: int) -> None:
+def test_unterminated_order_does_not_affect_the_others(layout: str, limit: int) -> None:
     orders = [{"lines": [{"sku": number}], "order_id": f"A-{number}", "z": "x"} for number in range(9)]
     whole = LAYOUTS[layout](orders)
     end = whole.index('"A-3"') + 5
     data = whole[:end] + re.sub(r".*?(?=\n\t?\{)", "", whole[end:], count=1, flags=re.DOTALL)
-    *before, broken, fourth, _, _, _, last = [one.raw or b"" for one in found([data.encode()], limit=limit)]
+    *before, broken, fourth, _, _, _, last = [document.raw or b"" for document in split([data.encode()], limit=limit)]
     assert [json.loads(raw) for raw in (*before, fourth, last)] == [*orders[:3], orders[4], orders[8]]
     assert broken.rstrip().endswith(b'"A-3"')
 
 
 @pytest.mark.parametrize("layout", sorted(LAYOUTS))
-def test_an_order_beyond_the_limit_is_passed_over_and_the_others_are_not(layout: str) -> None:
+def test_only_the_oversized_order_is_skipped(layout: str) -> None:
     orders = [ORDERS[0], {"order_id": "B", "note": 'x\\"' * 500, "lines": [{}] * 500}, ORDERS[1]]
-    read = found(pieces(LAYOUTS[layout](orders).encode(), 100), limit=300)
-    assert [one.raw and json.loads(one.raw) for one in read] == [ORDERS[0], None, ORDERS[1]]
+    documents = split(chunks(LAYOUTS[layout](orders).encode(), 100), limit=300)
+    assert [document.raw and json.loads(document.raw) for document in documents] == [ORDERS[0], None, ORDERS[1]]
 
 
 @given(st.lists(st.sampled_from([*map(bytes, zip(b'{}[]",\\\n\r a:')), b'{"order_id":1}', b"  {"])), st.integers(1, 9))
-def test_whatever_comes_ends_and_loses_no_word(parts: list[bytes], size: int) -> None:
+def test_arbitrary_input_terminates_without_losing_content(parts: list[bytes], size: int) -> None:
     data = b"".join(parts)
-    read = found(pieces(data, size), limit=10_000)
-    assert sum(len(one.raw or b"") for one in read) >= len(data) - sum(data.count(sign) for sign in b"[], \r\n")
-    assert [one.number for one in read] == sorted(one.number for one in read)
+    documents = split(chunks(data, size), limit=10_000)
+    assert sum(len(document.raw or b"") for document in documents) >= len(data) - sum(
+        data.count(byte) for byte in b"[], \r\n"
+    )
+    assert [document.number for document in documents] == sorted(document.number for document in documents)
 
 
-def test_an_array_without_line_ends_is_read_however_long_it_is(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(cutting, "GIVE_UP", 5_000)
+def test_line_length_limit_applies_per_array_element(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(json_documents, "GIVE_UP", 5_000)
     data = b"[" + b",".join([b'{"order_id": "A"}'] * 1_000) + b"]"
-    assert len(found(pieces(data, 64), limit=100)) == 1_000
+    assert len(split(chunks(data, 64), limit=100)) == 1_000
     with pytest.raises(EndlessLineError, match="line 2 does not end"):
-        found(pieces(data + b"\n" + b'{"note": "' + b"x" * 9_000, 64), limit=100)
+        split(chunks(data + b"\n" + b'{"note": "' + b"x" * 9_000, 64), limit=100)

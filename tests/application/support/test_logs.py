@@ -1,4 +1,4 @@
-"""Logs: one line an entry, nothing in it that was not meant for it."""
+"""Tests for log formatting, the key allowlist and value sanitization."""
 
 import ast
 import io
@@ -19,7 +19,7 @@ Lines = Callable[[], list[dict[str, Any]]]
 
 
 @pytest.fixture(autouse=True)
-def _as_before() -> Iterator[None]:
+def _restore_logging() -> Iterator[None]:
     root = logging.getLogger()
     handlers, level = root.handlers[:], root.level
     yield
@@ -51,7 +51,7 @@ def test_an_entry_is_one_line_of_json_with_time_and_level() -> None:
 
 
 @pytest.mark.parametrize("pretty", [True, False])
-def test_what_is_not_on_the_list_of_keys_is_not_written(pretty: bool) -> None:
+def test_keys_outside_the_allowlist_are_dropped(pretty: bool) -> None:
     stream = configured(pretty=pretty)
     structlog.get_logger().info("order placed", order_id="o1", body=CARD, payment_token="tok")
     assert CARD not in stream.getvalue()
@@ -60,7 +60,7 @@ def test_what_is_not_on_the_list_of_keys_is_not_written(pretty: bool) -> None:
 
 
 @pytest.mark.parametrize("pretty", [True, False])
-def test_a_traceback_carries_no_values(pretty: bool) -> None:
+def test_traceback_omits_local_variables(pretty: bool) -> None:
     stream = configured(pretty=pretty)
     card = CARD
     try:
@@ -76,7 +76,7 @@ def test_a_traceback_carries_no_values(pretty: bool) -> None:
 @pytest.mark.parametrize(
     "text", ["a\nforged line", "a\r\nb", "\x1b[2Jgone", "\x9b2J", "a\u202eb", "a\u2066b", "\x00", "\ud800"]
 )
-def test_no_value_can_forge_a_line_or_steer_a_terminal(pretty: bool, text: str) -> None:
+def test_values_cannot_inject_lines_or_terminal_escapes(pretty: bool, text: str) -> None:
     stream = configured(pretty=pretty)
     structlog.get_logger().info(text, reason=text, orders=[text], runs={text: text})
     written = stream.getvalue()
@@ -88,7 +88,7 @@ def test_no_value_can_forge_a_line_or_steer_a_terminal(pretty: bool, text: str) 
 
 
 @pytest.mark.parametrize("pretty", [True, False])
-def test_the_message_of_an_error_cannot_steer_a_terminal(pretty: bool) -> None:
+def test_exception_message_cannot_inject_terminal_escapes(pretty: bool) -> None:
     stream = configured(pretty=pretty)
     try:
         fail(CARD, "\x1b[2J\u202egone")
@@ -98,34 +98,34 @@ def test_the_message_of_an_error_cannot_steer_a_terminal(pretty: bool) -> None:
     assert not set(stream.getvalue()) & set("\x1b\u202e")
 
 
-def test_values_are_cut() -> None:
+def test_long_values_are_truncated() -> None:
     stream = configured()
     structlog.get_logger().info("x", reason="a" * 10_000, orders=["b" * 10_000] * 1_000)
     assert len(stream.getvalue()) < 60_000
     assert len(entries(stream)[0]["reason"]) == logs.VALUE_LIMIT
 
 
-def test_the_level_is_a_floor() -> None:
+def test_entries_below_the_level_are_dropped() -> None:
     stream = configured(level="warning")
     structlog.get_logger().info("quiet")
     structlog.get_logger().warning("loud")
     assert [entry["event"] for entry in entries(stream)] == ["loud"]
 
 
-def test_the_loggers_of_libraries_write_the_same_way() -> None:
+def test_library_loggers_use_the_same_format() -> None:
     stream = configured()
     logging.getLogger("kombu.some").warning("it is %s\nforged", "away")
     [entry] = entries(stream)
     assert (entry["event"], entry["level"], entry["logger"]) == ("it is away\\nforged", "warning", "kombu.some")
 
 
-def test_libraries_do_not_chat() -> None:
+def test_library_info_messages_are_suppressed() -> None:
     stream = configured(level="debug")
     logging.getLogger("amqp").info("frame received")
     assert stream.getvalue() == ""
 
 
-def test_a_library_that_logs_nonsense_breaks_nothing() -> None:
+def test_malformed_library_log_call_does_not_raise() -> None:
     stream = configured()
     logging.getLogger("amqp").warning("%d of %s", "one")  # noqa: PLE1206 - that is the point
     assert [entry["event"] for entry in entries(stream)] == ["%d of %s"]
@@ -144,21 +144,23 @@ def test_the_traceback_of_a_library_is_kept() -> None:
     ("text", "shown"),
     [("plain", "plain"), ("Zoë", "Zoë"), ("a\tb", "a\\tb"), ("\u202e", "\\u202e"), ("\U0001f600", "\U0001f600")],
 )
-def test_text_is_shown_as_it_is_unless_it_acts(text: str, shown: str) -> None:
+def test_printable_escapes_only_control_characters(text: str, shown: str) -> None:
     assert logs.printable(text) == shown
 
 
 @pytest.mark.parametrize("package", ["application", "infrastructure", "workers", "entrypoints"])
-def test_every_key_that_our_code_logs_gets_into_the_log(package: str) -> None:
-    """The allow-list drops a key that it does not know without a word."""
+def test_every_logged_key_is_in_the_allowlist(package: str) -> None:
+    """The allowlist drops unknown keys silently."""
     trees = [ast.parse(path.read_text(encoding="utf-8")) for path in (ROOT / package).rglob("*.py")]
-    calls = [node for tree in trees for node in ast.walk(tree) if isinstance(node, ast.Call) and _logs(node.func)]
+    calls = [
+        node for tree in trees for node in ast.walk(tree) if isinstance(node, ast.Call) and _is_log_method(node.func)
+    ]
     keys = {keyword.arg for call in calls for keyword in call.keywords if keyword.arg}
     assert calls
     assert keys <= logs.ALLOWED
 
 
-def _logs(function: ast.expr) -> bool:
+def _is_log_method(function: ast.expr) -> bool:
     return (
         isinstance(function, ast.Attribute)
         and isinstance(function.value, ast.Name)

@@ -1,4 +1,4 @@
-"""Secrets from files: read at the start, read again before every connection, and never repeated."""
+"""Tests for loading and rotating file-backed secrets."""
 
 from pathlib import Path
 
@@ -16,28 +16,28 @@ def secret(tmp_path: Path) -> Path:
     return path
 
 
-def test_the_environment_names_the_file_of_a_secret(secret: Path) -> None:
+def test_secret_file_can_be_set_in_the_environment(secret: Path) -> None:
     settings, origins = load(environment={"ORDERWRIGHT_DATABASE_URL_FILE": str(secret)})
     assert settings.database_url is not None
     assert settings.database_url.get_secret_value() == "postgresql://u:hunter2@h/d"
     assert origins["database_url"] == str(secret)
 
 
-def test_so_does_the_settings_file(secret: Path, tmp_path: Path) -> None:
+def test_secret_file_can_be_set_in_the_settings_file(secret: Path, tmp_path: Path) -> None:
     file = tmp_path / "orderwright.toml"
     file.write_text(f'broker_url_file = "{secret}"\n')
     settings, _ = load(environment={}, file=file)
     assert settings.broker_url.get_secret_value() == "postgresql://u:hunter2@h/d"
 
 
-def test_what_is_no_secret_comes_from_no_file(secret: Path, tmp_path: Path) -> None:
+def test_only_secrets_can_be_loaded_from_files(secret: Path, tmp_path: Path) -> None:
     file = tmp_path / "orderwright.toml"
     file.write_text(f'batch_file = "{secret}"\n')
     with pytest.raises(Misconfigured, match="unknown setting 'batch_file'"):
         load(environment={}, file=file)
 
 
-def test_a_secret_given_twice_is_a_question(secret: Path) -> None:
+def test_setting_both_a_secret_and_its_file_is_rejected(secret: Path) -> None:
     both = {"ORDERWRIGHT_BROKER_URL": "pgmq://", "ORDERWRIGHT_BROKER_URL_FILE": str(secret)}
     with pytest.raises(Misconfigured, match="which one"):
         load(environment=both)
@@ -48,7 +48,7 @@ def test_a_secret_from_a_file_is_not_shown(secret: Path) -> None:
     assert "hunter2" not in f"{settings!r} {settings.model_dump_json()} {origins}"
 
 
-def test_a_changed_file_counts_from_the_next_connection_on(secret: Path) -> None:
+def test_rotated_secret_is_reloaded(secret: Path) -> None:
     settings, _ = load(environment={"ORDERWRIGHT_DATABASE_URL_FILE": str(secret)})
     assert settings.database_url is not None
     dsn = settings.database_url.get_secret_value()
@@ -56,16 +56,16 @@ def test_a_changed_file_counts_from_the_next_connection_on(secret: Path) -> None
     assert current(dsn) == "postgresql://u:fresh@h/d"
 
 
-def test_a_file_that_is_just_being_replaced_says_nothing_new(secret: Path) -> None:
+def test_invalid_or_missing_file_keeps_the_original_secret(secret: Path) -> None:
     dsn = FileText.read(secret)
-    for half in ("", "two\nlines"):
-        secret.write_text(half)
+    for invalid in ("", "two\nlines"):
+        secret.write_text(invalid)
         assert current(dsn) == "postgresql://u:hunter2@h/d"
     secret.unlink()
     assert current(dsn) == "postgresql://u:hunter2@h/d"
 
 
-def test_a_changed_file_that_vanishes_leaves_what_it_said_last(secret: Path) -> None:
+def test_deleted_file_keeps_the_last_rotated_secret(secret: Path) -> None:
     dsn = FileText.read(secret)
     secret.write_text("postgresql://u:fresh@h/d")
     assert current(dsn) == "postgresql://u:fresh@h/d"
@@ -74,14 +74,14 @@ def test_a_changed_file_that_vanishes_leaves_what_it_said_last(secret: Path) -> 
 
 
 @pytest.mark.parametrize("content", [b"", b"a\nb", b"\x00x", b"\xff\xfe", b"x" * 70_000])
-def test_an_unfit_file_is_refused_without_repeating_it(tmp_path: Path, content: bytes) -> None:
+def test_invalid_file_is_rejected_with_its_path(tmp_path: Path, content: bytes) -> None:
     path = tmp_path / "odd"
     path.write_bytes(content)
-    with pytest.raises(Misconfigured) as refused:
+    with pytest.raises(Misconfigured) as caught:
         FileText.read(path)
-    assert str(path) in str(refused.value)
+    assert str(path) in str(caught.value)
 
 
-def test_a_missing_file_is_named(tmp_path: Path) -> None:
+def test_missing_file_is_reported(tmp_path: Path) -> None:
     with pytest.raises(Misconfigured, match="No such file"):
         load(environment={"DATABASE_URL_FILE": str(tmp_path / "none")})

@@ -1,4 +1,4 @@
-"""Where the programs of the embedded server come from, with a channel of our own in conda-forge's place."""
+"""Tests for locating and downloading PostgreSQL binaries, using a local conda channel."""
 
 import asyncio
 import hashlib
@@ -20,23 +20,23 @@ from orderwright.infrastructure.embedded.binaries import find_binaries
 pytest.importorskip("rattler", reason="the extra `embedded` is for Linux with glibc and macOS")
 
 
-def program(version: str) -> bytes:
+def fake_binary(version: str) -> bytes:
     return f"#!/bin/sh\necho 'postgres (PostgreSQL) {version}'\n".encode()
 
 
-def put_programs(folder: Path, version: str) -> Path:
-    folder.mkdir(parents=True)
+def install_fake_binaries(directory: Path, version: str) -> Path:
+    directory.mkdir(parents=True)
     for name in ("postgres", "initdb"):
-        (folder / name).write_bytes(program(version))
-        (folder / name).chmod(0o755)
-    return folder
+        (directory / name).write_bytes(fake_binary(version))
+        (directory / name).chmod(0o755)
+    return directory
 
 
 def make_channel(root: Path, version: str) -> str:
-    """A channel with one package, which holds the two programs."""
+    """Create a channel with one package that contains fake `postgres` and `initdb` binaries."""
     from rattler.index import index_fs
 
-    said = program(version)
+    script = fake_binary(version)
     index = {
         "name": "postgresql",
         "version": version,
@@ -45,13 +45,13 @@ def make_channel(root: Path, version: str) -> str:
         "depends": [],
         "subdir": "noarch",
     }
-    listed = {"path_type": "hardlink", "sha256": hashlib.sha256(said).hexdigest(), "size_in_bytes": len(said)}
-    paths = {"paths_version": 1, "paths": [{"_path": f"bin/{name}", **listed} for name in ("initdb", "postgres")]}
+    metadata = {"path_type": "hardlink", "sha256": hashlib.sha256(script).hexdigest(), "size_in_bytes": len(script)}
+    paths = {"paths_version": 1, "paths": [{"_path": f"bin/{name}", **metadata} for name in ("initdb", "postgres")]}
     files = {
         "info/index.json": json.dumps({**index, "noarch": "generic"}).encode(),
         "info/paths.json": json.dumps(paths).encode(),
-        "bin/initdb": said,
-        "bin/postgres": said,
+        "bin/initdb": script,
+        "bin/postgres": script,
     }
     (root / "noarch").mkdir(parents=True)
     with tarfile.open(root / "noarch" / f"postgresql-{version}-ours.tar.bz2", "w:bz2") as package:
@@ -65,7 +65,7 @@ def make_channel(root: Path, version: str) -> str:
 
 @pytest.fixture
 def machine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
-    """A machine without any PostgreSQL; one in this folder would be its own."""
+    """Simulate a machine without PostgreSQL and return its system installation directory."""
     monkeypatch.setattr(binaries, "WHEELS", ())
     monkeypatch.setattr(binaries, "MACHINE_FOLDERS", (str(tmp_path / "machine"),))
     monkeypatch.setattr(shutil, "which", lambda _: None)
@@ -81,7 +81,7 @@ def channel(machine: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> I
     return tmp_path / "channel"
 
 
-def test_the_programs_are_fetched_once_however_many_ask(channel: Path) -> None:
+def test_concurrent_callers_download_only_once(channel: Path) -> None:
     with capture_logs() as logs, ThreadPoolExecutor(4) as pool:
         found = {*pool.map(lambda _: find_binaries(), range(4))}
     assert [entry["event"] for entry in logs] == ["fetching PostgreSQL from conda-forge"]
@@ -89,16 +89,16 @@ def test_the_programs_are_fetched_once_however_many_ask(channel: Path) -> None:
     assert {find_binaries()} == found
 
 
-def test_what_a_killed_attempt_left_is_no_installation(channel: Path) -> None:
-    folder = find_binaries().folder
-    (folder / "initdb").unlink()
-    (folder.parent / conda_forge.WHOLE).unlink()
+def test_interrupted_download_is_repeated(channel: Path) -> None:
+    directory = find_binaries().folder
+    (directory / "initdb").unlink()
+    (directory.parent / conda_forge.WHOLE).unlink()
     assert (find_binaries().folder / "initdb").exists()
 
 
-def test_data_that_is_there_is_opened_by_its_own_version_without_a_download(machine: Path) -> None:
-    put_programs(machine / "15" / "bin", "15.14")
-    put_programs(machine / "18" / "bin", "18.1")
+def test_existing_data_uses_matching_binaries_without_a_download(machine: Path) -> None:
+    install_fake_binaries(machine / "15" / "bin", "15.14")
+    install_fake_binaries(machine / "18" / "bin", "18.1")
     with capture_logs() as logs:
         assert [find_binaries(major).major for major in (15, 18)] == [15, 18]
     assert logs == []
@@ -108,32 +108,32 @@ def test_the_wheel_of_an_earlier_release_still_opens_its_data(
     machine: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     wheel = tmp_path / "packages" / "former_wheel"
-    programs = put_programs(wheel / "pginstall" / "bin", "18.6")
+    programs = install_fake_binaries(wheel / "pginstall" / "bin", "18.6")
     (wheel / "__init__.py").touch()
     monkeypatch.syspath_prepend(wheel.parent)
     monkeypatch.setattr(binaries, "WHEELS", ("former_wheel",))
     assert find_binaries(18).folder == programs
 
 
-def test_new_data_gets_the_newest_version_whatever_the_machine_has(channel: Path, machine: Path) -> None:
-    put_programs(machine / "15" / "bin", "15.14")
+def test_new_data_prefers_conda_forge_to_system_binaries(channel: Path, machine: Path) -> None:
+    install_fake_binaries(machine / "15" / "bin", "15.14")
     assert find_binaries().major == 18
 
 
-def test_without_a_way_to_the_channel_the_machine_s_own_is_used_and_the_reason_is_logged(machine: Path) -> None:
-    put_programs(machine / "15" / "bin", "15.14")
+def test_unreachable_channel_is_logged_and_system_binaries_are_used(machine: Path) -> None:
+    install_fake_binaries(machine / "15" / "bin", "15.14")
     with capture_logs() as logs:
         assert find_binaries().major == 15
     assert logs[-1]["event"] == "PostgreSQL could not be fetched from conda-forge"
     assert logs[-1]["reason"]
 
 
-def test_without_that_either_the_ways_out_are_named(machine: Path) -> None:
+def test_error_suggests_alternatives_when_the_download_fails(machine: Path) -> None:
     with pytest.raises(Misconfigured, match="set DATABASE_URL"):
         find_binaries()
 
 
-def test_programs_that_do_not_run_here_are_not_used(
+def test_downloaded_binaries_that_cannot_run_are_rejected(
     machine: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setattr(conda_forge, "CHANNEL", make_channel(tmp_path / "channel", "18.7"))
@@ -143,10 +143,10 @@ def test_programs_that_do_not_run_here_are_not_used(
     assert "do not run on this machine" in logs[-1]["reason"]
 
 
-def test_an_environment_that_is_not_ours_to_write_to_leaves_the_folder_of_the_user(
+def test_read_only_environment_falls_back_to_the_user_directory(
     channel: Path, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    (tmp_path / "closed").touch()  # root may write to every folder, but to none below a file
+    (tmp_path / "closed").touch()  # even root cannot create a directory below a file
     monkeypatch.setattr(
         conda_forge, "folders", lambda: iter([tmp_path / "closed" / "a" / "b", tmp_path / "home" / "b"])
     )

@@ -1,4 +1,4 @@
-"""The server of a data folder ends with its last user, however that one ends."""
+"""Tests that a shared embedded server stops when the last process using it exits or is killed."""
 
 import subprocess
 import sys
@@ -13,7 +13,7 @@ from orderwright.infrastructure.embedded.server import EmbeddedPostgres
 from orderwright.infrastructure.embedded.shared import embedded_server
 from tests.waiting import await_that
 
-USER = """
+CLIENT_SCRIPT = """
 import pathlib, sys
 from orderwright.infrastructure.embedded.shared import embedded_server
 with embedded_server(pathlib.Path(sys.argv[1])):
@@ -23,8 +23,8 @@ with embedded_server(pathlib.Path(sys.argv[1])):
 
 
 @contextmanager
-def user_of(folder: Path) -> Iterator["subprocess.Popen[str]"]:
-    command = [sys.executable, "-c", USER, str(folder)]
+def client_process(directory: Path) -> Iterator["subprocess.Popen[str]"]:
+    command = [sys.executable, "-c", CLIENT_SCRIPT, str(directory)]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout is not None
         assert process.stdout.readline() == "in\n"
@@ -34,32 +34,32 @@ def user_of(folder: Path) -> Iterator["subprocess.Popen[str]"]:
             process.kill()
 
 
-def server_in(folder: Path) -> int:
-    pid = EmbeddedPostgres(folder / "postgres").status().pid
+def server_pid(directory: Path) -> int:
+    pid = EmbeddedPostgres(directory / "postgres").status().pid
     assert pid is not None
     return pid
 
 
-def test_a_server_whose_last_user_was_killed_ends_by_itself(tmp_path: Path) -> None:
-    with user_of(tmp_path):
-        pid = server_in(tmp_path)
+def test_server_stops_after_its_last_client_is_killed(tmp_path: Path) -> None:
+    with client_process(tmp_path):
+        pid = server_pid(tmp_path)
     await_that(lambda: find_process(pid) is None)
     with embedded_server(tmp_path) as server:
-        assert server.owns, "the folder is as good as before"
+        assert server.owns, "the data directory should be reusable"
 
 
-def test_a_server_stays_for_the_others_when_one_user_is_killed(tmp_path: Path) -> None:
-    with user_of(tmp_path) as first, embedded_server(tmp_path) as server:
-        pid = server_in(tmp_path)
+def test_server_keeps_running_when_one_of_several_clients_is_killed(tmp_path: Path) -> None:
+    with client_process(tmp_path) as first, embedded_server(tmp_path) as server:
+        pid = server_pid(tmp_path)
         first.kill()
         first.wait()
         with psycopg.connect(server.start().dsn) as connection:
             assert connection.execute("SELECT 1").fetchone() == (1,)
-        assert server_in(tmp_path) == pid
-    assert find_process(pid) is None, "whoever leaves last stops it before he goes"
+        assert server_pid(tmp_path) == pid
+    assert find_process(pid) is None, "the last client should stop the server before exiting"
 
 
-def test_entering_and_leaving_again_and_again_finds_a_server_each_time(tmp_path: Path) -> None:
+def test_server_can_be_started_and_stopped_repeatedly(tmp_path: Path) -> None:
     for _ in range(5):
         with embedded_server(tmp_path) as server, psycopg.connect(server.start().dsn) as connection:
             assert connection.execute("SELECT 1").fetchone() == (1,)

@@ -1,4 +1,4 @@
-"""Requests are opened on their way out, and nothing of a person comes back in."""
+"""Tests for decrypting outgoing requests and redacting personal data from responses and errors."""
 
 from collections.abc import Callable
 
@@ -20,55 +20,55 @@ ADA = Person(
 )
 
 
-class Outside:
-    """Answers as it is told to, and remembers what it was asked."""
+class FakeGateway:
+    """A gateway that records requests and returns a configured response."""
 
-    def __init__(self, answer: Callable[[], Answer]) -> None:
-        self.answer = answer
-        self.asked: list[Request] = []
+    def __init__(self, respond: Callable[[], Answer]) -> None:
+        self.respond = respond
+        self.requests: list[Request] = []
 
     def call(self, request: Request, **_: object) -> Answer:
-        self.asked.append(request)
-        return self.answer()
+        self.requests.append(request)
+        return self.respond()
 
 
-def ask(request: type[BuyLabel | AssessRisk], answer: Callable[[], Answer], person: Person = ADA) -> Answer:
-    safe = EnvelopeKeyStore(MemoryPersonKeys(), MasterKeys([]))
-    sealed = safe.keys_of([CustomerIdentity(customer_id="c-77")])[0].seal_person(person)
-    about = {"fulfillment_id": "o1+1", "warehouse": "north", "units": 1}
+def call_gateway(request: type[BuyLabel | AssessRisk], respond: Callable[[], Answer], person: Person = ADA) -> Answer:
+    key_store = EnvelopeKeyStore(MemoryPersonKeys(), MasterKeys([]))
+    encrypted = key_store.keys_of([CustomerIdentity(customer_id="c-77")])[0].seal_person(person)
+    fields = {"fulfillment_id": "o1+1", "warehouse": "north", "units": 1}
     if request is AssessRisk:
-        about = {"order_id": "o1", "total": Money(amount=1, currency="EUR"), "country": "DE"}
-    outside = Outside(answer)
+        fields = {"order_id": "o1", "total": Money(amount=1, currency="EUR"), "country": "DE"}
+    gateway = FakeGateway(respond)
     try:
-        asked = request(key="k", person=sealed, **about)
-        return DecryptingGateway(outside, safe).call(asked, inquire_first=False, before_acting=lambda: None)
+        outgoing = request(key="k", person=encrypted, **fields)
+        return DecryptingGateway(gateway, key_store).call(outgoing, inquire_first=False, before_acting=lambda: None)
     finally:
-        assert outside.asked[0].person == person
+        assert gateway.requests[0].person == person
 
 
 @pytest.mark.parametrize("kind", [Poison, OutcomeUnknown])
-def test_an_error_does_not_repeat_what_is_personal(kind: type[Exception]) -> None:
-    def refuse() -> Answer:
+def test_personal_data_is_redacted_from_errors(kind: type[Exception]) -> None:
+    def reject() -> Answer:
         raise kind("status 422: no TORSTRASSE 1 or Torstraße 1 in Berlin for Lovelace, ada@example.org (c-77), DE")
 
     with pytest.raises(kind) as caught:
-        ask(BuyLabel, refuse)
-    told = str(caught.value)
-    assert told.startswith("status 422: no ")
-    assert told.endswith("DE")
-    assert not [word for word in ("Torstraße", "Berlin", "Lovelace", "ada@", "c-77") if word in told]
+        call_gateway(BuyLabel, reject)
+    message = str(caught.value)
+    assert message.startswith("status 422: no ")
+    assert message.endswith("DE")
+    assert not [word for word in ("Torstraße", "Berlin", "Lovelace", "ada@", "c-77") if word in message]
 
 
-def test_the_reasons_of_a_risk_do_not_repeat_it_either() -> None:
+def test_personal_data_is_redacted_from_risk_reasons() -> None:
     verdict = RiskVerdict(decision="review", score=7, reasons=("blocklist: ada@example.org", "many orders"))
-    answer = ask(AssessRisk, lambda: verdict)
-    assert answer.reasons == ("blocklist: (personal)", "many orders")
+    response = call_gateway(AssessRisk, lambda: verdict)
+    assert response.reasons == ("blocklist: (personal)", "many orders")
 
 
-def test_a_person_with_nothing_telling_leaves_the_words_as_they_are() -> None:
-    def refuse() -> Answer:
+def test_very_short_values_are_not_redacted() -> None:
+    def reject() -> Answer:
         raise Poison("status 422: no such street")
 
     short = Person(customer_id="7", ship_to=Address(name="Li", street="1", city="Y", country="FR"))
     with pytest.raises(Poison, match=r"^status 422: no such street$"):
-        ask(BuyLabel, refuse, short)
+        call_gateway(BuyLabel, reject, short)

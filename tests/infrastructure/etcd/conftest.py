@@ -1,4 +1,4 @@
-"""Clients of the shared cluster, each with keys of its own."""
+"""Fixtures for clients of the shared etcd cluster, with a unique key prefix per test."""
 
 from collections.abc import Iterator
 from typing import Protocol
@@ -12,23 +12,23 @@ from tests.servers.etcd import EtcdCluster
 
 
 class Connect(Protocol):
-    """A client of all members, or of those that are given."""
+    """Create a client for the whole cluster, or for the members in `url`."""
 
     def __call__(self, *, url: str = ..., deadline_s: float = ...) -> Etcd: ...
 
 
 @pytest.fixture
 def connect(etcd: EtcdCluster) -> Iterator[Connect]:
-    """Clients that share the keys of this test."""
-    prefix, made = f"test-{uuid4().hex}", list[Etcd]()
+    """Provide a factory for clients that share this test's key prefix."""
+    prefix, clients = f"test-{uuid4().hex}", list[Etcd]()
 
     def connect(*, url: str = etcd.url, deadline_s: float = 5.0) -> Etcd:
-        made.append(Etcd(access(url, prefix=prefix), deadline_s=deadline_s))
-        return made[-1]
+        clients.append(Etcd(access(url, prefix=prefix), deadline_s=deadline_s))
+        return clients[-1]
 
     yield connect
-    for one in made:
-        one.close()
+    for opened in clients:
+        opened.close()
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""Who talks to etcd on another machine in the open is told so; on this machine, and with TLS, nothing is said."""
+"""Tests for the warning about remote etcd endpoints without TLS."""
 
 import pytest
 from structlog.testing import capture_logs
@@ -17,7 +17,7 @@ from orderwright.infrastructure.etcd.factory import connect
         ("etcds://10.0.0.7:2379", False),
     ],
 )
-def test_etcd_on_another_machine_without_tls_is_warned_of(url: str, warned: bool) -> None:
+def test_only_remote_endpoints_without_tls_log_a_warning(url: str, warned: bool) -> None:
     tls_warning._warn.cache_clear()
     with capture_logs() as logs:
         connect(access(url)).close()

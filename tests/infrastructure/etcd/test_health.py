@@ -1,4 +1,4 @@
-"""What is told of a cluster of which members are away, one after the other."""
+"""Tests for etcd health checks under member failures and alarms."""
 
 from collections.abc import Callable
 from typing import Any
@@ -16,72 +16,74 @@ from orderwright.infrastructure.etcd.transport import Transport
 from tests.servers.etcd import EtcdCluster
 from tests.waiting import await_that
 
-Judged = Callable[[], dict[str, tuple[str, str]]]
+RunChecks = Callable[[], dict[str, tuple[str, str]]]
 
 
 @pytest.fixture
-def judged(etcd: EtcdCluster, monkeypatch: pytest.MonkeyPatch) -> Judged:
+def run_checks(etcd: EtcdCluster, monkeypatch: pytest.MonkeyPatch) -> RunChecks:
     monkeypatch.setattr("orderwright.infrastructure.etcd.health.MEMBER_S", 1.0)
     monkeypatch.setattr("orderwright.infrastructure.etcd.health.MAJORITY_S", 2.0)
-    way = access(etcd.url, prefix=uuid4().hex)
-    return lambda: {one.check: (one.state, one.why) for one in judge(examine(way))}
+    config = access(etcd.url, prefix=uuid4().hex)
+    return lambda: {finding.check: (finding.state, finding.why) for finding in judge(examine(config))}
 
 
-def test_members_that_are_away_are_a_warning_until_no_majority_is_left(etcd: EtcdCluster, judged: Judged) -> None:
-    whole = judged()
-    assert list(whole) == ["etcd"]
-    state, why = whole["etcd"]
+def test_unavailable_members_warn_and_lost_quorum_fails(etcd: EtcdCluster, run_checks: RunChecks) -> None:
+    healthy = run_checks()
+    assert list(healthy) == ["etcd"]
+    state, why = healthy["etcd"]
     assert (state, why.partition(",")[0]) == ("ok", "3 of 3 members answer")
     assert f"leader {etcd.leader().address}, version 3." in why
     first, second = etcd.followers()
     first.kill()
-    state, why = judged()["etcd"]
+    state, why = run_checks()["etcd"]
     assert (state, first.address in why) == ("warn", True)
     second.kill()
-    state, why = judged()["etcd"]
+    state, why = run_checks()["etcd"]
     assert (state, why.startswith("1 of 3 members answer, and no majority")) == ("fail", True)
 
 
-def test_members_that_tell_their_status_to_root_alone_are_well(judged: Judged, monkeypatch: pytest.MonkeyPatch) -> None:
-    """As 3.5.28 and 3.6.9 answer everybody else (etcd issue 21663); the members here are older and tell everybody."""
-    receive = Transport._send
+def test_members_that_deny_status_requests_count_as_healthy(
+    run_checks: RunChecks, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Simulate etcd 3.5.28 and 3.6.9, which report status only to root (etcd issue 21663). Older versions do not."""
+    original_send = Transport._send
 
     def send(self: Transport, endpoint: Any, path: str, body: Any, **options: Any) -> Any:
         if path == "/v3/maintenance/status":
-            raise transport._problem({"code": 7, "message": "etcdserver: permission denied"}, 403)
-        return receive(self, endpoint, path, body, **options)
+            raise transport._response_error({"code": 7, "message": "etcdserver: permission denied"}, 403)
+        return original_send(self, endpoint, path, body, **options)
 
     monkeypatch.setattr(Transport, "_send", send)
-    state, why = judged()["etcd"]
+    state, why = run_checks()["etcd"]
     assert (state, "3 of 3 members answer" in why) == ("ok", True)
 
 
-def test_a_member_that_is_cut_off_is_told_by_its_leader(etcd: EtcdCluster, judged: Judged) -> None:
-    lonely = etcd.followers()[0]
-    lonely.cut_off()
-    await_that(lambda: (lonely.status() or {}).get("leader", "0") == "0", within_s=30.0)
-    found = judged()
-    assert found["etcd"][0] == "ok", "it does answer"
-    state, why = found["etcd leader"]
-    assert (state, f"{lonely.address}: none" in why) == ("warn", True)
+def test_partitioned_member_is_reported_as_having_no_leader(etcd: EtcdCluster, run_checks: RunChecks) -> None:
+    isolated = etcd.followers()[0]
+    isolated.cut_off()
+    await_that(lambda: (isolated.status() or {}).get("leader", "0") == "0", within_s=30.0)
+    findings = run_checks()
+    assert findings["etcd"][0] == "ok", "the partitioned member still responds to clients"
+    state, why = findings["etcd leader"]
+    assert (state, f"{isolated.address}: none" in why) == ("warn", True)
 
 
-def test_a_cluster_that_is_full_says_so(etcd: EtcdCluster, judged: Judged) -> None:
+def test_nospace_alarm_is_reported(etcd: EtcdCluster, run_checks: RunChecks) -> None:
     def alarm(action: str) -> None:
         member: Any = etcd.leader().status()
-        told = {"action": action, "memberID": member["header"]["member_id"], "alarm": "NOSPACE"}
-        etcd.ask(etcd.leader(), "/v3/maintenance/alarm", told)
+        request = {"action": action, "memberID": member["header"]["member_id"], "alarm": "NOSPACE"}
+        etcd.ask(etcd.leader(), "/v3/maintenance/alarm", request)
 
     alarm("ACTIVATE")
     try:
-        state, why = judged()["etcd alarms"]
+        state, why = run_checks()["etcd alarms"]
     finally:
         alarm("DEACTIVATE")
     assert (state, "NOSPACE" in why) == ("fail", True)
-    assert "etcd alarms" not in judged()
+    assert "etcd alarms" not in run_checks()
 
 
-def test_epochs_go_on_beyond_the_base_and_the_clusters_revision(client: Etcd) -> None:
+def test_next_fencing_token_is_at_least_base_plus_revision(client: Etcd) -> None:
     assert reached(client) is None
     revision = client.transact([], [put(client.key("base"), b"5000")]).revision
     assert (reached(client) or 0) >= 5000 + revision

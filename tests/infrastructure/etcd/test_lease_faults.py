@@ -1,4 +1,4 @@
-"""Leases in a cluster that meets with faults, and under processes that do: no two ever write under one name."""
+"""Tests that etcd leases stay exclusive when cluster members and lease owners fail."""
 
 import random
 import subprocess
@@ -23,7 +23,7 @@ from tests.application.leases.lease_holder import NAME, prepare
 from tests.faults import signals
 from tests.faults.proxy import Proxy
 from tests.infrastructure.etcd.conftest import Connect
-from tests.infrastructure.etcd.test_faults import FAULTS, OUTAGE_S, say
+from tests.infrastructure.etcd.test_settings_faults import FAULTS, OUTAGE_S, report
 from tests.servers.etcd import EtcdCluster
 from tests.waiting import await_that, comes_true
 
@@ -41,15 +41,15 @@ def counter(database: str) -> str:
 
 
 def writes(dsn: str) -> list[tuple[int, int]]:
-    """Epoch and process of each write, in their order."""
+    """Return the fencing token and PID of each write, in order."""
     with psycopg.connect(dsn) as observer:
         rows = observer.execute("SELECT n, epoch, pid FROM written ORDER BY n").fetchall()
     assert [n for n, _, _ in rows] == list(range(1, len(rows) + 1))
     return [(epoch, pid) for _, epoch, pid in rows]
 
 
-class Holders:
-    """Processes that all want to write, and do it as fast as they can when they may."""
+class CompetingWriters:
+    """Processes that compete for one lease and write continuously while they hold it."""
 
     def __init__(self, dsn: str, url: str, count: int) -> None:
         self._dsn = dsn
@@ -68,48 +68,46 @@ class Holders:
         ]
 
     def writer(self) -> int:
-        """Whoever writes now: not who did before it was frozen."""
+        """Wait for new writes and return the PID of the current writer."""
         before = len(writes(self._dsn))
-        await_that(lambda: len(writes(self._dsn)) > before + 5, "nobody writes", within_s=30.0)
+        await_that(lambda: len(writes(self._dsn)) > before + 5, "no process is writing", within_s=30.0)
         return writes(self._dsn)[-1][1]
 
     def freeze_the_writer(self) -> None:
-        """Until another one writes."""
+        """Freeze the current writer until another process takes over."""
         frozen = self.writer()
         with signals.frozen([frozen]):
-            await_that(lambda: writes(self._dsn)[-1][1] != frozen, "nobody took over", within_s=30.0)
+            await_that(lambda: writes(self._dsn)[-1][1] != frozen, "no process took over", within_s=30.0)
 
     def end(self) -> None:
-        for one in self._processes:
-            signals.thaw([one.pid])
-            one.kill()
-            one.communicate(timeout=20)
+        for process in self._processes:
+            signals.thaw([process.pid])
+            process.kill()
+            process.communicate(timeout=20)
 
 
-def test_whatever_befalls_the_cluster_and_the_writers_no_two_write_beside_each_other(
-    etcd: EtcdCluster, counter: str
-) -> None:
-    """The leader of etcd is frozen, cut off and killed, and each time the writer is frozen past its lease and goes on."""
-    holders = Holders(counter, etcd.url, 2)
+def test_writes_never_interleave_under_cluster_and_writer_faults(etcd: EtcdCluster, counter: str) -> None:
+    """Freeze, partition and kill the leader. Each time, freeze the writer past its lease expiry and resume it."""
+    writers = CompetingWriters(counter, etcd.url, 2)
     faults = list(FAULTS)
     random.Random(5).shuffle(faults)
     try:
         for fault in faults:
-            began = time.monotonic()
+            started_at = time.monotonic()
             FAULTS[fault](etcd.leader())
-            holders.freeze_the_writer()
-            holders.writer()
-            say(f"leader {fault}, writer frozen: another wrote {time.monotonic() - began:.1f} s later")
+            writers.freeze_the_writer()
+            writers.writer()
+            report(f"leader {fault}, writer frozen: another wrote {time.monotonic() - started_at:.1f} s later")
             etcd.recover()
     finally:
-        holders.end()
+        writers.end()
     epochs = [epoch for epoch, _ in groupby(writes(counter), key=lambda write: write[0])]
     assert len(epochs) >= len(faults)
-    assert epochs == sorted(set(epochs)), "somebody wrote after another had begun"
+    assert epochs == sorted(set(epochs)), "a former owner wrote after the new owner had started"
 
 
-def test_a_holder_keeps_its_lease_when_the_leader_is_frozen(etcd: EtcdCluster, connect: Connect, counter: str) -> None:
-    """Its lease is longer than the election of another leader."""
+def test_owner_keeps_its_lease_when_the_leader_is_frozen(etcd: EtcdCluster, connect: Connect, counter: str) -> None:
+    """The lease lasts longer than a leader election."""
     leases = Leases(EtcdLeases(connect(), Fences(counter)), "holder", timedelta(seconds=10))
     with leases.hold(NAME) as lease:
         etcd.leader().freeze()
@@ -120,7 +118,7 @@ def test_a_holder_keeps_its_lease_when_the_leader_is_frozen(etcd: EtcdCluster, c
 
 
 def renewed(lease: Lease) -> bool:
-    """It is trusted for longer than it was."""
+    """Return whether the lease is extended before the timeout."""
     before = lease._trusted_until
     return comes_true(lambda: lease._trusted_until > before, within_s=OUTAGE_S)
 
@@ -128,15 +126,15 @@ def renewed(lease: Lease) -> bool:
 @pytest.fixture
 def proxied(etcd: EtcdCluster) -> Iterator[list[Proxy]]:
     with ExitStack() as stack:
-        yield [stack.enter_context(Proxy("127.0.0.1", one.port)) for one in etcd.members]
+        yield [stack.enter_context(Proxy("127.0.0.1", member.port)) for member in etcd.members]
 
 
-def test_a_holder_that_is_cut_off_stops_trusting_before_another_has_its_lease(
+def test_partitioned_owner_stops_trusting_its_lease_before_a_takeover(
     connect: Connect, counter: str, proxied: Sequence[Proxy]
 ) -> None:
     lost: list[float] = []
-    far = connect(url="etcd://" + ",".join(f"127.0.0.1:{proxy.port}" for proxy in proxied), deadline_s=1.0)
-    leases = Leases(EtcdLeases(far, Fences(counter)), "cut off", SHORT)
+    proxied_client = connect(url="etcd://" + ",".join(f"127.0.0.1:{proxy.port}" for proxy in proxied), deadline_s=1.0)
+    leases = Leases(EtcdLeases(proxied_client, Fences(counter)), "cut off", SHORT)
     rivals = Leases(EtcdLeases(connect(), Fences(counter)), "rival", LONG)
     with leases.hold(NAME, outside=True, on_lost=lambda: lost.append(time.monotonic())) as lease:
         for proxy in proxied:
@@ -150,15 +148,15 @@ def test_a_holder_that_is_cut_off_stops_trusting_before_another_has_its_lease(
     leases.close()
 
 
-def test_a_leader_that_was_cut_off_renews_nothing(etcd: EtcdCluster, connect: Connect, counter: str) -> None:
-    """Its client still reaches it, and it does not know yet that it leads nobody."""
-    alone = etcd.leader()
+def test_partitioned_leader_cannot_renew_leases(etcd: EtcdCluster, connect: Connect, counter: str) -> None:
+    """The client can still reach the old leader, which has not yet noticed that it lost the quorum."""
+    isolated = etcd.leader()
     leases = Leases(
-        EtcdLeases(connect(url=f"etcd://{alone.address}", deadline_s=1.0), Fences(counter)), "lonely", SHORT
+        EtcdLeases(connect(url=f"etcd://{isolated.address}", deadline_s=1.0), Fences(counter)), "lonely", SHORT
     )
     rivals = Leases(EtcdLeases(connect(), Fences(counter)), "rival", LONG)
     with leases.hold(NAME, outside=True) as lease:
-        alone.cut_off()
+        isolated.cut_off()
         with rivals.hold(NAME, wait_s=20.0) as newer:
             assert not lease.trusted()
             assert newer.epoch > lease.epoch

@@ -1,4 +1,4 @@
-"""The contract of leases, against three members of etcd; and what a cluster that forgets or lags can do to them."""
+"""Lease contract tests on a three-member etcd cluster, plus data loss and lost responses."""
 
 import json
 from collections.abc import Callable, Iterator
@@ -13,7 +13,7 @@ from orderwright.application.ports.leases import Grant, LeaseLost
 from orderwright.application.ports.store import Holder
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.etcd.client import Etcd
-from orderwright.infrastructure.etcd.leases import EtcdLeases, steady
+from orderwright.infrastructure.etcd.leases import EtcdLeases, boot_clock
 from orderwright.infrastructure.postgres import database as postgres
 from orderwright.infrastructure.postgres.fences import Fences
 from orderwright.infrastructure.postgres.leases import PostgresLeases
@@ -24,56 +24,56 @@ from tests.servers.etcd import EtcdCluster
 from tests.waiting import await_that
 
 
-class Days:
-    """Time that passes at once: the table's clock is put forward, and what etcd would have let run out is ended."""
+class FakeTime:
+    """Simulate elapsed time by advancing the local clock and revoking the etcd leases that would have expired."""
 
     def __init__(self, client: Etcd) -> None:
         self._client = client
         self._grant = client.grant
-        self._ends: dict[int, float] = {}
+        self._expiries: dict[int, float] = {}
         self.ahead_s = 0.0
         client.grant = self.grant  # type: ignore[method-assign]
 
     def clock(self) -> float:
-        return steady() + self.ahead_s
+        return boot_clock() + self.ahead_s
 
     def grant(self, seconds: int, *, deadline_s: float | None = None) -> int:
         lease = self._grant(seconds, deadline_s=deadline_s)
-        self._ends[lease] = self.clock() + seconds
+        self._expiries[lease] = self.clock() + seconds
         return lease
 
     def advance(self, time: timedelta) -> None:
         self.ahead_s += time.total_seconds()
-        for lease in [lease for lease, ends in self._ends.items() if ends <= self.clock()]:
+        for lease in [lease for lease, expiry in self._expiries.items() if expiry <= self.clock()]:
             self._client.revoke(lease)
-            del self._ends[lease]
+            del self._expiries[lease]
 
 
 @pytest.fixture
-def days(client: Etcd) -> Days:
-    return Days(client)
+def fake_time(client: Etcd) -> FakeTime:
+    return FakeTime(client)
 
 
 @pytest.fixture
-def advance(days: Days) -> Advance:
-    return days.advance
+def advance(fake_time: FakeTime) -> Advance:
+    return fake_time.advance
 
 
 @pytest.fixture
-def table(client: Etcd, days: Days, module_database: str) -> EtcdLeases:
-    return EtcdLeases(client, Fences(module_database), clock=days.clock)
+def table(client: Etcd, fake_time: FakeTime, module_database: str) -> EtcdLeases:
+    return EtcdLeases(client, Fences(module_database), clock=fake_time.clock)
 
 
 @pytest.fixture
 def vanish(table: EtcdLeases, client: Etcd) -> Vanish:
-    """Its time is over, and no other's."""
+    """Provide a function that expires the leases of one owner only."""
 
     def vanish(holder: Holder) -> None:
-        [name] = [json.loads(kept.value)["name"] for kept in client.get(client.key("holders", f"{holder.id:x}")).kept]
+        [name] = [json.loads(entry.value)["name"] for entry in client.get(client.key("holders", f"{holder.id:x}")).kept]
         table.forget(holder)
-        for kept in client.below(client.key("leases/")).kept:
-            if json.loads(kept.value)["holder"] == name:
-                client.revoke(kept.lease)
+        for entry in client.below(client.key("leases/")).kept:
+            if json.loads(entry.value)["holder"] == name:
+                client.revoke(entry.lease)
 
     return vanish
 
@@ -89,8 +89,8 @@ def write(module_database: str, table: EtcdLeases) -> Write:
 
 
 @pytest.fixture(autouse=True)
-def _no_fences_of_other_tests(module_database: str) -> Iterator[None]:
-    """Each test has its own keys, as if in a cluster of its own; the database is one for all."""
+def _clear_fences(module_database: str) -> Iterator[None]:
+    """Delete fences after each test, because tests have separate etcd prefixes but share the database."""
     yield
     with psycopg.connect(module_database) as connection:
         connection.execute("DELETE FROM fences")
@@ -100,18 +100,18 @@ holder, rival = leases.holder, leases.rival
 
 
 class TestTaking(leases.TakingContract):
-    """Against etcd."""
+    """Run the contract against etcd."""
 
 
 class TestKeeping(leases.KeepingContract):
-    """Against etcd."""
+    """Run the contract against etcd."""
 
 
 class TestGuarding(leases.GuardingContract):
-    """Against etcd."""
+    """Run the contract against etcd."""
 
 
-def test_a_lease_runs_out_by_etcds_own_clock(table: EtcdLeases) -> None:
+def test_lease_expires_by_the_etcd_clock(table: EtcdLeases) -> None:
     short = timedelta(seconds=1)
     first, rival = table.enter("first", short), table.enter("second", TIME)
     assert table.take("thing", first, short) is not None
@@ -120,27 +120,27 @@ def test_a_lease_runs_out_by_etcds_own_clock(table: EtcdLeases) -> None:
     assert table.renew(first, short) is None
 
 
-def test_nobody_takes_a_lease_in_the_midst_of_a_guarded_transaction(
+def test_lease_cannot_be_acquired_during_a_guarded_transaction(
     table: EtcdLeases, write: Write, vanish: Vanish, holder: Holder, rival: Holder
 ) -> None:
     grant = take(table, holder)
 
-    def expire_and_want() -> None:
+    def expire_and_compete() -> None:
         vanish(holder)
         assert table.take("thing", rival, TIME) is None
         assert table.rows() == []
 
-    write(grant, expire_and_want)
+    write(grant, expire_and_compete)
     assert table.take("thing", rival, TIME) is not None
 
 
-def test_a_holder_that_does_not_know_that_its_lease_is_anothers_writes_nothing(
+def test_owner_unaware_of_a_takeover_cannot_write(
     table: EtcdLeases, client: Etcd, module_database: str, write: Write, holder: Holder
 ) -> None:
-    """As one that was frozen, or whose clock stood still."""
+    """This happens when the owner was frozen or its clock stopped."""
     grant = take(table, holder)
-    [kept] = client.get(client.key("leases", "thing")).kept
-    client.revoke(kept.lease)
+    [entry] = client.get(client.key("leases", "thing")).kept
+    client.revoke(entry.lease)
     write(grant)
     others = EtcdLeases(client, Fences(module_database))
     assert others.take("thing", others.enter("second", TIME), TIME) is not None
@@ -148,7 +148,7 @@ def test_a_holder_that_does_not_know_that_its_lease_is_anothers_writes_nothing(
         write(grant)
 
 
-def test_a_cluster_that_was_wiped_gives_out_no_old_epoch(
+def test_wiped_cluster_does_not_reuse_fencing_tokens(
     etcd: EtcdCluster, table: EtcdLeases, write: Write, holder: Holder
 ) -> None:
     former = take(table, holder)
@@ -159,49 +159,51 @@ def test_a_cluster_that_was_wiped_gives_out_no_old_epoch(
     write(grant)
 
 
-def test_a_cluster_that_was_set_back_gives_out_no_old_epoch(
+def test_rolled_back_cluster_does_not_reuse_fencing_tokens(
     table: EtcdLeases, client: Etcd, module_database: str, write: Write, holder: Holder
 ) -> None:
-    """Restored from a snapshot it has a base, and knows nothing of the epochs since."""
+    """A cluster restored from a snapshot has a base but no record of the tokens issued since."""
     epoch = take(table, holder, "another thing").epoch
     Fences(module_database).raise_to("thing", epoch + 1000)
     assert table.take("thing", holder, TIME) is None
     assert take(table, holder).epoch > epoch + 1000
 
 
-def test_epochs_go_on_from_those_of_postgres(table: EtcdLeases, module_database: str, holder: Holder) -> None:
+def test_fencing_tokens_continue_from_postgres_leases(table: EtcdLeases, module_database: str, holder: Holder) -> None:
     before = PostgresLeases(module_database)
     old = before.enter("old", TIME)
     grant = take(before, old)
-    assert table.take("thing", holder, TIME) is None, "somebody still goes by the leases in Postgres"
+    assert table.take("thing", holder, TIME) is None, "the lease is still held in PostgreSQL"
     before.leave(old)
     assert take(table, holder).epoch > grant.epoch
 
 
-def test_an_answer_that_was_lost_costs_no_lease(table: EtcdLeases, client: Etcd, holder: Holder) -> None:
-    """Renewed, but not told so: the next renewal finds its own mark."""
+def test_lease_survives_a_lost_renewal_response(table: EtcdLeases, client: Etcd, holder: Holder) -> None:
+    """The retried renewal recognizes the value written by the first attempt."""
     grant = take(table, holder)
-    move = client.transact
+    transact = client.transact
 
-    def lose_the_answer(*arguments: object, **named: object) -> object:
-        client.transact = move  # type: ignore[method-assign]
-        client.transact(*arguments, **named)  # type: ignore[arg-type]
-        return client.transact(*arguments, **named)  # type: ignore[arg-type]
+    def send_twice(*arguments: object, **options: object) -> object:
+        client.transact = transact  # type: ignore[method-assign]
+        client.transact(*arguments, **options)  # type: ignore[arg-type]
+        return client.transact(*arguments, **options)  # type: ignore[arg-type]
 
-    client.transact = lose_the_answer  # type: ignore[assignment, method-assign]
+    client.transact = send_twice  # type: ignore[assignment, method-assign]
     assert table.renew(holder, TIME) == frozenset({grant.epoch})
 
 
-def test_of_many_leases_all_are_renewed(table: EtcdLeases, holder: Holder, monkeypatch: pytest.MonkeyPatch) -> None:
-    """More than one transaction of etcd can hold."""
-    monkeypatch.setattr("orderwright.infrastructure.etcd.leases.AT_ONCE", 4)
+def test_renewal_covers_all_leases_across_batches(
+    table: EtcdLeases, holder: Holder, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The owner has more leases than fit in one transaction."""
+    monkeypatch.setattr("orderwright.infrastructure.etcd.leases.BATCH_SIZE", 4)
     grants = [take(table, holder, f"thing {number}") for number in range(9)]
     assert table.renew(holder, TIME) == frozenset(grant.epoch for grant in grants)
     table.leave(holder)
     assert table.rows() == []
 
 
-def test_a_lease_that_the_database_cannot_fence_is_given_back(
+def test_lease_is_released_if_fencing_fails(
     table: EtcdLeases, client: Etcd, module_database: str, holder: Holder
 ) -> None:
     table.release(take(table, holder))

@@ -1,4 +1,4 @@
-"""The contract of settings, against three members of etcd: in peace, and while they are killed one after the other."""
+"""Settings store contract tests on a three-member etcd cluster, plus recovery from data loss."""
 
 from uuid import uuid4
 
@@ -25,39 +25,39 @@ def other(connect: Connect) -> EtcdSettings:
 
 
 class TestChanging(contract.ChangingContract):
-    """Against etcd."""
+    """Run the contract against etcd."""
 
 
 class TestHistory(contract.HistoryContract):
-    """Against etcd."""
+    """Run the contract against etcd."""
 
 
 class TestWaiting(contract.WaitingContract):
-    """Against etcd."""
+    """Run the contract against etcd."""
 
 
 class TestConcurrency(contract.ConcurrencyContract):
-    """Against etcd."""
+    """Run the contract against etcd."""
 
 
-def test_random_lives_agree_with_the_model(store: EtcdSettings, other: EtcdSettings) -> None:
+def test_random_operations_match_the_model(store: EtcdSettings, other: EtcdSettings) -> None:
     run_settings_machine(store, other, max_examples=10, stateful_step_count=10)
 
 
-def test_what_a_wiped_cluster_has_lost_is_put_in_force_beyond_all_that_was_seen(
+def test_restore_after_a_wipe_uses_a_version_above_all_earlier_ones(
     etcd: EtcdCluster, store: EtcdSettings, other: EtcdSettings
 ) -> None:
-    kept = [put(store, {"batch": number + 1}) for number in range(3)][-1]
+    cached = [put(store, {"batch": number + 1}) for number in range(3)][-1]
     etcd.wipe()
     assert store.read() == Revision()
-    assert put(store, {"batch": 9}).version < kept.version
+    assert put(store, {"batch": 9}).version < cached.version
     request = uuid4().hex
-    restored = store.restore(kept, who="cli:ada", why="wiped", request=request)
-    assert (restored.version > kept.version, restored.values) == (True, kept.values)
+    restored = store.restore(cached, who="cli:ada", why="wiped", request=request)
+    assert (restored.version > cached.version, restored.values) == (True, cached.values)
     assert (
         store.restore(Revision(version=restored.version + 1), who="cli:ada", why="again", request=request) == restored
     )
-    assert other.wait(kept.version, 0.0) == restored
+    assert other.wait(cached.version, 0.0) == restored
     assert [change.version for change in store.history(limit=2)] == [restored.version, 1]
-    with pytest.raises(CommandRefused, match="nothing is lost"):
-        other.restore(kept, who="cli:ada", why="wiped", request=uuid4().hex)
+    with pytest.raises(CommandRefused, match="nothing to restore"):
+        other.restore(cached, who="cli:ada", why="wiped", request=uuid4().hex)

@@ -1,4 +1,4 @@
-"""The contract of settings once more, against etcd, while one member after the other is killed and comes back with its data."""
+"""Settings store contract tests that run while etcd members are repeatedly killed and restarted."""
 
 import random
 import threading
@@ -18,13 +18,13 @@ PAUSE_S = 0.5
 
 
 @pytest.fixture(scope="module", autouse=True)
-def kills(etcd_cluster: EtcdCluster) -> Iterator[None]:
-    """A leader as often as not."""
-    chance, stop, killed = random.Random(3), threading.Event(), list[int]()
+def restart_members(etcd_cluster: EtcdCluster) -> Iterator[None]:
+    """Kill and restart members in the background, choosing the leader at least half of the time."""
+    rng, stop, killed = random.Random(3), threading.Event(), list[int]()
 
     def kill_and_start() -> None:
         while not stop.is_set():
-            victim = chance.choice([etcd_cluster.leader(), chance.choice(etcd_cluster.members)])
+            victim = rng.choice([etcd_cluster.leader(), rng.choice(etcd_cluster.members)])
             victim.kill()
             killed.append(victim.number)
             stop.wait(PAUSE_S)
@@ -59,16 +59,16 @@ def other(etcd_cluster: EtcdCluster, prefix: str) -> Iterator[EtcdSettings]:
 
 
 class TestChanging(contract.ChangingContract):
-    """While members are killed."""
+    """Run the contract while members are killed."""
 
 
 class TestHistory(contract.HistoryContract):
-    """While members are killed."""
+    """Run the contract while members are killed."""
 
 
 class TestWaiting(contract.WaitingContract):
-    """While members are killed."""
+    """Run the contract while members are killed."""
 
 
 class TestConcurrency(contract.ConcurrencyContract):
-    """While members are killed."""
+    """Run the contract while members are killed."""

@@ -1,4 +1,4 @@
-"""A cluster that was put back to an old snapshot, as the manual describes it: nothing that was decided since is decided again, or undone."""
+"""Tests that restoring an old etcd snapshot neither reuses fencing tokens nor rolls settings back."""
 
 import os
 from collections.abc import Iterator
@@ -23,12 +23,12 @@ from tests.infrastructure.etcd.conftest import Connect
 from tests.servers.etcd import EtcdCluster, find_etcdctl
 from tests.waiting import await_that
 
-PATIENCE_S = 30.0
+TIMEOUT_S = 30.0
 
 
 @pytest.fixture
 def snapshot(tmp_path: Path) -> Path:
-    """Where one is kept."""
+    """Provide a path for the snapshot file. Requires etcdctl."""
     if find_etcdctl() is None and os.environ.get(REQUIRE_ETCD) == "1":
         pytest.fail(f"etcdctl is not installed, but {REQUIRE_ETCD}=1", pytrace=False)
     if find_etcdctl() is None:
@@ -38,10 +38,10 @@ def snapshot(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def runtime(etcd: EtcdCluster, database: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Runtime]:
-    """A process that looks for lost versions often."""
+    """Provide a runtime that checks frequently for lost settings versions."""
     monkeypatch.setattr("orderwright.application.settings.watcher.WAIT_S", 0.2)
-    given = {"coordination_url": etcd.url, "etcd_prefix": uuid4().hex, "data_dir": tmp_path}
-    with Runtime(Settings.model_validate({"database_url": SecretStr(database), **given})) as runtime:
+    options = {"coordination_url": etcd.url, "etcd_prefix": uuid4().hex, "data_dir": tmp_path}
+    with Runtime(Settings.model_validate({"database_url": SecretStr(database), **options})) as runtime:
         yield runtime
 
 
@@ -50,17 +50,17 @@ def write(table: EtcdLeases, grant: Grant, dsn: str) -> None:
         table.guard(connection, grant)
 
 
-def test_no_epoch_is_given_out_twice_although_revisions_are(
+def test_fencing_tokens_stay_unique_when_revisions_repeat(
     etcd: EtcdCluster, connect: Connect, snapshot: Path, module_database: str
 ) -> None:
-    """The former holder was frozen meanwhile: by its own clock the lease is still its own."""
+    """The former owner was frozen during the restore, so by its own clock it still holds the lease."""
     first, second = (EtcdLeases(connect(), Fences(module_database)) for _ in range(2))
     take(first, first.enter("first", TIME), "another thing")
     etcd.snapshot(snapshot)
     former = take(first, first.enter("first again", TIME))
     etcd.restore(snapshot)
     rival = second.enter("second", TIME)
-    assert second.take("thing", rival, TIME) is None, "the very epoch that the former holder has"
+    assert second.take("thing", rival, TIME) is None, "this would reuse the former owner's fencing token"
     grant = take(second, rival)
     assert grant.epoch > former.epoch
     write(second, grant, module_database)
@@ -68,18 +68,18 @@ def test_no_epoch_is_given_out_twice_although_revisions_are(
         write(first, former, module_database)
 
 
-def test_no_process_goes_back_to_older_settings_without_a_persons_word(
+def test_processes_keep_newer_settings_after_a_snapshot_restore(
     etcd: EtcdCluster, snapshot: Path, runtime: Runtime
 ) -> None:
     store, live = runtime.live.store(), runtime.live.followed()
     put(store, {"batch": 11})
     etcd.snapshot(snapshot)
     newest = put(store, {"batch": 22})
-    await_that(lambda: live.now().version == newest.version, within_s=PATIENCE_S)
-    with capture_logs() as said:
+    await_that(lambda: live.now().version == newest.version, within_s=TIMEOUT_S)
+    with capture_logs() as logs:
         etcd.restore(snapshot)
-        await_that(lambda: any("lost versions" in one["event"] for one in said), within_s=PATIENCE_S)
+        await_that(lambda: any("lost versions" in entry["event"] for entry in logs), within_s=TIMEOUT_S)
     assert (live.now().version, live.now().settings.batch) == (newest.version, 22)
     restored = runtime.live.restore(who="cli:ada", why="the disk was lost")
-    await_that(lambda: live.now().version == restored.version, within_s=PATIENCE_S)
+    await_that(lambda: live.now().version == restored.version, within_s=TIMEOUT_S)
     assert live.now().settings.batch == 22

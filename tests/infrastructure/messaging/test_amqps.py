@@ -1,4 +1,4 @@
-"""RabbitMQ over TLS: the right broker is taken, and nobody else is told anything."""
+"""Tests for RabbitMQ connections over TLS, including certificate verification."""
 
 import socket
 import ssl
@@ -35,7 +35,7 @@ def broker(node: RabbitNode, certificates: Certificates) -> Broker:
     return connect(BrokerSettings(url=node.url, ca=certificates.ca))
 
 
-def test_messages_pass_and_idle_consumers_hear_of_them(broker: Broker) -> None:
+def test_idle_consumer_receives_messages_over_tls(broker: Broker) -> None:
     inbox = Inbox()
     with broker.publisher() as publisher, receiving(broker, "ow_tls", inbox):
         for number in range(3):
@@ -43,13 +43,13 @@ def test_messages_pass_and_idle_consumers_hear_of_them(broker: Broker) -> None:
             assert inbox.has(20 * (number + 1))
 
 
-def test_our_own_certificate_is_shown_if_we_have_one(broker: Broker, certificates: Certificates) -> None:
+def test_valid_client_certificate_is_accepted(broker: Broker, certificates: Certificates) -> None:
     certificate, key = certificates.client("worker")
     with connect(replace(broker.settings, certificate=certificate, key=key)).publisher() as publisher:
         assert publisher.depth("ow_nothing") is None
 
 
-def test_a_certificate_of_another_authority_is_not_taken_from_us(broker: Broker, certificates: Certificates) -> None:
+def test_broker_rejects_a_client_certificate_from_another_ca(broker: Broker, certificates: Certificates) -> None:
     certificate, key = certificates.impostor().client("worker")
     with (
         connect(replace(broker.settings, certificate=certificate, key=key)).publisher() as publisher,
@@ -58,60 +58,69 @@ def test_a_certificate_of_another_authority_is_not_taken_from_us(broker: Broker,
         publisher.depth("ow_nothing")
 
 
-def test_a_broker_of_another_authority_is_refused_in_clear_words(broker: Broker, certificates: Certificates) -> None:
-    stranger = connect(replace(broker.settings, ca=certificates.impostor().ca))
-    with stranger.publisher() as publisher, pytest.raises(BrokerUnavailable, match="is not our broker.*broker_ca"):
-        publisher.depth("ow_nothing")
-
-
-def test_without_a_named_authority_those_of_the_system_count(broker: Broker) -> None:
+def test_broker_certificate_from_another_ca_is_rejected_with_advice(broker: Broker, certificates: Certificates) -> None:
+    untrusted = connect(replace(broker.settings, ca=certificates.impostor().ca))
     with (
-        connect(replace(broker.settings, ca=None)).publisher() as publisher,
-        pytest.raises(BrokerUnavailable, match="is not our broker"),
+        untrusted.publisher() as publisher,
+        pytest.raises(BrokerUnavailable, match="cannot verify the broker certificate.*broker_ca"),
     ):
         publisher.depth("ow_nothing")
 
 
-@pytest.mark.parametrize("who", ["self-signed", "for another host"])
-def test_a_broker_with_a_wrong_certificate_is_refused(
-    who: str, certificates: Certificates, make_tls_listener: Callable[[tuple[Path, Path]], int]
+def test_system_trust_store_is_the_default(broker: Broker) -> None:
+    with (
+        connect(replace(broker.settings, ca=None)).publisher() as publisher,
+        pytest.raises(BrokerUnavailable, match="cannot verify the broker certificate"),
+    ):
+        publisher.depth("ow_nothing")
+
+
+@pytest.mark.parametrize("defect", ["self-signed", "for another host"])
+def test_invalid_broker_certificate_is_rejected(
+    defect: str, certificates: Certificates, make_tls_listener: Callable[[tuple[Path, Path]], int]
 ) -> None:
-    pair = certificates.stranger() if who == "self-signed" else certificates.server("other", hosts=["other.example"])
+    pair = certificates.stranger() if defect == "self-signed" else certificates.server("other", hosts=["other.example"])
     url = f"amqps://worker:secret@localhost:{make_tls_listener(pair)}//"
     broker = connect(BrokerSettings(url=url, ca=certificates.ca))
-    with broker.publisher() as publisher, pytest.raises(BrokerUnavailable, match="is not our broker") as refused:
+    with (
+        broker.publisher() as publisher,
+        pytest.raises(BrokerUnavailable, match="cannot verify the broker certificate") as caught,
+    ):
         publisher.depth("ow_nothing")
-    assert "secret" not in str(refused.value)
+    assert "secret" not in str(caught.value)
 
 
-def test_a_plain_port_is_no_tls_port(rabbitmq: str, certificates: Certificates) -> None:
+def test_tls_connection_to_a_plaintext_port_fails(rabbitmq: str, certificates: Certificates) -> None:
     broker = connect(BrokerSettings(url=rabbitmq.replace("amqp://", "amqps://"), ca=certificates.ca))
-    with broker.publisher() as publisher, pytest.raises(BrokerUnavailable, match="no TLS connection"):
+    with broker.publisher() as publisher, pytest.raises(BrokerUnavailable, match="TLS handshake failed"):
         publisher.depth("ow_nothing")
 
 
-def test_a_consumer_reports_a_foreign_broker_and_goes_on_trying(
+def test_consumer_logs_an_untrusted_broker_and_keeps_retrying(
     broker: Broker, certificates: Certificates, caplog: pytest.LogCaptureFixture
 ) -> None:
     inbox = Inbox()
-    foreign = connect(replace(broker.settings, ca=certificates.impostor().ca))
-    consumer = foreign.consumer(["ow_tls"], on_unreadable=inbox.refuse)
+    untrusted = connect(replace(broker.settings, ca=certificates.impostor().ca))
+    consumer = untrusted.consumer(["ow_tls"], on_unreadable=inbox.refuse)
     consumer.start(inbox.take)
-    await_that(lambda: sum("is not our broker" in one.getMessage() for one in caplog.records) > 1, within_s=PATIENCE_S)
+    await_that(
+        lambda: sum("cannot verify the broker certificate" in record.getMessage() for record in caplog.records) > 1,
+        within_s=PATIENCE_S,
+    )
     assert not consumer.connected
     assert consumer.stop(PATIENCE_S)
 
 
 @pytest.fixture
 def make_tls_listener() -> Iterator[Callable[[tuple[Path, Path]], int]]:
-    """A server that shows a certificate to everybody and then hangs up; its port."""
+    """Provide a factory that starts a handshake-only TLS server and returns its port."""
     with ExitStack() as stack:
 
         def make(pair: tuple[Path, Path]) -> int:
             context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
             context.load_cert_chain(*pair)
             listener = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
-            thread = threading.Thread(target=_shake_hands, args=(listener, context))
+            thread = threading.Thread(target=_serve_handshakes, args=(listener, context))
             thread.start()
             stack.callback(thread.join, PATIENCE_S)
             stack.callback(listener.shutdown, socket.SHUT_RDWR)
@@ -120,7 +129,7 @@ def make_tls_listener() -> Iterator[Callable[[tuple[Path, Path]], int]]:
         yield make
 
 
-def _shake_hands(listener: socket.socket, context: ssl.SSLContext) -> None:
+def _serve_handshakes(listener: socket.socket, context: ssl.SSLContext) -> None:
     with suppress(OSError):
         while True:
             accepted, _ = listener.accept()

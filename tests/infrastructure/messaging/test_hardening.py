@@ -1,4 +1,4 @@
-"""What kombu may no longer do in this process, and the threads' alarm clock."""
+"""Tests for disabling unsafe kombu features, and for the `Waker` that consumers use."""
 
 import select
 import threading
@@ -18,7 +18,7 @@ def test_nothing_is_decompressed(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", ["pickle", "yaml", "msgpack"])
-def test_serializers_that_run_what_they_read_are_gone(name: str) -> None:
+def test_unsafe_serializers_are_removed(name: str) -> None:
     with pytest.raises(kombu.serialization.SerializerNotInstalled):
         kombu.serialization.dumps({}, serializer=name)
 
@@ -26,18 +26,18 @@ def test_serializers_that_run_what_they_read_are_gone(name: str) -> None:
 @pytest.mark.parametrize(
     "content_type", ["application/x-python-serialize", "application/x-yaml", "application/x-msgpack"]
 )
-def test_their_content_types_are_refused(content_type: str) -> None:
+def test_unsafe_content_types_are_rejected(content_type: str) -> None:
     with pytest.raises(kombu.serialization.ContentDisallowed):
         kombu.serialization.loads(b"", content_type, "binary", accept={"json"})
 
 
-def test_hardening_twice_is_hardening() -> None:
+def test_hardening_is_idempotent() -> None:
     harden_kombu()
     harden_kombu()
     assert kombu.serialization.dumps({}, serializer="json")[2] == "{}"
 
 
-def test_a_waker_ends_a_wait_once_for_any_number_of_calls() -> None:
+def test_waker_coalesces_multiple_calls() -> None:
     waker = Waker()
     threads = [threading.Thread(target=waker.wake) for _ in range(10)]
     for thread in threads:
@@ -52,7 +52,7 @@ def test_a_waker_ends_a_wait_once_for_any_number_of_calls() -> None:
     waker.close()
 
 
-def test_a_closed_waker_is_deaf() -> None:
+def test_waking_a_closed_waker_does_not_raise() -> None:
     waker = Waker()
     waker.close()
     waker.wake()

@@ -1,4 +1,4 @@
-"""The messaging contract inside one process."""
+"""Broker contract tests for the in-memory broker."""
 
 import random
 
@@ -16,12 +16,12 @@ class TestMemoryBroker(BrokerContract):
         return connect(BrokerSettings(url=f"memory:///{random.randrange(10**9)}"))
 
     def delete_queue(self, broker: Broker, queue: str) -> None:
-        wire = broker._wire(consuming=False)
-        wire.open()
-        wire.channel.house.queues.pop(queue)
-        wire.close()
+        connection = broker._new_connection(consuming=False)
+        connection.open()
+        connection.channel.registry.queues.pop(queue)
+        connection.close()
 
-    def test_name_spaces_share_nothing(self, broker: Broker, queue: str) -> None:
+    def test_namespaces_are_isolated(self, broker: Broker, queue: str) -> None:
         with broker.publisher() as here, connect(BrokerSettings(url="memory:///elsewhere")).publisher() as elsewhere:
             here.publish([Outbound(queue=queue, body=b"1")])
             assert (here.depth(queue), elsewhere.depth(queue)) == (1, None)

@@ -1,4 +1,4 @@
-"""A broker of several nodes: none of them is the one that everything depends on."""
+"""Tests for multi-node broker URLs: validation, connection order and failover."""
 
 import socket
 from collections.abc import Iterator
@@ -16,18 +16,18 @@ ONE, TWO, THREE = "amqp://one.example", "amqp://two.example", "amqp://three.exam
 
 
 @pytest.fixture(autouse=True)
-def _nothing_remembered(monkeypatch: pytest.MonkeyPatch) -> None:
+def _reset_failures(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(node_selection, "_failed_at", {})
 
 
 @pytest.fixture
-def silent_node() -> Iterator[str]:
-    """Takes connections and says nothing."""
+def unresponsive_node() -> Iterator[str]:
+    """Provide the URL of a server that accepts connections but never responds."""
     with socket.create_server(("127.0.0.1", 0)) as listener:
         yield f"amqp://guest:guest@127.0.0.1:{listener.getsockname()[1]}//"
 
 
-def test_every_node_is_somebodys_first_choice() -> None:
+def test_any_node_can_be_tried_first() -> None:
     assert {node_selection.in_order([ONE, TWO, THREE])[0] for _ in range(200)} == {ONE, TWO, THREE}
 
 
@@ -49,43 +49,43 @@ def test_a_url_may_name_several_nodes() -> None:
         ("amqps://;amqps://two.example", "has no host"),
     ],
 )
-def test_nodes_that_make_no_cluster_are_refused(url: str, why: str) -> None:
+def test_invalid_node_lists_are_rejected(url: str, why: str) -> None:
     with pytest.raises(Misconfigured, match=why):
         connect(BrokerSettings(url=url))
 
 
-def test_a_certificate_without_its_file_is_refused_at_once(tmp_path: Path) -> None:
+def test_missing_certificate_file_is_rejected_before_connecting(tmp_path: Path) -> None:
     with pytest.raises(Misconfigured, match="broker_ca: there is no file"):
         connect(BrokerSettings(url="amqps://one.example", ca=tmp_path / "ca.crt"))
 
 
-def test_certificates_without_tls_are_refused(tmp_path: Path) -> None:
-    with pytest.raises(Misconfigured, match="of no use with amqp://"):
+def test_certificates_without_tls_are_rejected(tmp_path: Path) -> None:
+    with pytest.raises(Misconfigured, match="cannot be used with amqp://"):
         connect(BrokerSettings(url=ONE, ca=tmp_path))
 
 
-def test_plain_transport_to_another_machine_is_complained_about_once(caplog: pytest.LogCaptureFixture) -> None:
+def test_unencrypted_remote_node_logs_one_warning(caplog: pytest.LogCaptureFixture) -> None:
     for _ in range(3):
         connect(BrokerSettings(url=f"amqp://lonely.example;{TWO};amqp://127.0.0.1;amqp://localhost"))
-    said = [record.getMessage() for record in caplog.records]
-    assert sum("lonely.example" in one for one in said) == 1
-    assert not any("localhost" in one or "127.0.0.1" in one for one in said)
+    messages = [record.getMessage() for record in caplog.records]
+    assert sum("lonely.example" in message for message in messages) == 1
+    assert not any("localhost" in message or "127.0.0.1" in message for message in messages)
 
 
-def test_a_node_that_says_nothing_is_given_up_and_another_one_is_taken(rabbitmq: str, silent_node: str) -> None:
-    broker = connect(BrokerSettings(url=f"{silent_node};{rabbitmq}", connect_timeout_s=0.3))
+def test_unresponsive_node_fails_over_to_the_next(rabbitmq: str, unresponsive_node: str) -> None:
+    broker = connect(BrokerSettings(url=f"{unresponsive_node};{rabbitmq}", connect_timeout_s=0.3))
     for _ in range(10):
         with broker.publisher() as publisher:
             assert publisher.depth("ow_there_is_none") is None
 
 
-def test_nodes_that_all_say_nothing_are_given_up(silent_node: str) -> None:
-    broker: Broker = connect(replace(BrokerSettings(url=silent_node), connect_timeout_s=0.2))
+def test_connection_fails_if_no_node_responds(unresponsive_node: str) -> None:
+    broker: Broker = connect(replace(BrokerSettings(url=unresponsive_node), connect_timeout_s=0.2))
     with broker.publisher() as publisher, pytest.raises(BrokerUnavailable):
         publisher.depth("ow_test")
 
 
-def test_the_well_known_user_and_plain_transport_are_named() -> None:
+def test_guest_logins_and_unencrypted_hosts_are_detected() -> None:
     settings = BrokerSettings(url="amqp://guest:guest@one.example;amqp://127.0.0.1;amqp://worker:secret@[::1]:5672")
     assert settings.exposed == ("one.example",)
     assert settings.guests == ("one.example", "127.0.0.1")

@@ -1,4 +1,4 @@
-"""The messaging contract on queues in Postgres, and what can befall them there."""
+"""Broker contract tests for PGMQ, plus malformed rows and database failures."""
 
 import gc
 import select
@@ -34,7 +34,7 @@ SESSIONS = (
 
 malformed_rows = {
     "empty object": "{}",
-    "no object": "[1, 2]",
+    "an array": "[1, 2]",
     "a string": '"hello"',
     "null": "null",
     "no properties": '{"body": "e30=", "content-type": "application/json"}',
@@ -47,8 +47,8 @@ malformed_rows = {
     "a huge integer": '{"body": %s, "properties": {}}' % ("1" * 5_000),
     "deep nesting": "[" * 5_000 + "]" * 5_000,
     "a very long row": '{"body": "%s"}' % ("x" * 3_000_000),
-    "labels of wrong types": '{"body": "e30=", "content-type": 5, "content-encoding": [], "properties": {"body_encoding": "base64", '
-    '"message_id": {}, "delivery_info": 3}}',
+    "metadata of wrong types": '{"body": "e30=", "content-type": 5, "content-encoding": [], '
+    '"properties": {"body_encoding": "base64", "message_id": {}, "delivery_info": 3}}',
 }
 
 
@@ -60,14 +60,14 @@ def run(dsn: str, statement: LiteralString | sql.Composed, *values: object) -> l
 
 @contextmanager
 def frozen(dsn: str) -> Iterator[None]:
-    """Stop the server processes behind our messaging connections: the kernel still answers for them."""
+    """Suspend the PostgreSQL backends of the messaging connections. Their sockets stay open."""
     pids = [int(str(pid)) for (pid,) in run(dsn, SESSIONS)]
     assert pids
     with signals.frozen(pids):
         yield
 
 
-class TestKillers(KillersContract):
+class TestPoisonMessages(KillersContract):
     @pytest.fixture
     def broker(self, database: str) -> Broker:
         return connect(BrokerSettings(url="pgmq://", dsn=database, visibility_timeout_s=60))
@@ -89,7 +89,9 @@ class TestPgmqBroker(BrokerContract):
         run(broker.settings.postgres_dsn, "SELECT pgmq.drop_queue(%s)", queue)
 
     @pytest.mark.parametrize("name", malformed_rows)
-    def test_any_row_is_handed_over_and_removed(self, broker: Broker, database: str, queue: str, name: str) -> None:
+    def test_malformed_row_is_dispatched_and_removed(
+        self, broker: Broker, database: str, queue: str, name: str
+    ) -> None:
         inbox = Inbox()
         with receiving(broker, queue, inbox), broker.publisher() as publisher:
             broker.declare([queue])
@@ -99,48 +101,48 @@ class TestPgmqBroker(BrokerContract):
             await_that(lambda: publisher.depth(queue) == 0, within_s=PATIENCE_S)
         assert all([*inbox.bodies(), *(inbound.body for inbound, _ in inbox.refused)])
 
-    def test_what_is_in_hand_for_long_is_not_given_out_again(self, broker: Broker, database: str, queue: str) -> None:
-        """Who waits for the database holds an order for hours; given out twenty times it would be a dead letter."""
-        brief, kept = connect(replace(broker.settings, visibility_timeout_s=3)), Inbox(settling=False)
-        looks = sql.SQL("SELECT read_ct, vt > enqueued_at + interval '7 s' FROM pgmq.{}").format(
+    def test_message_in_progress_is_not_redelivered(self, broker: Broker, database: str, queue: str) -> None:
+        """A consumer may hold an order for hours during a database outage; 20 redeliveries would dead-letter it."""
+        short_timeout, unacked = connect(replace(broker.settings, visibility_timeout_s=3)), Inbox(settling=False)
+        visibility_query = sql.SQL("SELECT read_ct, vt > enqueued_at + interval '7 s' FROM pgmq.{}").format(
             sql.Identifier(f"q_{queue}")
         )
-        with brief.publisher() as publisher, receiving(brief, queue, kept):
+        with short_timeout.publisher() as publisher, receiving(short_timeout, queue, unacked):
             publisher.publish([Outbound(queue=queue, body=b"1")])
-            await_that(lambda: run(database, looks)[0][1], "it is hidden for longer than one hold", within_s=PATIENCE_S)
-            assert run(database, looks) == [(1, True)]
-        assert kept.bodies() == [b"1"]
+            await_that(
+                lambda: run(database, visibility_query)[0][1], "the visibility timeout is extended", within_s=PATIENCE_S
+            )
+            assert run(database, visibility_query) == [(1, True)]
+        assert unacked.bodies() == [b"1"]
 
-    def test_what_a_consumer_leaves_is_given_out_again_at_once_by_an_old_pgmq_too(
+    def test_closing_a_consumer_requeues_its_messages_on_old_pgmq(
         self, broker: Broker, database: str, queue: str
     ) -> None:
-        """Before 1.8 there is no function that takes many ids."""
-        kept, inbox = Inbox(settling=False), Inbox()
-        patient = connect(replace(broker.settings, visibility_timeout_s=3_600))
-        with patient.publisher() as publisher:
+        """PGMQ before 1.8 has no `set_vt` for an array of IDs."""
+        unacked, inbox = Inbox(settling=False), Inbox()
+        long_timeout = connect(replace(broker.settings, visibility_timeout_s=3_600))
+        with long_timeout.publisher() as publisher:
             publisher.publish([Outbound(queue=queue, body=b"%d" % number) for number in range(5)])
         for kind in ("integer", "timestamptz"):
             run(database, sql.SQL("DROP FUNCTION pgmq.set_vt(text, bigint[], {})").format(sql.SQL(kind)))
-        with receiving(patient, queue, kept):
-            assert kept.has(5)
-        with receiving(patient, queue, inbox):
+        with receiving(long_timeout, queue, unacked):
+            assert unacked.has(5)
+        with receiving(long_timeout, queue, inbox):
             assert inbox.has(5)
 
-    def test_a_consumer_whose_server_process_is_killed_comes_back(
-        self, broker: Broker, database: str, queue: str
-    ) -> None:
-        kept, inbox = Inbox(settling=False), Inbox()
+    def test_consumer_reconnects_after_its_backend_is_killed(self, broker: Broker, database: str, queue: str) -> None:
+        unacked, inbox = Inbox(settling=False), Inbox()
         with broker.publisher() as publisher:
-            with receiving(broker, queue, kept):
+            with receiving(broker, queue, unacked):
                 publisher.publish([Outbound(queue=queue, body=b"1")])
-                assert kept.has(1)
+                assert unacked.has(1)
                 run(database, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid IN (" + SESSIONS + ")")
-                assert kept.has(2), "it comes again after the visibility timeout"
+                assert unacked.has(2), "the message is redelivered after the visibility timeout"
             with receiving(broker, queue, inbox):
                 publisher.publish([Outbound(queue=queue, body=b"2")])
                 assert inbox.has(2)
 
-    def test_a_consumer_with_work_in_hand_stops_while_its_server_is_frozen(
+    def test_consumer_with_unacknowledged_messages_stops_while_the_server_is_frozen(
         self, broker: Broker, database: str, queue: str
     ) -> None:
         inbox = Inbox(settling=False)
@@ -152,16 +154,14 @@ class TestPgmqBroker(BrokerContract):
         with frozen(database):
             assert consumer.stop(PATIENCE_S)
 
-    def test_publishing_to_a_frozen_server_ends_in_time_and_works_afterwards(
-        self, broker: Broker, database: str, queue: str
-    ) -> None:
+    def test_publish_to_a_frozen_server_times_out_and_recovers(self, broker: Broker, database: str, queue: str) -> None:
         with broker.publisher() as publisher:
             publisher.publish([Outbound(queue=queue, body=b"1")])
             with frozen(database), pytest.raises(BrokerUnavailable):
                 publisher.publish([Outbound(queue=queue, body=b"2")])
             publisher.publish([Outbound(queue=queue, body=b"3")])
 
-    def test_a_restart_of_the_server_is_survived_by_consumer_and_publisher(
+    def test_consumer_and_publisher_survive_a_server_restart(
         self, make_postgres: Callable[[], EmbeddedPostgres], queue: str
     ) -> None:
         server, inbox = make_postgres(), Inbox()
@@ -189,9 +189,7 @@ class TestPgmqBroker(BrokerContract):
             await_that(lambda: not consumer.connected, within_s=PATIENCE_S)
             assert consumer.stop(PATIENCE_S)
 
-    def test_a_producer_that_knows_only_pgmq_wakes_us_by_its_trigger(
-        self, broker: Broker, database: str, queue: str
-    ) -> None:
+    def test_pgmq_insert_trigger_wakes_the_consumer(self, broker: Broker, database: str, queue: str) -> None:
         inbox = Inbox()
         broker.declare([queue])
         run(database, "SELECT pgmq.enable_notify_insert(%s, 0)", queue)
@@ -200,14 +198,16 @@ class TestPgmqBroker(BrokerContract):
             run(database, "SELECT pgmq.send(%s, %s::jsonb)", queue, row)
             assert inbox.has(1)
 
-    def test_a_message_that_nobody_told_of_is_found(self, broker: Broker, database: str, queue: str) -> None:
+    def test_message_without_a_notification_is_found_by_polling(
+        self, broker: Broker, database: str, queue: str
+    ) -> None:
         inbox = Inbox()
         with receiving(broker, queue, inbox):
             row = '{"body": "{}", "content-type": "application/json", "properties": {}}'
             run(database, "SELECT pgmq.send(%s, %s::jsonb)", queue, row)
             assert inbox.has(1)
 
-    def test_what_a_consumer_gives_back_when_it_leaves_wakes_another(self, database: str, queue: str) -> None:
+    def test_messages_requeued_on_close_wake_another_consumer(self, database: str, queue: str) -> None:
         broker = connect(BrokerSettings(url="pgmq://", dsn=database, visibility_timeout_s=60, poll_interval_s=3_600.0))
         first, second = Inbox(settling=False), Inbox()
         with broker.publisher() as publisher:
@@ -218,42 +218,40 @@ class TestPgmqBroker(BrokerContract):
                 stack.enter_context(receiving(broker, queue, second))
             assert second.has(1)
 
-    def test_a_notification_that_comes_with_the_answer_about_another_queue_is_heard(
-        self, broker: Broker, queue: str
-    ) -> None:
-        one, other = f"{queue}_1", f"{queue}_2"
-        got: list[str] = []
-        wire = connect(replace(broker.settings, poll_interval_s=3_600.0))._wire(consuming=True)
-        wire.open()
-        wire.consume([one, other], prefetch=5, on_message=lambda name, _message: got.append(name))
-        assert not wire.drain()
+    def test_notification_received_while_reading_another_queue_is_handled(self, broker: Broker, queue: str) -> None:
+        first, other = f"{queue}_1", f"{queue}_2"
+        received: list[str] = []
+        broker_connection = connect(replace(broker.settings, poll_interval_s=3_600.0))._new_connection(consuming=True)
+        broker_connection.open()
+        broker_connection.consume([first, other], prefetch=5, on_message=lambda name, _message: received.append(name))
+        assert not broker_connection.drain()
         with broker.publisher() as publisher:
-            publisher.publish([Outbound(queue=one, body=b"{}")])
-        assert select.select([wire.transport.link], [], [], PATIENCE_S)[0]
-        wire.transport.ripe.add(other)
-        assert wire.drain()
-        assert got == [one]
-        wire.close()
+            publisher.publish([Outbound(queue=first, body=b"{}")])
+        assert select.select([broker_connection.transport.link], [], [], PATIENCE_S)[0]
+        broker_connection.transport.ready_queues.add(other)
+        assert broker_connection.drain()
+        assert received == [first]
+        broker_connection.close()
 
-    def test_only_an_old_temporary_queue_without_a_reader_is_tidied_away(
+    def test_cleanup_drops_only_old_temporary_queues_without_a_consumer(
         self, broker: Broker, database: str, queue: str
     ) -> None:
-        read, left, young, other = (
+        active, abandoned, recent, other = (
             *(f"{TEMPORARY_REPLIES}{name}" for name in ("read", "left", "young")),
-            "ow_reply_of_a_stranger",
+            "ow_reply_third_party",
         )
         inbox = Inbox()
-        with broker.publisher() as publisher, receiving(broker, read, inbox):
-            publisher.declare([left, young, other])
-            publisher.publish([Outbound(queue=name, body=b"{}") for name in (read, left, young, other)])
+        with broker.publisher() as publisher, receiving(broker, active, inbox):
+            publisher.declare([abandoned, recent, other])
+            publisher.publish([Outbound(queue=name, body=b"{}") for name in (active, abandoned, recent, other)])
             assert inbox.has(1)
             run(
                 database,
                 "UPDATE pgmq.meta SET created_at = created_at - interval '11 minutes' WHERE queue_name <> %s",
-                young,
+                recent,
             )
             assert publisher.tidy() == 1
-            assert [publisher.depth(name) for name in (read, left, young, other)] == [0, None, 1, 1]
+            assert [publisher.depth(name) for name in (active, abandoned, recent, other)] == [0, None, 1, 1]
         with broker.publisher() as publisher:
             await_that(lambda: publisher.tidy() == 1, "the reader is gone", within_s=PATIENCE_S)
 
@@ -275,20 +273,20 @@ class TestPgmqBroker(BrokerContract):
             run(database, sql.SQL("DROP ROLE {}").format(sql.Identifier(role)))
 
     def test_the_url_itself_may_name_the_database(self, database: str, queue: str) -> None:
-        given = conninfo_to_dict(database)
-        rest = "&".join(f"{name}={given[name]}" for name in ("host", "port", "user", "password"))
-        with connect(BrokerSettings(url=f"pgmq:///{given['dbname']}?{rest}")).publisher() as publisher:
+        params = conninfo_to_dict(database)
+        rest = "&".join(f"{name}={params[name]}" for name in ("host", "port", "user", "password"))
+        with connect(BrokerSettings(url=f"pgmq:///{params['dbname']}?{rest}")).publisher() as publisher:
             publisher.publish([Outbound(queue=queue, body=b"1")])
             assert publisher.depth(queue) == 1
 
     @pytest.mark.slow
-    def test_many_reconnections_leave_neither_memory_nor_files_behind(self, broker: Broker, queue: str) -> None:
+    def test_reconnections_leak_neither_memory_nor_file_descriptors(self, broker: Broker, queue: str) -> None:
         sizes: list[tuple[int, int]] = []
         for _ in range(3):
             for _ in range(60):
-                wire = broker._wire(consuming=True)
+                broker_connection = broker._new_connection(consuming=True)
                 session = Session(
-                    wire, waker := Waker(), Handlers(on_message=_drop, on_unreadable=_drop, check=anything)
+                    broker_connection, waker := Waker(), Handlers(on_message=_drop, on_unreadable=_drop, check=anything)
                 )
                 session.open([queue], prefetch=5)
                 session.collect()
@@ -296,9 +294,9 @@ class TestPgmqBroker(BrokerContract):
             gc.collect()
             sizes.append((len(gc.get_objects()), len(list(Path("/proc/self/fd").iterdir()))))
         assert sizes[2][0] - sizes[1][0] < 1_000, sizes
-        assert sizes[2][1] - sizes[1][1] < 30, sizes  # one for every second reconnection; other threads open files, too
+        assert sizes[2][1] - sizes[1][1] < 30, sizes  # allow for files opened by other threads
 
-    def test_one_connection_a_publisher_and_one_a_consumer(self, broker: Broker, database: str, queue: str) -> None:
+    def test_publisher_and_consumer_use_one_connection_each(self, broker: Broker, database: str, queue: str) -> None:
         inbox = Inbox()
         with broker.publisher() as publisher, receiving(broker, queue, inbox):
             publisher.publish([Outbound(queue=queue, body=b"1")])
@@ -308,7 +306,7 @@ class TestPgmqBroker(BrokerContract):
 
 
 def _drop(*_: object) -> None:
-    """Nothing is sent in that test."""
+    """Ignore a message."""
 
 
 def _broker_on(server: EmbeddedPostgres) -> Broker:
@@ -319,21 +317,23 @@ def _broker_on(server: EmbeddedPostgres) -> Broker:
 
 
 @pytest.mark.parametrize("settings", [BrokerSettings(url="pgmq://"), BrokerSettings(url="pgmq://", dsn="host='")])
-def test_a_missing_or_broken_dsn_is_told_at_once(settings: BrokerSettings) -> None:
+def test_missing_or_invalid_dsn_is_rejected_before_connecting(settings: BrokerSettings) -> None:
     with pytest.raises(Misconfigured, match="DSN"):
         connect(settings)
 
 
 @pytest.mark.parametrize("url", ["redis://x", "sqla+postgresql://x", "filesystem://", "localhost", ""])
-def test_a_transport_that_loses_messages_is_refused(url: str) -> None:
+def test_unsupported_transport_is_rejected(url: str) -> None:
     with pytest.raises(Misconfigured, match="scheme"):
         connect(BrokerSettings(url=url))
 
 
 @pytest.mark.parametrize("durable", [True, False])
-def test_only_who_says_so_goes_on_before_a_message_is_on_the_disk(database: str, durable: bool) -> None:
-    wire = connect(BrokerSettings(url="pgmq://", dsn=database, durable=durable))._wire(consuming=False)
-    wire.open()
-    with wire.transport.link.connection() as connection:
+def test_durable_setting_controls_synchronous_commit(database: str, durable: bool) -> None:
+    broker_connection = connect(BrokerSettings(url="pgmq://", dsn=database, durable=durable))._new_connection(
+        consuming=False
+    )
+    broker_connection.open()
+    with broker_connection.transport.link.connection() as connection:
         assert connection.execute("SHOW synchronous_commit").fetchone() == ("on" if durable else "off",)
-    wire.close()
+    broker_connection.close()

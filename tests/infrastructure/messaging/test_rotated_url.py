@@ -1,4 +1,4 @@
-"""A broker's URL from a file: what the file says counts from the next connection on, so a password is changed without a restart."""
+"""Tests that a file-backed broker URL is re-read for each connection, so passwords rotate without a restart."""
 
 import random
 import re
@@ -22,7 +22,7 @@ def pgmq_url(dsn: str, **changes: str) -> str:
 
 
 def check_rotation(path: Path, before: str, after: str) -> None:
-    """Refused with what the file says first; the same publisher and the same consumer get in with what it says later."""
+    """Check that the same publisher and consumer fail with the URL `before` and then connect with `after`."""
     path.write_text(before)
     broker = connect(BrokerSettings(url=FileText.read(path)))
     queue, inbox = f"ow_test_{random.randrange(10**9)}", Inbox()
@@ -38,23 +38,21 @@ def check_rotation(path: Path, before: str, after: str) -> None:
         publisher.drop(queue)
 
 
-def test_a_changed_password_of_rabbitmq_is_used_from_the_next_connection_on(rabbitmq: str, tmp_path: Path) -> None:
+def test_rotated_rabbitmq_password_is_used_for_the_next_connection(rabbitmq: str, tmp_path: Path) -> None:
     check_rotation(tmp_path / "broker", re.sub(r":[^:@/]+@", ":retired@", rabbitmq), rabbitmq)
 
 
-def test_so_is_a_changed_url_of_the_queues_in_a_database(module_database: str, tmp_path: Path) -> None:
+def test_rotated_pgmq_url_is_used_for_the_next_connection(module_database: str, tmp_path: Path) -> None:
     check_rotation(tmp_path / "broker", pgmq_url(module_database, dbname="nowhere"), pgmq_url(module_database))
 
 
 @pytest.mark.parametrize(
-    ("before", "unfit"),
+    ("before", "invalid"),
     [("amqps://u:old@mq:5671/v", "amqp://u:new@mq:5672/v"), ("pgmq://u:old@db/q", "pgmq://u:n%zzew@db/q")],
 )
-def test_a_file_that_names_another_kind_of_broker_or_nothing_readable_is_no_news(
-    tmp_path: Path, before: str, unfit: str
-) -> None:
+def test_rotated_url_is_ignored_if_invalid_or_of_another_scheme(tmp_path: Path, before: str, invalid: str) -> None:
     path = tmp_path / "broker"
     path.write_text(before)
     settings = BrokerSettings(url=FileText.read(path))
-    path.write_text(unfit)
+    path.write_text(invalid)
     assert settings.current_url == before

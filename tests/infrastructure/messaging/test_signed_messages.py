@@ -1,4 +1,4 @@
-"""The signing contract on every broker."""
+"""Message signing contract tests for each broker type."""
 
 import random
 

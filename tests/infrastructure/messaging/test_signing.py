@@ -1,4 +1,4 @@
-"""The file of keys, and signatures of messages that never travelled."""
+"""Unit tests for signing key files and message signatures."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -21,7 +21,7 @@ def keyring(tmp_path_factory: pytest.TempPathFactory) -> Keyring:
     return Keyring(path)
 
 
-def arrived(message: Outbound) -> Inbound:
+def as_inbound(message: Outbound) -> Inbound:
     return Inbound(
         queue=message.queue,
         body=message.body,
@@ -38,64 +38,64 @@ def arrived(message: Outbound) -> Inbound:
     [
         ("", "has no key"),
         ("# only a comment\n\n", "has no key"),
-        ("k1\n", "write `name secret`"),
-        (f"k 1 {SECRET}\n", "write `name secret`"),
-        (f"k/1 {SECRET}\n", "write `name secret`"),
+        ("k1\n", "expected `name secret`"),
+        (f"k 1 {SECRET}\n", "expected `name secret`"),
+        (f"k/1 {SECRET}\n", "expected `name secret`"),
         ("k1 short-secret\n", "at least 32 characters"),
-        (f"k1 {SECRET}\nk1 {SECRET}x\n", "line 2: the name k1 is there twice"),
+        (f"k1 {SECRET}\nk1 {SECRET}x\n", "line 2: duplicate key name k1"),
     ],
 )
-def test_a_file_that_makes_no_sense_is_refused_and_not_repeated(tmp_path: Path, text: str, why: str) -> None:
+def test_invalid_key_file_is_rejected_without_leaking_secrets(tmp_path: Path, text: str, why: str) -> None:
     path = tmp_path / "keys"
     path.write_text(text)
-    with pytest.raises(Misconfigured, match=why) as refused:
+    with pytest.raises(Misconfigured, match=why) as caught:
         read_keys(path)
-    assert "short-secret" not in str(refused.value)
-    assert SECRET not in str(refused.value)
+    assert "short-secret" not in str(caught.value)
+    assert SECRET not in str(caught.value)
 
 
-def test_a_file_that_is_not_there_is_refused(tmp_path: Path) -> None:
+def test_missing_key_file_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(Misconfigured, match="FileNotFoundError"):
         Keyring(tmp_path / "none")
 
 
-def test_the_first_key_of_the_file_is_the_first(tmp_path: Path) -> None:
+def test_keys_are_read_in_file_order(tmp_path: Path) -> None:
     path = tmp_path / "keys"
     path.write_text(f"# new\n  b.2 {SECRET}b  \n\na-1 {SECRET}a\n")
     assert list(read_keys(path)) == ["b.2", "a-1"]
 
 
-def test_a_signature_is_the_same_for_ever(keyring: Keyring) -> None:
-    """Producers in other languages write it too: see docs/operations/rabbitmq.md."""
+def test_signature_format_is_stable(keyring: Keyring) -> None:
+    """Producers in other languages implement this format; see docs/operations/rabbitmq.md."""
     signed = keyring.signed(Outbound(queue="ow_orders", body=b"{}", correlation_id="c", reply_to="ow_reply_tmp_1"))
     assert signed.headers["ow-signature"] == "44ef7ee2296cdb5b635bc166638ac5fc6cdff227a5757d57043aa3a827044cf8"
 
 
-labels = st.none() | st.text(max_size=4)
+properties = st.none() | st.text(max_size=4)
 messages = st.builds(
     Outbound,
     queue=st.sampled_from(["ow_a", "ow_b"]),
     body=st.binary(max_size=4),
-    message_id=labels,
-    correlation_id=labels,
-    reply_to=labels,
+    message_id=properties,
+    correlation_id=properties,
+    reply_to=properties,
     headers=st.dictionaries(st.sampled_from(["ow-a", "ow-b"]), st.text(max_size=3) | st.integers(0, 3), max_size=2),
 )
 
 
 @given(sent=messages)
-def test_what_was_signed_is_trusted(keyring: Keyring, sent: Outbound) -> None:
-    assert keyring.trouble(arrived(keyring.signed(sent))) is None
+def test_signed_message_verifies(keyring: Keyring, sent: Outbound) -> None:
+    assert keyring.trouble(as_inbound(keyring.signed(sent))) is None
 
 
 @given(sent=messages, other=messages)
-def test_a_signature_fits_no_other_message(keyring: Keyring, sent: Outbound, other: Outbound) -> None:
+def test_signature_is_invalid_for_any_other_message(keyring: Keyring, sent: Outbound, other: Outbound) -> None:
     signed = keyring.signed(sent)
-    moved = {name: signed.headers[name] for name in ("ow-key", "ow-signature")}
-    trusted = keyring.trouble(arrived(replace(other, headers={**other.headers, **moved}))) is None
+    copied = {name: signed.headers[name] for name in ("ow-key", "ow-signature")}
+    trusted = keyring.trouble(as_inbound(replace(other, headers={**other.headers, **copied}))) is None
     assert trusted == (sent == other)
 
 
-def test_headers_of_the_broker_may_come_on_the_way(keyring: Keyring) -> None:
+def test_headers_added_by_the_broker_do_not_invalidate_the_signature(keyring: Keyring) -> None:
     signed = keyring.signed(Outbound(queue="ow_a", body=b"{}"))
-    assert keyring.trouble(arrived(replace(signed, headers={**signed.headers, "x-delivery-count": 3}))) is None
+    assert keyring.trouble(as_inbound(replace(signed, headers={**signed.headers, "x-delivery-count": 3}))) is None

@@ -1,4 +1,4 @@
-"""Frames: what is written can be read, and nothing else can."""
+"""Tests for encoding and strictly decoding wake-up messages."""
 
 import pytest
 from hypothesis import given
@@ -15,19 +15,19 @@ order_ids = st.from_regex(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}", fullmatch=True) | 
 
 
 @given(st.lists(order_ids, min_size=1, max_size=50))
-def test_a_frame_is_read_as_it_was_written(orders: list[str]) -> None:
-    frame = WakeUpBatch(step="hand_over", orders=tuple(orders))
-    assert decode_wakeups(encode_wakeups(frame)) == frame
+def test_batch_round_trips(orders: list[str]) -> None:
+    batch = WakeUpBatch(step="hand_over", orders=tuple(orders))
+    assert decode_wakeups(encode_wakeups(batch)) == batch
 
 
-def test_the_written_form_is_stable() -> None:
+def test_wakeup_message_format_is_stable() -> None:
     assert (
         encode_wakeups(WakeUpBatch(step="risk", orders=("A-1", "B"))) == b'{"v":1,"step":"risk","orders":["A-1","B"]}'
     )
 
 
 @given(st.binary(max_size=200))
-def test_any_bytes_are_a_frame_or_undecodable(body: bytes) -> None:
+def test_arbitrary_bytes_raise_undecodable_message(body: bytes) -> None:
     with pytest.raises(UndecodableMessage):
         decode_wakeups(body)
 
@@ -52,26 +52,26 @@ def test_any_bytes_are_a_frame_or_undecodable(body: bytes) -> None:
         b'{"v":1,"step":"risk","orders":[' + b'"A",' * 1_000 + b'"A"]}',
     ],
 )
-def test_what_is_almost_a_frame_is_refused_without_repeating_it(body: bytes) -> None:
-    with pytest.raises(UndecodableMessage) as refusal:
+def test_invalid_message_is_rejected_without_quoting_its_body(body: bytes) -> None:
+    with pytest.raises(UndecodableMessage) as caught:
         decode_wakeups(body)
-    assert len(refusal.value.reason) < 200
+    assert len(caught.value.reason) < 200
 
 
 @pytest.mark.parametrize(
-    "frame",
+    "batch",
     [
         WakeUpBatch(step="risk", orders=()),
         WakeUpBatch(step="Risk", orders=("A",)),
         WakeUpBatch(step="risk", orders=("..",)),
     ],
 )
-def test_nothing_is_written_that_could_not_be_read(frame: WakeUpBatch) -> None:
+def test_invalid_batch_cannot_be_encoded(batch: WakeUpBatch) -> None:
     with pytest.raises(ValidationError):
-        encode_wakeups(frame)
+        encode_wakeups(batch)
 
 
-def test_the_orders_of_a_step_are_cut_into_frames_in_order() -> None:
-    cut = list(frames("risk", (str(number) for number in range(5)), size=2))
-    assert [frame.orders for frame in cut] == [("0", "1"), ("2", "3"), ("4",)]
+def test_orders_are_split_into_batches_in_order() -> None:
+    batches = list(frames("risk", (str(number) for number in range(5)), size=2))
+    assert [batch.orders for batch in batches] == [("0", "1"), ("2", "3"), ("4",)]
     assert list(frames("risk", [])) == []

@@ -1,4 +1,4 @@
-"""What the embedded server refuses, in one sentence each, and whom it lets in."""
+"""Tests for the embedded PostgreSQL server's startup errors and access control."""
 
 import os
 import shutil
@@ -16,7 +16,7 @@ from orderwright.infrastructure.embedded import EmbeddedPostgres, account, binar
 
 pytestmark = pytest.mark.slow
 
-needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can become somebody else")
+needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can switch users")
 NOBODY = 65534
 
 
@@ -28,29 +28,29 @@ def server(tmp_path: Path) -> Iterator[EmbeddedPostgres]:
 
 
 @pytest.fixture
-def public_folder() -> Iterator[Path]:
-    """A folder that every account can reach, unlike those of pytest."""
-    folder = Path(tempfile.mkdtemp(prefix="ow-"))
-    folder.chmod(0o755)
-    yield folder
-    shutil.rmtree(folder)
+def public_directory() -> Iterator[Path]:
+    """Provide a directory that every account can access, unlike `tmp_path`."""
+    directory = Path(tempfile.mkdtemp(prefix="ow-"))
+    directory.chmod(0o755)
+    yield directory
+    shutil.rmtree(directory)
 
 
-def test_without_any_postgres_the_ways_out_are_named(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_missing_postgres_error_lists_installation_options(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(binaries, "candidates", lambda: iter(()))
     monkeypatch.setattr(conda_forge, "is_possible", lambda: False)
     with pytest.raises(Misconfigured, match=r"DATABASE_URL.*apt install postgresql.*orderwright\[embedded\]"):
         EmbeddedPostgres(tmp_path / "server").start()
 
 
-def test_a_program_that_only_looks_like_postgres_is_passed_over(tmp_path: Path) -> None:
+def test_broken_postgres_binary_is_skipped(tmp_path: Path) -> None:
     for name in ("postgres", "initdb"):
         (tmp_path / name).write_text("#!/bin/sh\nexit 1\n")
         (tmp_path / name).chmod(0o755)
     assert binaries.inspect(tmp_path) is None
 
 
-def test_a_busy_port_is_named(tmp_path: Path) -> None:
+def test_busy_port_is_reported(tmp_path: Path) -> None:
     with socket.socket() as other:
         other.bind(("127.0.0.1", 0))
         other.listen()
@@ -59,7 +59,7 @@ def test_a_busy_port_is_named(tmp_path: Path) -> None:
             EmbeddedPostgres(tmp_path / "server", listen_tcp=True, port=port).start()
 
 
-def test_data_of_another_major_version_is_refused(server: EmbeddedPostgres, tmp_path: Path) -> None:
+def test_data_of_another_major_version_is_rejected(server: EmbeddedPostgres, tmp_path: Path) -> None:
     server.start()
     server.stop()
     (tmp_path / "server" / "data" / "PG_VERSION").write_text("13\n")
@@ -67,19 +67,19 @@ def test_data_of_another_major_version_is_refused(server: EmbeddedPostgres, tmp_
         server.start()
 
 
-def test_a_folder_with_something_else_in_it_is_refused(server: EmbeddedPostgres, tmp_path: Path) -> None:
+def test_data_directory_with_unrelated_files_is_rejected(server: EmbeddedPostgres, tmp_path: Path) -> None:
     (tmp_path / "server" / "data").mkdir(parents=True)
-    (tmp_path / "server" / "data" / "letters.txt").write_text("mine")
-    with pytest.raises(Misconfigured, match="holds something else than a database"):
+    (tmp_path / "server" / "data" / "notes.txt").write_text("unrelated")
+    with pytest.raises(Misconfigured, match="is not a PostgreSQL data directory"):
         server.start()
 
 
-def test_a_setting_that_postgres_does_not_know_is_told(tmp_path: Path) -> None:
+def test_unknown_postgres_setting_is_reported(tmp_path: Path) -> None:
     with pytest.raises(Misconfigured, match=r"did not start: .*nonsense.*postgres\.log"):
         EmbeddedPostgres(tmp_path / "server", settings={"nonsense": "1"}).start()
 
 
-def test_a_running_server_without_tcp_does_not_get_it_by_attaching(tmp_path: Path) -> None:
+def test_attaching_cannot_enable_tcp(tmp_path: Path) -> None:
     with EmbeddedPostgres(tmp_path / "server") as address:
         with pytest.raises(Misconfigured, match="runs without TCP"):
             EmbeddedPostgres(tmp_path / "server", listen_tcp=True).start()
@@ -87,7 +87,7 @@ def test_a_running_server_without_tcp_does_not_get_it_by_attaching(tmp_path: Pat
             _ = address.tcp_dsn
 
 
-def test_a_too_long_path_gets_a_short_private_socket_folder(tmp_path: Path) -> None:
+def test_long_path_uses_a_short_private_socket_directory(tmp_path: Path) -> None:
     server = EmbeddedPostgres(tmp_path / ("deep" * 30) / "server")
     with server as address:
         assert len(str(address.socket_folder)) < 80
@@ -97,11 +97,12 @@ def test_a_too_long_path_gets_a_short_private_socket_folder(tmp_path: Path) -> N
     assert not address.socket_folder.exists()
 
 
-def test_nobody_but_the_owner_may_look_into_it(server: EmbeddedPostgres, tmp_path: Path) -> None:
+def test_server_files_are_accessible_only_to_their_owner(server: EmbeddedPostgres, tmp_path: Path) -> None:
     address = server.start()
-    folder = tmp_path / "server"
+    directory = tmp_path / "server"
     assert {
-        path.name: path.stat().st_mode & 0o777 for path in (folder / "data", folder / "run", folder / "password")
+        path.name: path.stat().st_mode & 0o777
+        for path in (directory / "data", directory / "run", directory / "password")
     } == {
         "data": 0o700,
         "run": 0o700,
@@ -110,7 +111,7 @@ def test_nobody_but_the_owner_may_look_into_it(server: EmbeddedPostgres, tmp_pat
     assert address.password not in repr(address)
 
 
-def test_a_wrong_password_is_refused_on_the_socket_and_over_tcp(server: EmbeddedPostgres) -> None:
+def test_wrong_password_is_rejected_on_the_socket_and_over_tcp(server: EmbeddedPostgres) -> None:
     address = server.start()
     for dsn in (address.dsn, address.tcp_dsn):
         with pytest.raises(psycopg.OperationalError, match="password authentication failed"):
@@ -118,9 +119,9 @@ def test_a_wrong_password_is_refused_on_the_socket_and_over_tcp(server: Embedded
 
 
 @needs_root
-def test_another_account_cannot_reach_the_socket(public_folder: Path) -> None:
-    with EmbeddedPostgres(public_folder) as address:
-        seen = subprocess.run(
+def test_another_account_cannot_reach_the_socket(public_directory: Path) -> None:
+    with EmbeddedPostgres(public_directory) as address:
+        result = subprocess.run(
             ["ls", str(address.socket_folder)],
             user=NOBODY,
             group=NOBODY,
@@ -129,28 +130,32 @@ def test_another_account_cannot_reach_the_socket(public_folder: Path) -> None:
             text=True,
             check=False,
         )
-        assert "Permission denied" in seen.stderr
+        assert "Permission denied" in result.stderr
 
 
 @needs_root
-def test_root_without_user_namespaces_runs_it_as_nobody(monkeypatch: pytest.MonkeyPatch, public_folder: Path) -> None:
+def test_root_without_user_namespaces_runs_it_as_nobody(
+    monkeypatch: pytest.MonkeyPatch, public_directory: Path
+) -> None:
     program = str(find_binaries().postgres)
     if subprocess.run(["test", "-x", program], user=NOBODY, extra_groups=[], check=False).returncode:
-        pytest.skip("the programs lie where `nobody` cannot reach them")
+        pytest.skip("the user `nobody` cannot access the binaries")
     monkeypatch.setattr(account, "user_namespaces_work", lambda: False)
-    server = EmbeddedPostgres(public_folder)
+    server = EmbeddedPostgres(public_directory)
     for _ in ("first start", "second start"):
         with server as address, psycopg.connect(address.dsn) as connection:
             assert connection.execute("SELECT 1").fetchone() == (1,)
-            assert (public_folder / "data").stat().st_uid == NOBODY
-            assert public_folder.stat().st_uid == 0
+            assert (public_directory / "data").stat().st_uid == NOBODY
+            assert public_directory.stat().st_uid == 0
 
 
 @needs_root
-def test_root_without_user_namespaces_is_told_about_a_folder_out_of_reach(
-    monkeypatch: pytest.MonkeyPatch, public_folder: Path
+def test_root_without_user_namespaces_gets_an_error_for_an_inaccessible_directory(
+    monkeypatch: pytest.MonkeyPatch, public_directory: Path
 ) -> None:
     monkeypatch.setattr(account, "user_namespaces_work", lambda: False)
-    public_folder.chmod(0o700)
-    with pytest.raises(Misconfigured, match=f"`nobody` cannot enter {public_folder}: choose a data folder elsewhere"):
-        EmbeddedPostgres(public_folder / "inner" / "server").start()
+    public_directory.chmod(0o700)
+    with pytest.raises(
+        Misconfigured, match=f"`nobody` cannot access {public_directory}: choose another data directory"
+    ):
+        EmbeddedPostgres(public_directory / "inner" / "server").start()

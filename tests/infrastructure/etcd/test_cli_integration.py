@@ -1,4 +1,4 @@
-"""The program with a `coordination_url`: its commands and singletons go by etcd."""
+"""Tests that CLI commands and the projector use etcd when `coordination_url` is set."""
 
 import json
 import sys
@@ -36,7 +36,7 @@ def settings(etcd: EtcdCluster, database: str, tmp_path: Path) -> Settings:
 
 @pytest.fixture
 def run(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Iterator[Run]:
-    """A command's answer, as a program reads it; a command that fails says why. Logs of other threads stay out of the answer."""
+    """Provide a CLI runner that returns parsed JSON, or the output on failure. Logs are kept out of the result."""
     monkeypatch.setattr("orderwright.application.support.logs.configure", lambda **_: None)
     structlog.configure(logger_factory=structlog.PrintLoggerFactory(sys.stderr))
     assert settings.database_url is not None
@@ -44,15 +44,15 @@ def run(settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Iterator[Run]:
     for name in ("coordination_url", "etcd_prefix", "data_dir"):
         monkeypatch.setenv(f"ORDERWRIGHT_{name.upper()}", str(getattr(settings, name)))
 
-    def run(*words: str) -> Any:
-        done = CliRunner().invoke(app, [*words, "--json"])
-        return json.loads(done.stdout) if done.exit_code == 0 else done.output
+    def run(*arguments: str) -> Any:
+        result = CliRunner().invoke(app, [*arguments, "--json"])
+        return json.loads(result.stdout) if result.exit_code == 0 else result.output
 
     yield run
     structlog.reset_defaults()
 
 
-def test_a_projector_works_under_leases_of_etcd_and_people_see_them(settings: Settings, run: Run) -> None:
+def test_projector_uses_etcd_leases_and_the_cli_lists_them(settings: Settings, run: Run) -> None:
     with Runtime(settings) as runtime:
         projector = roles.projector(runtime)
         thread = threading.Thread(target=projector.run)
@@ -68,23 +68,25 @@ def test_a_projector_works_under_leases_of_etcd_and_people_see_them(settings: Se
     assert run("leases", "list") == []
 
 
-def test_settings_are_changed_in_etcd_and_restored_from_what_a_host_has_kept(
+def test_settings_are_stored_in_etcd_and_restored_from_the_local_cache(
     etcd: EtcdCluster, settings: Settings, run: Run
 ) -> None:
     assert run("settings", "set", "batch=17", "--reason", "a test")["version"] == 1
     with Runtime(settings) as runtime:
         assert runtime.live.followed().now().version == 1
-    assert "nothing is lost" in run("settings", "restore", "--reason", "by mistake")
+    assert "nothing to restore" in run("settings", "restore", "--reason", "by mistake")
     etcd.wipe()
     assert run("settings", "get", "batch")["version"] is None
 
     def doctor() -> dict[str, Any]:
-        return {one["check"]: one for one in json.loads(CliRunner().invoke(app, ["doctor", "--json"]).stdout)}
+        return {
+            finding["check"]: finding for finding in json.loads(CliRunner().invoke(app, ["doctor", "--json"]).stdout)
+        }
 
     await_that(lambda: doctor()["etcd"]["why"].startswith("3 of 3 members answer"), within_s=60.0)
-    found = doctor()
-    assert (found["etcd epochs"]["state"], found["lost settings"]["state"]) == ("ok", "fail")
-    assert found["lost settings"]["fix"] == "orderwright settings restore --reason ..."
+    findings = doctor()
+    assert (findings["etcd epochs"]["state"], findings["lost settings"]["state"]) == ("ok", "fail")
+    assert findings["lost settings"]["fix"] == "orderwright settings restore --reason ..."
     restored = run("settings", "restore", "--reason", "wiped")
     assert restored["values"] == {"batch": 17}
     with Runtime(settings) as runtime:

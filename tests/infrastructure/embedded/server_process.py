@@ -1,4 +1,4 @@
-"""A process that starts the embedded server of a folder, says whether it owns it, and holds it until its input ends."""
+"""Test subprocess that starts an embedded server, prints whether it is the owner, and runs until stdin closes."""
 
 import subprocess
 import sys
@@ -12,9 +12,9 @@ ROOT = Path(__file__).parents[3]
 
 
 @contextmanager
-def holding(folder: Path) -> Iterator["subprocess.Popen[str]"]:
-    """Run such a process; it is killed at the end if it still runs."""
-    command = [sys.executable, "-m", "tests.infrastructure.embedded.holder", str(folder)]
+def server_process(directory: Path) -> Iterator["subprocess.Popen[str]"]:
+    """Run this module as a subprocess and kill it on exit."""
+    command = [sys.executable, "-m", "tests.infrastructure.embedded.server_process", str(directory)]
     with subprocess.Popen(command, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         try:
             yield process
@@ -22,8 +22,8 @@ def holding(folder: Path) -> Iterator["subprocess.Popen[str]"]:
             process.kill()
 
 
-def answer_of(process: "subprocess.Popen[str]") -> str:
-    """Wait for its first line: `owns` or `attached`."""
+def read_ownership(process: "subprocess.Popen[str]") -> str:
+    """Read the subprocess's first line: `owns` or `attached`."""
     assert process.stdout is not None
     return process.stdout.readline().strip()
 

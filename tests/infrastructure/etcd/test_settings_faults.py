@@ -1,4 +1,4 @@
-"""The settings in a cluster that meets with faults: changes go on, nothing is lost or seen twice, nobody reads the past (P36, K29)."""
+"""Tests that settings in etcd stay linearizable when members are killed, frozen or partitioned (P36, K29)."""
 
 import sys
 import threading
@@ -31,8 +31,8 @@ FAULTS: dict[str, Callable[[EtcdMember], None]] = {
 }
 
 
-class Crowd:
-    """Writers, readers and a follower, all at once, of whom every call is recorded."""
+class Workload:
+    """Concurrent writers, readers and a watcher whose calls are all recorded."""
 
     def __init__(self, connect: Connect) -> None:
         self.calls: list[dict[str, Any]] = []
@@ -40,22 +40,22 @@ class Crowd:
         self._connect = connect
         self._stop = threading.Event()
         self._pool = ThreadPoolExecutor(5)
-        members = [self._write, self._write, self._read, self._read, self._follow]
-        self._work = [self._pool.submit(one, f"{one.__name__} {number}") for number, one in enumerate(members)]
+        loops = [self._write, self._write, self._read, self._read, self._follow]
+        self._work = [self._pool.submit(loop, f"{loop.__name__} {number}") for number, loop in enumerate(loops)]
 
     def end(self) -> float:
-        """The longest time without a change."""
+        """Stop the workload and return the longest gap between changes, in seconds."""
         self._stop.set()
         for work in self._work:
             work.result(30)
         self._pool.shutdown()
-        moments = sorted(self.done_at)
-        return max(later - earlier for earlier, later in pairwise(moments))
+        timestamps = sorted(self.done_at)
+        return max(later - earlier for earlier, later in pairwise(timestamps))
 
-    def goes_on(self) -> bool:
-        """Ten changes from now on."""
-        wanted = len(self.done_at) + 10
-        return comes_true(lambda: len(self.done_at) >= wanted, within_s=2 * OUTAGE_S)
+    def makes_progress(self) -> bool:
+        """Return whether ten more changes succeed before the timeout."""
+        target = len(self.done_at) + 10
+        return comes_true(lambda: len(self.done_at) >= target, within_s=2 * OUTAGE_S)
 
     def _store(self, client: str) -> Recorded:
         return Recorded(EtcdSettings(self._connect()), self.calls, client)
@@ -84,57 +84,57 @@ class Crowd:
 
 
 @pytest.mark.parametrize("fault", FAULTS)
-def test_changes_go_on_after_the_leader_is(etcd: EtcdCluster, connect: Connect, fault: str) -> None:
-    crowd = Crowd(connect)
+def test_changes_continue_after_a_leader_failure(etcd: EtcdCluster, connect: Connect, fault: str) -> None:
+    workload = Workload(connect)
     try:
-        assert crowd.goes_on()
+        assert workload.makes_progress()
         FAULTS[fault](etcd.leader())
-        assert crowd.goes_on()
+        assert workload.makes_progress()
         etcd.recover()
-        assert crowd.goes_on()
+        assert workload.makes_progress()
     finally:
-        outage_s = crowd.end()
-    say(f"leader {fault}: no change for {outage_s:.1f} s, {len(crowd.done_at)} changes, {len(crowd.calls)} calls")
-    assert wrongs(crowd.calls) == []
+        outage_s = workload.end()
+    report(
+        f"leader {fault}: no change for {outage_s:.1f} s, {len(workload.done_at)} changes, {len(workload.calls)} calls"
+    )
+    assert wrongs(workload.calls) == []
     assert outage_s < OUTAGE_S
 
 
-def test_without_a_majority_nobody_is_told_anything_and_all_is_there_afterwards(
-    etcd: EtcdCluster, connect: Connect
-) -> None:
+def test_calls_fail_without_a_quorum_and_no_data_is_lost(etcd: EtcdCluster, connect: Connect) -> None:
     store = EtcdSettings(connect(deadline_s=1.0))
     revision = put(store, {"batch": 5})
     for member in etcd.members[:2]:
         member.kill()
     change = partial(store.change, revision.version, {}, who="cli:ada", why="why", request=uuid4().hex)
     for call in (store.read, partial(store.wait, 0, 0.1), change):
-        with pytest.raises(StoreUnavailable, match="etcd did not answer within 1 s"):
+        with pytest.raises(StoreUnavailable, match="etcd did not respond within 1 s"):
             call()
-    began = time.monotonic()
+    started_at = time.monotonic()
     etcd.recover()
-    found = store.read()
-    say(f"majority lost: back {time.monotonic() - began:.1f} s after its members were started")
-    assert found.version in (revision.version, revision.version + 1), "a change without an answer may have happened"
+    current = store.read()
+    report(f"majority lost: back {time.monotonic() - started_at:.1f} s after its members were started")
+    assert current.version in (revision.version, revision.version + 1), "a timed-out change may have been applied"
     assert change().version == revision.version + 1
 
 
-def test_a_member_that_was_cut_off_tells_nobody_the_past(etcd: EtcdCluster, connect: Connect) -> None:
+def test_partitioned_member_serves_no_stale_reads(etcd: EtcdCluster, connect: Connect) -> None:
     store = EtcdSettings(connect())
     put(store, {"batch": 5})
-    alone = etcd.leader()
-    alone.cut_off()
-    lonely = EtcdSettings(connect(url=f"etcd://{alone.address}", deadline_s=1.0))
+    isolated = etcd.leader()
+    isolated.cut_off()
+    isolated_store = EtcdSettings(connect(url=f"etcd://{isolated.address}", deadline_s=1.0))
     with pytest.raises(StoreUnavailable):
-        lonely.read()
+        isolated_store.read()
     newer = put(store, {"batch": 6})
     with pytest.raises(StoreUnavailable):
-        lonely.change(newer.version - 1, {}, who="cli:ada", why="why", request=uuid4().hex)
-    alone.heal()
-    assert eventually_reads(lonely, newer.version)
+        isolated_store.change(newer.version - 1, {}, who="cli:ada", why="why", request=uuid4().hex)
+    isolated.heal()
+    assert eventually_reads(isolated_store, newer.version)
 
 
-def say(words: str) -> None:
-    sys.stdout.write(f"{words}\n")
+def report(message: str) -> None:
+    sys.stdout.write(f"{message}\n")
 
 
 def eventually_reads(store: SettingsStore, version: int) -> bool:
@@ -146,10 +146,10 @@ def eventually_reads(store: SettingsStore, version: int) -> bool:
     return comes_true(reads, within_s=OUTAGE_S)
 
 
-def test_a_member_that_ended_by_itself_is_started_again_by_the_harness(etcd: EtcdCluster) -> None:
+def test_harness_restarts_a_crashed_member(etcd: EtcdCluster) -> None:
     victim = etcd.leader()
     assert victim.process is not None
     victim.process.kill()
     victim.process.wait(timeout=5)
     etcd.recover()
-    assert [one.process is not None and one.process.poll() for one in etcd.members] == [None] * 3
+    assert [member.process is not None and member.process.poll() for member in etcd.members] == [None] * 3
