@@ -54,7 +54,7 @@ def find_binaries(for_major: int | None = None) -> Binaries:
     for binaries in installed:
         if binaries.major == for_major:
             return binaries
-    if for_major in {None, conda_forge.MAJOR} and conda_forge.is_possible():
+    if for_major in {None, conda_forge.MAJOR} and conda_forge.is_available():
         try:
             return _download()
         except conda_forge.NotFetched as error:

@@ -28,12 +28,12 @@ class NotFetched(Exception):
     """PostgreSQL could not be downloaded from conda-forge."""
 
 
-def is_possible() -> bool:
+def is_available() -> bool:
     """Return whether the `embedded` extra is installed."""
     return importlib.util.find_spec("rattler") is not None
 
 
-def folders() -> Iterator[Path]:
+def install_directories() -> Iterator[Path]:
     """Yield the possible installation directories in order of preference."""
     for scheme in (sysconfig.get_default_scheme(), sysconfig.get_preferred_scheme("user")):
         yield Path(sysconfig.get_path("data", scheme)) / FOLDER
@@ -41,7 +41,7 @@ def folders() -> Iterator[Path]:
 
 def installed() -> Path | None:
     """Return the `bin` directory of a completed download, or None."""
-    return next((directory / "bin" for directory in folders() if (directory / WHOLE).exists()), None)
+    return next((directory / "bin" for directory in install_directories() if (directory / WHOLE).exists()), None)
 
 
 def fetch() -> Path:
@@ -66,7 +66,7 @@ def fetch() -> Path:
 def _writable_directory() -> Path:
     """Return the first installation directory that can be created."""
     errors = []
-    for directory in folders():
+    for directory in install_directories():
         try:
             directory.parent.mkdir(parents=True, exist_ok=True)
             _lock_path(directory).touch()

@@ -15,14 +15,14 @@ from orderwright.infrastructure.etcd.client import Etcd
 from orderwright.infrastructure.etcd.json_encoding import Json, number
 from orderwright.infrastructure.etcd.transport import Denied
 
-MEMBER_S = 2.0
-MAJORITY_S = 5.0
+MEMBER_TIMEOUT_S = 2.0
+QUORUM_TIMEOUT_S = 5.0
 
 
 def examine(access: Access) -> Cluster:
     """Check each member, then the quorum. Raises `Misconfigured` if the connection settings work for no member."""
     members = [_check_member(replace(access, endpoints=(endpoint,))) for endpoint in access.endpoints]
-    with closing(Etcd(access, deadline_s=MAJORITY_S)) as client:
+    with closing(Etcd(access, deadline_s=QUORUM_TIMEOUT_S)) as client:
         try:
             client.get(client.key("base"))
         except StoreUnavailable as error:
@@ -38,7 +38,7 @@ def reached(client: Etcd) -> int | None:
 
 def _check_member(access: Access) -> Member:
     address = str(access.endpoints[0])
-    with closing(Etcd(access, deadline_s=MEMBER_S)) as client:
+    with closing(Etcd(access, deadline_s=MEMBER_TIMEOUT_S)) as client:
         try:
             return _parse_status(address, client.status())
         except Denied:  # The member is up; etcd 3.5.28-3.5.31 and 3.6.9-3.6.11 report status only to root.

@@ -25,7 +25,7 @@ from orderwright.infrastructure.etcd.json_encoding import Answer, Kept, absent, 
 
 WATCH_TIMEOUT_S = 1.0
 WATCH_RETRY_S = 0.05
-BEYOND = 1000
+RESTORE_VERSION_GAP = 1000
 INITIAL = Change(version=0, values={}, who="", why="", at=datetime.min.replace(tzinfo=UTC))
 
 
@@ -67,7 +67,7 @@ class EtcdSettings:
             raise CommandRefused(
                 f"nothing to restore: etcd has version {newest.version}, the local cache has {cached.version}"
             )
-        version = cached.version + BEYOND
+        version = cached.version + RESTORE_VERSION_GAP
         change = Change(version=version, values=json.loads(text), who=who, why=why, at=max(newest.at, current.at))
         result = self._put(current, change, text, request)
         if result.held:

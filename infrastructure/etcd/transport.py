@@ -1,7 +1,7 @@
 """HTTP transport for etcd, with failover between members, authentication and deadlines.
 
     connection refused or reset, or no leader      try the next member; back off briefly after trying all
-    a member hangs                                 try the next member after `TRY_S`, well within the deadline
+    a member hangs                                 try the next member after `ATTEMPT_TIMEOUT_S`, well within the deadline
     no member responds before the deadline         raise `StoreUnavailable` with each member's error
     no valid certificate, or rejected credentials  raise `Misconfigured`
     etcd rejects the request                       raise `Refused` with the status code
@@ -30,7 +30,7 @@ from orderwright.domain.errors import Misconfigured, StoreUnavailable
 from orderwright.infrastructure.etcd.address import Access, Endpoint
 from orderwright.infrastructure.etcd.json_encoding import Json, Reply
 
-TRY_S = 1.0
+ATTEMPT_TIMEOUT_S = 1.0
 MAX_BACKOFF_S = 0.1
 MAX_RESPONSE_BYTES = 16 * 1024 * 1024
 OK = 200
@@ -88,7 +88,7 @@ class Transport:
             index = self._preferred
             endpoint = self._access.endpoints[index]
             try:
-                reply = self._call_authenticated(endpoint, path, body, min(remaining_s, TRY_S))
+                reply = self._call_authenticated(endpoint, path, body, min(remaining_s, ATTEMPT_TIMEOUT_S))
                 return replace(reply, again=attempt > 1)
             except _MemberUnavailable as error:
                 # The deadline may have cut the last attempt short, so prefer an earlier error to a timeout.
@@ -138,7 +138,9 @@ class Transport:
             return
         body = {"name": user, "password": password}
         endpoint = self._access.endpoints[self._preferred]
-        reply = self._receive(self._send(endpoint, "/v3/auth/authenticate", body, read_s=TRY_S), TRY_S)
+        reply = self._receive(
+            self._send(endpoint, "/v3/auth/authenticate", body, read_s=ATTEMPT_TIMEOUT_S), ATTEMPT_TIMEOUT_S
+        )
         self._token = str(reply.found.get("token", ""))
 
     def _send(self, endpoint: Endpoint, path: str, body: Json, *, read_s: float) -> urllib3.BaseHTTPResponse:
@@ -151,7 +153,7 @@ class Transport:
                 path,
                 body=json.dumps(body).encode(),
                 headers=headers,
-                timeout=urllib3.Timeout(connect=min(read_s, TRY_S), read=read_s),
+                timeout=urllib3.Timeout(connect=min(read_s, ATTEMPT_TIMEOUT_S), read=read_s),
                 retries=False,
                 redirect=False,
                 preload_content=False,

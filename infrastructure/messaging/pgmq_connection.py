@@ -50,7 +50,7 @@ class PgmqConnection(PromptWire):
         self.channel.drop(queue)
 
     def tidy(self) -> int:
-        return int(self.channel.tidy(self.settings.replies_expire_s))
+        return int(self.channel.drop_abandoned_queues(self.settings.replies_expire_s))
 
     def transmit(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
         for message in messages:
@@ -71,7 +71,7 @@ class PgmqConnection(PromptWire):
         """Extend the visibility timeout of unacknowledged messages well before it expires."""
         if self.consuming and monotonic() >= self._next_extension:
             self._next_extension = monotonic() + self.settings.visibility_timeout_s / 3
-            self.channel.keep_all()
+            self.channel.extend_visibility()
 
     def fileno(self) -> int:
         return int(self.transport.link.fileno())
@@ -82,7 +82,7 @@ class PgmqConnection(PromptWire):
     def close(self) -> None:
         try:
             if self.consuming and self.channel is not None:
-                self.channel.give_back_all()
+                self.channel.requeue_all()
         except psycopg.Error:  # the messages are redelivered after the visibility timeout
             pass
         finally:
@@ -91,4 +91,4 @@ class PgmqConnection(PromptWire):
     def cut(self) -> None:
         transport = self.transport
         if transport is not None:
-            transport.link.cut()
+            transport.link.interrupt()

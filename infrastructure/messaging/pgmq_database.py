@@ -98,7 +98,7 @@ class Link:
         if connection is not None:
             connection.close()
 
-    def cut(self) -> None:
+    def interrupt(self) -> None:
         """Shut the socket down to interrupt a thread that is waiting for the server."""
         connection = self._connection
         with contextlib.suppress(psycopg.Error, OSError):

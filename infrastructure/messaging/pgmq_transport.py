@@ -121,7 +121,7 @@ class Channel(kombu_pgmq.Channel):
         with self.link.connection() as connection:
             connection.execute(DROP, [queue])
 
-    def tidy(self, older_than_s: float) -> int:
+    def drop_abandoned_queues(self, older_than_s: float) -> int:
         """Drop old reply queues that have no consumer, and return the count. A connected consumer holds a lock."""
         with self.link.connection() as connection:
             old = connection.execute(OLD_REPLY_QUEUES, [TEMPORARY_REPLIES, older_than_s]).fetchall()
@@ -205,12 +205,12 @@ class Channel(kombu_pgmq.Channel):
         else:
             self.acknowledge([message])
 
-    def give_back_all(self) -> None:
+    def requeue_all(self) -> None:
         """Requeue all unacknowledged messages now instead of waiting for their visibility timeout."""
         self.qos._flush()  # noqa: SLF001 - acknowledged ones are only marked until the next append
         self._set_visibility(list(self.qos._delivered.values()), 0)  # noqa: SLF001
 
-    def keep_all(self) -> None:
+    def extend_visibility(self) -> None:
         """Extend the visibility timeout of unacknowledged messages. Redelivery would make them poison suspects."""
         self.qos._flush()  # noqa: SLF001
         self._set_visibility(list(self.qos._delivered.values()), self.visibility_timeout)  # noqa: SLF001

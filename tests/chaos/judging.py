@@ -14,6 +14,7 @@ from tests.checker.verdict import Verdict
 USUAL = (
     "unavailable",
     "did not answer",
+    "did not respond",
     "is not ours any more",
     "lease not renewed",
     "InjectedFault",

@@ -270,7 +270,7 @@ class BrokerContract:
         with consuming(broker, queue, fail_once, inbox.refuse):
             publisher.publish([Outbound(queue=queue, body=b"bad"), Outbound(queue=queue, body=b"good")])
             assert inbox.has(1)
-        assert [reason for _, reason in inbox.refused] == ["its handler failed: ZeroDivisionError"]
+        assert [reason for _, reason in inbox.refused] == ["the message handler failed: ZeroDivisionError"]
 
     def test_a_message_whose_refusal_fails_comes_again(
         self, broker: Broker, publisher: KombuPublisher, queue: str
@@ -331,7 +331,7 @@ class BrokerContract:
         self, broker: Broker, publisher: KombuPublisher, queue: str
     ) -> None:
         theirs = f"Shop_{queue[-20:]}"
-        reader = broker._wire(consuming=False)
+        reader = broker._new_connection(consuming=False)
         reader.open()
         reader.declare([theirs])
         answers = [Outbound(queue=name, body=b"{}") for name in (theirs, "No_Body", "no.body", theirs)]

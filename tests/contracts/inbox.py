@@ -67,7 +67,7 @@ def receiving(broker: Broker, queue: str, inbox: Inbox, *, prefetch: int = 20) -
 
 def send_raw(broker: Broker, queue: str, body: bytes, labels: Mapping[str, object]) -> None:
     """Send as a stranger does, with labels and patience of their own."""
-    wire = connect(replace(broker.settings, io_timeout_s=PATIENCE_S))._wire(consuming=False)
+    wire = connect(replace(broker.settings, io_timeout_s=PATIENCE_S))._new_connection(consuming=False)
     wire.open()
     wire.declare([queue])
     prepared = wire.channel.prepare_message(body, properties={}, **labels)

@@ -56,14 +56,14 @@ class SigningContract:
     @pytest.mark.parametrize(
         ("change", "why"),
         [
-            ({"body": b"{ }"}, "wrongly signed"),
-            ({"message_id": "other"}, "wrongly signed"),
-            ({"correlation_id": "other"}, "wrongly signed"),
-            ({"reply_to": "ow_reply_theirs"}, "wrongly signed"),
-            ({"ow-more": "x"}, "wrongly signed"),
-            ({"ow-key": "other"}, "unknown here"),
+            ({"body": b"{ }"}, "invalid signature"),
+            ({"message_id": "other"}, "invalid signature"),
+            ({"correlation_id": "other"}, "invalid signature"),
+            ({"reply_to": "ow_reply_theirs"}, "invalid signature"),
+            ({"ow-more": "x"}, "invalid signature"),
+            ({"ow-key": "other"}, "unknown key"),
             ({"ow-key": 1}, "not signed"),
-            ({"ow-signature": "\u00e4" * 64}, "wrongly signed"),
+            ({"ow-signature": "\u00e4" * 64}, "invalid signature"),
         ],
         ids=lambda value: next(iter(value)) if isinstance(value, dict) else "",
     )
@@ -81,7 +81,7 @@ class SigningContract:
         with receiving(keyed, queue, inbox):
             _send_changed(keyed, queue, {}, signed_for=f"{queue}_x")
             assert inbox.has_refused(1)
-        assert "wrongly signed" in inbox.refused[0][1]
+        assert "invalid signature" in inbox.refused[0][1]
 
     def test_keys_change_one_after_the_other_without_a_restart(self, keyed: Broker, queue: str, keys: Path) -> None:
         inbox = Inbox()

@@ -217,7 +217,7 @@ def test_the_roles_work_together_with_their_own_users(defined: RabbitNode, versi
 def test_the_check_says_what_it_may_not_look_at(defined: RabbitNode, version: str) -> None:
     found = checked(url_of(defined, "doctor"))
     assert found["ow_risk"].state == ("warn" if version == "4.3.0" else "ok")
-    assert ("may not look" in found["ow_risk"].why) == (version == "4.3.0")
+    assert ("may not inspect" in found["ow_risk"].why) == (version == "4.3.0")
 
 
 def test_a_role_without_the_right_to_make_queues_says_who_has_it(defined: RabbitNode) -> None:
@@ -238,8 +238,8 @@ def test_a_broker_made_by_definitions_passes_the_check(defined: RabbitNode) -> N
 def test_who_may_not_declare_is_told_what_was_not_looked_at(defined: RabbitNode) -> None:
     found = checked(url_of(defined, "doctor"))
     assert {one.state for one in found.values()} == {"ok"}
-    assert "may not ask" in found["ow_risk"].why
-    assert "may not make queues" in found["dead letters"].why
+    assert "may not check" in found["ow_risk"].why
+    assert "may not create queues" in found["dead letters"].why
 
 
 def test_setup_makes_the_queues_once_and_the_check_is_content(node: RabbitNode) -> None:

@@ -60,8 +60,8 @@ MUTANTS: tuple[Mutant, ...] = (
         *("M7", "a time-out of the broker's confirmation counts as success", "deaf_broker", "K18 K22 K35"),
         Edit(
             "infrastructure/messaging/publisher.py",
-            "            silent = isinstance(error, (Silent, TimeoutError, BlockingIOError))",
-            "            silent = isinstance(error, (Silent, TimeoutError, BlockingIOError))\n            if silent:\n                return None",
+            "            timed_out = isinstance(error, (Silent, TimeoutError, BlockingIOError))",
+            "            timed_out = isinstance(error, (Silent, TimeoutError, BlockingIOError))\n            if timed_out:\n                return None",
         ),
     ),
     _mutant(

@@ -9,7 +9,7 @@ from tests.mutants.shop import Shop, an_order
 
 REST_S = 9.0
 A_HEADER = "no frame at all"
-PLANTED_ERRORS = ("dead letter", "refused a message")
+PLANTED_ERRORS = ("dead letter", "rejected a message")
 ORDERS = 6
 
 

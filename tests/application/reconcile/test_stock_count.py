@@ -71,5 +71,5 @@ def test_what_cannot_be_meant_is_named_with_its_line(tmp_path: Path, row: list[s
 @pytest.mark.parametrize("content", [b"", b"sku,on_hand\nTENT,1\n", b"x\n" * 100, b"PK\x03\x04...."])
 def test_what_is_no_count_is_told(tmp_path: Path, content: bytes) -> None:
     (tmp_path / "c.csv").write_bytes(content)
-    with pytest.raises(CommandRefused, match="no line names the columns warehouse, sku, on_hand|compressed"):
+    with pytest.raises(CommandRefused, match="no header row with the columns warehouse, sku, on_hand|compressed"):
         read_count(tmp_path / "c.csv")

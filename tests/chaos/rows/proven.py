@@ -3,7 +3,7 @@
 from tests.chaos.matrix import proven
 
 MIGRATE = "tests/infrastructure/postgres/test_migrate.py"
-LIFE = "tests/infrastructure/embedded/test_life.py"
+LIFE = "tests/infrastructure/embedded/test_lifecycle.py"
 PROJECTOR = "tests/infrastructure/postgres/projections/test_projector.py"
 REBUILD = "tests/infrastructure/postgres/projections/test_rebuild.py"
 CODEC = "tests/infrastructure/serialization/test_codec.py"
@@ -76,7 +76,7 @@ proven(
     f"{CODEC}::test_a_field_that_a_newer_program_added_is_ignored",
     f"{CODEC}::test_every_stored_example_still_loads",
     f"{PROJECTOR}::test_an_unknown_event_stops_the_projections_that_read_it_and_no_other",
-    "tests/infrastructure/messaging/test_wakeup_codec.py::test_what_is_almost_a_frame_is_refused_without_repeating_it",
+    "tests/infrastructure/messaging/test_wakeup_codec.py::test_invalid_message_is_rejected_without_quoting_its_body",
     "tests/application/settings/test_watcher.py::test_what_this_version_does_not_understand_is_refused_and_the_last_good_one_stays",
     f"{MIGRATE}::test_a_newer_database_is_refused",
     level="R",
@@ -103,9 +103,9 @@ proven(
     "the embedded server is orphaned, its pid is taken by somebody else",
     f"{LIFE}::test_a_server_whose_owner_was_killed_is_adopted",
     f"{LIFE}::test_a_killed_server_starts_again_with_its_rows_while_its_clients_are_connected",
-    f"{LIFE}::test_a_stranger_with_the_pid_of_the_killed_server_is_left_alone",
-    f"{LIFE}::test_a_stranger_with_the_pid_of_the_killed_owner_is_no_owner",
+    f"{LIFE}::test_process_that_reuses_the_server_pid_is_not_signalled",
+    f"{LIFE}::test_process_that_reuses_the_owner_pid_is_not_the_owner",
 )
 proven(
-    "F99", "two starts at once in one data folder", f"{LIFE}::test_two_starts_at_once_give_one_server_with_one_owner"
+    "F99", "two starts at once in one data folder", f"{LIFE}::test_concurrent_starts_create_one_server_with_one_owner"
 )

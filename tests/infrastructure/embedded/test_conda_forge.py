@@ -69,7 +69,7 @@ def machine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
     monkeypatch.setattr(binaries, "WHEELS", ())
     monkeypatch.setattr(binaries, "MACHINE_FOLDERS", (str(tmp_path / "machine"),))
     monkeypatch.setattr(shutil, "which", lambda _: None)
-    monkeypatch.setattr(conda_forge, "folders", lambda: iter([tmp_path / "environment" / "postgresql-18"]))
+    monkeypatch.setattr(conda_forge, "install_directories", lambda: iter([tmp_path / "environment" / "postgresql-18"]))
     monkeypatch.setattr(conda_forge, "CHANNEL", (tmp_path / "nothing").as_uri())
     monkeypatch.setenv("RATTLER_CACHE_DIR", str(tmp_path / "cache"))
     return tmp_path / "machine"
@@ -148,6 +148,6 @@ def test_read_only_environment_falls_back_to_the_user_directory(
 ) -> None:
     (tmp_path / "closed").touch()  # even root cannot create a directory below a file
     monkeypatch.setattr(
-        conda_forge, "folders", lambda: iter([tmp_path / "closed" / "a" / "b", tmp_path / "home" / "b"])
+        conda_forge, "install_directories", lambda: iter([tmp_path / "closed" / "a" / "b", tmp_path / "home" / "b"])
     )
     assert find_binaries().folder == tmp_path / "home" / "b" / "bin"

@@ -38,7 +38,7 @@ def public_directory() -> Iterator[Path]:
 
 def test_missing_postgres_error_lists_installation_options(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setattr(binaries, "candidates", lambda: iter(()))
-    monkeypatch.setattr(conda_forge, "is_possible", lambda: False)
+    monkeypatch.setattr(conda_forge, "is_available", lambda: False)
     with pytest.raises(Misconfigured, match=r"DATABASE_URL.*apt install postgresql.*orderwright\[embedded\]"):
         EmbeddedPostgres(tmp_path / "server").start()
 

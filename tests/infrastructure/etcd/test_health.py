@@ -21,8 +21,8 @@ RunChecks = Callable[[], dict[str, tuple[str, str]]]
 
 @pytest.fixture
 def run_checks(etcd: EtcdCluster, monkeypatch: pytest.MonkeyPatch) -> RunChecks:
-    monkeypatch.setattr("orderwright.infrastructure.etcd.health.MEMBER_S", 1.0)
-    monkeypatch.setattr("orderwright.infrastructure.etcd.health.MAJORITY_S", 2.0)
+    monkeypatch.setattr("orderwright.infrastructure.etcd.health.MEMBER_TIMEOUT_S", 1.0)
+    monkeypatch.setattr("orderwright.infrastructure.etcd.health.QUORUM_TIMEOUT_S", 2.0)
     config = access(etcd.url, prefix=uuid4().hex)
     return lambda: {finding.check: (finding.state, finding.why) for finding in judge(examine(config))}
 
