@@ -1,57 +1,66 @@
-# `make` lists the targets. Everything runs in .venv, which is made and renewed when it is needed.
+# `make` lists the targets. They run in .venv, which is created and updated as needed.
 SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
 BIN := .venv/bin
 ARGS ?=
-PYTEST := $(BIN)/python -m pytest -n auto --maxprocesses 4 --dist loadgroup
-OR_NONE := || { code=$$?; [ $$code = 5 ] || exit $$code; } # ARGS may choose only tests of the other kind
+# Tests that use servers often wait, so one more process than there are cores is faster.
+JOBS ?= $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1)))
+PYTEST := $(if $(SEED),ORDERWRIGHT_TEST_SEED=$(SEED)) $(BIN)/python -m pytest -n $(JOBS) --maxprocesses 4 --dist loadgroup
+# Exit code 5 means that no test was selected, which happens when ARGS matches only tests of another target.
+OR_NONE := || { code=$$?; [ $$code = 5 ] || exit $$code; }
+# Without a bytecode cache, every subprocess compiles all its imports again.
+unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: help
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-11s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: demo
-demo: venv-run ## carry all sample orders to their end and show what happened (ARGS="..." is passed on)
+demo: venv-run ## process all sample orders and show the result (ARGS goes to the demo)
 	@$(BIN)/orderwright demo $(ARGS)
 
+.PHONY: test-unit
+test-unit: venv-dev ## run the fast tests that need no database
+	@$(PYTEST) -n auto -m unit $(ARGS) $(OR_NONE)
+
 .PHONY: test
-test: venv-dev ## run the tests that need no server but PostgreSQL, in minutes (ARGS="-k word" and the like is passed on to pytest)
+test: venv-dev ## run the unit and PostgreSQL tests (ARGS goes to pytest; SEED=7 or SEED=random)
 	@$(PYTEST) -m "not slow" $(ARGS) $(OR_NONE)
 
 .PHONY: test-slow
-test-slow: venv-dev ## run what needs more than that: brokers, servers that are killed, whole processes
+test-slow: venv-dev ## run the tests with brokers, server crashes, whole processes and long seed searches
 	@$(PYTEST) -m "slow and not night" $(ARGS) $(OR_NONE)
 
 .PHONY: test-night
-test-night: venv-dev ## run the longest ones: clusters and whole installations under faults
+test-night: venv-dev ## run the longest tests, which CI skips: clusters and whole installations under faults
 	@$(PYTEST) -m night $(ARGS) $(OR_NONE)
 
 .PHONY: test-all
 test-all: test test-slow test-night ## run all tests, each once
 
 .PHONY: check
-check: venv-dev ## the gate: format, lint, types, import contracts
+check: venv-dev ## check formatting, lint, types and import contracts
 	@$(BIN)/ruff format --check .
 	@$(BIN)/ruff check .
 	@$(BIN)/mypy
 	@$(BIN)/lint-imports
 
 .PHONY: lowest
-lowest: venv-dev ## see whether the lowest versions that pyproject.toml allows still work
+lowest: venv-dev ## test the lowest dependency versions that pyproject.toml allows
 	@tools/lowest.sh
 
 .PHONY: bench
-bench: venv-dev ## measure what somebody decides by, beside what this machine allows (ARGS=--markdown renews docs/measured.md)
+bench: venv-dev ## run the benchmarks (ARGS=--markdown updates docs/measured.md)
 	@$(BIN)/python -m benchmarks $(ARGS)
 
 .PHONY: bench-check
-bench-check: venv-dev ## see in a minute whether something has become much slower than it must be
+bench-check: venv-dev ## check for large performance regressions, in about a minute
 	@$(BIN)/python -m benchmarks.check $(ARGS)
 
 .PHONY: bench-peers
-bench-peers: venv-dev ## the same orders by Celery on RabbitMQ and by DBOS, as ratios
+bench-peers: venv-dev ## compare throughput with Celery on RabbitMQ and with DBOS
 	@$(BIN)/python -m benchmarks.peers $(ARGS)
 
 .PHONY: bench-scale
@@ -63,16 +72,16 @@ chaos: venv-dev ## run the rows of the fault matrix that every commit must pass 
 	@$(BIN)/python -m tests.chaos $(addprefix --row ,$(ROW)) --seed $(or $(SEED),1) $(ARGS)
 
 .PHONY: chaos-long
-chaos-long: venv-dev ## these and the rows of the night, then kill every process in turn under a larger load (ORDERS=2000)
+chaos-long: venv-dev ## also run the on-demand rows, then kill each process in turn under load (ORDERS=2000)
 	@$(BIN)/python -m tests.chaos --level C --level N --seed $(or $(SEED),1) $(ARGS)
 	@ORDERWRIGHT_CHAOS_ORDERS=$(or $(ORDERS),2000) $(BIN)/python -m pytest -m slow -n 0 tests/chaos
 
 .PHONY: drill
-drill: venv-dev ## a cluster of each engine on this machine, every node killed, frozen or cut off in turn (ORDERS=5000 SEED=1)
+drill: venv-dev ## run local clusters and kill, freeze or disconnect each node in turn (ORDERS=5000 SEED=1)
 	@$(BIN)/python -m tests.drill --orders $(or $(ORDERS),5000) --seed $(or $(SEED),1) $(ARGS)
 
 .PHONY: mutants
-mutants: venv-dev ## break the product on purpose, thirty times over, and see whether the checker notices (ARGS="M2 M9": only these)
+mutants: venv-dev ## inject known bugs and verify that the checker finds each (ARGS="M2 M9" selects some)
 	@$(BIN)/python -m tests.mutants $(ARGS)
 
 .PHONY: simulate
@@ -88,7 +97,7 @@ reference: venv-dev ## write the tables of docs/orders.md from the schema of ord
 	@$(BIN)/python -m tools.order_reference
 
 .PHONY: screenshots
-screenshots: venv-dev ## take the pictures of the README anew (needs Chromium)
+screenshots: venv-dev ## regenerate the README screenshots (needs Chromium)
 	@$(BIN)/python -m tools.screenshots
 
 .PHONY: fmt
@@ -97,7 +106,7 @@ fmt: venv-dev ## format, and fix what ruff can fix
 	@$(BIN)/ruff check --fix .
 
 .PHONY: lock
-lock: ## renew requirements/*.lock from pyproject.toml (needs uv)
+lock: ## update requirements/*.lock from pyproject.toml (needs uv)
 	@tools/lock.sh
 
 .PHONY: clean

@@ -1,4 +1,4 @@
-"""Fixtures that everybody shares: fresh databases, a broker, and an environment without anybody's settings.
+"""Shared fixtures: fresh databases, servers, and an environment without the developer's settings.
 
 `database`         a fresh migrated database for one test, as a DSN
 `module_database`  the same for one module, for tests that only read or that keep to their own streams
@@ -11,13 +11,13 @@
 `certificates`     a certificate authority for the module
 """
 
+import gc
 import os
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from hypothesis import HealthCheck, settings
 
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from tests.servers.certificates import Certificates, find_openssl
@@ -26,18 +26,17 @@ from tests.servers.etcd import EtcdCluster, find_etcd
 from tests.servers.pgbouncer import PgBouncer, find_pgbouncer
 from tests.servers.postgres import FORGETFUL, PostgresServer
 
-settings.register_profile("quick", deadline=None, max_examples=30, suppress_health_check=[HealthCheck.too_slow])
-settings.register_profile("thorough", deadline=None, max_examples=1000, suppress_health_check=[HealthCheck.too_slow])
-settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "quick"))
-
-pytest_plugins = ["tests.servers.simulator", "tests.servers.stripe", "tests.support.fixtures"]
+pytest_plugins = [
+    "tests.plugins.retries",
+    "tests.plugins.seeds",
+    "tests.plugins.tiers",
+    "tests.servers.simulator",
+    "tests.servers.stripe",
+    "tests.support.fixtures",
+]
 
 REQUIRE_PGBOUNCER = "ORDERWRIGHT_REQUIRE_PGBOUNCER"
 REQUIRE_ETCD = "ORDERWRIGHT_REQUIRE_ETCD"
-BROKER_FIXTURES = {"rabbitmq", "make_rabbitmq"}
-CLUSTER_FIXTURES = {"etcd_cluster", "pair"}
-SLOW_FIXTURES = {"make_postgres", *CLUSTER_FIXTURES}
-SLOW_MARKERS = {"rabbitmq", "e2e", "night"}
 
 
 def pytest_configure() -> None:
@@ -49,22 +48,13 @@ def pytest_report_header() -> str:
     return choose().sentence()
 
 
-@pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Keep what shares a broker or a cluster on one test process, and leave it, like every server to kill, to `make test-slow`."""
-    for item in items:
-        wanted = set(getattr(item, "fixturenames", ()))
-        if BROKER_FIXTURES & wanted:
-            item.add_marker(pytest.mark.rabbitmq)
-            item.add_marker(pytest.mark.xdist_group("rabbitmq"))
-        if CLUSTER_FIXTURES & wanted:
-            item.add_marker(pytest.mark.xdist_group("cluster"))
-        if SLOW_FIXTURES & wanted or SLOW_MARKERS & {mark.name for mark in item.iter_markers()}:
-            item.add_marker(pytest.mark.slow)
+def pytest_collection_finish() -> None:
+    """Modules and test items live for the whole run, so the garbage collector need not scan them again."""
+    gc.freeze()
 
 
 @pytest.fixture(scope="session", autouse=True)
-def _nobodys_settings() -> Iterator[None]:
+def _clean_environment() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
         for name in list(os.environ):
             if name.startswith(("PG", "ORDERWRIGHT_")) and not name.startswith(

@@ -5,6 +5,8 @@ import time
 from collections.abc import Callable
 from threading import Event
 
+from tests.failures import WaitTimeout
+
 Condition = Callable[[], object]
 PAUSE_S = 0.01
 
@@ -14,7 +16,7 @@ def await_that(condition: Condition, what: str | Callable[[], object] = "", *, w
     __tracebackhide__ = True
     if not comes_true(condition, within_s=within_s):
         told = what() if callable(what) else what
-        raise AssertionError(f"not within {within_s:g} s: {told or _source(condition)}")
+        raise WaitTimeout(f"not within {within_s:g} s: {told or _source(condition)}")
 
 
 def comes_true(condition: Condition, *, within_s: float) -> bool:

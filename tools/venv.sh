@@ -1,19 +1,19 @@
 #!/usr/bin/env bash
-# Make or renew .venv for `run` (what the program needs) or `dev` (plus tests and gates) from the lock files.
-# Does nothing when neither pyproject.toml nor a lock file changed. Every refusal is one sentence that says what to do.
+# Creates or updates .venv from the lock files, for `run` (runtime dependencies) or `dev` (plus test and lint tools).
+# Does nothing unless pyproject.toml or a lock file has changed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 goal=${1:-run}
 venv=.venv
 stamp=$venv/.made-for-$goal
 
-refuse() { printf 'orderwright: %s\n' "$1" >&2; exit 1; }
+fail() { printf 'orderwright: %s\n' "$1" >&2; exit 1; }
 
 checksum() { cat pyproject.toml requirements/*.lock | cksum; }
 
 is_current() { [ -f "$stamp" ] && [ "$(cat "$stamp")" = "$(checksum)" ] && "$venv/bin/python" -c '' 2>/dev/null; }
 
-# A shim on PATH may name a Python that is not there, so each candidate is asked.
+# A shim on PATH can point to a missing Python, so run each candidate.
 find_python() {
     local candidate
     for candidate in ${PYTHON:-} python3.13 python3.12 python3.11 python3 python3.14; do
@@ -22,7 +22,7 @@ find_python() {
             return
         fi
     done
-    refuse "Python 3.11 or newer is needed (found: $(python3 --version 2>&1 || echo none)); install one, or name it with PYTHON=/path/to/python3.12."
+    fail "Python 3.11 or newer is needed (found: $(python3 --version 2>&1 || echo none)); install one, or name it with PYTHON=/path/to/python3.12."
 }
 
 make_venv() {
@@ -34,7 +34,7 @@ make_venv() {
         uv venv --quiet --python "$("$python" -c 'import sys; print(sys.executable)')" "$venv"
     elif ! "$python" -m venv "$venv" >"${TMPDIR:-/tmp}/orderwright-venv.$$" 2>&1; then
         rm -rf "$venv" "${TMPDIR:-/tmp}/orderwright-venv.$$"
-        refuse "$python has no working venv module; on Debian or Ubuntu: apt install ${python##*/}-venv."
+        fail "$python has no working venv module; on Debian or Ubuntu: apt install ${python##*/}-venv."
     fi
     rm -f "${TMPDIR:-/tmp}/orderwright-venv.$$"
 }
@@ -44,7 +44,7 @@ install() {
         uv pip install --quiet --python "$venv/bin/python" "$@"
     else
         "$venv/bin/python" -m pip install -qq --disable-pip-version-check --no-input "$@"
-    fi || refuse "the packages could not be installed (see above); with no network there must at least be a local package cache."
+    fi || fail "the packages could not be installed (see above); with no network there must at least be a local package cache."
 }
 
 # conda-forge's PostgreSQL exists for glibc Linux and macOS; elsewhere the machine's own PostgreSQL or DATABASE_URL is used.
@@ -56,7 +56,7 @@ sys.exit(not (glibc or sys.platform == "darwin"))
 PYTHON
 }
 
-# Here, where people expect to wait for a download, and not when the first server starts. What cannot be had is logged.
+# Download during installation instead of at the first server start. A failure is printed but is not fatal.
 fetch_postgres() {
     if [ -n "${DATABASE_URL:-}" ] || ! conda_forge_has_postgres; then return; fi
     "$venv/bin/python" - <<'PYTHON' || true
@@ -80,7 +80,7 @@ if conda_forge_has_postgres; then
 else
     echo "orderwright: no PostgreSQL to fetch for this platform; set DATABASE_URL, or install PostgreSQL 14 or newer on the machine." >&2
 fi
-# The locks are complete. A resolver would look at releases newer than the locked ones, and refuse them for having no hash.
+# The locks are complete. A resolver would look at releases newer than the locked ones, and reject them for having no hash.
 install --require-hashes --no-deps "${locks[@]}"
 install --no-deps --no-build-isolation --editable .
 fetch_postgres

@@ -1,17 +1,30 @@
-"""The order that Celery and DBOS are measured with is carried like ours, so that the comparison goes on to mean something."""
+"""The job that Celery and DBOS run in the benchmark does the same work as Orderwright."""
 
 import psycopg
+import pytest
 
+from benchmarks import flow
 from benchmarks.peers.job import SCHEMA, STEPS, Job, an_order
 
+EVENT_TYPES_BY_STREAM = """
+    SELECT stream, array_agg(type ORDER BY version) FROM events
+    WHERE position >= (SELECT position FROM events WHERE type = 'OrderPlaced') GROUP BY stream"""
 
-def test_the_peers_order_writes_the_events_of_ours_and_each_only_once(empty_database: str) -> None:
+
+@pytest.mark.process
+def test_the_peer_job_writes_the_same_event_types_as_orderwright_even_if_repeated(empty_database: str) -> None:
+    with flow.fresh_database() as dsn, psycopg.connect(dsn, autocommit=True) as connection:
+        with flow.Runtime(flow.load({"database_url": dsn}, environment={})[0]) as runtime:
+            flow._stock_up(runtime.storage.store())
+        flow.carry(dsn, flow.Case(name="", orders=1))
+        expected = dict(connection.execute(EVENT_TYPES_BY_STREAM).fetchall())
+
     with psycopg.connect(empty_database, autocommit=True) as connection:
         connection.execute(SCHEMA)
-        job, order = Job(empty_database), an_order(1)
+        job, order = Job(empty_database), an_order(0)
         job.place([order])
         for step in (*STEPS, *STEPS):
             step(job, order)
         job.close_connection()
-        types = [name for (name,) in connection.execute("SELECT type FROM events ORDER BY position")]
-    assert (len(types), types[0], types[-1]) == (17, "OrderPlaced", "OrderClosed")
+        assert dict(connection.execute(EVENT_TYPES_BY_STREAM).fetchall()) == expected
+    assert sum(map(len, expected.values())) == 17

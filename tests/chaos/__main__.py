@@ -51,20 +51,16 @@ class Matrix:
                 one.result()
 
     def run_again(self, most: int) -> None:
-        """Run red rows once more, each alone: the machine may be shared. What is green then says so in its verdict."""
+        """Rerun red rows one at a time with the same seed, if all of them are retryable. The verdict records it."""
         red = [outcome for outcome in self.outcomes if not outcome.green]
-        if not red or len(red) > most:
+        if not red or len(red) > most or not all(outcome.retryable for outcome in red):
             return
-        tell(f"\nonce more, alone: {', '.join(outcome.row.number for outcome in red)}")
+        tell(f"\nrerunning: {', '.join(outcome.row.number for outcome in red)}")
         for outcome in red:
             self.outcomes.remove(outcome)
-            if outcome.row.inject:
-                place = self.folder / "again" / outcome.row.number
-                run_group(outcome.row.group, [outcome.row], seed=self.seed, folder=place, done=self._done)
-            else:
-                for proven in run_proofs([outcome.row]):
-                    self._done(proven)
-            self.outcomes[-1].verdict += f" (at the second time; at the first: {outcome.verdict})"
+            place = self.folder / "again" / outcome.row.number
+            run_group(outcome.row.group, [outcome.row], seed=self.seed, folder=place, done=self._done)
+            self.outcomes[-1].verdict += f" (second attempt; the first: {outcome.verdict})"
 
     def _run_group(self, group: str) -> None:
         rows = [row for row in self.rows if row.group == group and row.inject]
@@ -151,7 +147,9 @@ def _parser() -> argparse.ArgumentParser:
     parser.add_argument("--live", action="store_true", help="leave out the rows that tests prove: they ran already")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--jobs", type=int, default=2, help="groups side by side")
-    parser.add_argument("--again", type=int, default=0, metavar="N", help="run up to N red rows once more, alone")
+    parser.add_argument(
+        "--again", type=int, default=0, metavar="N", help="rerun up to N rows that failed because of the environment"
+    )
     parser.add_argument(
         "--markdown", type=Path, default=TABLE, metavar="FILE", help="where the table goes (default: %(default)s)"
     )

@@ -3,7 +3,7 @@
 @row("F14", "kill -9 of one PostgreSQL backend", group="database")
 def a_backend_dies(run: Run) -> None: ...
 
-A row is `live` (real processes, a real fault, the checker's verdict) or `proven` (by tests that are named and run). Rows of one group share an installation and follow each other in it. Level C runs on every commit, N at night.
+A row is `live` (real processes, a real fault, the checker's verdict) or `proven` (by tests that are named and run). Rows of one group share an installation and follow each other in it. Level C runs on every commit, N on demand.
 """
 
 import importlib
@@ -66,6 +66,7 @@ class Outcome:
     verdict: str = "not run"
     green: bool = False
     tested: bool = True
+    retryable: bool = False
     injected: int = 0
     counts: dict[str, int] = field(default_factory=dict)
     outage_s: float = 0.0

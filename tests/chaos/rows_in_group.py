@@ -18,7 +18,8 @@ from tests.chaos.pulse import Pulse
 from tests.chaos.run import Run
 from tests.chaos.shop import broken
 from tests.checker.sources import record
-from tests.waiting import await_that
+from tests.failures import is_environmental
+from tests.waiting import comes_true
 
 QUIET_S = 90.0
 Done = Callable[[Outcome], None]
@@ -85,12 +86,12 @@ def _run(installation: Installation, row: Row, seed: int, supervisor: Supervisor
         assert row.inject is not None
         row.inject(run)
         run.heal()
-        await_that(shop.is_quiet, within_s=QUIET_S)
+        assert comes_true(shop.is_quiet, within_s=QUIET_S), f"work is still open {QUIET_S:g} s after the fault"
         _judge(run, outcome, allowed)
     except NotHere as reason:
         outcome.verdict, outcome.green, outcome.tested = f"not tested here: {reason}", True, False
     except (Exception, pytest.fail.Exception) as error:  # noqa: BLE001 - whatever it was, the row is red
-        _blame(run, outcome, error)
+        _record_error(run, outcome, error, allowed)
     outcome.outage_s = pulse.stop()
     outcome.injected, outcome.took_s = run.injected, monotonic() - started
     outcome.notes += run.notes
@@ -110,6 +111,7 @@ def _judge(run: Run, outcome: Outcome, allowed: Allowed) -> None:
     outcome.green = verdict.valid is True and run.injected > 0
     if run.injected == 0:
         outcome.notes.append("nothing was injected")
+        outcome.retryable = verdict.valid is True
     if verdict.valid is not True:
         outcome.notes.append(", ".join(verdict.broken()) or "not all could be judged")
         folder = run.shop.folder
@@ -118,14 +120,18 @@ def _judge(run: Run, outcome: Outcome, allowed: Allowed) -> None:
         (folder / "findings.txt").write_text(broken(verdict), encoding="utf-8")
 
 
-def _blame(run: Run, outcome: Outcome, error: BaseException) -> None:
-    """What went wrong, and what the checker says of the state that it was left in."""
+def _record_error(run: Run, outcome: Outcome, error: BaseException, allowed: Allowed) -> None:
+    """Save the error and the verdict. A timeout is retryable only if all work then ends and every invariant holds."""
     outcome.verdict, outcome.green = f"{type(error).__name__}: {error}"[:200].replace("\n", " "), False
     folder = run.shop.folder
     (folder / "error.txt").write_text("".join(traceback.format_exception(error)), encoding="utf-8")
     try:
         run.heal()
-        evidence, verdict = judge_shop(run.shop, (".*",), letters=True)
+        recovered = is_environmental(error, real_processes=True) and comes_true(run.shop.is_quiet, within_s=QUIET_S)
+        evidence, verdict = judge_shop(
+            run.shop, allowed.errors, letters=allowed.letters, doubled_numbers=allowed.doubled_numbers
+        )
+        outcome.retryable = recovered and verdict.valid is True
     except Exception as worse:  # noqa: BLE001 - there is an error to be told already
         (folder / "error.txt").open("a", encoding="utf-8").write(f"\nand then: {worse!r}\n")
         return
@@ -136,4 +142,5 @@ def _blame(run: Run, outcome: Outcome, error: BaseException) -> None:
 
 def _failed(row: Row, error: BaseException, place: Path) -> Outcome:
     (place / "error.txt").write_text("".join(traceback.format_exception(error)), encoding="utf-8")
-    return Outcome(row=row, verdict=f"could not begin: {error}"[:200], evidence=str(place))
+    retryable = is_environmental(error, real_processes=True)
+    return Outcome(row=row, retryable=retryable, verdict=f"could not begin: {error}"[:200], evidence=str(place))

@@ -10,7 +10,7 @@ from textwrap import shorten
 
 from tests.chaos.matrix import Outcome, Row
 
-RUNS = {"C": "every commit", "N": "every night", "R": "every release"}
+RUNS = {"C": "every commit", "N": "on demand", "R": "every release"}
 WORDS = ("attempts", "acknowledged", "ok", "lost", "unexpected", "duplicated", "recovered")
 HEAD = f"{'row':6}{'fault':47}{'injected':>9}{'attempts':>9}{'ack':>5}{'ok':>5}{'lost':>5}{'unexp':>6}{'dup':>4}{'recov':>6}{'outage':>8}{'took':>7}  verdict"
 

@@ -14,6 +14,7 @@ from typing import Any
 import amqp
 
 from orderwright.infrastructure.embedded.server import NOT_DURABLE
+from tests.failures import ServerStartError
 from tests.servers.ports import lasting_port
 from tests.servers.postgres import PostgresServer
 from tests.servers.rabbitmq import START_TIMEOUT_S
@@ -125,7 +126,7 @@ class RabbitContainer:
         if not comes_true(self._answers, within_s=START_TIMEOUT_S):
             said = b"".join(self._container.get_logs())[-2000:]
             self.remove()
-            raise RuntimeError(f"RabbitMQ did not start:\n{said.decode(errors='replace')}")
+            raise ServerStartError(f"RabbitMQ did not start:\n{said.decode(errors='replace')}")
         return self.url
 
     def kill(self) -> None:

@@ -27,6 +27,7 @@ from operator import itemgetter
 from pathlib import Path
 from typing import Any
 
+from tests.failures import ServerStartError
 from tests.faults import signals
 from tests.faults.links import Links
 from tests.servers.certificates import Certificates
@@ -288,7 +289,7 @@ class EtcdCluster:
     def _wait_for_leader(self, agreeing: int) -> EtcdMember:
         found: list[EtcdMember] = []
         if not comes_true(partial(self._find_leader, agreeing, found), within_s=START_TIMEOUT_S):
-            raise RuntimeError("etcd has no leader:\n" + "\n".join(one.said() for one in self.members))
+            raise ServerStartError("etcd has no leader:\n" + "\n".join(one.said() for one in self.members))
         return found[-1]
 
     def _find_leader(self, agreeing: int, found: list[EtcdMember]) -> bool:

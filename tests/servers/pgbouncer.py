@@ -13,6 +13,7 @@ from pathlib import Path
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from orderwright.infrastructure.embedded.account import choose_account
+from tests.failures import ServerStartError
 from tests.servers.ports import lasting_port
 from tests.waiting import comes_true
 
@@ -89,7 +90,7 @@ class PgBouncer:
         if not comes_true(self._is_settled, within_s=START_TIMEOUT_S) or self._process.poll() is not None:
             said = (self._folder / "pgbouncer.log").read_text(errors="replace")[-2000:]
             self.stop()
-            raise RuntimeError(f"pgbouncer did not start:\n{said}")
+            raise ServerStartError(f"pgbouncer did not start:\n{said}")
 
     def stop(self) -> None:
         """End it."""

@@ -1,13 +1,13 @@
-"""Databases by the dozen: one server for a test process, one migrated template, a copy for each test.
+"""Test databases: one server per test process, one migrated template, and a copy of it for each test.
 
-A copy of a template takes some ten milliseconds, so every test that wants a database gets a fresh one. `ORDERWRIGHT_TEST_DATABASE_URL` names a
-server to use instead of the embedded one; its user must be allowed to create databases.
+`ORDERWRIGHT_TEST_DATABASE_URL` selects an existing server instead. Its user must be allowed to create databases.
 """
 
 import os
 import uuid
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import cached_property
 from pathlib import Path
 
 import psycopg
@@ -66,8 +66,15 @@ class PostgresServer:
 
     def _create(self, template: str) -> str:
         name = f"test_{uuid.uuid4().hex}"
-        self._execute(sql.SQL("CREATE DATABASE {} TEMPLATE {}"), name, template)
+        self._execute(sql.SQL("CREATE DATABASE {} TEMPLATE {}" + self._copy_strategy), name, template)
         return name
+
+    @cached_property
+    def _copy_strategy(self) -> str:
+        """FILE_COPY (PostgreSQL 15) is a third faster, but its checkpoints are only cheap without fsync."""
+        with psycopg.connect(self.dsn) as connection:
+            no_fsync = connection.execute("SHOW fsync").fetchone() == ("off",)
+            return " STRATEGY FILE_COPY" if no_fsync and connection.info.server_version >= 150000 else ""
 
     def _execute(self, statement: sql.SQL, *names: str) -> None:
         with psycopg.connect(self.dsn, autocommit=True) as connection:

@@ -18,6 +18,7 @@ from typing import Any
 import amqp
 import pytest
 
+from tests.failures import ServerStartError
 from tests.faults import signals
 from tests.servers.certificates import Certificates
 from tests.servers.ports import lasting_port
@@ -127,7 +128,7 @@ class RabbitNode:
         if not running:
             said = (self._folder / "console.log").read_text(errors="replace")[-2000:]
             self.stop()
-            raise RuntimeError(f"RabbitMQ did not start:\n{said}")
+            raise ServerStartError(f"RabbitMQ did not start:\n{said}")
         return self.url
 
     def stop(self) -> None:

@@ -20,6 +20,7 @@ import subprocess
 from contextlib import suppress
 from pathlib import Path
 
+from tests.failures import ServerStartError
 from tests.faults import signals
 from tests.servers.certificates import Certificates
 from tests.servers.rabbitmq import RabbitNode, find_server_script
@@ -189,7 +190,7 @@ class RabbitCluster:
     def await_whole(self) -> None:
         """Wait until every node sees every other."""
         if not comes_true(lambda: self.whole, within_s=SETTLE_S):
-            raise RuntimeError(f"no whole cluster: {[self._seen_by(member) for member in self.members]}")
+            raise ServerStartError(f"no whole cluster: {[self._seen_by(member) for member in self.members]}")
 
     @property
     def whole(self) -> bool:

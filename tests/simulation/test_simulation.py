@@ -1,18 +1,18 @@
-"""Fresh seeds on every run of the tests, and that a seed means the same everywhere."""
+"""The invariants hold for a range of seeds, and a seed gives the same run in every process."""
 
 import os
 import subprocess
 import sys
-from random import SystemRandom
 
 import pytest
 
+from tests.plugins.seeds import run_seed
 from tests.simulation.fleet import Summary, run_chunk
 from tests.simulation.run import simulate
 from tests.simulation.shape import shape_of
 
-FRESH = 80
-PARTS = 4
+SEEDS_PER_PART = 10
+PARTS = [0, *(pytest.param(part, marks=pytest.mark.slow) for part in range(1, 8))]
 SEEDS = (3, 15, 44)
 FINGERPRINTS = f"""
 from tests.simulation.shape import shape_of
@@ -22,10 +22,10 @@ for seed in {SEEDS}:
 """
 
 
-@pytest.mark.parametrize("part", range(PARTS))
+@pytest.mark.parametrize("part", PARTS)
 def test_whatever_strikes_every_order_ends_well(part: int) -> None:
-    first = SystemRandom().randrange(10**9) + part
-    outcomes = run_chunk(first, FRESH // PARTS)
+    first = (run_seed() * len(PARTS) + part) * SEEDS_PER_PART
+    outcomes = run_chunk(first, SEEDS_PER_PART)
     wrong = [
         f"{who}: {what}\n    python -m tests.simulation --seed {outcome.seed} --trace"
         for outcome in outcomes
@@ -34,6 +34,7 @@ def test_whatever_strikes_every_order_ends_well(part: int) -> None:
     assert not wrong, "\n" + "\n".join(wrong)
 
 
+@pytest.mark.slow
 def test_the_faults_do_strike_and_the_orders_do_move() -> None:
     summary = Summary()
     for outcome in run_chunk(1, 30):

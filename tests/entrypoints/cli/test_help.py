@@ -47,7 +47,8 @@ def paths(command: Any, before: tuple[str, ...] = ()) -> Iterator[tuple[str, ...
         yield from paths(child, (*before, name))
 
 
-EVERY = sorted(paths(typer.main.get_command(app)))
+COMMAND = typer.main.get_command(app)
+EVERY = sorted(paths(COMMAND))
 
 
 def test_the_tree_of_commands_is_what_the_manual_promises() -> None:
@@ -71,7 +72,10 @@ def test_a_probe_explains_itself_although_it_is_answered_before_all_other_comman
 
 
 @pytest.mark.parametrize("path", EVERY, ids=" ".join)
-def test_every_command_explains_itself_and_lists_what_it_holds(path: tuple[str, ...]) -> None:
+def test_every_command_explains_itself_and_lists_what_it_holds(
+    path: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("typer.testing._get_command", lambda _: COMMAND)  # building it takes most of the time
     result = CliRunner().invoke(app, [*path, "--help"], env={"COLUMNS": "200", "TERM": "dumb"})
     assert result.exit_code == 0
     assert result.exception is None

@@ -1,0 +1,20 @@
+"""The order summary ignores an event without a handler, so each such event must be listed here on purpose."""
+
+from typing import get_args
+
+from orderwright.application.projections import order_summary
+from orderwright.domain.process import OrderStreamEvent
+
+IGNORED = {
+    *("AuthorizationStarted", "AuthorizationDeclined", "AuthorizationExpiring", "PaymentTokenChanged"),
+    *("CaptureStarted", "VoidStarted", "VoidFailed", "Disputed", "DisputeDecided"),
+    *("RefundPromised", "RefundStarted", "RefundRefused"),
+    *("AssignmentReduced", "PickRefused", "StandDownStarted", "StandDownRefused", "HandOverStarted", "HandOverRefused"),
+    *("LabelStarted", "LabelFailed", "LabelRefundStarted", "LabelRefundFailed", "LabelRefunded"),
+    *("CallNotDone", "OperationNotDone", "OutcomeUnknown", "StepDiscarded", "StepRestored", "StepSucceeded"),
+}
+
+
+def test_every_order_event_has_a_summary_handler_or_is_listed_as_ignored() -> None:
+    unhandled = set(get_args(OrderStreamEvent)) - order_summary.LOOKS_INTO
+    assert {event.__name__ for event in unhandled} == IGNORED
