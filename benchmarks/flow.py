@@ -208,7 +208,7 @@ def _worker(dsn: str, gateway: str, case: Case) -> Iterator[subprocess.Popen[str
         yield process
     finally:
         process.kill()
-        process.wait()
+        process.communicate()
 
 
 def _end(worker: subprocess.Popen[str]) -> float:

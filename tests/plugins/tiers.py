@@ -10,9 +10,34 @@ from tests.servers.postgres import PostgresServer
 
 BROKER_FIXTURES = {"rabbitmq", "make_rabbitmq"}
 CLUSTER_FIXTURES = {"etcd_cluster", "pair"}
-PROCESS_FIXTURES = {"make_postgres", "program", "installed", *BROKER_FIXTURES, *CLUSTER_FIXTURES}
+PROCESS_FIXTURES = {
+    "make_postgres",
+    "program",
+    "simulator",
+    "shared_simulator",
+    "installed",
+    *BROKER_FIXTURES,
+    *CLUSTER_FIXTURES,
+}
 SLOW_FIXTURES = {"make_postgres", *CLUSTER_FIXTURES}
 SLOW_MARKERS = {"rabbitmq", "e2e", "night"}
+INTEGRATION_PATHS = (
+    "tests/checker/",
+    "tests/deploy/",
+    "tests/docs/",
+    "tests/domain/process/test_whole_order.py",
+    "tests/entrypoints/web/test_server.py",
+    "tests/faults/",
+    "tests/infrastructure/embedded/",
+    "tests/infrastructure/gateways/",
+    "tests/infrastructure/postgres/",
+    "tests/scale/",
+    "tests/servers/",
+    "tests/simulation/",
+    "tests/workers/intake/",
+    "tests/workers/step_worker/test_outliers.py",
+    "tests/workers/step_worker/test_random_faults.py",
+)
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -29,6 +54,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             item.add_marker("slow")
         if PROCESS_FIXTURES & fixtures or hasattr(getattr(item, "module", None), "subprocess"):
             item.add_marker("process")
+        if item.nodeid.startswith(INTEGRATION_PATHS):
+            item.add_marker("integration")
         if "postgres_server" not in fixtures and not {"slow", "process", "integration"} & _markers(item):
             item.add_marker("unit")
 

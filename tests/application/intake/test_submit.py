@@ -211,6 +211,7 @@ class Long:
         return self._piece if self._left > 0 else b""
 
 
+@pytest.mark.integration
 def test_memory_does_not_grow_with_the_file_nor_with_its_refusals() -> None:
     """What is held at any time is a few pieces. A peak holds what other threads of this process allocate, so it is taken up to three times."""
 

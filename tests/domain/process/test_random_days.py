@@ -4,6 +4,7 @@ from collections.abc import Callable
 from datetime import timedelta
 from random import Random
 
+import pytest
 from hypothesis import Phase, example, given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -175,6 +176,7 @@ def _some_parcel(shop: Pipeline, chance: Random) -> list[tuple[str, int]]:
     return [chance.choice(parcels)] if parcels else []
 
 
+@pytest.mark.slow
 @settings(max_examples=120, deadline=None, phases=[Phase.explicit, Phase.reuse, Phase.generate])
 @given(st.integers(0, 2**32))
 @example(90004725)  # sent while another authorization was asked for, which the customer's card does not give

@@ -163,6 +163,7 @@ def test_a_dispute_is_named_until_it_is_closed(shop: PaidShop, stripe_account: S
     assert shop.view("o1").payment.taken_back() == price()
 
 
+@pytest.mark.slow
 def test_while_stripe_is_away_a_hint_waits(shop: PaidShop, stripe_account: StripeAccount, web: Web) -> None:
     place(shop, stripe_account.paid(price(), DENIES))
     until(shop, lambda: shop.closed("o1"))
