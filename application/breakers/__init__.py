@@ -1,1 +1,1 @@
-"""Circuit breakers as the fleet uses them: a port, the shared state behind it, and what else may hold a call back."""
+"""Circuit breakers and rate limits for external services, shared by all worker processes."""

@@ -1,10 +1,12 @@
-"""What a process sees of a dependency: its last calls, bounded by number and by age, and whether they are reason enough to stop calling.
+"""Sliding window of a process's recent calls to an external service, used to decide when to open its breaker.
 
-Two rules. With traffic: enough calls in the window, and too many of them failed or were slow. Without much traffic: nothing succeeded
-for a while, the last few calls all failed, and they were not all about one order; otherwise a shop with two orders an hour would
-never learn that its gateway is down, and one order that its gateway cannot stomach would stop all others.
+The window is bounded by call count and age. Either of two rules trips the circuit breaker:
 
-Times are seconds of any clock that never goes back.
+- High traffic: the window holds enough calls, and too many of them failed or were slow.
+- Low traffic: no call has succeeded for a while, and the last few failures involve at least two orders. This lets a
+  shop with two orders an hour detect an outage, while a single order that always fails cannot block the others.
+
+Times are seconds on a monotonic clock.
 """
 
 from collections import deque
@@ -13,12 +15,12 @@ from typing import NamedTuple
 
 from orderwright.application.breakers.model import Limits
 
-NAMED = 10
+MAX_TRACKED_ORDERS = 10
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Tripped:
-    """Reason enough. `failing_since`: when the first call failed that counts against it. `orders`: some of those that fail."""
+    """The reason to open a breaker, with the time of the first relevant failure and a sample of failing orders."""
 
     why: str
     failure_rate: float
@@ -33,7 +35,7 @@ class _Call(NamedTuple):
 
 
 class CallWindow:
-    """For one thread at a time; constant work a call."""
+    """Sliding window of call results. Not thread-safe; recording a call takes amortized constant time."""
 
     def __init__(self, limits: Limits, now: float) -> None:
         self._limits = limits
@@ -41,73 +43,79 @@ class CallWindow:
         self._failed = 0
         self._slow = 0
         self._succeeded_at = now
-        self._failing: dict[str, float] = {}
-        self._row = 0
+        self._first_failure_by_order: dict[str, float] = {}
+        self._consecutive_failures = 0
 
     def change(self, limits: Limits) -> None:
-        """Judge by these from now on; the calls stay."""
+        """Apply new thresholds, keeping the recorded calls."""
         self._limits = limits
 
     def clear(self, now: float) -> None:
-        """Begin anew: what was before says nothing about what is."""
+        """Discard all recorded calls."""
         self._calls.clear()
         self._failed = self._slow = 0
-        self._note_success(now)
+        self._record_success(now)
 
     def add(self, now: float, *, order_id: str, failed: bool, slow: bool) -> Tripped | None:
-        """Count a call that ended now; says whether that was one too many."""
-        self._forget(now)
+        """Record a call that ended at `now`. Return the reason to open the breaker, or None."""
+        self._evict_old_calls(now)
         self._calls.append(_Call(now, failed, slow))
         self._failed += failed
         self._slow += slow
         if not failed:
-            self._note_success(now)
-            return self._too_slow() if slow else None
-        self._row += 1
-        if len(self._failing) < NAMED:
-            self._failing.setdefault(order_id, now)
-        return self._too_many() or self._nothing_else(now)
+            self._record_success(now)
+            return self._check_slow_rate() if slow else None
+        self._consecutive_failures += 1
+        if len(self._first_failure_by_order) < MAX_TRACKED_ORDERS:
+            self._first_failure_by_order.setdefault(order_id, now)
+        return self._check_failure_rate() or self._check_consecutive_failures(now)
 
     @property
     def failing_since(self) -> float | None:
-        """When the first call failed after the last one that succeeded; None if none did."""
-        return min(self._failing.values()) if self._failing else None
+        """The time of the first failure since the last success, or None."""
+        return min(self._first_failure_by_order.values()) if self._first_failure_by_order else None
 
-    def _note_success(self, now: float) -> None:
+    def _record_success(self, now: float) -> None:
         self._succeeded_at = now
-        self._row = 0
-        if self._failing:
-            self._failing.clear()
+        self._consecutive_failures = 0
+        if self._first_failure_by_order:
+            self._first_failure_by_order.clear()
 
-    def _forget(self, now: float) -> None:
+    def _evict_old_calls(self, now: float) -> None:
         calls, limits = self._calls, self._limits
         while calls and (len(calls) >= limits.window_calls or now - calls[0].at > limits.window_s):
             call = calls.popleft()
             self._failed -= call.failed
             self._slow -= call.slow
 
-    def _too_many(self) -> Tripped | None:
+    def _check_failure_rate(self) -> Tripped | None:
         count, rate = len(self._calls), self._failed / len(self._calls)
         if count < self._limits.minimum_calls or rate < self._limits.failure_rate:
             return None
-        return self._tripped(f"{self._failed} of the last {count} calls failed", rate)
+        return self._trip_reason(f"{self._failed} of the last {count} calls failed", rate)
 
-    def _too_slow(self) -> Tripped | None:
+    def _check_slow_rate(self) -> Tripped | None:
         count = len(self._calls)
         if count < self._limits.minimum_calls or self._slow / count < self._limits.slow_rate:
             return None
         why = f"{self._slow} of the last {count} calls took {self._limits.slow_s:g} s or more"
-        return self._tripped(why, self._failed / count)
+        return self._trip_reason(why, self._failed / count)
 
-    def _nothing_else(self, now: float) -> Tripped | None:
+    def _check_consecutive_failures(self, now: float) -> Tripped | None:
         limits = self._limits
-        silent = now - self._succeeded_at
-        if self._row < limits.few_calls or len(self._failing) < 2 or silent < limits.quiet_s:
+        since_success_s = now - self._succeeded_at
+        if (
+            self._consecutive_failures < limits.few_calls
+            or len(self._first_failure_by_order) < 2
+            or since_success_s < limits.quiet_s
+        ):
             return None
-        since = min(self._failing.values())
-        why = f"nothing but failures for {silent:.0f} s"
-        return Tripped(why=why, failure_rate=1.0, failing_since=since, orders=tuple(self._failing))
+        since = min(self._first_failure_by_order.values())
+        why = f"all calls have failed for {since_success_s:.0f} s"
+        return Tripped(why=why, failure_rate=1.0, failing_since=since, orders=tuple(self._first_failure_by_order))
 
-    def _tripped(self, why: str, rate: float) -> Tripped:
-        first = next((call.at for call in self._calls if call.failed), self._calls[0].at)
-        return Tripped(why=why, failure_rate=rate, failing_since=first, orders=tuple(self._failing))
+    def _trip_reason(self, why: str, rate: float) -> Tripped:
+        first_failure_at = next((call.at for call in self._calls if call.failed), self._calls[0].at)
+        return Tripped(
+            why=why, failure_rate=rate, failing_since=first_failure_at, orders=tuple(self._first_failure_by_order)
+        )

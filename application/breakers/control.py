@@ -1,10 +1,10 @@
-"""What a person may see of the breakers, and decide about them."""
+"""Operator actions on circuit breakers: show their status and history, or force them open or closed."""
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from orderwright.application.breakers.fleet import SLOT_S, TRIES
+from orderwright.application.breakers.fleet import MAX_CAS_ATTEMPTS, SLOT_S
 from orderwright.application.breakers.interfaces import steps_of
 from orderwright.application.breakers.model import Breaker, BreakerStore, Changed, Force, Limits, State, Transition
 from orderwright.application.breakers.outage_credits import ExcludeOutageTime, nobody_forgives
@@ -14,12 +14,12 @@ from orderwright.domain.process.runs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 NAMES = tuple(sorted(set(DEPENDENCY.values())))
-COUNTED = 100_000
+MAX_BACKLOG_COUNT = 100_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BreakerView:
-    """One breaker as it is now. `failure_rate` is what made it open; `waiting` counts due runs that nobody has."""
+    """The status of a breaker. `failure_rate` is the rate that opened it; `waiting` counts due, unclaimed runs."""
 
     dependency: str
     state: State
@@ -37,43 +37,48 @@ class BreakerView:
 
 
 class BreakerControl:
-    """Look, and decide. Everything may raise `StoreUnavailable`."""
+    """Inspect and override circuit breakers. Every method may raise `StoreUnavailable`."""
 
     def __init__(
-        self, board: BreakerStore, limits: Limits, *, process: str, overlook: ExcludeOutageTime = nobody_forgives
+        self, store: BreakerStore, limits: Limits, *, process: str, overlook: ExcludeOutageTime = nobody_forgives
     ) -> None:
-        self._board = board
+        self._store = store
         self._limits = limits
         self._process = process
-        self._overlook = overlook
+        self._exclude_outage_time = overlook
 
     def view(self, names: Iterable[str] = NAMES) -> list[BreakerView]:
-        """Every breaker, or those of some dependencies; those that never left closed as well."""
-        now, known = self._board.read()
-        return [self._view(known.get(name, Breaker(dependency=name)), now) for name in names]
+        """Return the status of the named breakers (all by default), including those that have never opened."""
+        now, breakers = self._store.read()
+        return [self._view(breakers.get(name, Breaker(dependency=name)), now) for name in names]
 
     def history(self, dependency: str | None, limit: int) -> Sequence[Transition]:
-        """What was recorded, the latest first."""
-        return self._board.transitions(_known(dependency) if dependency else None, limit)
+        """Return the recorded state transitions, newest first."""
+        return self._store.transitions(_validate_dependency(dependency) if dependency else None, limit)
 
     def force(
         self, dependency: str, to: State | None, *, lasting: timedelta | None, who: str, why: str
     ) -> tuple[Changed, ...]:
-        """Force it open or closed, or (None) let it decide by itself; returns what changed. Raises `CommandRefused`."""
-        _known(dependency)
-        for _ in range(TRIES):
-            now, known = self._board.read()
-            before = known.get(dependency, Breaker(dependency=dependency))
+        """Force a breaker open or closed, or return it to automatic mode if `to` is None.
+
+        Return the resulting transitions. Raises `CommandRefused` for an unknown service.
+        """
+        _validate_dependency(dependency)
+        for _ in range(MAX_CAS_ATTEMPTS):
+            now, breakers = self._store.read()
+            before = breakers.get(dependency, Breaker(dependency=dependency))
             until = now + lasting if lasting else None
-            rate = self._board.normal_rate(dependency, slot_s=SLOT_S)
+            rate = self._store.normal_rate(dependency, slot_s=SLOT_S)
             event = Force(to=to, until=until, who=who, why=why, normal_rate=rate)
             after, outputs = apply(before, event, now, self._limits)
             changes = tuple(output for output in outputs if isinstance(output, Changed))
-            if after == before or self._board.change(after, changes, process=self._process):
+            if after == before or self._store.change(after, changes, process=self._process):
                 if after.state is State.CLOSED and before.state is not State.CLOSED:
-                    self._overlook(steps_of(dependency, frozenset(Step)), before.troubled_since, now)
+                    self._exclude_outage_time(steps_of(dependency, frozenset(Step)), before.troubled_since, now)
                 return changes
-        raise StoreUnavailable(f"the breaker of {dependency} changes all the time; try again")
+        raise StoreUnavailable(
+            f"cannot update the {dependency} circuit breaker: too many concurrent changes; try again"
+        )
 
     def _view(self, stored: Breaker, now: datetime) -> BreakerView:
         breaker, _ = lapse(stored, now)
@@ -87,15 +92,15 @@ class BreakerControl:
             forced_until=breaker.forced_until,
             failure_rate=breaker.failure_rate if limited else None,
             permits_out=sum(permit.expires_at > now for permit in breaker.permits),
-            waiting=self._board.waiting(steps_of(breaker.dependency, frozenset(Step)), COUNTED),
+            waiting=self._store.waiting(steps_of(breaker.dependency, frozenset(Step)), MAX_BACKLOG_COUNT),
             next_probe=breaker.next_probe(),
             held_until=breaker.hold_until if breaker.is_held(now) else None,
-            normal_rate=self._board.normal_rate(breaker.dependency, slot_s=SLOT_S),
+            normal_rate=self._store.normal_rate(breaker.dependency, slot_s=SLOT_S),
             release_rate=breaker.rate(now, self._limits) if breaker.state is State.RECOVERING else None,
         )
 
 
-def _known(dependency: str) -> str:
+def _validate_dependency(dependency: str) -> str:
     if dependency not in NAMES:
-        raise CommandRefused(f"there is no breaker {dependency}: the dependencies are {', '.join(NAMES)}")
+        raise CommandRefused(f"unknown circuit breaker {dependency}: choose one of {', '.join(NAMES)}")
     return dependency

@@ -1,7 +1,7 @@
-"""What others want of the breakers, by who wants it: `Gate` before and after a call, `Grants` for claims, `Breakers` for a whole process.
+"""Circuit breaker interfaces: `Gate` for making calls, `Grants` for claiming runs, and `Breakers` for both.
 
-The breakers themselves are shared by the fleet (`application.breakers.fleet`); with `AllClosed` every call is let through. Whatever keeps a
-port is safe in any thread.
+`application.breakers.fleet` has the real implementation; `AllClosed` allows every call. Implementations must be
+thread-safe. A `dependency` argument is the name of an external service.
 """
 
 from typing import Protocol
@@ -11,87 +11,84 @@ from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 
 class Gate(Protocol):
-    """Asked before every call, and told of it afterwards."""
+    """Hooks that run before and after every call to an external service."""
 
     def admit(self, dependency: str, run: Run, requests: int = 1, /) -> None:
-        """Asked right before a call that may come to so many requests. Raises `BreakerOpen`."""
+        """Raise `BreakerOpen` unless a call of up to `requests` requests is allowed now."""
         ...
 
     def report(self, dependency: str, run: Run, error: Exception | None, elapsed_s: float, /) -> None:
-        """What came of a call that was admitted."""
+        """Record the result of an admitted call."""
         ...
 
 
 class Grants(Protocol):
-    """The dependencies of which no more is claimed than the fleet allows. Asking for grants may raise `StoreUnavailable`."""
+    """Limits on how many runs all workers together may claim. Requesting grants may raise `StoreUnavailable`."""
 
     def limited(self) -> frozenset[str]:
-        """The dependencies whose runs are claimed by `grant` only: not plainly closed, or held to a rate."""
+        """Return the services that require a grant because their breaker is not closed or they are rate limited."""
         ...
 
     def grant(self, dependency: str, wanted: int, /) -> int:
-        """How many runs of a limited dependency may be claimed now."""
+        """Return how many runs of a limited service may be claimed now."""
         ...
 
     def give_back(self, dependency: str, count: int, /) -> None:
-        """Grants that no run was found for."""
+        """Return grants for which no run was found."""
         ...
 
 
 class Breakers(Gate, Grants, Protocol):
-    """A breaker for each dependency, as one process knows them."""
+    """One process's view of the circuit breakers of all external services."""
 
     def refresh(self) -> None:
-        """Look at what the fleet agreed on, if it is time. Never raises: without the store, local limits hold."""
+        """Reload the shared state if due. Never raises; falls back to local state if the store is unavailable."""
         ...
 
     def troubled(self) -> frozenset[str]:
-        """The dependencies that are not plainly closed: what fails there is not held against a run."""
+        """Return the services whose breaker is not closed. Their failures do not use up a run's attempts."""
         ...
 
     def outliers(self) -> frozenset[tuple[str, str]]:
-        """Dependency and order where calls of the order fail while those of others succeed: that is held against its runs."""
+        """Return the (service, order ID) pairs that fail while other orders succeed. These do use up attempts."""
         ...
 
 
 class AllClosed:
-    """No breaker ever opens."""
+    """Null implementation of `Breakers` whose breakers never open."""
 
     def admit(self, dependency: str, run: Run, requests: int = 1, /) -> None:
-        """Everything is let through."""
+        """Allow every call."""
 
     def report(self, dependency: str, run: Run, error: Exception | None, elapsed_s: float, /) -> None:
-        """It changes nothing."""
+        """Ignore the result."""
 
     def limited(self) -> frozenset[str]:
-        """None."""
         return frozenset()
 
     def grant(self, dependency: str, wanted: int, /) -> int:
-        """Whatever is wanted, though nobody has a reason to ask."""
+        """Grant the full request."""
         del dependency
         return wanted
 
     def give_back(self, dependency: str, count: int, /) -> None:
-        """Nothing was taken."""
+        """Do nothing; grants are not tracked."""
 
     def refresh(self) -> None:
-        """Nothing can have changed."""
+        """Do nothing; there is no shared state."""
 
     def troubled(self) -> frozenset[str]:
-        """Whatever is limited."""
         return self.limited()
 
     def outliers(self) -> frozenset[tuple[str, str]]:
-        """None."""
         return frozenset()
 
 
 def steps_of(dependency: str, steps: frozenset[Step]) -> list[Step]:
-    """Those of the steps that call this dependency."""
+    """Return the steps in `steps` that call the given service."""
     return sorted(step for step in steps if DEPENDENCY.get(step) == dependency)
 
 
 def without(steps: frozenset[Step], dependencies: frozenset[str]) -> frozenset[Step]:
-    """The steps that call none of these dependencies."""
+    """Return the steps that call none of the given services."""
     return frozenset(step for step in steps if DEPENDENCY.get(step) not in dependencies) if dependencies else steps

@@ -1,7 +1,7 @@
-"""What one process knows of one dependency: the last that it saw of the shared breaker, its own window of calls, and its grants.
+"""Per-process state of one circuit breaker: the cached shared row, the call window and unused grants.
 
-`lock` is held for moments only, `changing` during a round trip to the store. While the breaker is closed nobody but the window needs
-either.
+`_lock` is held only briefly; `update_lock` is held for a round trip to the store. While the breaker is closed, only the
+call window needs a lock.
 """
 
 import threading
@@ -17,35 +17,39 @@ RunId = tuple[object, int]
 
 
 class LocalBreakerState:
-    """`alone`: the store does not know of our last change. `_since` is when we noticed the present state, by the monotonic clock."""
+    """Local state for one service.
+
+    `unsynced` is true if the last change is not stored yet. Float times are monotonic.
+    """
 
     def __init__(self, dependency: str, limits: Limits, now: float) -> None:
         self.breaker = Breaker(dependency=dependency)
-        self.changing = threading.Lock()
-        self.alone = False
+        self.update_lock = threading.Lock()
+        self.unsynced = False
         self._lock = threading.Lock()
         self._window = CallWindow(limits, now)
-        self._since = self._known_at = now
+        self._state_observed_at = self._cached_at = now
         self._permits: list[Permit] = []
         self._probing: dict[RunId, Permit] = {}
         self._tokens = 0
         self._debt = 0
-        self._served: Counter[int] = Counter()
-        self._told_gone: float | None = None
+        self._successes_by_slot: Counter[int] = Counter()
+        self._reported_outage_start: float | None = None
 
-    def adopt(self, breaker: Breaker, now: float, *, asked_at: float, alone: bool = False) -> Breaker | None:
-        """This is the breaker now; returns the one that we knew if its state was another.
+    def adopt(self, breaker: Breaker, now: float, *, requested_at: float, unsynced: bool = False) -> Breaker | None:
+        """Cache `breaker`. Return the previous breaker if the state changed, otherwise None.
 
-        An older row is what a slow reader brings. Who asked after we knew of a newer one tells that the store has lost that: it counts.
+        An older version normally comes from a slow read and is ignored. If the read began after the newer version was
+        cached, the store has lost that version, and the older one is accepted.
         """
         with self._lock:
             before = self.breaker
-            if breaker.version < before.version and asked_at <= self._known_at and not self.alone:
+            if breaker.version < before.version and requested_at <= self._cached_at and not self.unsynced:
                 return None
-            self.breaker, self.alone, self._known_at = breaker, alone, now
+            self.breaker, self.unsynced, self._cached_at = breaker, unsynced, now
             if (before.state, before.since) == (breaker.state, breaker.since):
                 return None
-            self._since = now
+            self._state_observed_at = now
             self._window.clear(now)
             self._permits.clear()
             self._probing.clear()
@@ -53,17 +57,17 @@ class LocalBreakerState:
             return before
 
     def change(self, limits: Limits) -> None:
-        """Judge the calls by these from now on."""
+        """Apply new thresholds to the call window."""
         with self._lock:
             self._window.change(limits)
 
     @property
     def debt(self) -> int:
-        """Requests that were made beyond what was granted."""
+        """The number of requests made in excess of the granted tokens."""
         return self._debt
 
     def add_grants(self, count: int, permits: tuple[Permit, ...]) -> int:
-        """They are ours, each for one run; returns how many are left when our debt is paid."""
+        """Add grants, one per run. Return how many remain after deducting `debt`."""
         with self._lock:
             self._permits += permits
             if self.breaker.state is not State.RECOVERING:
@@ -73,8 +77,8 @@ class LocalBreakerState:
             self._tokens += count - paid
             return count - paid
 
-    def take_back(self, count: int) -> tuple[frozenset[int], int]:
-        """Permits and tokens that were granted to us and not used; at most so many."""
+    def take_unused_grants(self, count: int) -> tuple[frozenset[int], int]:
+        """Remove up to `count` unused grants. Return their permit IDs and the number of tokens."""
         with self._lock:
             permits = frozenset(self._permits.pop().id for _ in range(min(count, len(self._permits))))
             tokens = min(count, self._tokens)
@@ -82,7 +86,7 @@ class LocalBreakerState:
             return permits, tokens
 
     def admit(self, run: Run, requests: int, now: datetime) -> None:
-        """Use a grant for this run. Raises `BreakerOpen` where there is none."""
+        """Consume a grant for the run. Raises `BreakerOpen` if there is none."""
         with self._lock:
             breaker = self.breaker
             if breaker.state is State.CLOSED:
@@ -98,40 +102,40 @@ class LocalBreakerState:
                     return
         raise BreakerOpen(breaker.dependency)
 
-    def probe_of(self, run: Run) -> Permit | None:
-        """The permit that this run's call used."""
+    def pop_probe_permit(self, run: Run) -> Permit | None:
+        """Remove and return the permit that the run's call used, if any."""
         if not self._probing:
             return None
         with self._lock:
             return self._probing.pop((run.key, run.epoch), None)
 
-    def note(self, run: Run, *, failed: bool, slow: bool, began: float, now: float, slot: int) -> Tripped | None:
-        """Count a call. One that began before the present state says nothing about it."""
+    def record_call(self, run: Run, *, failed: bool, slow: bool, began: float, now: float, slot: int) -> Tripped | None:
+        """Add a call to the window, unless it began before the breaker entered its current state."""
         with self._lock:
-            if began < self._since:
+            if began < self._state_observed_at:
                 return None
             if not failed and self.breaker.state is State.CLOSED:
-                self._served[slot] += 1
+                self._successes_by_slot[slot] += 1
             return self._window.add(now, order_id=run.key.order_id, failed=failed, slow=slow)
 
-    def gone_since(self) -> float | None:
-        """When the calls began to fail, told once for each row of failures: now it is known that nobody was there to answer them."""
+    def take_outage_start(self) -> float | None:
+        """Return when the current series of failures began, once per series. Called when the service is unreachable."""
         with self._lock:
             since = self._window.failing_since
-            if since is None or since == self._told_gone:
+            if since is None or since == self._reported_outage_start:
                 return None
-            self._told_gone = since
+            self._reported_outage_start = since
             return since
 
-    def served_before(self, slot: int) -> dict[int, int]:
-        """Take out the counts of the slots of time that are over."""
+    def take_success_counts(self, slot: int) -> dict[int, int]:
+        """Remove and return the success counts of the time slots before `slot`."""
         with self._lock:
-            over = {one: count for one, count in self._served.items() if one < slot}
-            for one in over:
-                del self._served[one]
-            return over
+            completed = {past_slot: count for past_slot, count in self._successes_by_slot.items() if past_slot < slot}
+            for past_slot in completed:
+                del self._successes_by_slot[past_slot]
+            return completed
 
-    def put_back(self, served: dict[int, int]) -> None:
-        """They could not be stored yet."""
+    def restore_success_counts(self, counts: dict[int, int]) -> None:
+        """Put back counts that could not be stored."""
         with self._lock:
-            self._served.update(served)
+            self._successes_by_slot.update(counts)

@@ -1,24 +1,28 @@
-"""The circuit breaker of one dependency, shared by the fleet: its states, what may happen to it, and where it is kept.
+"""Circuit breaker data model: states, thresholds, state machine inputs and outputs, and the storage interface.
 
-The machine itself is `application.breakers.state_machine.apply(breaker, input, now, limits) -> (breaker, outputs)`, pure.
+Each external service has one breaker, shared by all workers. `state_machine.apply` implements the transitions:
 
-        too many failures                 time is over, somebody asks
+        too many failures                 call requested after timeout
     closed ──────────────► open ─────────────────────────────────────► half-open
       ▲  │                 ▲ ▲        the probes failed                  │   │
-      │  │ asked to pause  │ └────────────────────────────────────────── ┘   │
+      │  │ rate limited    │ └────────────────────────────────────────── ┘   │
       │  ▼                 │ too many failures                               │
     recovering ────────────┘ ◄───────────────────────────────────────────────┘
       no backlog is left           the probes succeeded
 
-Open lets nobody through; its time grows with every failure in a row. Half-open gives out a few permits: however many processes ask,
-together they get no more, and the permit of a process that died expires. Recovering releases what has waited at a bounded rate,
-a little above the rate that was normal while closed, until nothing waits; if that takes much longer than the outage can
-explain, the rate was learnt in quieter times and doubles from then on, so nothing is ever stuck here. A pause that the
-dependency asked for (Retry-After) holds in every state; a single refusal, which may be about one request, holds the others for a
-moment only. A person may force it open or closed, for a time or until `auto`.
+- Open: no calls are allowed. The timeout grows each time the breaker reopens.
+- Half-open: a few permits for probe calls are issued across all processes. A crashed process's permit expires.
+- Recovering: the backlog is released slightly above the normal call rate until it is empty. If that takes much longer
+  than the outage explains, the rate was measured during low traffic, so it doubles periodically to ensure that recovery
+  ends.
 
-Invariants: at most `permits` calls in one half-open phase (those of vanished processes not counted); no call without a grant unless
-closed; every state is left by time and successes alone. `now` is the database's clock; randomness arrives in the inputs.
+A pause requested by the service (Retry-After) applies in every state. A single rate-limit response may concern only one
+request, so it pauses other calls only briefly. An operator can force a breaker open or closed, for a fixed time or
+until it is set to `auto`.
+
+Invariants: a half-open phase allows at most `permits` calls, excluding those of crashed processes; every call needs a
+grant unless the breaker is closed; time and successful calls are enough to return to closed. `now` is the database
+time, and random values are passed in with the inputs.
 """
 
 from collections.abc import Mapping, Sequence
@@ -42,7 +46,7 @@ class State(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Limits:
-    """Thresholds. The first group is for `CallWindow`, the second for the shared machine."""
+    """Breaker thresholds. The first group configures `CallWindow`, the second the state machine."""
 
     window_calls: int = 100
     window_s: float = 30.0
@@ -71,7 +75,7 @@ class Limits:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Permit:
-    """The right to one call while half-open."""
+    """Permission to make one probe call while the breaker is half-open."""
 
     id: int
     holder: str
@@ -80,11 +84,15 @@ class Permit:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Breaker:
-    """The shared row. `version` is the row's, for compare-and-set; the machine leaves it alone.
+    """The stored state of one circuit breaker.
 
-    `since` and `why` belong to the state; `troubled_since` is when it was last plainly closed. `openings` counts those in a row.
-    `normal_rate`: calls a second while it was closed, 0 if unknown; `release_rate` and `tokens`: what recovering lets through.
-    `failing`: orders that failed, to find those that do so by themselves.
+    - `version`: the row version for compare-and-set. The state machine never changes it.
+    - `since`, `why`: when and why the current state was entered.
+    - `troubled_since`: when the breaker last left the closed state.
+    - `openings`: the number of consecutive times it has opened.
+    - `normal_rate`: calls per second while closed, or 0 if unknown.
+    - `release_rate`, `tokens`: the token bucket that limits calls during recovery.
+    - `failing`: recently failed orders, for outlier detection.
     """
 
     dependency: str
@@ -111,34 +119,34 @@ class Breaker:
     failing: tuple[FailingOrder, ...] = ()
 
     def is_limited(self) -> bool:
-        """Calls need a grant."""
+        """Return whether calls need a grant."""
         return self.state is not State.CLOSED
 
     def is_held(self, now: datetime) -> bool:
-        """The dependency asked us to wait, and we do."""
+        """Return whether a pause requested by the service is in effect."""
         return now < self.hold_until
 
     def ends_with_the_backlog(self, now: datetime) -> bool:
-        """It moves on when nothing waits any more; so somebody has to look."""
-        tried = self.state is State.HALF_OPEN and self.succeeded > self.failed
-        return (tried or self.state is State.RECOVERING) and not self.is_held(now)
+        """Return whether the current state ends once the backlog is empty, so the backlog must be polled."""
+        probes_succeeded = self.state is State.HALF_OPEN and self.succeeded > self.failed
+        return (probes_succeeded or self.state is State.RECOVERING) and not self.is_held(now)
 
     def is_lapsed(self, now: datetime) -> bool:
-        """The time for which a person forced it is over, though nobody has written so yet."""
+        """Return whether an operator's override has expired but is still stored."""
         return self.forced and self.forced_until is not None and now >= self.forced_until
 
     def learns_from(self, order_id: str) -> bool:
-        """That this order succeeded says something about those that failed."""
-        return any(one.order_id == order_id or not one.passed for one in self.failing)
+        """Return whether a successful call for this order would change `failing`."""
+        return any(order.order_id == order_id or not order.passed for order in self.failing)
 
     def next_probe(self) -> datetime | None:
-        """When a call may be let through at the earliest; None: any time, or not before a person says so."""
+        """Return the earliest time of the next probe, or None if the breaker is not open or is forced indefinitely."""
         if self.state is not State.OPEN:
             return None
         return self.forced_until if self.forced else max(self.probe_at, self.hold_until)
 
     def rate(self, now: datetime, limits: Limits) -> float:
-        """Calls a second that recovering lets through."""
+        """Return the calls per second allowed during recovery."""
         late_s = (now - self.steady_until).total_seconds()
         growth = 2.0 ** min(late_s / limits.doubling_s, 20.0) if late_s > 0 else 1.0
         return self.release_rate * growth
@@ -149,7 +157,7 @@ class Breaker:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Trip:
-    """A process saw too many failures, of these orders among others. `chance` in [0, 1) spreads the time of the first probe."""
+    """A process observed too many failures. `orders` is a sample; `chance` in [0, 1) adds jitter to the first probe."""
 
     why: str
     failure_rate: float
@@ -160,7 +168,7 @@ class Trip:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Ask:
-    """Somebody could make so many calls."""
+    """A process requests permission for `wanted` calls."""
 
     wanted: int
     holder: str
@@ -168,7 +176,7 @@ class Ask:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GiveBack:
-    """Nothing was found to do with these permits, or with so many tokens."""
+    """A process returns unused permits or tokens."""
 
     permits: frozenset[int] = frozenset()
     tokens: int = 0
@@ -176,7 +184,7 @@ class GiveBack:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Probed:
-    """The call of a permit ended."""
+    """A probe call finished."""
 
     permit: int
     succeeded: bool
@@ -187,14 +195,14 @@ class Probed:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Worked:
-    """A call without a permit succeeded, while orders are known that failed."""
+    """A regular call succeeded while other orders are recorded as failing."""
 
     order_id: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pause:
-    """The dependency asked for a pause; None: it did not say how long."""
+    """The service requested a pause. `seconds` is None if it gave no duration."""
 
     seconds: float | None
     why: str
@@ -203,14 +211,14 @@ class Pause:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Looked:
-    """So many runs wait for this dependency."""
+    """A measurement of how many runs are waiting for the service."""
 
     backlog: int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Force:
-    """A person decides: open, closed, or (None) that the breaker shall decide again."""
+    """An operator forces the breaker open or closed, or returns it to automatic mode (`to` is None)."""
 
     to: State | None
     until: datetime | None
@@ -226,7 +234,7 @@ Input = Trip | Ask | GiveBack | Probed | Worked | Pause | Looked | Force
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Granted:
-    """The asker may make so many calls; while half-open, each under one of the permits."""
+    """Permission to make `count` calls. While half-open, each call uses one of the `permits`."""
 
     count: int
     permits: tuple[Permit, ...] = ()
@@ -234,7 +242,7 @@ class Granted:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Changed:
-    """A transition, for the record. `who` is empty where the breaker itself decided."""
+    """A state transition to record. `who` names the operator, and is empty for automatic transitions."""
 
     before: State
     after: State
@@ -244,12 +252,12 @@ class Changed:
 
 Output = Granted | Changed
 
-# --- where it is kept ---
+# --- storage ---
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Transition:
-    """A recorded change: when by the store's clock, which process wrote it, and who wanted it ("" the breaker itself)."""
+    """A recorded state transition, with the database time, the writing process and the operator (empty if automatic)."""
 
     dependency: str
     at: datetime
@@ -261,28 +269,31 @@ class Transition:
 
 
 class BreakerStore(Protocol):
-    """The breakers of the fleet. Every method may raise `StoreUnavailable`."""
+    """Storage for the shared circuit breakers. Every method may raise `StoreUnavailable`."""
 
     def read(self) -> tuple[datetime, Mapping[str, Breaker]]:
-        """The store's time, and every breaker that was ever changed."""
+        """Return the database time and every breaker that has ever changed."""
         ...
 
     def change(self, after: Breaker, changes: Sequence[Changed], *, process: str) -> bool:
-        """Write the breaker if it still has the version that `after` carries, with the record of the changes; False if not."""
+        """Write the breaker and its transitions if the stored version equals `after.version`.
+
+        Return False otherwise.
+        """
         ...
 
     def count(self, calls: Mapping[tuple[str, int], int], *, slot_s: float) -> None:
-        """Add calls that succeeded while closed, by dependency and slot of time (seconds since 1970 divided by `slot_s`)."""
+        """Add counts of calls that succeeded while closed, keyed by service and time slot (Unix time // `slot_s`)."""
         ...
 
     def normal_rate(self, dependency: str, *, slot_s: float) -> float:
-        """Calls a second in the middle one of the slots of the last hour that had any; 0 if that is too little to tell."""
+        """Return the median calls per second over the last hour's non-empty slots, or 0 if there is too little data."""
         ...
 
     def waiting(self, steps: Sequence[Step], limit: int) -> int:
-        """How many runs of these steps are due and nobody has them, counted up to a limit."""
+        """Count the due, unclaimed runs of these steps, up to `limit`."""
         ...
 
     def transitions(self, dependency: str | None = None, limit: int = 100) -> Sequence[Transition]:
-        """What was recorded, the latest first."""
+        """Return the recorded transitions, newest first."""
         ...

@@ -1,7 +1,7 @@
-"""What an outage did to runs is not held against them: the store gives back their attempts, and takes the time out of their age.
+"""Restore the retry attempts and retry time that step runs lost to a service outage.
 
-Attempts are given back at once and again a moment later, for those that were just being recorded. What the store does not answer is
-asked again at the next look.
+Attempts are restored immediately, and again shortly afterwards to cover failures that were still being recorded. If the
+store is unavailable, the update is retried at the next refresh.
 """
 
 import threading
@@ -17,73 +17,75 @@ from orderwright.domain.process.runs import Step
 
 log = structlog.get_logger()
 
-AGAIN_S = 2.0
-Pardon = Callable[[Sequence[Step]], int]
+REPEAT_AFTER_S = 2.0
+Credit = Callable[[Sequence[Step]], int]
 
 
 class RestoreAttempts(Protocol):
-    """Gives back the attempts that runs of these steps lost since then; returns how many runs."""
+    """Restore the attempts that runs of these steps have used since the given time. Return the number of runs."""
 
     def __call__(self, steps: Sequence[Step], since: datetime, /) -> int: ...
 
 
 class ExcludeOutageTime(Protocol):
-    """Time in which runs of these steps could not be tried does not count against them; returns how many runs it concerned."""
+    """Exclude a period from the retry deadline of runs of these steps. Return the number of runs."""
 
     def __call__(self, steps: Sequence[Step], began: datetime, ended: datetime, /) -> int: ...
 
 
 def nobody_forgives(steps: Sequence[Step], since: datetime, ended: datetime | None = None, /) -> int:
-    """For processes that make no calls."""
+    """Do nothing. The default for processes that make no external calls."""
     del steps, since, ended
     return 0
 
 
 class OutageCredits:
-    """Safe in any thread; each pardon is asked for by one of them."""
+    """Queue of pending outage credits. Thread-safe; each credit is applied by one thread."""
 
-    def __init__(self, forgive: RestoreAttempts, overlook: ExcludeOutageTime, clock: Callable[[], float]) -> None:
-        self._forgive = forgive
-        self._overlook = overlook
+    def __init__(
+        self, restore_attempts: RestoreAttempts, exclude_outage_time: ExcludeOutageTime, clock: Callable[[], float]
+    ) -> None:
+        self._restore_attempts = restore_attempts
+        self._exclude_outage_time = exclude_outage_time
         self._clock = clock
         self._lock = threading.Lock()
-        self._waiting: list[tuple[float, str, Pardon]] = []
+        self._pending: list[tuple[float, str, Credit]] = []
 
-    def forgive(self, dependency: str, since: datetime) -> None:
-        """Now, and again when those are recorded that have just failed."""
+    def restore_attempts(self, dependency: str, since: datetime) -> None:
+        """Restore attempts now, and again once the most recent failures have been recorded."""
         now = self._clock()
-        self._ask(dependency, lambda steps: self._forgive(steps, since), now, now + AGAIN_S)
+        self._schedule(dependency, lambda steps: self._restore_attempts(steps, since), now, now + REPEAT_AFTER_S)
 
-    def overlook(self, dependency: str, began: datetime, ended: datetime) -> None:
-        """Who waited behind a breaker has not failed meanwhile."""
-        self._ask(dependency, lambda steps: self._overlook(steps, began, ended), self._clock())
+    def exclude_outage_time(self, dependency: str, began: datetime, ended: datetime) -> None:
+        """Exclude the time spent waiting for the breaker from retry deadlines."""
+        self._schedule(dependency, lambda steps: self._exclude_outage_time(steps, began, ended), self._clock())
 
-    def look(self) -> None:
-        """Ask for those whose time has come."""
+    def apply_due(self) -> None:
+        """Apply the credits that are due."""
         now = self._clock()
-        while (entry := self._next(now)) is not None:
-            _, dependency, pardon = entry
+        while (entry := self._pop_due(now)) is not None:
+            _, dependency, credit = entry
             try:
-                runs = pardon(steps_of(dependency, frozenset(Step)))
+                runs = credit(steps_of(dependency, frozenset(Step)))
             except StoreUnavailable as error:
-                self._wait(entry)
-                log.warning("attempts are given back later", dependency=dependency, reason=error.reason)
+                self._enqueue(entry)
+                log.warning("failed to restore attempts; will retry", dependency=dependency, reason=error.reason)
                 return
             if runs:
-                log.info("failures of an outage are not held against runs", dependency=dependency, runs=runs)
+                log.info("restored retry allowance lost to an outage", dependency=dependency, runs=runs)
 
-    def _ask(self, dependency: str, pardon: Pardon, *times: float) -> None:
-        self._wait(*((at, dependency, pardon) for at in times))
-        self.look()
+    def _schedule(self, dependency: str, credit: Credit, *times: float) -> None:
+        self._enqueue(*((at, dependency, credit) for at in times))
+        self.apply_due()
 
-    def _wait(self, *entries: tuple[float, str, Pardon]) -> None:
+    def _enqueue(self, *entries: tuple[float, str, Credit]) -> None:
         with self._lock:
-            self._waiting += entries
+            self._pending += entries
 
-    def _next(self, now: float) -> tuple[float, str, Pardon] | None:
+    def _pop_due(self, now: float) -> tuple[float, str, Credit] | None:
         with self._lock:
-            due = [entry for entry in self._waiting if entry[0] <= now]
+            due = [entry for entry in self._pending if entry[0] <= now]
             if not due:
                 return None
-            self._waiting.remove(due[0])
+            self._pending.remove(due[0])
             return due[0]

@@ -1,8 +1,9 @@
-"""Orders that fail by themselves, told apart from an outage by what happens in between.
+"""Outlier detection: distinguish failures caused by one order from a service outage.
 
-While a dependency is down everybody fails and no order is to blame. An order that fails, then sees others succeed, and fails again, time
-after time, is an outlier: its failures count against its own runs and say nothing about the dependency. Without that, two such orders
-would open the breaker of a quiet shop again and again, have their attempts given back each time, and never become dead letters.
+During an outage, calls fail for every order. An order that repeatedly fails while others succeed in between is an
+outlier: its failures use up its own attempts and do not count toward the circuit breaker. Otherwise two such orders
+would keep opening the breaker of a low-traffic shop, have their attempts restored each time, and never be
+dead-lettered.
 """
 
 from collections.abc import Iterable
@@ -14,7 +15,10 @@ KEPT = 50
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FailingOrder:
-    """An order whose last call failed. `passed`: others have succeeded since; `times`: how often it failed after that."""
+    """An order whose last call failed.
+
+    `passed` is true if another order has succeeded since. `times` counts the failures that followed such a success.
+    """
 
     order_id: str
     passed: bool = False
@@ -22,19 +26,19 @@ class FailingOrder:
 
 
 def after_failures(failing: tuple[FailingOrder, ...], order_ids: Iterable[str]) -> tuple[FailingOrder, ...]:
-    """These have failed now; the latest stand last, and so many are kept."""
-    known = {one.order_id: one for one in failing}
+    """Record a failure for each order. Return the most recently failed orders, newest last."""
+    by_id = {order.order_id: order for order in failing}
     for order_id in order_ids:
-        one = known.pop(order_id, FailingOrder(order_id=order_id))
-        known[order_id] = replace(one, passed=False, times=one.times + one.passed)
-    return tuple(known.values())[-KEPT:]
+        order = by_id.pop(order_id, FailingOrder(order_id=order_id))
+        by_id[order_id] = replace(order, passed=False, times=order.times + order.passed)
+    return tuple(by_id.values())[-KEPT:]
 
 
 def after_success(failing: tuple[FailingOrder, ...], order_id: str) -> tuple[FailingOrder, ...]:
-    """This one has succeeded now, and so passed all others."""
-    return tuple(replace(one, passed=True) for one in failing if one.order_id != order_id)
+    """Remove the successful order, and mark on the others that a call has succeeded since they failed."""
+    return tuple(replace(order, passed=True) for order in failing if order.order_id != order_id)
 
 
 def outliers(failing: Iterable[FailingOrder]) -> frozenset[str]:
-    """The orders that fail by themselves."""
-    return frozenset(one.order_id for one in failing if one.times >= TIMES)
+    """Return the IDs of the orders that keep failing while others succeed."""
+    return frozenset(order.order_id for order in failing if order.times >= TIMES)

@@ -1,8 +1,8 @@
-"""Grants that also hold all workers together to a rate: so many runs a second are begun for a dependency, and no more.
+"""Rate limiter that caps how many step runs per second all workers together start for an external service.
 
-A dependency with a rate is served like one whose breaker is not plainly closed: its runs are not carried on and not claimed when a
-frame comes, but by grants, the oldest first. The grants come from one place that all workers share. Unlike there its failures still
-count against its runs: nothing is wrong with it.
+A rate-limited service is handled like one whose circuit breaker is not closed: its runs are claimed only with grants
+from a shared token bucket, oldest first, and never on a wake-up or directly after the previous step. Because the
+service is healthy, failures still use up a run's attempts.
 """
 
 from collections.abc import Mapping
@@ -12,48 +12,48 @@ from orderwright.application.breakers.interfaces import Grants
 
 
 class CallRates(Protocol):
-    """What is left of each rate, for all processes together. May raise `StoreUnavailable`."""
+    """Token buckets shared by all processes. Every method may raise `StoreUnavailable`."""
 
     def take(self, dependency: str, wanted: int, rate: float) -> int:
-        """So many may be begun now, at most those that are wanted."""
+        """Take up to `wanted` tokens. Return the number taken."""
         ...
 
     def give_back(self, dependency: str, count: int, rate: float) -> None:
-        """They were not used."""
+        """Return unused tokens."""
         ...
 
 
 class RateLimiter:
-    """`application.breakers.interfaces.Grants`: those of the breakers, as far as the rates allow."""
+    """`Grants` implementation that applies rate limits on top of the circuit breakers."""
 
-    def __init__(self, breakers: Grants, shared: CallRates) -> None:
+    def __init__(self, breakers: Grants, buckets: CallRates) -> None:
         self._breakers = breakers
-        self._shared = shared
+        self._buckets = buckets
         self._rates: Mapping[str, float] = {}
 
     def adopt(self, rates: Mapping[str, float]) -> None:
-        """Hold the dependencies to these from now on; any thread may say so."""
+        """Set the limits, in runs per second by service. Thread-safe."""
         self._rates = rates
 
     def limited(self) -> frozenset[str]:
-        """See the protocol."""
+        """Return the services that are rate limited or whose breaker is not closed."""
         return self._breakers.limited() | self._rates.keys()
 
     def grant(self, dependency: str, wanted: int, /) -> int:
-        """See the protocol."""
+        """Return how many runs both the rate limit and the breaker allow now."""
         rate = self._rates.get(dependency)
-        within = wanted if rate is None else self._shared.take(dependency, wanted, rate)
-        if not within or dependency not in self._breakers.limited():
-            return within
-        granted = self._breakers.grant(dependency, within)
-        if rate is not None and granted < within:
-            self._shared.give_back(dependency, within - granted, rate)
+        allowed = wanted if rate is None else self._buckets.take(dependency, wanted, rate)
+        if not allowed or dependency not in self._breakers.limited():
+            return allowed
+        granted = self._breakers.grant(dependency, allowed)
+        if rate is not None and granted < allowed:
+            self._buckets.give_back(dependency, allowed - granted, rate)
         return granted
 
     def give_back(self, dependency: str, count: int, /) -> None:
-        """See the protocol."""
+        """Return unused grants to the token bucket and the breaker."""
         rate = self._rates.get(dependency)
         if rate is not None and count > 0:
-            self._shared.give_back(dependency, count, rate)
+            self._buckets.give_back(dependency, count, rate)
         if dependency in self._breakers.limited():
             self._breakers.give_back(dependency, count)

@@ -1,1 +1,1 @@
-"""Work that one process has to itself, and how a role shares out such work among its processes."""
+"""Leases that give one process exclusive ownership of a task, and partition balancing built on them."""

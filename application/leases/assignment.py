@@ -1,10 +1,11 @@
-"""Who has which share of named work: the rule by which processes agree without talking to each other.
+"""Partition assignment rule that lets processes divide work evenly without communicating.
 
-Everybody knows the names, how many members there are, its own rank among them, and which names nobody has. The quota of each follows
-from that alone, and the quotas add up: who has more gives up, who has less takes what is free. While nobody comes or goes nothing moves;
-when somebody leaves nobody gives anything up; when somebody comes, as much moves as it is to have.
+Each member knows the partition names, the number of members, its own rank and which partitions are unowned. Its rank
+determines its quota; it releases any surplus and takes unowned partitions up to the quota. When a member leaves, no
+other member releases anything. When one joins, only its quota moves.
 
-A name is `MODEL` or `MODEL/NUMBER`. Names with one number are best kept together: the same events are read once for all of them.
+A name is `MODEL` or `MODEL/NUMBER`. Partitions with the same number are kept together where possible, so that their
+events are read only once.
 """
 
 from collections import Counter
@@ -15,29 +16,29 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Move:
-    """What to change about what one has."""
+    """The partitions that a member should release and acquire."""
 
     give_up: list[str]
     take: list[str]
 
 
 def quota(names: int, members: int, rank: int) -> int:
-    """How many of the names the member of this rank (from 0) is to have."""
+    """Return how many partitions the member with this zero-based rank should own."""
     return names // members + (rank < names % members)
 
 
 def deal(*, names: Collection[str], mine: AbstractSet[str], free: Collection[str], rank: int, members: int) -> Move:
-    """The move of one member; `mine` may hold names that are none any more."""
-    have = mine & set(names)
-    due = quota(len(names), members, rank)
-    columns = Counter(map(number_of, have))
-    kept = sorted(have, key=lambda name: (-columns[number_of(name)], number_of(name), name))[:due]
-    near = {number_of(name) for name in kept}
-    wanted = sorted(free, key=lambda name: (number_of(name) not in near, number_of(name), name))
-    return Move(give_up=sorted(mine - set(kept)), take=wanted[: due - len(kept)])
+    """Compute one member's changes. It may still own partitions that no longer exist; those are released."""
+    owned = mine & set(names)
+    target = quota(len(names), members, rank)
+    count_by_number = Counter(map(number_of, owned))
+    kept = sorted(owned, key=lambda name: (-count_by_number[number_of(name)], number_of(name), name))[:target]
+    kept_numbers = {number_of(name) for name in kept}
+    candidates = sorted(free, key=lambda name: (number_of(name) not in kept_numbers, number_of(name), name))
+    return Move(give_up=sorted(mine - set(kept)), take=candidates[: target - len(kept)])
 
 
 def number_of(name: str) -> int:
-    """The number in a name; -1 if it has none."""
+    """Return the partition number in a name, or -1 if it has none."""
     number = name.rpartition("/")[2]
     return int(number) if number.isdecimal() else -1

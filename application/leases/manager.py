@@ -1,21 +1,22 @@
-"""Holding leases: `with leases.hold("projector:order_summary") as lease:`, renewed in the background until the block ends.
+"""Acquire leases and renew them in the background.
 
-    hold(name)              the lease, or `LeaseTaken` at once;   hold(name, wait_s=30): waits for it
-    lease.guard(connection) inside the guarded write's own transaction: raises `LeaseLost` if it is another's
-    lease.trusted()         False before anybody else can have it, by the clock; look at it before each use of what knows no epochs
-    lease.epoch             greater than that of every holder before
+Use `with leases.hold("projector:order_summary") as lease:` to hold a lease for the duration of a block.
 
-Who guards its writes needs nothing else. Who uses something outside the database takes the lease with `outside=True`: such a lease
-is never given to another before its time is over, even if the beacon is gone, so `trusted` is right whatever becomes of our
-connections. (Of any other lease it may be wrong for as long as we do not know that our beacon is out, a quarter of a second at most
-where the end of a connection is seen, and until the next renewal where a network hides it.)
+- `lease.guard(connection)` fences a write from inside its transaction. It raises `LeaseLost` if the owner changed.
+- `lease.trusted()` becomes false before the lease can expire. Check it before each use of an unfenced resource.
+- `lease.epoch` is the fencing token, which is greater than that of every previous owner.
 
-One thread renews all leases of the process every third of the time, and looks four times a second whether the beacon's connection
-has ended. `trusted` counts from before the last renewal was asked for, less a tenth. The clock is one that goes on while the machine
-is suspended and that nobody can set. The wall clock is never read.
+`guard` is sufficient for database writes. To protect an external resource, pass `outside=True`: such a lease is never
+reassigned before it expires, even if the owner's liveness lock is gone, so `trusted` stays correct when connections
+fail. For other leases, `trusted` can be wrong until the process notices the lost lock: up to 250 ms if the connection
+closes visibly, or until the next renewal if the network hides the failure.
 
-What we believe to have lost may still be ours in the table, and renewals would keep it ours for ever, used by nobody. So it is given
-back, a whole time later, when surely nobody uses it any more.
+One thread renews all leases of the process three times per lease duration, and checks the liveness lock's connection
+every 250 ms. A lease is trusted for 90% of its duration, measured from just before the last renewal request on a
+monotonic clock that includes system suspend. The wall clock is never used.
+
+A lease presumed lost may still be assigned to this process in the table, where renewals would keep it forever, unused.
+It is therefore released one lease duration later, when it is certain to be out of use.
 """
 
 import threading
@@ -34,18 +35,18 @@ from orderwright.domain.errors import StoreUnavailable
 
 log = structlog.get_logger()
 
-GLANCE_S = 0.25
-MARGIN = 0.9
+POLL_INTERVAL_S = 0.25
+TRUSTED_FRACTION = 0.9
 _CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 
 
 def steady() -> float:
-    """Seconds that nobody can set, those of a suspended machine included where the system counts them."""
+    """Return monotonic seconds, including time spent in system suspend where the platform supports it."""
     return time.clock_gettime(_CLOCK)
 
 
 class Lease:
-    """A lease that we hold, or held."""
+    """A lease that this process holds or used to hold."""
 
     def __init__(
         self, grant: Grant, table: LeaseTable, clock: Callable[[], float], on_lost: Callable[[], object]
@@ -57,43 +58,43 @@ class Lease:
         self._clock = clock
         self._on_lost = on_lost
         self._trusted_until = float("-inf")
-        self._over = False
+        self._ended = False
 
     def trusted(self) -> bool:
-        """Nobody else can have it yet."""
-        return not self._over and self._clock() < self._trusted_until
+        """Return whether the lease is still valid according to the local clock."""
+        return not self._ended and self._clock() < self._trusted_until
 
     def is_over(self) -> bool:
-        """Given back or lost; otherwise it may be trusted again, when a renewal that takes long has come through."""
-        return self._over
+        """Return whether the lease was released or lost. If not, a late renewal can make it trusted again."""
+        return self._ended
 
     def check(self) -> None:
-        """Raise `LeaseLost` unless it is trusted."""
+        """Raise `LeaseLost` unless the lease is trusted."""
         if not self.trusted():
             raise LeaseLost(self.name, self.epoch)
 
-    def guard(self, transaction: Any) -> None:  # noqa: ANN401 - of the technology of the table
-        """Guard a transaction: what it writes is written under this lease or not at all. Raises `LeaseLost`."""
+    def guard(self, transaction: Any) -> None:  # noqa: ANN401 - the type depends on the lease backend
+        """Fence a transaction so that it commits only under this lease. Raises `LeaseLost`."""
         self._table.guard(transaction, self.grant)
 
     def trust(self, until: float) -> None:
-        """It was just renewed, or taken while another renewal was under way."""
+        """Extend local validity. Never shorten it: the lease may have been acquired during an earlier renewal."""
         self._trusted_until = max(self._trusted_until, until)
 
     def end(self) -> None:
-        """It was given back."""
-        self._over = True
+        """Mark the lease as released."""
+        self._ended = True
 
     def lose(self) -> None:
-        """It is gone; whoever uses it is told, once."""
-        if not self._over:
-            self._over = True
+        """Mark the lease as lost and call `on_lost` once."""
+        if not self._ended:
+            self._ended = True
             log.warning("lease lost", lease=self.name, epoch=self.epoch)
             self._on_lost()
 
 
 class Leases:
-    """The leases of one process. Thread-safe; `close` gives everything back."""
+    """Manager for the leases of one process. Thread-safe; `close` releases them all."""
 
     def __init__(
         self,
@@ -125,7 +126,10 @@ class Leases:
         outside: bool = False,
         on_lost: Callable[[], object] = lambda: None,
     ) -> Iterator[Lease]:
-        """The lease for the time of the block. Raises `LeaseTaken` if it is not to be had within `wait_s`, or `StoreUnavailable`."""
+        """Hold a lease for the duration of the block.
+
+        Raises `LeaseTaken` if it does not become free within `wait_s` seconds, or `StoreUnavailable`.
+        """
         lease = self._wait_for(name, wait_s, outside=outside, on_lost=on_lost)
         try:
             yield lease
@@ -133,35 +137,35 @@ class Leases:
             self.release(lease)
 
     def take(self, name: str, *, outside: bool = False, on_lost: Callable[[], object] = lambda: None) -> Lease | None:
-        """The lease if it is free, else None. Raises `StoreUnavailable`. Who takes it so must `release` it."""
-        holder = self._entered()
-        asked_at = self._clock()
+        """Acquire a lease, or return None if it is taken. The caller must `release` it. Raises `StoreUnavailable`."""
+        holder = self._ensure_registered()
+        requested_at = self._clock()
         grant = self.table.take(name, holder, self.time, outside=outside)
         if grant is None:
             return None
         lease = Lease(grant, self.table, self._clock, on_lost)
-        lease.trust(asked_at + self._trust_s)
+        lease.trust(requested_at + self._trust_s)
         with self._lock:
             self._held[lease.epoch] = lease
         log.info("lease taken", lease=name, epoch=lease.epoch)
         return lease
 
     def release(self, lease: Lease) -> None:
-        """Give it back. Never raises: a lease that cannot be given back runs out."""
-        believed = lease.trusted()
+        """Release a lease. Never raises: if the store is unavailable, the lease expires instead."""
+        was_trusted = lease.trusted()
         lease.end()
         with self._lock:
             self._held.pop(lease.epoch, None)
         try:
-            ours = self.table.release(lease.grant)
+            was_owned = self.table.release(lease.grant)
         except StoreUnavailable as error:
-            log.warning("lease not given back, it will run out", lease=lease.name, reason=error.reason)
+            log.warning("failed to release lease; it will expire", lease=lease.name, reason=error.reason)
             return
-        if believed and not ours:
-            log.error("a trusted lease was not ours", lease=lease.name, epoch=lease.epoch)
+        if was_trusted and not was_owned:
+            log.error("lease was lost while still considered valid", lease=lease.name, epoch=lease.epoch)
 
     def close(self) -> None:
-        """Give everything back and be no holder any more."""
+        """Release all leases and deregister as a lease owner."""
         self._stop.set()
         with self._lock:
             holder, self._holder = self._holder, None
@@ -176,59 +180,59 @@ class Leases:
 
     @property
     def _trust_s(self) -> float:
-        return MARGIN * self.time.total_seconds()
+        return TRUSTED_FRACTION * self.time.total_seconds()
 
     def _wait_for(self, name: str, wait_s: float, *, outside: bool, on_lost: Callable[[], object]) -> Lease:
         deadline = time.monotonic() + wait_s
-        while True:  # without a `Backoff`: however long it took, whoever waits has the lease soon after it is free
+        while True:  # no backoff, so that even after a long wait the lease is acquired soon after it is free
             problem: LeaseTaken | StoreUnavailable = LeaseTaken(name)
             try:
                 if lease := self.take(name, outside=outside, on_lost=on_lost):
                     return lease
             except StoreUnavailable as error:
                 problem = error
-            left_s = deadline - time.monotonic()
-            if left_s <= 0 or self._stop.wait(min(left_s, GLANCE_S * chance.uniform(0.5, 1.0))):
+            remaining_s = deadline - time.monotonic()
+            if remaining_s <= 0 or self._stop.wait(min(remaining_s, POLL_INTERVAL_S * chance.uniform(0.5, 1.0))):
                 raise problem
 
-    def _entered(self) -> Holder:
-        """The holder that we are; a new one if the former was lost."""
+    def _ensure_registered(self) -> Holder:
+        """Return this process's lease owner registration, registering again if it was lost."""
         if self._stop.is_set():
-            raise StoreUnavailable("these leases are closed")
+            raise StoreUnavailable("cannot acquire a lease: the lease manager is closed")
         with self._lock:
             if self._holder is not None and not self.table.is_lit(self._holder):
-                self._renew(self._holder)  # the server may only have said something
+                self._renew(self._holder)  # the server may have sent a notice without disconnecting
             if self._holder is not None and not self.table.is_lit(self._holder):
                 self._lose_all()
             if self._holder is None:
-                asked_at = self._clock()
+                requested_at = self._clock()
                 self._holder = self.table.enter(self._name, self.time)
-                self._renewed_at = asked_at
+                self._renewed_at = requested_at
             if self._thread is None:
-                self._thread = threading.Thread(target=self._renew_for_ever, name="leases", daemon=True)
+                self._thread = threading.Thread(target=self._renewal_loop, name="leases", daemon=True)
                 self._thread.start()
             return self._holder
 
-    def _renew_for_ever(self) -> None:
-        third_s = self.time.total_seconds() / 3
-        while not self._stop.wait(min(GLANCE_S, third_s)):
+    def _renewal_loop(self) -> None:
+        renew_interval_s = self.time.total_seconds() / 3
+        while not self._stop.wait(min(POLL_INTERVAL_S, renew_interval_s)):
             holder = self._holder
             if holder is None:
                 continue
-            if self._clock() - self._renewed_at >= third_s or not self.table.is_lit(holder):
+            if self._clock() - self._renewed_at >= renew_interval_s or not self.table.is_lit(holder):
                 try:
                     self._renew(holder)
-                except Exception:  # whatever it was, this thread must not end in silence
+                except Exception:  # the renewal thread must survive any error
                     log.exception("leases not renewed")
             self._lose_untrusted()
-            self._give_back_lost()
+            self._release_lost()
 
     def _renew(self, holder: Holder) -> None:
-        """Leases that we did not have before we asked are not judged by an answer that does not name them."""
+        """Renew all leases. A lease acquired during the request is not lost just because the response omits it."""
         before = list(self._held.values())
-        asked_at = self._clock()
+        requested_at = self._clock()
         try:
-            kept = self.table.renew(holder, self.time)
+            renewed_epochs = self.table.renew(holder, self.time)
         except StoreUnavailable as error:
             self._failures += 1
             if self._failures == 1:
@@ -238,13 +242,13 @@ class Leases:
         with self._lock:
             if holder is not self._holder:
                 return
-            if kept is None:
+            if renewed_epochs is None:
                 self._lose_all()
                 return
-            self._renewed_at = asked_at
+            self._renewed_at = requested_at
             for lease in list(self._held.values()):
-                if lease.epoch in kept:
-                    lease.trust(asked_at + self._trust_s)
+                if lease.epoch in renewed_epochs:
+                    lease.trust(requested_at + self._trust_s)
                 elif lease in before:
                     self._lose(lease)
 
@@ -266,13 +270,13 @@ class Leases:
             self._lost.append((self._clock() + self.time.total_seconds(), lease))
             lease.lose()
 
-    def _give_back_lost(self) -> None:
-        """Those that were lost long enough ago; as long as the store is away, the others wait."""
+    def _release_lost(self) -> None:
+        """Release leases lost at least one lease duration ago. If the store is unavailable, retry later."""
         with self._lock:
-            due = [one for one in self._lost if one[0] <= self._clock()]
-        for one in due:
+            due = [entry for entry in self._lost if entry[0] <= self._clock()]
+        for entry in due:
             try:
-                self.table.release(one[1].grant)
+                self.table.release(entry[1].grant)
             except StoreUnavailable:
                 return
-            self._lost.remove(one)
+            self._lost.remove(entry)

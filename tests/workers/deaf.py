@@ -1,16 +1,16 @@
-"""A bell that is never heard, though it seems that it would be: every ring is lost."""
+"""Fake append listener that appears connected but drops every notification."""
 
 from collections.abc import Callable
 
 
 class Deaf:
-    """`application.ports.append_listener.AppendListener`."""
+    """An `AppendListener` that never notifies."""
 
     def listen(self, heard: Callable[[], None]) -> None:
-        """Never calls."""
+        """Ignore the callback."""
 
     def is_quiet(self) -> bool:
         return True
 
     def close(self) -> None:
-        """Nothing to end."""
+        """Do nothing."""

@@ -1,7 +1,7 @@
-"""Worker processes that end badly: `python -m tests.workers.doomed DSN HOW`, with a line on the standard input for each of them.
+"""Test subprocess that forks workers that crash or hang: `python -m tests.workers.doomed DSN MODE`.
 
-They assess risks and nothing else. With HOW `poison` the order `poison` kills its worker; with `hang` no call ever comes back. The next
-worker is forked when the one before is dead.
+The workers run only the risk step. In mode `poison`, the order `poison` kills its worker; in mode `hang`, no call
+returns. One worker is forked per line on stdin, each after the previous one has died.
 """
 
 import os
@@ -19,26 +19,26 @@ from orderwright.workers.step_worker.settings import WorkerSettings
 from orderwright.workers.step_worker.worker import StepWorker
 
 
-class Poisoned:
-    """Approves of everything, and dies of one order."""
+class CrashingGateway:
+    """Approve every order except `poison`, which kills the process."""
 
-    def call(self, request: Request, *, inquire_first: bool, act: bool = True, **more: Any) -> Answer:
+    def call(self, request: Request, *, inquire_first: bool, act: bool = True, **kwargs: Any) -> Answer:
         assert isinstance(request, outside.AssessRisk)
         if request.order_id == "poison":
             os.kill(os.getpid(), signal.SIGKILL)
         return outside.RiskVerdict(decision="approve", score=1)
 
 
-class Hanging:
-    """Never answers."""
+class HangingGateway:
+    """Block forever on every call."""
 
-    def call(self, request: Request, *, inquire_first: bool, act: bool = True, **more: Any) -> Answer:
+    def call(self, request: Request, *, inquire_first: bool, act: bool = True, **kwargs: Any) -> Answer:
         threading.Event().wait()
         raise AssertionError
 
 
-def work(dsn: str, world: Poisoned | Hanging) -> None:
-    """Be a worker until it is killed."""
+def work(dsn: str, gateway: CrashingGateway | HangingGateway) -> None:
+    """Run a worker until it is killed."""
     settings = WorkerSettings(
         name=f"doomed {os.getpid()}",
         steps=frozenset({Step.RISK}),
@@ -46,17 +46,17 @@ def work(dsn: str, world: Poisoned | Hanging) -> None:
         sweep=timedelta(milliseconds=50),
         grace=timedelta(seconds=1),
     )
-    worker = StepWorker(PostgresStore(dsn), world, lambda _pairs: None, settings)
+    worker = StepWorker(PostgresStore(dsn), gateway, lambda _pairs: None, settings)
     worker.run()
 
 
-def main(dsn: str, how: str) -> None:
-    """One worker for each line."""
-    world: Poisoned | Hanging = Hanging() if how == "hang" else Poisoned()
+def main(dsn: str, mode: str) -> None:
+    """Fork one worker per input line."""
+    gateway: CrashingGateway | HangingGateway = HangingGateway() if mode == "hang" else CrashingGateway()
     for _ in sys.stdin:
         child = os.fork()
         if child == 0:
-            work(dsn, world)
+            work(dsn, gateway)
             os._exit(0)
         os.waitpid(child, 0)
 

@@ -1,4 +1,4 @@
-"""Whatever is in a file or a message: it is read, or refused in words. No other error ever leaves a parser."""
+"""Fuzz tests: file and message parsers either accept their input or raise a validation error."""
 
 import json
 from collections.abc import Callable
@@ -18,7 +18,7 @@ from orderwright.infrastructure.gateways.statement import pages_of_file
 from orderwright.workers.intake.consumer import INTAKE_QUEUE, open_message
 from tests.corpus import GOOD
 
-MOVED = {
+MOVEMENT = {
     "key": "A:auth:1",
     "operation": "authorize",
     "reference": "r",
@@ -43,32 +43,32 @@ PARSERS: dict[str, tuple[Read, str]] = {
     "export": (export, EXPORT % '"1,040.50"'),
     "statement": (
         lambda path: list(pages_of_file(path)),
-        f"{json.dumps(MOVED)}\n{json.dumps({'movements': [MOVED]})}\n",
+        f"{json.dumps(MOVEMENT)}\n{json.dumps({'movements': [MOVEMENT]})}\n",
     ),
     "message": (message, f"{json.dumps(GOOD)}\n{json.dumps([GOOD])}"),
     "settings": (lambda path: load(environment={}, file=path), 'batch = 150\nwarehouses = "BERLIN:DE;LEEDS"\n'),
 }
-cuts = st.tuples(
+corruptions = st.tuples(
     st.integers(0, 700), st.integers(0, 9), st.binary(max_size=9) | st.sampled_from([b"9" * 5_000, b'"', b"\n", b"\0"])
 )
 
 
 @pytest.mark.parametrize("name", PARSERS)
-@given(st.sampled_from(["utf-8", "utf-8-sig", "utf-16", "utf-32", "cp1252"]), st.lists(cuts, max_size=3))
-def test_a_spoiled_document_is_read_or_refused(
-    tmp_path_factory: pytest.TempPathFactory, name: str, encoding: str, spoiled: list[tuple[int, int, bytes]]
+@given(st.sampled_from(["utf-8", "utf-8-sig", "utf-16", "utf-32", "cp1252"]), st.lists(corruptions, max_size=3))
+def test_corrupted_document_is_parsed_or_rejected(
+    tmp_path_factory: pytest.TempPathFactory, name: str, encoding: str, edits: list[tuple[int, int, bytes]]
 ) -> None:
     read, text = PARSERS[name]
     data = text.encode(encoding)
-    for at, size, other in spoiled:
-        data = data[:at] + other + data[at + size :]
+    for offset, size, replacement in edits:
+        data = data[:offset] + replacement + data[offset + size :]
     path = tmp_path_factory.getbasetemp() / name
     path.write_bytes(data)
     with suppress(CommandRefused, Misconfigured):
         read(path)
 
 
-def test_an_amount_without_end_is_refused(tmp_path: Path) -> None:
+def test_oversized_amount_is_rejected(tmp_path: Path) -> None:
     (tmp_path / "e.csv").write_text(EXPORT % ("9" * 5_000))
     with pytest.raises(CommandRefused, match="Amount: must be an amount"):
         export(tmp_path / "e.csv")

@@ -1,4 +1,4 @@
-"""The largest order that is taken in goes all the way, and the work for it grows no faster than its lines."""
+"""Test that an order of the maximum size completes, in time linear in its number of lines."""
 
 from time import process_time
 
@@ -16,22 +16,22 @@ from tests.support.shop import PostgresShop, drive
 SMALL = MAX_LINES // 10
 
 
-def fill(shop: PostgresShop, articles: int) -> None:
-    """Five of each article."""
+def receive_stock(shop: PostgresShop, sku_count: int) -> None:
+    """Receive five units of each SKU."""
     received = stocks.StockReceived(quantity=5, delivery="truck", at=NOON)
-    streams = [stock_stream("north", f"ART-{number:05}") for number in range(articles)]
-    units = [
+    streams = [stock_stream("north", f"ART-{number:05}") for number in range(sku_count)]
+    requests = [
         AppendRequest(
             lock=stream, expected={stream: 0}, events=[(stream, received)], meta=Meta(command_id=f"truck:{stream}")
         )
         for stream in streams
     ]
-    for start in range(0, articles, 500):
-        shop.store.append(units[start : start + 500])
+    for start in range(0, sku_count, 500):
+        shop.store.append(requests[start : start + 500])
 
 
-def seconds_of(shop: PostgresShop, order_id: str, lines: int) -> float:
-    """What this process works from the document to the close of the order."""
+def cpu_seconds(shop: PostgresShop, order_id: str, lines: int) -> float:
+    """Return the CPU time from parsing an order to closing it."""
     parts = [
         {"sku": f"ART-{number:05}", "name": f"Article {number}", "quantity": 1, "amount": 100}
         for number in range(lines)
@@ -45,11 +45,11 @@ def seconds_of(shop: PostgresShop, order_id: str, lines: int) -> float:
 
 
 def test_the_largest_order_is_planned_shipped_and_paid(shop: PostgresShop) -> None:
-    fill(shop, MAX_LINES)
+    receive_stock(shop, MAX_LINES)
     shop.worker()
-    seconds_of(shop, "first", SMALL)
-    small = seconds_of(shop, "small", SMALL)
-    large = seconds_of(shop, "large", MAX_LINES)
+    cpu_seconds(shop, "first", SMALL)
+    small = cpu_seconds(shop, "small", SMALL)
+    large = cpu_seconds(shop, "large", MAX_LINES)
     assert shop.world.captures() == {"first+1": 1, "small+1": 1, "large+1": 1}
     assert shop.view("large").payment.captured == {"large+1": Money(amount=100 * MAX_LINES, currency="EUR")}
     assert shop.stock("ART-09999").on_hand == 4

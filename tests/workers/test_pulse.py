@@ -1,4 +1,4 @@
-"""What the loops of the roles say about themselves while things are well, and while something is away."""
+"""Tests of the liveness and readiness heartbeats of each worker role, including during outages."""
 
 import threading
 from collections.abc import Callable, Iterator
@@ -17,9 +17,7 @@ from tests.support.shop import Shop
 from tests.waiting import await_that
 
 
-class Seen:
-    """A pulse that remembers."""
-
+class RecordingHeartbeat:
     def __init__(self) -> None:
         self.beats: list[tuple[bool, float | None]] = []
 
@@ -30,8 +28,8 @@ class Seen:
         return self.beats[-1][0] if self.beats else None
 
 
-class Broken:
-    """A store that is away."""
+class UnavailableStore:
+    """Store whose every method raises `StoreUnavailable`."""
 
     def __getattr__(self, name: str) -> Callable[..., Any]:
         def call(*_: object, **__: object) -> Any:
@@ -40,8 +38,8 @@ class Broken:
         return call
 
 
-class Queue:
-    """A consumer that is as connected as it is told."""
+class FakeConsumer:
+    """Broker consumer whose connection status is set by the test."""
 
     def __init__(self, *, connected: bool, turned_at: float) -> None:
         self.connected = connected
@@ -67,43 +65,43 @@ class Role(Protocol):
 
 
 @contextmanager
-def running(make: Callable[[HeartbeatPort], Role]) -> Iterator[Seen]:
-    seen = Seen()
-    role = make(seen)
+def running(make: Callable[[HeartbeatPort], Role]) -> Iterator[RecordingHeartbeat]:
+    recorded = RecordingHeartbeat()
+    role = make(recorded)
     thread = threading.Thread(target=role.run, daemon=True)
     thread.start()
-    yield seen
+    yield recorded
     role.stop()
     thread.join(30)
     assert not thread.is_alive()
 
 
-def test_a_worker_is_ready_while_its_lease_is_in_force(shop: Shop[Any, Any]) -> None:
-    with running(lambda pulse: shop.worker(pulse=pulse)) as seen:
-        await_that(lambda: seen.last() is True)
-    assert seen.last() is False
+def test_worker_is_ready_while_lease_is_valid(shop: Shop[Any, Any]) -> None:
+    with running(lambda heartbeat: shop.worker(pulse=heartbeat)) as recorded:
+        await_that(lambda: recorded.last() is True)
+    assert recorded.last() is False
 
 
-def test_a_worker_without_its_database_turns_and_is_not_ready(shop: Shop[Any, Any]) -> None:
-    with running(lambda pulse: shop.worker(store=Broken(), pulse=pulse)) as seen:
-        await_that(lambda: len(seen.beats) >= 2)
-    assert not any(reached for reached, _ in seen.beats)
+def test_worker_without_database_is_alive_but_not_ready(shop: Shop[Any, Any]) -> None:
+    with running(lambda heartbeat: shop.worker(store=UnavailableStore(), pulse=heartbeat)) as recorded:
+        await_that(lambda: len(recorded.beats) >= 2)
+    assert not any(reached for reached, _ in recorded.beats)
 
 
-def test_a_relay_without_its_database_turns_and_is_not_ready() -> None:
-    store: Any = Broken()
-    with running(lambda pulse: Relay(store, lambda _pairs: None, lambda _step: None, pulse=pulse)) as seen:
-        await_that(lambda: len(seen.beats) >= 2)
-    assert not any(reached for reached, _ in seen.beats)
+def test_relay_without_database_is_alive_but_not_ready() -> None:
+    store: Any = UnavailableStore()
+    with running(lambda heartbeat: Relay(store, lambda _pairs: None, lambda _step: None, pulse=heartbeat)) as recorded:
+        await_that(lambda: len(recorded.beats) >= 2)
+    assert not any(reached for reached, _ in recorded.beats)
 
 
-def test_a_projector_without_its_database_turns_and_is_not_ready() -> None:
-    with running(lambda pulse: Projector(_Away(), pulse=pulse)) as seen:
-        await_that(lambda: len(seen.beats) >= 2)
-    assert not any(reached for reached, _ in seen.beats)
+def test_projector_without_database_is_alive_but_not_ready() -> None:
+    with running(lambda heartbeat: Projector(_UnavailableProjections(), pulse=heartbeat)) as recorded:
+        await_that(lambda: len(recorded.beats) >= 2)
+    assert not any(reached for reached, _ in recorded.beats)
 
 
-class _Away:
+class _UnavailableProjections:
     def advance(self, held: object = None) -> Any:
         raise StoreUnavailable("away")
 
@@ -111,21 +109,25 @@ class _Away:
         pass
 
 
-def test_a_keeper_tells_when_its_consumer_last_turned_and_whether_it_is_connected() -> None:
-    queue = Queue(connected=False, turned_at=12.5)
-    with running(lambda pulse: DeadLetterConsumer(queue, lambda _message: 1, tidy_every_s=0.01, pulse=pulse)) as seen:
-        await_that(lambda: (False, 12.5) in seen.beats)
-        queue.connected = True
-        await_that(lambda: (True, 12.5) in seen.beats)
+def test_dead_letter_consumer_reports_last_poll_and_connection_status() -> None:
+    consumer = FakeConsumer(connected=False, turned_at=12.5)
+    with running(
+        lambda heartbeat: DeadLetterConsumer(consumer, lambda _message: 1, tidy_every_s=0.01, pulse=heartbeat)
+    ) as recorded:
+        await_that(lambda: (False, 12.5) in recorded.beats)
+        consumer.connected = True
+        await_that(lambda: (True, 12.5) in recorded.beats)
 
 
-def test_an_intake_tells_when_its_consumer_last_turned_and_whether_it_is_connected() -> None:
-    queue = Queue(connected=False, turned_at=12.5)
+def test_intake_reports_last_poll_and_connection_status() -> None:
+    consumer = FakeConsumer(connected=False, turned_at=12.5)
     replies: Any = _Replies()
-    with running(lambda pulse: IntakeConsumer(queue, _NoIntake(), replies, Graveyard(), pulse=pulse)) as seen:
-        await_that(lambda: (False, 12.5) in seen.beats)
-        queue.connected = True
-        await_that(lambda: (True, 12.5) in seen.beats)
+    with running(
+        lambda heartbeat: IntakeConsumer(consumer, _NoIntake(), replies, Graveyard(), pulse=heartbeat)
+    ) as recorded:
+        await_that(lambda: (False, 12.5) in recorded.beats)
+        consumer.connected = True
+        await_that(lambda: (True, 12.5) in recorded.beats)
 
 
 class _NoIntake:

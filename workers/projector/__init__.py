@@ -1,1 +1,1 @@
-"""Keeps read models up to date, and rebuilds them."""
+"""The projector, which updates and rebuilds read models from events."""

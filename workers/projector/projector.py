@@ -1,13 +1,13 @@
-"""The projector: keeps the read models up to date until it is told to stop.
+"""The projector loop, which applies new events to the read models.
 
-Between rounds that found something it rests as long as the round took, at least 10 ms, so the batch grows with the load and the
-projector never takes more than half a core; when there is nothing to do the pause doubles up to 250 ms. When nobody has appended anything
-for a while it sleeps until the bell rings (`application/ports/append_listener.py`), a few seconds at most. `wake` ends a pause at once. A lost database costs
-time only: the round was one transaction, and the next one begins with a new connection.
+After applying events, the projector sleeps as long as the iteration took (at least 10 ms), so batches grow with the
+load and it uses at most half a core while caught up. When idle, the pause doubles up to 250 ms. If no events have been
+appended for a while, it waits up to a few seconds for an append notification. `wake` interrupts any pause. Losing the
+database connection only causes a delay: each iteration is one transaction, and the next one reconnects.
 
-Of several projectors each keeps those partitions of read models up to date whose leases it has, about as many as every other; one that
-has none stands by. The leases save double work. That no checkpoint is moved by a projector that lost its lease is ensured where it is
-moved, in that transaction.
+Multiple projectors divide the read model partitions evenly using leases; one without partitions stands by. The leases
+avoid duplicate work. The transaction that advances a checkpoint is fenced, so a projector that has lost its lease
+cannot commit.
 """
 
 import time
@@ -29,11 +29,11 @@ log = structlog.get_logger()
 
 BUSY_S = 0.01
 IDLE_S = 0.25
-CERTAIN_S = 2.0  # the database is asked more often, even by who stands by
+HEALTHY_AFTER_S = 2.0  # longer than the interval between database queries, even on standby
 
 
 class StoppedProjection(Protocol):
-    """A projection that cannot go on, and at which event."""
+    """A projection that failed, with the position of the event that stopped it."""
 
     @property
     def name(self) -> str: ...
@@ -46,10 +46,12 @@ class StoppedProjection(Protocol):
 
 
 class Round(Protocol):
-    """What a round did.
+    """The result of one projector iteration.
 
-    `more`: there is more to do at once; `held_back`: soon there will be; `lost`: what was not ours any more; `changed`: there are
-    other partitions now than before.
+    - `more`: more events can be applied immediately.
+    - `held_back`: more events will become readable soon.
+    - `lost`: the partitions whose leases were lost.
+    - `changed`: the set of partitions has changed.
     """
 
     @property
@@ -72,12 +74,12 @@ class Round(Protocol):
 
 
 class Projections(Protocol):
-    """The read models, which can be brought forward by a page."""
+    """A set of read models that advance one page of events at a time."""
 
     def advance(self, held: Mapping[str, Grant] | None = None) -> Round:
-        """Apply the next page to each projection, or to those that are `held`, under their leases.
+        """Apply the next page to all projections, or only to the `held` ones, fenced by their leases.
 
-        Raises `Transient` when the store is away; may be called again then.
+        Raises `Transient` if the store is unavailable. The call can then be retried.
         """
         ...
 
@@ -85,9 +87,10 @@ class Projections(Protocol):
 
 
 class Projector:
-    """The role. `run` returns after `stop`, which may come before it, twice, and from a signal handler.
+    """Keep read models up to date until stopped.
 
-    Without `shares` it is the only one, or one of several that get in each other's way.
+    `stop` may be called before `run`, repeatedly, or from a signal handler. Without a partition balancer, the projector
+    processes all partitions and contends with any other projector.
     """
 
     def __init__(
@@ -98,76 +101,76 @@ class Projector:
         bell: AppendListener | None = None,
     ) -> None:
         self._projections = projections
-        self._shares = shares
+        self._balancer = shares
         self._stopping = False
-        self._bell = bell or NullAppendListener()
-        self._woken: SimpleQueue[None] = SimpleQueue()  # unlike an Event, safe to fill from a signal handler
+        self._listener = bell or NullAppendListener()
+        self._woken: SimpleQueue[None] = SimpleQueue()  # unlike an Event, safe to use from a signal handler
         self._pause_s = BUSY_S
         self._backoff = Backoff()
         self._failed_at = float("-inf")
-        self._pulse = pulse or NullHeartbeat()
+        self._heartbeat = pulse or NullHeartbeat()
 
     def run(self) -> None:
-        """Work until told to stop; a round that has begun is finished."""
-        self._bell.listen(self.wake)
+        """Run until stopped."""
+        self._listener.listen(self.wake)
         try:
             while not self._stopping:
-                pause_s = self._round()
-                self._pulse.beat(reached=time.monotonic() - self._failed_at > CERTAIN_S)
+                pause_s = self._run_once()
+                self._heartbeat.beat(reached=time.monotonic() - self._failed_at > HEALTHY_AFTER_S)
                 if pause_s and not self._stopping:
                     with suppress(Empty):
                         self._woken.get(timeout=pause_s)
         finally:
-            self._bell.close()
+            self._listener.close()
             self._projections.close()
-            if self._shares is not None:
-                self._shares.close()
+            if self._balancer is not None:
+                self._balancer.close()
 
     def stop(self) -> None:
-        """Finish the round and return from `run`."""
+        """Make `run` return after the current iteration."""
         self._stopping = True
         self.wake()
 
     def wake(self) -> None:
-        """There is something to do."""
+        """Interrupt the current pause."""
         if self._woken.empty():
             self._woken.put(None)
 
-    def _round(self) -> float:
-        """One round; returns how long to rest after it."""
+    def _run_once(self) -> float:
+        """Run one iteration. Return the number of seconds to sleep afterwards."""
         started = time.monotonic()
         try:
-            held = None if self._shares is None else self._shares.held()
+            held = None if self._balancer is None else self._balancer.held()
             if held is not None and not held:
-                return self._idle_s()
-            done = self._projections.advance(held)
+                return self._idle_pause_s()
+            result = self._projections.advance(held)
         except Transient as error:
-            return self._wait_out(error)
-        if self._shares is not None:
-            self._shares.drop(done.lost)
-            if done.changed:
-                self._shares.look_soon()
+            return self._back_off(error)
+        if self._balancer is not None:
+            self._balancer.drop(result.lost)
+            if result.changed:
+                self._balancer.look_soon()
         if self._backoff.failures:
             log.info("projector.recovered", failures=self._backoff.failures)
             self._backoff.reset()
-        for stop in done.stopped:
+        for stop in result.stopped:
             log.error("projection.stopped", projection=stop.name, position=stop.position, reason=stop.reason)
-        return self._rest(done, time.monotonic() - started)
+        return self._next_pause_s(result, time.monotonic() - started)
 
-    def _rest(self, done: Round, took_s: float) -> float:
-        if done.more:
+    def _next_pause_s(self, result: Round, elapsed_s: float) -> float:
+        if result.more:
             return 0.0
-        if done.events:
+        if result.events:
             self._pause_s = BUSY_S
-            return min(max(BUSY_S, took_s), IDLE_S)
+            return min(max(BUSY_S, elapsed_s), IDLE_S)
         self._pause_s = min(self._pause_s * 2, IDLE_S)
-        return self._pause_s if self._pause_s < IDLE_S or done.held_back else self._idle_s()
+        return self._pause_s if self._pause_s < IDLE_S or result.held_back else self._idle_pause_s()
 
-    def _idle_s(self) -> float:
-        """How long to rest when there was nothing to do for some time."""
-        return SLEEP_S if self._bell.is_quiet() else IDLE_S
+    def _idle_pause_s(self) -> float:
+        """Return how long to sleep after a period without events."""
+        return SLEEP_S if self._listener.is_quiet() else IDLE_S
 
-    def _wait_out(self, error: Transient) -> float:
+    def _back_off(self, error: Transient) -> float:
         self._failed_at = time.monotonic()
         pause_s = self._backoff.next_pause()
         if self._backoff.failures == 1:

@@ -1,7 +1,7 @@
-"""Rebuild read models from the first event, with progress and a way to leave; knows no screen.
+"""Rebuild read models by replaying all events, with progress and cancellation callbacks.
 
-Until the switch at the end nothing that anybody reads has changed, so leaving early, by `stopping` or by a kill, costs only the work.
-A rebuild cannot repeat a side effect: read models have none.
+Readers see no change until the final switch, so it is safe to cancel or kill a rebuild. Projections have no side
+effects that a replay could repeat.
 """
 
 from collections.abc import Callable, Sequence
@@ -12,19 +12,19 @@ Outcome_co = TypeVar("Outcome_co", covariant=True)
 
 
 class Rebuild(Protocol[Outcome_co]):
-    """A rebuild that has begun."""
+    """A rebuild in progress."""
 
     def fill(self) -> tuple[int, int]:
-        """Go on by a page; returns (done, total)."""
+        """Apply the next page of events. Return (done, total)."""
         ...
 
     def switch(self) -> Sequence[Outcome_co]:
-        """Let the new read models take the place of the old ones; one outcome a projection."""
+        """Replace the old read models with the rebuilt ones. Return one outcome per projection."""
         ...
 
 
 class Replay(Generic[Outcome_co]):
-    """The loop: `run` returns the outcomes, or None when it was stopped before the switch."""
+    """The loop that drives a rebuild to completion."""
 
     def __init__(
         self,
@@ -38,7 +38,10 @@ class Replay(Generic[Outcome_co]):
         self._stopping = stopping
 
     def run(self) -> Sequence[Outcome_co] | None:
-        """Fill, then switch; what happens between the last page and the switch is caught up there."""
+        """Rebuild and switch. Return the outcomes, or None if stopped before the switch.
+
+        The switch also applies any events appended after the last page.
+        """
         with self._rebuild as rebuild:
             done, total = 0, -1
             while done != total:

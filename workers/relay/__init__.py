@@ -1,1 +1,1 @@
-"""The clock and the safety net of the work list."""
+"""The relay, which schedules retries and timers and requeues abandoned jobs."""

@@ -1,13 +1,13 @@
-"""Which part of a relay's work is this relay's: some of the partitions of the due work, and perhaps what is done once for all.
+"""Divide job queue partitions and maintenance tasks among relay processes.
 
-The leases are `relay:0`, `relay:1`, ... for the partitions and `relay:sweep` for orphans and tidying. They only save doubled work: a
-row is marked as announced before it is, so two relays that both think a partition theirs announce each row once all the same. So
-where something is wrong, more is done and never less:
+The leases `relay:0`, `relay:1`, and so on cover the partitions; `relay:sweep` covers orphan recovery and cleanup. They
+only avoid duplicate work: a run is marked before its wake-up is sent, so it gets one wake-up even if two relays process
+its partition. A failure therefore causes extra work, never missed work:
 
-    nobody has the lease of a partition     its work is announced by any relay once it has waited for the time of a lease
-    nobody has the lease to sweep           every relay sweeps, but seldom
-    the leases cannot be reached            the relay does everything
-    two relays count partitions otherwise   for a second at most: the number is one row, and everybody looks there
+- If a partition has no owner, any relay handles its runs once they have waited for one lease duration.
+- If the sweep lease has no owner, every relay still sweeps, at a longer interval.
+- If the lease store is unavailable, the relay handles everything.
+- Relays disagree on the partition count for at most a second, because they all poll the same row.
 """
 
 from collections.abc import Callable, Sequence
@@ -23,47 +23,47 @@ SWEEP = "sweep"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Assignment:
-    """`portion` None: all due work."""
+    """A relay's partitions (None means all), and whether it is responsible for the sweep."""
 
     portion: PartitionSet | None = None
     sweeps: bool = True
 
     @property
     def stands_by(self) -> bool:
-        """No partition is ours."""
+        """Whether the relay owns no partitions."""
         return self.portion is not None and not self.portion.mine
 
 
 def everything() -> Assignment:
-    """What a relay without leases does."""
+    """Return the assignment of a relay that runs without leases: all partitions and the sweep."""
     return Assignment()
 
 
 class RelayAssigner:
-    """For the relay's thread. `partitions` tells how many there are now."""
+    """Track one relay's assignment. `partitions` returns the current partition count. Not thread-safe."""
 
     def __init__(self, leases: Leases, partitions: Callable[[], int], *, look_every_s: float = 0.5) -> None:
-        self._patience = leases.time
+        self._takeover_after = leases.time
         self._partitions = partitions
-        self._count = 1
-        self._shares = PartitionBalancer(leases, "relay", self._names, look_every_s=look_every_s)
+        self._partition_count = 1
+        self._balancer = PartitionBalancer(leases, "relay", self._lease_names, look_every_s=look_every_s)
 
     def __call__(self) -> Assignment:
-        """What is ours now."""
+        """Return the current assignment."""
         try:
-            held = self._shares.held()
+            held = self._balancer.held()
         except StoreUnavailable:
             return everything()
-        mine = frozenset(int(name) for name in held if name != SWEEP)
-        if len(mine) >= self._count:
+        owned = frozenset(int(name) for name in held if name != SWEEP)
+        if len(owned) >= self._partition_count:
             return Assignment(sweeps=SWEEP in held)
-        portion = PartitionSet(partitions=self._count, mine=mine, patience=self._patience)
+        portion = PartitionSet(partitions=self._partition_count, mine=owned, patience=self._takeover_after)
         return Assignment(portion=portion, sweeps=SWEEP in held)
 
     def close(self) -> None:
-        """Give everything back."""
-        self._shares.close()
+        """Release all leases."""
+        self._balancer.close()
 
-    def _names(self) -> Sequence[str]:
-        self._count = self._partitions()
-        return [*map(str, range(self._count)), SWEEP]
+    def _lease_names(self) -> Sequence[str]:
+        self._partition_count = self._partitions()
+        return [*map(str, range(self._partition_count)), SWEEP]

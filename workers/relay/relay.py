@@ -1,14 +1,14 @@
-"""The relay: the clock and the safety net of the work list.
+"""The relay loop: poll the job queue, wake workers for due runs, and requeue the runs of dead workers.
 
-It announces what is due and was not claimed: retries and timers whose time has come, runs whose first announcement was lost with a
-crash or a wiped broker. It makes the runs of vanished holders ready again. Any number of relays may run; they share out the due work by
-the hash of the order's id, and one of them looks after vanished holders (`workers/relay/assignment.py`).
+The relay sends wake-ups for due, unclaimed runs: retries, timers, and runs whose first wake-up was lost in a crash or
+with the broker's data. Any number of relays can run. They partition the runs by order ID hash, and one of them recovers
+orphaned runs (see `workers/relay/assignment.py`).
 
-When a step's queue already holds many frames, its workers are behind and more wake-ups would only pile up: its rows are left for
-later, those of other steps are not. Rows of steps whose breaker is not closed, or that are paused, wait for it.
+A step is skipped while its broker queue has a backlog, because more wake-ups would only accumulate. It is also skipped
+while it is paused or its circuit breaker is not closed. Other steps are unaffected.
 
-It looks four times a second while anything is under way or due. Otherwise it sleeps until the next run is due or the bell tells that there is
-something new (`application/ports/append_listener.py`), a few seconds at most.
+The relay polls four times a second while any run is due or in progress. Otherwise it sleeps for up to a few seconds,
+until the next run is due or an append notification arrives.
 """
 
 import threading
@@ -35,7 +35,7 @@ log = structlog.get_logger()
 
 
 class RelayStore(WorkList, Protocol):
-    """What a relay needs of the store."""
+    """The store operations that the relay uses."""
 
     def forget_holders(self) -> int: ...
 
@@ -44,9 +44,11 @@ class RelayStore(WorkList, Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RelaySettings:
-    """`interval_s` between looks when nothing is due; `full_at`: frames in a queue that count as a backlog.
+    """Relay intervals and limits.
 
-    `spare_every_s`: how often a relay does what is another's to do, if it is somebody's at all.
+    - `interval_s`: the poll interval when nothing is due.
+    - `backlog_threshold`: the number of messages at which a broker queue counts as backlogged.
+    - `fallback_interval_s`: how often a relay checks work that is not assigned to it, in case it has no owner.
     """
 
     interval_s: float = 0.25
@@ -58,9 +60,9 @@ class RelaySettings:
 
 
 class Relay:
-    """`run` returns when it was stopped."""
+    """Scheduler that sends wake-ups for due step runs."""
 
-    def __init__(  # noqa: PLR0913 - all but three can be left out
+    def __init__(  # noqa: PLR0913 - only three arguments are required
         self,
         store: RelayStore,
         announce: SendWakeUps,
@@ -74,99 +76,99 @@ class Relay:
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._store = store
-        self._announce = announce
+        self._send_wakeups = announce
         self._backlog = backlog
-        self._busy = True  # the queues are asked how full they are only while there is something to announce
+        self._busy = True  # queue depths are checked only while there are wake-ups to send
         self._settings = settings or RelaySettings()
         self._breakers = breakers or AllClosed()
         self._clock = clock
         self._stopping = False
         self._woken = threading.Event()
-        self._bell = bell or NullAppendListener()
-        self._orphans_at = float("-inf")
-        self._tidied_at = float("-inf")
-        self._spared_at = float("-inf")
+        self._listener = bell or NullAppendListener()
+        self._orphans_checked_at = float("-inf")
+        self._cleaned_up_at = float("-inf")
+        self._standby_polled_at = float("-inf")
         self.announced = 0
-        self._pulse = pulse or NullHeartbeat()
-        self._share = share
+        self._heartbeat = pulse or NullHeartbeat()
+        self._assignment = share
         self._paused: frozenset[Step] = frozenset()
 
     def pause(self, steps: frozenset[Step]) -> None:
-        """Announce nothing of these, and all others again; safe in any thread."""
+        """Replace the set of paused steps, for which no wake-ups are sent. Thread-safe."""
         self._paused = steps
 
     def stop(self) -> None:
-        """Ask the relay to end after this look."""
+        """Make `run` return after the current poll."""
         self._stopping = True
         self.wake()
 
     def wake(self) -> None:
-        """Look now."""
+        """Trigger a poll immediately."""
         self._woken.set()
 
     def run(self) -> None:
-        """Look at the work list again and again."""
-        self._bell.listen(self.wake)
+        """Poll the job queue until stopped."""
+        self._listener.listen(self.wake)
         try:
-            self._look_for_ever()
+            self._poll_loop()
         finally:
-            self._bell.close()
+            self._listener.close()
 
-    def _look_for_ever(self) -> None:
+    def _poll_loop(self) -> None:
         backoff = Backoff()
         while not self._stopping:
             try:
-                pause_s = 0.0 if self.look() else self._rest_s()
+                pause_s = 0.0 if self.look() else self._next_pause_s()
                 backoff.reset()
             except (StoreUnavailable, BrokerUnavailable) as error:
                 pause_s = backoff.next_pause()
-                log.warning("relay waits", reason=error.reason, failures=backoff.failures)
-            self._pulse.beat(reached=not backoff.failures)
+                log.warning("relay poll failed; will retry", reason=error.reason, failures=backoff.failures)
+            self._heartbeat.beat(reached=not backoff.failures)
             self._woken.wait(pause_s)
             self._woken.clear()
 
-    def _rest_s(self) -> float:
-        often_s = self._settings.interval_s * chance.uniform(0.75, 1.25)
-        return max(often_s, min(SLEEP_S, self._store.calm_s())) if self._bell.is_quiet() else often_s
+    def _next_pause_s(self) -> float:
+        interval_s = self._settings.interval_s * chance.uniform(0.75, 1.25)
+        return max(interval_s, min(SLEEP_S, self._store.calm_s())) if self._listener.is_quiet() else interval_s
 
     def look(self) -> bool:
-        """One look. True: there was a full load, so look again at once."""
-        mine = self._share()
-        self._sweep(mine)
+        """Poll once. Return True if the batch was full and the caller should poll again immediately."""
+        assignment = self._assignment()
+        self._sweep(assignment)
         self._breakers.refresh()
-        if self._leaves_it_to_others(mine):
+        if self._skip_standby_poll(assignment):
             return False
         open_steps = without(frozenset(Step) - self._paused, self._breakers.limited())
-        free = [step for step in Step if step in open_steps and not (self._busy and self._has_backlog(step))]
-        due = self._store.wake(self._settings.limit, free, portion=mine.portion)
+        eligible_steps = [step for step in Step if step in open_steps and not (self._busy and self._has_backlog(step))]
+        due = self._store.wake(self._settings.limit, eligible_steps, portion=assignment.portion)
         reach("after_wake_before_publish")
-        self._announce(due)
+        self._send_wakeups(due)
         reach("after_publish_before_next")
         self.announced += len(due)
-        self._busy = bool(due) or len(free) < len(open_steps)
+        self._busy = bool(due) or len(eligible_steps) < len(open_steps)
         return len(due) == self._settings.limit
 
-    def _sweep(self, mine: Assignment) -> None:
-        """Runs of the vanished; now and then what only a thorough look finds, and rows of holders that are long gone."""
-        now, seldom = self._clock(), 0.0 if mine.sweeps else self._settings.spare_every_s
-        tidy = now - self._tidied_at >= max(self._settings.tidy_every_s, 12 * seldom)
-        if tidy or now - self._orphans_at >= max(self._settings.orphans_every_s, seldom):
-            self._orphans_at = now
+    def _sweep(self, assignment: Assignment) -> None:
+        """Requeue orphaned runs. Periodically do a thorough scan and delete long-expired lease owners."""
+        now, min_interval_s = self._clock(), 0.0 if assignment.sweeps else self._settings.spare_every_s
+        cleanup_due = now - self._cleaned_up_at >= max(self._settings.tidy_every_s, 12 * min_interval_s)
+        if cleanup_due or now - self._orphans_checked_at >= max(self._settings.orphans_every_s, min_interval_s):
+            self._orphans_checked_at = now
             reach("before_orphans")
-            orphans = self._store.orphans(thorough=tidy)
+            orphans = self._store.orphans(thorough=cleanup_due)
             if orphans:
-                log.warning("runs of vanished workers are ready again", runs=orphans)
-        if tidy:
-            self._tidied_at = now
+                log.warning("requeued runs of dead workers", runs=orphans)
+        if cleanup_due:
+            self._cleaned_up_at = now
             self._store.forget_holders()
 
-    def _leaves_it_to_others(self, mine: Assignment) -> bool:
-        """A relay without a partition only looks now and then whether something was left lying."""
-        if not mine.stands_by:
+    def _skip_standby_poll(self, assignment: Assignment) -> bool:
+        """Return whether to skip this poll. A relay on standby only checks occasionally for neglected runs."""
+        if not assignment.stands_by:
             return False
-        if self._clock() - self._spared_at < self._settings.spare_every_s:
+        if self._clock() - self._standby_polled_at < self._settings.spare_every_s:
             return True
-        self._spared_at = self._clock()
+        self._standby_polled_at = self._clock()
         return False
 
     def _has_backlog(self, step: Step) -> bool:

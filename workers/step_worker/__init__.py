@@ -1,1 +1,1 @@
-"""The role that carries orders on: it claims runs, has them decided, and calls the outside."""
+"""The step worker, which claims jobs (step runs), executes order steps and calls external services."""

@@ -1,7 +1,8 @@
-"""Room for runs, in all and for each dependency: a slow one must not fill the desk so that the others starve (a bulkhead).
+"""Bulkhead that stops one slow external service from using all of a worker's capacity.
 
-A dependency may hold at most twice as many runs as there is room left. Alone it can so take two thirds of the desk, the next slow one
-two thirds of what that leaves, and so on: whatever is slow, there is room for the rest, and nothing is reserved for what is not there.
+A service may occupy at most twice as many slots as remain free. One slow service can therefore use two thirds of the
+capacity, a second one two thirds of the remainder, and so on. Other services still find free slots, and none are
+reserved for idle services.
 """
 
 from orderwright.application.engine.order_runner import Inputs
@@ -11,33 +12,33 @@ from orderwright.workers.step_worker.in_flight import InFlightRuns
 
 
 class Bulkhead:
-    """The room on a desk while the runs of these inputs, which are about to be settled, are counted as gone."""
+    """Snapshot of a worker's free slots. The runs in `inputs` are about to finish, so their slots count as free."""
 
-    def __init__(self, desk: InFlightRuns, in_flight: int, inputs: dict[str, Inputs] | None = None) -> None:
-        going = [run.key.step for some in inputs.values() for run in some.runs()] if inputs else ()
-        self._calling = dict(desk.calling)  # plain, because this is made anew several times a round
-        for dependency in filter(None, map(DEPENDENCY.get, going)):
-            self._calling[dependency] = self._calling.get(dependency, 0) - 1
-        self.free = max(0, in_flight - len(desk) + len(going))
+    def __init__(self, runs: InFlightRuns, capacity: int, inputs: dict[str, Inputs] | None = None) -> None:
+        finishing = [run.key.step for order_inputs in inputs.values() for run in order_inputs.runs()] if inputs else ()
+        self._runs_by_service = dict(runs.calling)  # cheaper than a Counter; copied several times per iteration
+        for dependency in filter(None, map(DEPENDENCY.get, finishing)):
+            self._runs_by_service[dependency] = self._runs_by_service.get(dependency, 0) - 1
+        self.free = max(0, capacity - len(runs) + len(finishing))
         self.refused: set[str] = set()
 
     def full(self) -> frozenset[str]:
-        """The dependencies that have all the room that they may have."""
-        return frozenset(name for name, count in self._calling.items() if count > 0 and count >= 2 * self.free)
+        """Return the services that have reached their limit."""
+        return frozenset(name for name, count in self._runs_by_service.items() if count > 0 and count >= 2 * self.free)
 
     def is_roomy(self, dependency: str) -> bool:
-        """It has so little that a batch more is worth asking for."""
-        return self._calling.get(dependency, 0) < self.free
+        """Return whether the service uses few enough slots to justify claiming another batch."""
+        return self._runs_by_service.get(dependency, 0) < self.free
 
     def take(self, step: Step) -> bool:
-        """Take a place for a run of this step; local steps need none."""
+        """Reserve a slot for a run of this step, or return False. Steps without an external call need no slot."""
         dependency = DEPENDENCY.get(step)
         if dependency is None:
             return True
-        calling = self._calling.get(dependency, 0)
-        if calling >= 2 * self.free:
+        count = self._runs_by_service.get(dependency, 0)
+        if count >= 2 * self.free:
             self.refused.add(dependency)
             return False
-        self._calling[dependency] = calling + 1
+        self._runs_by_service[dependency] = count + 1
         self.free -= 1
         return True

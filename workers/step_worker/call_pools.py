@@ -1,7 +1,7 @@
-"""The calls of one dependency, and who makes them: a bounded number of callers, each with one call at a time.
+"""Bounded thread and greenlet pools for calls to one external service.
 
-In a `ThreadCallPool` they are threads, which stay and wait for calls. In a `GreenletCallPool` they are strands (`application.support.greenlets`), which come when
-there is a call and leave when there is none.
+Each pool member (a `Caller`) makes one call at a time. `ThreadCallPool` keeps idle threads waiting. `GreenletCallPool`
+starts greenlets on demand, and they exit when the queue is empty.
 """
 
 import threading
@@ -16,8 +16,8 @@ from orderwright.application.engine.order_runner import Call
 from orderwright.application.support.greenlets import GreenletScheduler
 
 
-class HandedOver(Struct, frozen=True, kw_only=True):
-    """A call, the lease that was in force when it was handed over, and when that was."""
+class QueuedCall(Struct, frozen=True, kw_only=True):
+    """A submitted call, with the worker's fencing token and the time at submission."""
 
     call: Call
     lease: int | None
@@ -25,183 +25,190 @@ class HandedOver(Struct, frozen=True, kw_only=True):
 
 
 class Caller:
-    """One thread or strand, and the call that it is making. Whoever ends the call, the caller or who writes it off, delivers the answer."""
+    """A thread or greenlet and its current call.
+
+    Only one of `end` and `abandon` returns the call. The code that receives it must deliver the result.
+    """
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._call: Call | None = None
-        self.since = float("inf")
-        self.is_lost = False
+        self.started_at = float("inf")
+        self.is_abandoned = False
 
     def begin(self, call: Call, now: float) -> None:
         with self._lock:
-            self._call, self.since = call, now
+            self._call, self.started_at = call, now
 
     def end(self) -> Call | None:
-        """The call, for the first who asks."""
+        """Finish and return the current call, or return None if it was abandoned."""
         with self._lock:
             return self._take()
 
-    def lose(self, before: float) -> Call | None:
-        """The call, if it was begun before then: the caller is lost, and will find none any more."""
+    def abandon(self, before: float) -> Call | None:
+        """If the current call started before `before`, mark this caller as abandoned and return the call."""
         with self._lock:
-            self.is_lost = self.since < before
-            return self._take() if self.is_lost else None
+            self.is_abandoned = self.started_at < before
+            return self._take() if self.is_abandoned else None
 
     def _take(self) -> Call | None:
-        call, self._call, self.since = self._call, None, float("inf")
+        call, self._call, self.started_at = self._call, None, float("inf")
         return call
 
 
-Work = Callable[["CallPool", Caller], None]
+CallerLoop = Callable[["CallPool", Caller], None]
 
 
 class CallPool(ABC):
-    """`work` is what a caller does: he makes what `next_for` has for him, until that is nothing. The last one stays while there are calls to make."""
+    """Base class for call pools.
 
-    def __init__(self, dependency: str, work: Work) -> None:
+    Each caller runs `work`, which executes calls from `next_for` until that returns None. The last caller does not exit
+    while calls are queued.
+    """
+
+    def __init__(self, dependency: str, work: CallerLoop) -> None:
         self.dependency = dependency
         self.lost = 0
         self._work = work
-        self._queue: SimpleQueue[HandedOver | None] = SimpleQueue()
+        self._queue: SimpleQueue[QueuedCall | None] = SimpleQueue()
         self._lock = threading.Lock()
         self._callers: list[Caller] = []
-        self._width = 0
+        self._size = 0
 
     @abstractmethod
-    def put(self, handed_over: HandedOver) -> None:
-        """Have this call made."""
+    def put(self, queued: QueuedCall) -> None:
+        """Queue a call."""
 
     @abstractmethod
-    def next_for(self, caller: Caller) -> HandedOver | None:
-        """None: he has left."""
+    def next_for(self, caller: Caller) -> QueuedCall | None:
+        """Return the caller's next call, or None if it must exit."""
 
     @abstractmethod
-    def resize(self, width: int) -> None:
-        """So many callers from now on. Who is too many leaves after his call."""
+    def resize(self, size: int) -> None:
+        """Set the pool size. Surplus callers exit after their current call."""
 
     @abstractmethod
     def close(self) -> None:
-        """Everybody leaves when nothing is left to do."""
+        """Let all callers exit once the queue is empty."""
 
     def cancel(self) -> list[Call]:
-        """Take back what nobody has begun."""
-        taken: list[Call] = []
+        """Remove and return the calls that have not started."""
+        cancelled: list[Call] = []
         with suppress(Empty):
             while True:
-                if (handed_over := self._queue.get_nowait()) is not None:
-                    taken.append(handed_over.call)
-        return taken
+                if (queued := self._queue.get_nowait()) is not None:
+                    cancelled.append(queued.call)
+        return cancelled
 
-    def present(self) -> list[Caller]:
+    def callers(self) -> list[Caller]:
         with self._lock:
             return list(self._callers)
 
-    def lose(self, caller: Caller) -> None:
-        """He does not come back: another one takes his place."""
+    def abandon(self, caller: Caller) -> None:
+        """Replace a hung caller with a new one."""
         with self._lock:
             self._callers.remove(caller)
             self.lost += 1
-        self._call_in()
+        self._add_caller()
 
-    def _call_in(self) -> bool:
-        """Begin with one more, if there is room for him, or nobody for the calls that are left."""
+    def _add_caller(self) -> bool:
+        """Start a caller if the pool is below its size, or if calls are queued and it has no callers."""
         with self._lock:
-            if len(self._callers) >= self._width and (self._callers or self._queue.empty()):
+            if len(self._callers) >= self._size and (self._callers or self._queue.empty()):
                 return False
             caller = Caller()
             self._callers.append(caller)
-        self._begin(caller)
+        self._spawn(caller)
         return True
 
     @abstractmethod
-    def _begin(self, caller: Caller) -> None: ...
+    def _spawn(self, caller: Caller) -> None: ...
 
-    def _leaves(self, caller: Caller) -> bool:
-        """Whether he is too many; the caller of this holds the lock."""
-        left = len(self._callers) - 1
-        if left < self._width or (left == 0 and not self._queue.empty()):
+    def _remove_if_surplus(self, caller: Caller) -> bool:
+        """Remove the caller if the pool is too large, and return whether it was removed. Requires `_lock`."""
+        remaining = len(self._callers) - 1
+        if remaining < self._size or (remaining == 0 and not self._queue.empty()):
             return False
         self._callers.remove(caller)
         return True
 
 
 class ThreadCallPool(CallPool):
-    """For whatever waits in a way of its own."""
+    """Thread pool for adapters that use their own blocking I/O."""
 
     _is_closed = False
 
-    def put(self, handed_over: HandedOver) -> None:
-        self._queue.put(handed_over)
+    def put(self, queued: QueuedCall) -> None:
+        self._queue.put(queued)
 
-    def next_for(self, caller: Caller) -> HandedOver | None:
-        """Waits for it."""
-        while not caller.is_lost and not self._is_too_many(caller):
-            if (handed_over := self._queue.get()) is not None:
-                return handed_over
-            if self._is_over():
+    def next_for(self, caller: Caller) -> QueuedCall | None:
+        """Block until a call is available or the caller must exit."""
+        while not caller.is_abandoned and not self._retire_if_surplus(caller):
+            if (queued := self._queue.get()) is not None:
+                return queued
+            if self._is_drained():
                 break
         return None
 
-    def resize(self, width: int) -> None:
-        """Who waits for a call hears of it."""
+    def resize(self, size: int) -> None:
+        """Set the pool size, waking surplus idle threads so that they exit."""
         with self._lock:
-            self._width = width
-            too_many = len(self._callers) - width
-        for _ in range(too_many):
+            self._size = size
+            surplus = len(self._callers) - size
+        for _ in range(surplus):
             self._queue.put(None)
-        while self._call_in():
+        while self._add_caller():
             pass
 
     def close(self) -> None:
         self._is_closed = True
         self._queue.put(None)
 
-    def _begin(self, caller: Caller) -> None:
+    def _spawn(self, caller: Caller) -> None:
         threading.Thread(target=self._work, args=(self, caller), name=self.dependency, daemon=True).start()
 
-    def _is_too_many(self, caller: Caller) -> bool:
+    def _retire_if_surplus(self, caller: Caller) -> bool:
         with self._lock:
-            return self._leaves(caller)
+            return self._remove_if_surplus(caller)
 
-    def _is_over(self) -> bool:
-        """Nothing is left to do, and the next one is told so too."""
-        over = self._is_closed and self._queue.empty()
-        if over:
+    def _is_drained(self) -> bool:
+        """Return whether the pool is closed and empty. If so, wake the next thread so that it exits too."""
+        drained = self._is_closed and self._queue.empty()
+        if drained:
             self._queue.put(None)
-        return over
+        return drained
 
 
 class GreenletCallPool(CallPool):
-    """For what waits by `application.support.greenlets` alone. Its callers share one thread with those of other such lanes."""
+    """Greenlet pool for adapters that block only through `application.support.greenlets`. Pools share one thread."""
 
-    def __init__(self, dependency: str, work: Work, strands: GreenletScheduler) -> None:
+    def __init__(self, dependency: str, work: CallerLoop, scheduler: GreenletScheduler) -> None:
         super().__init__(dependency, work)
-        self._strands = strands
+        self._scheduler = scheduler
 
-    def put(self, handed_over: HandedOver) -> None:
-        self._queue.put(handed_over)
-        self._call_in()
+    def put(self, queued: QueuedCall) -> None:
+        self._queue.put(queued)
+        self._add_caller()
 
-    def next_for(self, caller: Caller) -> HandedOver | None:
-        """Who has put something after we saw nothing finds that there is room for one more."""
+    def next_for(self, caller: Caller) -> QueuedCall | None:
+        """Return the next call, or remove the caller under the lock so that a concurrent `put` starts a new one."""
         with self._lock:
-            if caller.is_lost or self._leaves(caller):
+            if caller.is_abandoned or self._remove_if_surplus(caller):
                 return None
             with suppress(Empty):
                 return self._queue.get_nowait()
             self._callers.remove(caller)
             return None
 
-    def resize(self, width: int) -> None:
-        """What has waited for room is begun."""
+    def resize(self, size: int) -> None:
+        """Set the pool size and start callers for queued calls."""
         with self._lock:
-            self._width = width
+            self._size = size
         for _ in range(self._queue.qsize()):
-            self._call_in()
+            self._add_caller()
 
     def close(self) -> None:
-        """They leave by themselves."""
+        """Do nothing; greenlets exit when the queue is empty."""
 
-    def _begin(self, caller: Caller) -> None:
-        self._strands.start(lambda: self._work(self, caller))
+    def _spawn(self, caller: Caller) -> None:
+        self._scheduler.start(lambda: self._work(self, caller))

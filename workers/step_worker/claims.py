@@ -1,11 +1,12 @@
-"""What a worker takes on: runs of the orders that it was woken for, and due runs that nobody came for.
+"""Claim step runs from the job queue, in response to broker wake-ups and by polling.
 
-A frame is acknowledged once the claim of its orders has committed; from then on the rows remember the work. Steps whose dependency
-has all the room that it may have, or whose breaker is not closed, are left out: the rows wait. Of a limited dependency so many
-runs are claimed as the fleet grants, the oldest first. Suspects are another matter (`workers.step_worker.poison_runs`).
+A wake-up is acknowledged once the claim for its orders has committed; from then on the database tracks the work. Steps
+are skipped if their service has reached its bulkhead limit. Runs of a service that is rate limited, or whose circuit
+breaker is not closed, are claimed only with grants, oldest first. For suspected poison runs, see
+`workers.step_worker.poison_runs`.
 
-A frame that finds no room for a while is let go: its rows remember, and the relay announces them again. Kept longer, a broker
-without an end to its patience (pgmq) would give it out again and again, and take it for one that kills its consumers.
+A wake-up that waits too long for capacity is acknowledged without a claim, and the relay later sends a new one.
+Otherwise a broker with a visibility timeout (pgmq) would keep redelivering it and treat it as a poison message.
 """
 
 from collections import Counter, deque
@@ -24,188 +25,195 @@ from orderwright.workers.step_worker.poison_runs import SuspectedPoisonRuns
 from orderwright.workers.step_worker.settings import Counters, WorkerSettings
 
 ASK_AGAIN_S = 0.1
-ASK_IDLE_S = 1.0
+IDLE_GRANT_INTERVAL_S = 1.0
 KEEP_FRAMES_S = 10.0
 
 
 class Claims:
-    """Used by one thread. Whatever raises `StoreUnavailable` may have claimed something that we do not know of."""
+    """Select and claim runs for one worker. Not thread-safe.
 
-    def __init__(self, tools: Dependencies, settings: WorkerSettings, desk: InFlightRuns, counters: Counters) -> None:
-        self._tools = tools
+    A method that raises `StoreUnavailable` may have claimed runs without the worker learning of them.
+    """
+
+    def __init__(
+        self, deps: Dependencies, settings: WorkerSettings, in_flight: InFlightRuns, counters: Counters
+    ) -> None:
+        self._deps = deps
         self._settings = settings
-        self._desk = desk
+        self._in_flight = in_flight
         self._counters = counters
-        self._suspects = SuspectedPoisonRuns(tools, settings, desk)
-        self._pending: deque[tuple[float, WakeUp]] = deque()  # with the time of arrival
-        self._short: set[str] = set()  # dependencies for which there was no room
-        self._ask_at: dict[str, float] = {}
-        self._turns: Counter[str] = Counter()
+        self._poison_runs = SuspectedPoisonRuns(deps, settings, in_flight)
+        self._pending: deque[tuple[float, WakeUp]] = deque()  # (arrival time, wake-up)
+        self._saturated: set[str] = set()  # services that reached their bulkhead limit
+        self._next_grant_at: dict[str, float] = {}
+        self._next_step_index: Counter[str] = Counter()
         self._swept_at = float("-inf")
-        self._more_is_due = True  # as far as we know: no sweep has found less than there was room for
+        self._more_is_due = True  # assumed until a sweep returns fewer runs than requested
 
     def adopt(self, settings: WorkerSettings) -> None:
-        """From now on."""
+        """Apply new settings."""
         self._settings = settings
-        self._suspects.adopt(settings)
+        self._poison_runs.adopt(settings)
 
-    def woken(self, frame: WakeUp) -> None:
-        """Claim for its orders as soon as there is room."""
-        self._pending.append((self._tools.clock(), frame))
+    def woken(self, wakeup: WakeUp) -> None:
+        """Queue a wake-up, so that its orders' runs are claimed when there is capacity."""
+        self._pending.append((self._deps.clock(), wakeup))
 
     def is_hungry(self) -> bool:
-        """There is something to claim, and room for it."""
-        if self._suspects.are_alone:
-            return not len(self._desk)
-        return (bool(self._pending) or self._more_is_due) and self._places() > 0
+        """Return whether there are runs to claim and capacity for them."""
+        if self._poison_runs.are_alone:
+            return not len(self._in_flight)
+        return (bool(self._pending) or self._more_is_due) and self._claim_limit() > 0
 
     def look(self) -> None:
-        """Take on what there is room for. Raises `StoreUnavailable`."""
-        self._let_go()
-        if self._suspects.look(self._open_steps()):
+        """Claim runs up to the available capacity. Raises `StoreUnavailable`."""
+        self._ack_stale_wakeups()
+        if self._poison_runs.look(self._claimable_steps()):
             return
         self._sweep()  # before new work, so that a backlog cannot keep retries and timers waiting
         self._claim_granted()
-        if self._suspects.are_alone:
+        if self._poison_runs.are_alone:
             return
-        self._claim_what_was_left()
-        self._claim_woken()
+        self._claim_deferred()
+        self._claim_for_wakeups()
 
     def may_carry(self) -> bool:
-        """Whether the orders that we have may go on here; not beside a suspect."""
-        return not self._suspects.are_alone
+        """Return whether orders may continue with their next step here. Not while a poison run is being isolated."""
+        return not self._poison_runs.are_alone
 
     def steps_to_carry(self) -> frozenset[Step]:
-        """The steps that may be begun without being claimed."""
-        return without(self._steps(), self._tools.grants.limited())
+        """Return the steps that may start directly after the previous step, without a separate claim."""
+        return without(self._active_steps(), self._deps.grants.limited())
 
     def room_beside(self, inputs: dict[str, Inputs]) -> Callable[[Step], bool]:
-        """Gives out the places for what is carried on when these inputs are settled."""
-        room = self._room(inputs)
-        room.refused = self._short
-        return room.take
+        """Return a function that reserves slots for the runs that follow these inputs."""
+        bulkhead = self._bulkhead(inputs)
+        bulkhead.refused = self._saturated
+        return bulkhead.take
 
-    def _room(self, inputs: dict[str, Inputs] | None = None) -> Bulkhead:
-        return Bulkhead(self._desk, self._settings.in_flight, inputs)
+    def _bulkhead(self, inputs: dict[str, Inputs] | None = None) -> Bulkhead:
+        return Bulkhead(self._in_flight, self._settings.in_flight, inputs)
 
-    def _places(self) -> int:
-        """How many runs may be claimed now: what the next turn can take beside what waits for it, if there is room.
+    def _claim_limit(self) -> int:
+        """Return how many runs may be claimed, given the free slots and the space left in the next batch.
 
-        So what is begun goes before what is new, and finds room for the steps that it is carried on to.
+        This gives orders in progress priority over new ones and leaves capacity for their next steps.
         """
-        return max(0, min(self._room().free, self._settings.batch - len(self._desk.waiting)))
+        return max(0, min(self._bulkhead().free, self._settings.batch - len(self._in_flight.waiting)))
 
-    def _steps(self) -> frozenset[Step]:
-        """Ours, without those that are paused: their rows wait."""
+    def _active_steps(self) -> frozenset[Step]:
+        """Return this worker's steps that are not paused."""
         return self._settings.steps - self._settings.paused
 
-    def _open_steps(self) -> list[Step]:
-        """The steps that may be claimed like this."""
-        full = self._room().full()
-        self._short |= full
-        return sorted(without(self._steps(), self._tools.grants.limited() | full))
+    def _claimable_steps(self) -> list[Step]:
+        """Return the steps that have capacity and need no grant."""
+        full = self._bulkhead().full()
+        self._saturated |= full
+        return sorted(without(self._active_steps(), self._deps.grants.limited() | full))
 
-    def _let_go(self) -> None:
-        """Acknowledge the frames that have waited too long for room."""
+    def _ack_stale_wakeups(self) -> None:
+        """Acknowledge wake-ups that have waited too long for capacity."""
         if self.is_hungry():
             return
-        while self._pending and self._tools.clock() - self._pending[0][0] > KEEP_FRAMES_S:
-            self._settle(self._pending.popleft()[1])
+        while self._pending and self._deps.clock() - self._pending[0][0] > KEEP_FRAMES_S:
+            self._ack(self._pending.popleft()[1])
 
-    def _claim_woken(self) -> None:
-        """Claim the due runs of the orders that we were woken for, then acknowledge the frames."""
-        frames: list[tuple[float, WakeUp]] = []
-        room = self._places()
-        while self._pending and room > 0:
-            frames.append(self._pending.popleft())
-            room -= len(frames[-1][1].orders)
-        if not frames:
+    def _claim_for_wakeups(self) -> None:
+        """Claim the due runs of the orders in the pending wake-ups, then acknowledge the wake-ups."""
+        wakeups: list[tuple[float, WakeUp]] = []
+        limit = self._claim_limit()
+        while self._pending and limit > 0:
+            wakeups.append(self._pending.popleft())
+            limit -= len(wakeups[-1][1].orders)
+        if not wakeups:
             return
-        orders = list(dict.fromkeys(order_id for _, frame in frames for order_id in frame.orders))
+        orders = list(dict.fromkeys(order_id for _, wakeup in wakeups for order_id in wakeup.orders))
         reach("before_claim")
         try:
-            self._begin(lambda: self._tools.store.claim(orders, self._open_steps(), self._tools.holding.current))
+            self._claim_and_track(
+                lambda: self._deps.store.claim(orders, self._claimable_steps(), self._deps.holding.current)
+            )
         except StoreUnavailable:
-            self._pending.extendleft(reversed(frames))
+            self._pending.extendleft(reversed(wakeups))
             raise
         reach("after_claim_before_ack")
-        for _, frame in frames:
-            self._settle(frame)
+        for _, wakeup in wakeups:
+            self._ack(wakeup)
         reach("after_ack")
 
-    def _settle(self, frame: WakeUp) -> None:
-        frame.settle()
-        if not any(order_id in self._desk.waiting for order_id in frame.orders):
-            frame.in_vain()
+    def _ack(self, wakeup: WakeUp) -> None:
+        wakeup.settle()
+        if not any(order_id in self._in_flight.waiting for order_id in wakeup.orders):
+            wakeup.in_vain()
 
     def _sweep(self) -> None:
-        """Claim what has been due for a while and nobody came for: a lost wake-up costs time only.
+        """Claim overdue runs, so that a lost wake-up only causes a delay.
 
-        While no wake-up can reach us we do not wait for those that are meant to be on their way either: the relay, which cannot know,
-        marks what is due as announced before it tries, and orders would stand still for as long as that holds.
+        While disconnected from the broker, also claim runs whose wake-up is marked as sent. The relay marks runs before
+        it publishes, so waiting for those wake-ups would stall orders for the whole outage.
         """
-        now = self._tools.clock()
-        room = self._places()
-        waits = not self._more_is_due and now - self._swept_at < self._settings.sweep.total_seconds()
-        if room <= 0 or waits:
+        now = self._deps.clock()
+        limit = self._claim_limit()
+        too_soon = not self._more_is_due and now - self._swept_at < self._settings.sweep.total_seconds()
+        if limit <= 0 or too_soon:
             return
         self._swept_at = now
-        store, holder = self._tools.store, self._tools.holding.current
-        store.orphans()  # the relay looks more often, if there is one
-        claim = store.claim_due if self._tools.frames.can_come() else store.claim_oldest
-        claimed = self._begin(lambda: claim(room, self._open_steps(), holder))
+        store, holder = self._deps.store, self._deps.holding.current
+        store.orphans()  # a relay, if one is running, does this more often
+        claim = store.claim_due if self._deps.frames.can_come() else store.claim_oldest
+        claimed = self._claim_and_track(lambda: claim(limit, self._claimable_steps(), holder))
         reach("after_sweep")
         self._counters.swept += claimed
-        self._more_is_due = claimed >= room
+        self._more_is_due = claimed >= limit
 
     def _claim_granted(self) -> None:
-        """Claim as much of the limited dependencies as the fleet allows."""
-        now, grants = self._tools.clock(), self._tools.grants
+        """Claim as many runs of limited services as the shared grants allow."""
+        now, grants = self._deps.clock(), self._deps.grants
         for dependency in sorted(grants.limited()):
-            steps = steps_of(dependency, self._steps())
-            room = self._places()
-            if self._suspects.are_alone or not steps or room <= 0 or now < self._ask_at.get(dependency, now):
+            steps = steps_of(dependency, self._active_steps())
+            limit = self._claim_limit()
+            if self._poison_runs.are_alone or not steps or limit <= 0 or now < self._next_grant_at.get(dependency, now):
                 continue
-            granted = grants.grant(dependency, room)
-            claimed = self._claim_in_turn(dependency, granted, steps)
+            granted = grants.grant(dependency, limit)
+            claimed = self._claim_round_robin(dependency, granted, steps)
             if granted and not claimed:
-                claimed = self._suspects.probe(steps)
+                claimed = self._poison_runs.probe(steps)
             grants.give_back(dependency, granted - claimed)
-            self._ask_at[dependency] = now + (ASK_IDLE_S if granted and not claimed else ASK_AGAIN_S)
+            self._next_grant_at[dependency] = now + (IDLE_GRANT_INTERVAL_S if granted and not claimed else ASK_AGAIN_S)
 
-    def _claim_in_turn(self, dependency: str, granted: int, steps: Sequence[Step]) -> int:
-        """A grant goes to one step, the next one to the next that has runs.
+    def _claim_round_robin(self, dependency: str, granted: int, steps: Sequence[Step]) -> int:
+        """Distribute grants round-robin over the steps that have due runs.
 
-        In the mixture of quieter times the backlog does no more to the services behind this one than it may do here.
+        Keeping the normal mix of steps prevents the backlog from overloading downstream services.
         """
-        claimed, first = 0, self._turns[dependency]
-        for turn in range(first, first + len(steps)):
-            found = self._claim_oldest(granted - claimed, [steps[turn % len(steps)]])
+        claimed, first = 0, self._next_step_index[dependency]
+        for index in range(first, first + len(steps)):
+            found = self._claim_oldest(granted - claimed, [steps[index % len(steps)]])
             if found:
-                self._turns[dependency] = (turn + 1) % len(steps)
+                self._next_step_index[dependency] = (index + 1) % len(steps)
             claimed += found
         return claimed
 
-    def _claim_what_was_left(self) -> None:
-        """Claim for dependencies that had no room when somebody announced their runs, and have some now."""
-        for dependency in sorted(self._short - self._tools.grants.limited()):
-            room = self._room()
-            if not room.is_roomy(dependency):
+    def _claim_deferred(self) -> None:
+        """Claim runs of services that were at their bulkhead limit when woken and now have capacity."""
+        for dependency in sorted(self._saturated - self._deps.grants.limited()):
+            bulkhead = self._bulkhead()
+            if not bulkhead.is_roomy(dependency):
                 continue
-            limit = self._places()
-            if self._claim_oldest(limit, steps_of(dependency, self._steps())) < limit:
-                self._short.discard(dependency)
+            limit = self._claim_limit()
+            if self._claim_oldest(limit, steps_of(dependency, self._active_steps())) < limit:
+                self._saturated.discard(dependency)
 
     def _claim_oldest(self, limit: int, steps: Sequence[Step]) -> int:
         if not limit or not steps:
             return 0
-        return self._begin(lambda: self._tools.store.claim_oldest(limit, steps, self._tools.holding.current))
+        return self._claim_and_track(lambda: self._deps.store.claim_oldest(limit, steps, self._deps.holding.current))
 
-    def _begin(self, claim: Callable[[], Sequence[Run]]) -> int:
+    def _claim_and_track(self, claim: Callable[[], Sequence[Run]]) -> int:
         try:
             claimed = claim()
         except StoreUnavailable:
-            self._desk.unsure = True
+            self._in_flight.unsure = True
             raise
-        self._desk.begin(claimed)
+        self._in_flight.begin(claimed)
         return len(claimed)

@@ -1,6 +1,6 @@
-"""What a conductor works with. Everything that waits, knows the time or leaves things to chance comes from outside.
+"""Dependencies injected into the worker loop, including all I/O, time and randomness.
 
-So a worker of the program and a worker of a simulation, with its own clock and without threads, are the same code.
+This lets the same loop run in production and in a single-threaded simulation with a fake clock.
 """
 
 import time
@@ -22,28 +22,32 @@ from orderwright.workers.step_worker.wakeup_queues import UnfilteredWakeUps, Wak
 
 
 class WorkerStore(Store, WorkList, Holders, Protocol):
-    """What a worker needs of the store."""
+    """The store operations that a step worker uses."""
 
     def disown(self, holder: int, held: Iterable[tuple[RunKey, int]]) -> int: ...
 
 
 class Calls(Protocol):
-    """Makes calls; each answer comes as mail."""
+    """Executor of external calls. Responses are delivered to the worker's mailbox."""
 
     def make(self, call: Call) -> None: ...
 
     def look_after(self) -> None:
-        """Write off the calls that do not come back."""
+        """Abandon calls that have exceeded the timeout."""
         ...
 
     def cancel(self) -> list[Call]:
-        """Take back the calls that nobody has begun."""
+        """Remove and return the calls that have not started."""
         ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Dependencies:
-    """`prepare` hears of the calls that follow. `grants` are those of the `breakers`, or what a rate leaves of them. `clock` is monotonic, in seconds; `random` gives [0, 1)."""
+    """The collaborators of `WorkerLoop`.
+
+    `prepare` receives requests before they are sent. `grants` is either `breakers` or a rate limiter that wraps it.
+    `clock` returns monotonic seconds, and `random` returns a value in [0, 1).
+    """
 
     store: WorkerStore
     calls: Calls

@@ -1,6 +1,6 @@
-"""What a step worker has on its desk: the runs that it holds, and what came in for their orders and waits for a turn.
+"""Track the runs that a step worker has claimed, and the inputs queued for their orders.
 
-Whatever waits here belongs to a run that is held, so giving back what is not held can never take away what is about to be done.
+Every queued input belongs to a tracked run, so releasing untracked runs never affects work that is about to start.
 """
 
 from collections import Counter
@@ -14,7 +14,11 @@ from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 
 class InFlightRuns:
-    """Used by one thread. `unsure`: the store may have given us runs that we do not know of; `calling`: runs held by dependency."""
+    """A worker's claimed runs. Not thread-safe.
+
+    `needs_resync` is true if the store may have assigned runs to the worker that are not tracked here.
+    `runs_by_service` counts the tracked runs of each external service.
+    """
 
     def __init__(self) -> None:
         self.held: dict[RunKey, Run] = {}
@@ -27,48 +31,48 @@ class InFlightRuns:
         return len(self.held)
 
     def hold(self, run: Run) -> None:
-        """The run is ours; something will come in for it."""
+        """Track a claimed run."""
         dependency = DEPENDENCY.get(run.key.step)
         if dependency is not None and run.key not in self.held:
             self.calling[dependency] += 1
         self.held[run.key] = run
 
     def begin(self, runs: Iterable[Run]) -> None:
-        """The runs are ours and wait to be begun."""
+        """Track claimed runs and queue them to start."""
         for run in runs:
             self.hold(run)
             self._inputs_of(run).begin.append(run)
 
-    def conclude(self, run: Run, answer: Answer | Exception) -> None:
-        """An answer came. That to a call of a lease that was lost is nobody's: whoever has the run now asks again."""
+    def conclude(self, run: Run, response: Answer | Exception) -> None:
+        """Queue a response. Discard it if the run was lost since the call; the new owner queries the service again."""
         held = self.held.get(run.key)
         if held is not None and held.epoch == run.epoch:
-            self._inputs_of(run).answers.append((run, answer))
+            self._inputs_of(run).answers.append((run, response))
 
     def take(self, limit: int) -> dict[str, Inputs]:
-        """What has waited longest, for at most so many orders."""
+        """Remove and return the oldest inputs, for up to `limit` orders."""
         return {order_id: self.waiting.pop(order_id) for order_id in list(islice(self.waiting, limit))}
 
     def put_back(self, inputs: Mapping[str, Inputs]) -> None:
-        """Take these again after what waits already; within an order they stay ahead of what came in since."""
-        for order_id, some in inputs.items():
+        """Requeue inputs behind other orders, but ahead of newer inputs for the same order."""
+        for order_id, order_inputs in inputs.items():
             waiting = self.waiting.setdefault(order_id, Inputs())
-            waiting.begin[:0] = some.begin
-            waiting.answers[:0] = some.answers
+            waiting.begin[:0] = order_inputs.begin
+            waiting.answers[:0] = order_inputs.answers
 
     def put_first(self, inputs: Mapping[str, Inputs]) -> None:
-        """Take these again before everything else."""
+        """Requeue inputs at the front."""
         self.waiting = {**inputs, **self.waiting}
 
     def finish(self, keys: Iterable[RunKey]) -> None:
-        """The runs are not ours any more."""
+        """Stop tracking these runs."""
         for key in keys:
             dependency = DEPENDENCY.get(key.step)
             if self.held.pop(key, None) is not None and dependency is not None:
                 self.calling[dependency] -= 1
 
     def drop(self, order_id: str) -> list[Run]:
-        """Let go of everything of an order; returns the runs."""
+        """Remove all state for an order and return its runs."""
         runs = [run for key, run in self.held.items() if key.order_id == order_id]
         self.finish(run.key for run in runs)
         self.waiting.pop(order_id, None)
@@ -76,15 +80,15 @@ class InFlightRuns:
         return runs
 
     def drop_unbegun(self) -> None:
-        """Let go of what has not been begun; answers stay."""
-        for order_id, some in list(self.waiting.items()):
-            self.finish(run.key for run in some.begin)
-            some.begin.clear()
-            if not some.answers:
+        """Remove runs that have not started, keeping queued responses."""
+        for order_id, order_inputs in list(self.waiting.items()):
+            self.finish(run.key for run in order_inputs.begin)
+            order_inputs.begin.clear()
+            if not order_inputs.answers:
                 del self.waiting[order_id]
 
     def clear(self) -> None:
-        """Nothing is ours any more."""
+        """Remove all runs and inputs."""
         self.held.clear()
         self.calling.clear()
         self.waiting.clear()

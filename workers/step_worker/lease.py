@@ -1,7 +1,7 @@
-"""Being a holder: registered under a lease, renewed by a thread of its own (`keep`), with a flag when the lease was lost.
+"""A step worker's lease on its claimed runs: registration, background renewal and loss detection.
 
-The lease is judged by the database's clock when it matters (another process decides that we are gone) and here by one that
-goes on while the machine is suspended: a process that could not renew for a whole lease must assume that its runs belong to others now.
+Other processes use the database clock to decide that a lease has expired. The worker uses a monotonic clock that
+includes system suspend. If it cannot renew for a full lease duration, it must assume that its runs were reassigned.
 """
 
 import threading
@@ -20,7 +20,7 @@ log = structlog.get_logger()
 
 
 class Holders(Protocol):
-    """The part of the work list that knows who holds."""
+    """The job queue operations that manage lease owners."""
 
     def register(self, name: str, lease: timedelta) -> Holder: ...
 
@@ -34,17 +34,17 @@ class Holders(Protocol):
 
 
 class WorkerLease:
-    """One registration after the other; `current` is the one in force."""
+    """A worker's registration as a lease owner. The worker registers again each time it loses the lease."""
 
     def __init__(
         self,
-        holders: Holders,
+        registry: Holders,
         name: str,
         lease: timedelta,
         on_lost: Callable[[], None],
         clock: Callable[[], float] = steady,
     ) -> None:
-        self._holders = holders
+        self._registry = registry
         self._name = name
         self._lease = lease
         self._lease_s = lease.total_seconds()
@@ -55,94 +55,94 @@ class WorkerLease:
         self._renewed_at = float("-inf")
         self._current: Holder | None = None
         self._former: list[Holder] = []
-        self._excusing = threading.Lock()
+        self._clearing_lock = threading.Lock()
 
     @property
     def current(self) -> Holder:
-        """The holder that we are. Raises `StoreUnavailable` while we are none."""
+        """The current registration. Raises `StoreUnavailable` if the worker is not registered."""
         holder = self._current
         if holder is None:
-            raise StoreUnavailable("not registered as a holder")
+            raise StoreUnavailable("the worker is not registered as a lease owner")
         return holder
 
     def acquire(self) -> Holder:
-        """Become a (new) holder. Raises `StoreUnavailable`."""
+        """Register as a new lease owner, replacing any previous registration. Raises `StoreUnavailable`."""
         if self._current is not None:
             former, self._current = self._current, None
             self._former.append(former)
-            self._holders.forget(former)
-        asked_at = self._clock()
+            self._registry.forget(former)
+        requested_at = self._clock()
         reach("before_register")
-        holder = self._holders.register(self._name, self._lease)
+        holder = self._registry.register(self._name, self._lease)
         with self._lock:
-            self._current, self._renewed_at = holder, asked_at
-        self._excuse_former()
+            self._current, self._renewed_at = holder, requested_at
+        self._clear_false_crashes()
         return holder
 
     def is_lost(self) -> bool:
-        """The lease may have run out, so nothing may be assumed to be ours."""
+        """Return whether the lease may have expired, in which case the worker must assume that it owns no runs."""
         return self._current is None or self._clock() - self._renewed_at > self._lease_s
 
     def in_force(self) -> int | None:
-        """The epoch of the lease that is ours now; None while there is none."""
+        """Return the fencing token of the current lease, or None if there is no valid lease."""
         holder = self._current
         return None if holder is None or self.is_lost() else holder.epoch
 
     def leave(self) -> None:
-        """Give back everything and be no holder any more; a lost lease has nothing to give back. Raises `StoreUnavailable`."""
+        """Release all runs and deregister, unless the lease is already lost. Raises `StoreUnavailable`."""
         self._stop.set()
         reach("before_release")
         if self._current is not None and not self.is_lost():
-            self._holders.release(self._current)
+            self._registry.release(self._current)
 
     def stop(self) -> None:
-        """End the renewal; the registration itself ends with `leave` or by itself."""
+        """Stop renewing. The registration remains until it is released or expires."""
         self._stop.set()
 
     def keep(self) -> None:
-        """Renew what is held, three times a lease, until stopped."""
+        """Renew the lease three times per lease duration until stopped."""
         while not self._stop.wait(self._lease_s / 3):
             self.renew()
 
     def renew(self) -> None:
-        """Renew the lease if there is one; never raises what the store says."""
+        """Renew the lease, if any. Store errors are logged and not raised."""
         holder = self._current
         if holder is not None:
-            self._note(holder, *self._renew(holder))
-            self._excuse_former()  # after it, because it may take long
+            self._record_renewal(holder, *self._renew(holder))
+            self._clear_false_crashes()  # after the renewal, because this can be slow
             reach("after_renew")
 
-    def _excuse_former(self) -> None:
-        """We are alive, so what was taken from us was not lost by a crash."""
-        if not self._excusing.acquire(blocking=False):
+    def _clear_false_crashes(self) -> None:
+        """Release the runs of earlier registrations and undo their crash count, since this worker did not crash."""
+        if not self._clearing_lock.acquire(blocking=False):
             return
         try:
             while self._former:
-                given = self._holders.excuse(self._former[-1])
-                log.info("runs of a former lease given back", runs=given)
+                released = self._registry.excuse(self._former[-1])
+                log.info("released runs of a previous lease", runs=released)
                 self._former.pop()
         except StoreUnavailable as error:
-            log.warning("a former lease is not settled yet", reason=error.reason)
+            log.warning("failed to release runs of a previous lease; will retry", reason=error.reason)
         finally:
-            self._excusing.release()
+            self._clearing_lock.release()
 
     def _renew(self, holder: Holder) -> tuple[bool, float]:
-        """Whether we are the holder still, as far as we can know, and since when that is certain."""
-        asked_at = self._clock()
+        """Try to renew. Return whether the lease is presumed held, and when that was last confirmed."""
+        requested_at = self._clock()
         try:
             reach("before_renew")
-            return self._holders.renew(holder, self._lease), asked_at
+            return self._registry.renew(holder, self._lease), requested_at
         except StoreUnavailable as error:
             log.warning("lease not renewed", reason=error.reason)
-            return True, self._renewed_at  # until the time is over
-        except Exception:  # whatever it was, this thread must not end in silence
+            return True, self._renewed_at  # presumed held until it expires
+        except Exception:  # the renewal thread must survive any error
             log.exception("lease not renewed")
-            return False, asked_at
+            return False, requested_at
 
-    def _note(self, holder: Holder, renewed: bool, asked_at: float) -> None:  # noqa: FBT001 - the answer of `_renew`
+    def _record_renewal(self, holder: Holder, renewed: bool, requested_at: float) -> None:  # noqa: FBT001 - unpacked from `_renew`
         with self._lock:
             if holder is not self._current:
                 return
-            self._renewed_at = asked_at if renewed else float("-inf")
+            self._renewed_at = requested_at if renewed else float("-inf")
         if self.is_lost():
             self._on_lost()

@@ -1,6 +1,7 @@
-"""What a worker waits for: wake-ups from the broker and answers from outside, in one queue.
+"""The step worker's in-memory queue of broker wake-ups and responses from external services.
 
-A batch is what is there now, up to a limit, never a timer: under load batches grow by themselves, when idle nothing waits.
+A read returns what is queued, up to a limit, and never waits for a batch to fill. Batches therefore grow under load
+without adding latency when the worker is idle.
 """
 
 from collections.abc import Callable, Sequence
@@ -13,7 +14,10 @@ from orderwright.domain.process.runs import Run
 
 @dataclass(frozen=True, slots=True)
 class WakeUp:
-    """Orders that may have work; `settle` acknowledges the frame they came in. `in_vain`: it is settled, and none of them had any."""
+    """A notification that these orders may have due runs.
+
+    `ack` acknowledges the broker message. `on_nothing_claimed` is called afterwards if none of the orders had a run.
+    """
 
     orders: Sequence[str]
     settle: Callable[[], None]
@@ -22,7 +26,7 @@ class WakeUp:
 
 @dataclass(frozen=True, slots=True)
 class Answered:
-    """What a call brought."""
+    """The response or error from an external call."""
 
     run: Run
     answer: Answer | Exception
@@ -30,29 +34,29 @@ class Answered:
 
 @dataclass(frozen=True, slots=True)
 class Nudge:
-    """Something changed that the loop should look at: a stop, a lost lease."""
+    """A signal that interrupts the loop's wait, for example on shutdown or a lost lease."""
 
 
 Mail = WakeUp | Answered | Nudge
 
 
 class Mailbox:
-    """Filled by any thread, emptied by one."""
+    """A multi-producer, single-consumer queue."""
 
     def __init__(self) -> None:
         self._queue: SimpleQueue[Mail] = SimpleQueue()
 
-    def put(self, mail: Mail) -> None:
-        """Never blocks."""
-        self._queue.put(mail)
+    def put(self, message: Mail) -> None:
+        """Add a message without blocking."""
+        self._queue.put(message)
 
     def take(self, limit: int, timeout_s: float) -> list[Mail]:
-        """What is there, up to `limit`; waits for the first one only."""
-        mails: list[Mail] = []
+        """Return up to `limit` messages, waiting up to `timeout_s` for the first one."""
+        messages: list[Mail] = []
         try:
-            mails.append(self._queue.get(timeout=timeout_s) if timeout_s > 0 else self._queue.get_nowait())
-            while len(mails) < limit:
-                mails.append(self._queue.get_nowait())
+            messages.append(self._queue.get(timeout=timeout_s) if timeout_s > 0 else self._queue.get_nowait())
+            while len(messages) < limit:
+                messages.append(self._queue.get_nowait())
         except Empty:
             pass
-        return mails
+        return messages

@@ -1,7 +1,8 @@
-"""Runs that may be what ends their workers: each is taken alone, so that nothing else pays for it.
+"""Execute suspected poison runs (jobs that may crash the worker) in isolation, so that a crash affects no others.
 
-When one has waited for a while, the worker takes on nothing more, lets its desk run empty, takes suspects one by one for a short time
-and then goes on as before, for several times as long as that took: suspects must not be starved, and must not starve the others.
+Once such a run has waited for a while, the worker stops claiming, finishes its in-flight runs, and executes suspected
+runs one at a time for a short session. It then does normal work for several times as long, so that neither kind of run
+starves the other.
 """
 
 from collections.abc import Sequence
@@ -14,68 +15,74 @@ from orderwright.workers.step_worker.in_flight import InFlightRuns
 from orderwright.workers.step_worker.settings import WorkerSettings
 
 SESSION_S = 1.0
-REST = 4.0
+COOLDOWN_FACTOR = 4.0
 
 
 class SuspectedPoisonRuns:
-    """Used by one thread. `are_alone`: nothing but suspects may be taken on or carried on now."""
+    """Scheduler of isolation sessions. While `isolating` is true, no other run may start. Not thread-safe."""
 
-    def __init__(self, tools: Dependencies, settings: WorkerSettings, desk: InFlightRuns) -> None:
-        self._tools = tools
+    def __init__(self, deps: Dependencies, settings: WorkerSettings, in_flight: InFlightRuns) -> None:
+        self._deps = deps
         self._settings = settings
-        self._desk = desk
+        self._in_flight = in_flight
         self.are_alone = False
         self._began_at = 0.0
-        self._since: float | None = None  # when the first of this session was claimed
-        self._look_at = float("-inf")
+        self._first_claim_at: float | None = None  # within the current session
+        self._next_poll_at = float("-inf")
 
     def adopt(self, settings: WorkerSettings) -> None:
-        """From now on."""
+        """Apply new settings."""
         self._settings = settings
 
     def look(self, steps: Sequence[Step]) -> bool:
-        """Take the next suspect if it is time. True: take on nothing else. Raises `StoreUnavailable`."""
-        if not self.are_alone and not self._begin(steps):
+        """Claim the next suspected run if due.
+
+        Return True if nothing else may be claimed. Raises `StoreUnavailable`.
+        """
+        if not self.are_alone and not self._start_session(steps):
             return False
-        if len(self._desk):
+        if len(self._in_flight):
             return True
-        now = self._tools.clock()
-        if self._since is None:
-            self._since = now
-        if now - self._since <= SESSION_S and self._claim(steps):
+        now = self._deps.clock()
+        if self._first_claim_at is None:
+            self._first_claim_at = now
+        if now - self._first_claim_at <= SESSION_S and self._claim(steps):
             return True
-        self._end(now)
+        self._end_session(now)
         return False
 
     def probe(self, steps: Sequence[Step]) -> int:
-        """Take one of steps that are limited, and that nothing else waits for: without it nobody would learn that all is well again."""
-        if len(self._desk) or not self._claim(steps):
+        """Claim a suspected run as a circuit breaker probe, and return the number claimed.
+
+        When no other run is waiting for the service, this is the only way to detect that it has recovered.
+        """
+        if len(self._in_flight) or not self._claim(steps):
             return 0
-        now = self._tools.clock()
-        self.are_alone, self._began_at, self._since = True, now, now
+        now = self._deps.clock()
+        self.are_alone, self._began_at, self._first_claim_at = True, now, now
         return 1
 
-    def _begin(self, steps: Sequence[Step]) -> bool:
-        now = self._tools.clock()
-        if now < self._look_at:
+    def _start_session(self, steps: Sequence[Step]) -> bool:
+        now = self._deps.clock()
+        if now < self._next_poll_at:
             return False
         sweep = self._settings.sweep
-        self._look_at = now + sweep.total_seconds()
-        patience = sweep * (0.5 + self._tools.random()) if len(self._desk) else timedelta(0)
-        if self._tools.store.suspects_wait(steps, patience):
-            self.are_alone, self._began_at, self._since = True, now, None
+        self._next_poll_at = now + sweep.total_seconds()
+        min_wait = sweep * (0.5 + self._deps.random()) if len(self._in_flight) else timedelta(0)
+        if self._deps.store.suspects_wait(steps, min_wait):
+            self.are_alone, self._began_at, self._first_claim_at = True, now, None
         return self.are_alone
 
     def _claim(self, steps: Sequence[Step]) -> bool:
         try:
-            run = self._tools.store.claim_suspect(steps, self._tools.holding.current)
+            run = self._deps.store.claim_suspect(steps, self._deps.holding.current)
         except StoreUnavailable:
-            self._desk.unsure = True
+            self._in_flight.unsure = True
             raise
         if run is not None:
-            self._desk.begin([run])
+            self._in_flight.begin([run])
         return run is not None
 
-    def _end(self, now: float) -> None:
+    def _end_session(self, now: float) -> None:
         self.are_alone = False
-        self._look_at = now + max(self._settings.sweep.total_seconds(), REST * (now - self._began_at))
+        self._next_poll_at = now + max(self._settings.sweep.total_seconds(), COOLDOWN_FACTOR * (now - self._began_at))

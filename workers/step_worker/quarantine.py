@@ -1,7 +1,7 @@
-"""Runs that are settled without their order being looked at, because looking at it fails, or ends the worker.
+"""Reschedule or dead-letter runs without loading their order, for orders that fail or crash the worker when loaded.
 
-Nothing is decided here. What is given up is told to the order's process all the same, so that it stops and `dlq` can take it back; only
-a process whose own events cannot be read is not told.
+No domain logic runs here. A dead-lettered run still appends `StepFailed` to the order's process stream, so that the
+process stops and `dlq` can retry it. The event is omitted only if that stream is itself unreadable.
 """
 
 from collections.abc import Iterable
@@ -17,43 +17,43 @@ from orderwright.domain.process.runs import Run
 LOOKS = 3
 
 
-def kills_who_looks(inputs: Inputs) -> bool:
-    """It was given up in the ordinary way several times, and that has never come to an end."""
+def crashes_on_load(inputs: Inputs) -> bool:
+    """Return whether several attempts to dead-letter a run in the normal way also crashed the worker."""
     return any(run.crashes > CRASHES + LOOKS for run in inputs.begin)
 
 
-def aside(
-    reader: Reader, order_id: str, fates: Iterable[tuple[Run, Retry | GiveUp]], *, now: datetime, actor: str
+def quarantine_request(
+    reader: Reader, order_id: str, decisions: Iterable[tuple[Run, Retry | GiveUp]], *, now: datetime, actor: str
 ) -> AppendRequest:
-    """The unit that settles these runs. Raises `StoreUnavailable`."""
-    pairs = list(fates)
-    failed = [_failed(run, fate, now) for run, fate in pairs if isinstance(fate, GiveUp)]
+    """Build the append request that reschedules or dead-letters these runs. Raises `StoreUnavailable`."""
+    pairs = list(decisions)
+    failed = [_step_failed(run, decision, now) for run, decision in pairs if isinstance(decision, GiveUp)]
     stream = process_stream(order_id)
-    version = _version(reader, stream) if failed else None
+    version = _stream_version(reader, stream) if failed else None
     cause = pairs[0][0]
     return AppendRequest(
         lock=order_id,
         expected={} if version is None else {stream: version},
         events=() if version is None else [(stream, event) for event in failed],
         meta=Meta(command_id=f"set aside:{cause.key}@{cause.epoch}", correlation_id=order_id, actor=actor),
-        settled=[settled_by(fate, run) for run, fate in pairs],
+        settled=[settled_by(decision, run) for run, decision in pairs],
     )
 
 
-def _failed(run: Run, fate: GiveUp, now: datetime) -> StepFailed:
+def _step_failed(run: Run, decision: GiveUp, now: datetime) -> StepFailed:
     key = run.key
     return StepFailed(
         step=key.step,
         part=key.part,
         ordinal=key.ordinal,
         attempts=run.attempts,
-        reason=fate.reason,
+        reason=decision.reason,
         at=now,
-        unknown=fate.unknown,
+        unknown=decision.unknown,
     )
 
 
-def _version(reader: Reader, stream: str) -> int | None:
+def _stream_version(reader: Reader, stream: str) -> int | None:
     try:
         return len(reader.read({stream: 0}))
     except Poison:

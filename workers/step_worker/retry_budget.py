@@ -1,7 +1,7 @@
-"""A budget against storms: of all calls to a dependency, only so many may be retries.
+"""Retry budget that prevents retry storms by limiting retries to a fraction of the calls to each service.
 
-When much fails at once, retries on top of the normal load keep down what is about to recover. So a worker grants a share of the
-calls that it made within the last minute, and a floor so that quiet times are not punished; what comes on top waits longer.
+When many calls fail at once, retries on top of the normal load can keep a service from recovering. A worker allows a
+fraction of its calls in the last minute, plus a fixed minimum for low-traffic periods. Further retries wait longer.
 """
 
 from collections import defaultdict, deque
@@ -12,7 +12,7 @@ SLICES = 6
 
 
 class RetryBudget:
-    """Used by one thread."""
+    """Per-service retry allowance of one worker. Not thread-safe."""
 
     def __init__(self, clock: Callable[[], float], *, share: float, floor: int) -> None:
         self._clock = clock
@@ -22,15 +22,15 @@ class RetryBudget:
         self._retries: dict[str, _Window] = defaultdict(_Window)
 
     def change(self, *, share: float) -> None:
-        """From now on."""
+        """Set the fraction of calls that may be retries."""
         self._share = share
 
     def called(self, dependency: str) -> None:
-        """A call was made."""
+        """Record a call."""
         self._calls[dependency].add(self._slice())
 
     def may_retry(self, dependency: str) -> bool:
-        """Ask for one retry; it counts when it is granted."""
+        """Consume one retry from the budget. Return False if the budget is exhausted."""
         now = self._slice()
         if self._retries[dependency].total(now) >= self._floor + self._share * self._calls[dependency].total(now):
             return False
@@ -42,7 +42,7 @@ class RetryBudget:
 
 
 class _Window:
-    """Counts of the last minute, by slices of ten seconds."""
+    """A sliding one-minute counter with ten-second buckets."""
 
     def __init__(self) -> None:
         self._slices: deque[list[int]] = deque()

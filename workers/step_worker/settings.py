@@ -1,4 +1,4 @@
-"""What a step worker is told, at its start and again whenever it changes, and what it counts while it works."""
+"""Settings and activity counters of a step worker."""
 
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -11,11 +11,17 @@ from orderwright.domain.process.runs import Step
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WorkerSettings:
-    """`batch`: orders in one append; `in_flight`: runs held at once; `threads`: calls at once to each dependency.
+    """Step worker configuration, supplied at startup and whenever live settings change.
 
-    `sweep`: how often we look for due work that nobody announced; `disown`: for work that is ours without our knowing.
-    `call_limit`: after that a call will not come back any more; `stuck_after`: a round that takes so long will never end.
-    Nothing of the `paused` steps is begun. Of all calls to a dependency a share of `retry_share`, and `retry_floor` a minute, may be retries.
+    - `paused`: steps whose runs are not started.
+    - `batch`: the maximum number of orders per append.
+    - `in_flight`: the maximum number of runs claimed at a time.
+    - `threads`: the maximum number of concurrent calls to each external service.
+    - `sweep`: how often to poll for due runs whose wake-up did not arrive.
+    - `resync_interval`: how often to release runs that are claimed in the store but not tracked by the worker.
+    - `retry_share`, `retry_floor`: the retry budget per service, as a fraction of calls plus a number per minute.
+    - `call_limit`: the time after which a call is abandoned as hung.
+    - `stuck_after`: the time after which a loop iteration is considered stuck.
     """
 
     name: str
@@ -39,7 +45,7 @@ class WorkerSettings:
 
 @dataclass(slots=True)
 class Counters:
-    """What the worker did since it started."""
+    """Totals since the worker started."""
 
     runs: int = 0
     events: int = 0

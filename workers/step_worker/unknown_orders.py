@@ -1,7 +1,7 @@
-"""Frames that name orders which do not exist: kept as dead letters, since somebody wrote them.
+"""Dead-letter wake-up messages that refer to nonexistent orders, so that an operator can trace the sender.
 
-Most frames for which nothing was claimed are doubled wake-ups of orders that went on; so those are looked up in a thread of its own, one
-question a frame, and never in the way of the work. When there are too many at once, some are not looked up: a stray frame harms nobody.
+Most wake-ups that lead to no claim are harmless duplicates. They are therefore checked on a background thread, with one
+query per message. Under overload some checks are skipped, which is safe because a stray wake-up has no effect.
 """
 
 import threading
@@ -16,52 +16,52 @@ from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
 log = structlog.get_logger()
 
 WAITING = 100
-LOOK_S = 0.5
+POLL_INTERVAL_S = 0.5
 
 FindUnknown = Callable[[Sequence[str]], Sequence[str]]
-Bury = Callable[[Inbound, str], None]
+SendToDeadLetters = Callable[[Inbound, str], None]
 
 
 class UnknownOrderHandler:
-    """`bury` keeps a copy of a message; `find_unknown` says which of these orders do not exist."""
+    """Background checker. `find_unknown` returns the IDs that do not exist; `dead_letter` stores a message copy."""
 
-    def __init__(self, find_unknown: FindUnknown, bury: Bury) -> None:
+    def __init__(self, find_unknown: FindUnknown, dead_letter: SendToDeadLetters) -> None:
         self._find_unknown = find_unknown
-        self._bury = bury
-        self._frames: Queue[tuple[Inbound, Sequence[str]]] = Queue(WAITING)
+        self._dead_letter = dead_letter
+        self._wakeups: Queue[tuple[Inbound, Sequence[str]]] = Queue(WAITING)
         self._stop = threading.Event()
-        self._thread = threading.Thread(target=self._run, name="strangers", daemon=True)
+        self._thread = threading.Thread(target=self._run, name="unknown-orders", daemon=True)
 
     def start(self) -> None:
-        """Begin to look frames up."""
+        """Start the background thread."""
         self._thread.start()
 
     def stop(self, timeout_s: float) -> bool:
-        """Look nothing more up. True if it ended in time."""
+        """Stop the background thread. Return whether it exited within the timeout."""
         self._stop.set()
         self._thread.join(timeout_s)
         return not self._thread.is_alive()
 
     def came(self, inbound: Inbound, orders: Sequence[str]) -> None:
-        """Nothing was claimed for this frame, which is settled already. Never blocks."""
+        """Queue a check of an acknowledged wake-up for which no run was claimed. Never blocks."""
         try:
-            self._frames.put_nowait((inbound, orders))
+            self._wakeups.put_nowait((inbound, orders))
         except Full:
             return
 
     def _run(self) -> None:
         while not self._stop.is_set():
             try:
-                inbound, orders = self._frames.get(timeout=LOOK_S)
+                inbound, orders = self._wakeups.get(timeout=POLL_INTERVAL_S)
             except Empty:
                 continue
             try:
-                self._look(inbound, orders)
+                self._check_orders(inbound, orders)
             except (StoreUnavailable, BrokerUnavailable) as error:
-                log.info("a frame was not looked up", reason=error.reason)
+                log.info("failed to check a wake-up for unknown orders", reason=error.reason)
 
-    def _look(self, inbound: Inbound, orders: Sequence[str]) -> None:
+    def _check_orders(self, inbound: Inbound, orders: Sequence[str]) -> None:
         unknown = self._find_unknown(orders)
         if unknown:
             more = f" and {len(unknown) - 1} more" if len(unknown) > 1 else ""
-            self._bury(inbound, f"unknown order {unknown[0]!r}{more}")
+            self._dead_letter(inbound, f"unknown order {unknown[0]!r}{more}")

@@ -1,7 +1,7 @@
-"""Where a worker's frames come from. Those of steps that cannot be served now stay at the broker.
+"""Pause and resume a worker's broker queues according to the steps that it can currently execute.
 
-There they cost nothing, and they come when the dependency is plainly closed again and the step goes on. They are only wake-ups: the
-rows of a limited dependency are claimed by grants meanwhile, whether or not a frame came for them, those of a paused step by nobody.
+Wake-ups for other steps stay in the broker until the circuit breaker closes or the step is resumed. In the meantime,
+runs of a limited service are claimed with grants, which need no wake-up. Runs of a paused step are not claimed.
 """
 
 from collections.abc import Callable, Iterable
@@ -11,30 +11,30 @@ from orderwright.domain.process.runs import Step
 
 
 class WakeUpSource(Protocol):
-    """What a worker wants of whoever brings its frames."""
+    """The source of a worker's wake-up messages."""
 
     def can_come(self) -> bool:
-        """Wake-ups can reach this worker now."""
+        """Return whether wake-ups can currently reach the worker."""
         ...
 
     def keep_to(self, steps: frozenset[Step]) -> None:
-        """Bring those of these steps, and no others."""
+        """Deliver wake-ups for these steps only."""
         ...
 
 
 class UnfilteredWakeUps:
-    """Whoever has a frame puts it into the mailbox himself, and holds none back."""
+    """Null `WakeUpSource` for callers that put wake-ups directly into the mailbox."""
 
     def can_come(self) -> bool:
-        """At any time."""
+        """Return True; there is no connection to lose."""
         return True
 
     def keep_to(self, steps: frozenset[Step]) -> None:
-        """Others come as well."""
+        """Do nothing; wake-ups are not filtered."""
 
 
 class Consumer(Protocol):
-    """The part of `application.ports.messaging.Consumer` that this needs."""
+    """The subset of `application.ports.messaging.Consumer` used by this module."""
 
     @property
     def connected(self) -> bool: ...
@@ -45,24 +45,24 @@ class Consumer(Protocol):
 
 
 class WakeUpQueues:
-    """`WakeUpSource` from the queues of a consumer, one for each of the worker's `steps`. Used by one thread."""
+    """`WakeUpSource` backed by one broker queue per step. Not thread-safe."""
 
     def __init__(self, consumer: Consumer, steps: frozenset[Step], queue_of: Callable[[str], str]) -> None:
         self._consumer = consumer
         self._queue_of = queue_of
-        self._steps = self._served = steps
+        self._steps = self._active = steps
 
     def can_come(self) -> bool:
-        """See the protocol."""
+        """Return whether the consumer is connected to the broker."""
         return self._consumer.connected
 
     def keep_to(self, steps: frozenset[Step]) -> None:
-        """See the protocol."""
+        """Resume the queues of these steps and pause the others."""
         wanted = steps & self._steps
-        if wanted != self._served:
-            self._consumer.pause(self._queues(self._served - wanted))
-            self._consumer.resume(self._queues(wanted - self._served))
-            self._served = wanted
+        if wanted != self._active:
+            self._consumer.pause(self._queues(self._active - wanted))
+            self._consumer.resume(self._queues(wanted - self._active))
+            self._active = wanted
 
     def _queues(self, steps: Iterable[Step]) -> list[str]:
         return [self._queue_of(step) for step in sorted(steps)]

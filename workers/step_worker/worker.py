@@ -1,9 +1,9 @@
-"""The step worker: receive, claim, load, decide, call, append, settle, over batches.
+"""The step worker's threads, watchdog and graceful shutdown.
 
-One thread conducts (`workers.step_worker.loop`). Other threads only fill its mailbox: the consumer, the call threads, the lease. `run`
-itself waits for the end and watches: a store that does not answer cannot keep a stopping process beyond its grace time, a thread
-that ends by an error ends the process, and so does a round that never ends. Half a worker is worse than none: it would hold runs
-under a lease that goes on being renewed. What such a process leaves behind is taken over, and counted as a crash.
+One thread runs the main loop (`workers.step_worker.loop`). The broker consumer, call pools and lease renewal only write
+to its mailbox. `run` acts as the watchdog: it enforces the shutdown grace period even if the store hangs, and ends the
+process if a thread dies or the loop is stuck. A partly failed worker would otherwise keep renewing the lease on runs
+that it cannot finish. Other workers take over those runs, and each run's crash count increases.
 """
 
 import sys
@@ -34,25 +34,26 @@ from orderwright.workers.step_worker.wakeup_queues import UnfilteredWakeUps, Wak
 log = structlog.get_logger()
 
 WATCH_S = 1.0
-CALLING_S = 0.5  # calls that do not come back must be written off
-IDLE_S = 5.0  # the pulse must be seen
+IN_FLIGHT_WAIT_S = 0.5  # short enough to detect hung calls
+IDLE_WAIT_S = 5.0  # short enough to keep the heartbeat fresh
 
 
 class Stuck(OrderwrightError):
-    """A round of the conductor did not end in time."""
+    """An iteration of the worker loop exceeded its time limit."""
 
 
 class ThreadDied(Exception):
-    """A thread ended in a way that is no error for itself, and is one for all."""
+    """A worker thread exited with a `BaseException` such as `SystemExit`, which must stop the whole worker."""
 
 
 class StepWorker:
-    """`run` returns when it was stopped and has drained. `grants` are those of the `breakers`, unless something narrows them.
+    """A worker that executes step runs until it is stopped and has drained.
 
-    `prepare` hears of the calls that are about to be made; `together`: see `CallThreads`.
+    `grants` defaults to `breakers`. `prepare` receives requests before they are sent. For `cooperative_services`, see
+    `CallDispatcher`.
     """
 
-    def __init__(  # noqa: PLR0913 - each can be left out
+    def __init__(  # noqa: PLR0913 - the keyword arguments are optional
         self,
         store: WorkerStore,
         world: World,
@@ -68,12 +69,12 @@ class StepWorker:
     ) -> None:
         breakers = breakers or AllClosed()
         self._grants = grants or breakers
-        self._pulse = pulse or NullHeartbeat()
+        self._heartbeat = pulse or NullHeartbeat()
         self.mailbox = Mailbox()
         self.holding = WorkerLease(store, settings.name, settings.lease, lambda: self.mailbox.put(Nudge()))
         self.calls = CallThreads(
             world,
-            lambda run, answer: self.mailbox.put(Answered(run, answer)),
+            lambda run, response: self.mailbox.put(Answered(run, response)),
             threads=settings.threads,
             breakers=breakers,
             paused=settings.paused,
@@ -82,7 +83,7 @@ class StepWorker:
             lease=self.holding.in_force,
             together=together,
         )
-        tools = Dependencies(
+        deps = Dependencies(
             store=store,
             calls=self.calls,
             announce=announce,
@@ -93,128 +94,131 @@ class StepWorker:
             frames=frames or UnfilteredWakeUps(),
             prepare=prepare,
         )
-        self.conductor = WorkerLoop(tools, settings)
+        self.conductor = WorkerLoop(deps, settings)
         self._settings = settings
-        self._told = settings
-        self._over: Future[bool] = Future()
-        self._ending = threading.Lock()
+        self._latest_settings = settings
+        self._result: Future[bool] = Future()
+        self._result_lock = threading.Lock()
         self._stop = threading.Event()
-        self._stop_by = float("inf")
+        self._stop_deadline = float("inf")
 
     @property
     def counters(self) -> Counters:
-        """What was done since the start."""
+        """Totals since the worker started."""
         return self.conductor.counters
 
     def adopt(self, settings: WorkerSettings) -> None:
-        """Go by these from the next round on; safe in any thread. Name, steps, lease and times of the end stay as they were.
+        """Apply new settings from the next iteration. Thread-safe.
 
-        Calls of a step that is paused are not begun any more from this moment on.
+        The name, steps, lease duration and shutdown timeouts stay the same. Pausing a step takes effect immediately for
+        calls that have not started.
         """
-        self._told = settings
+        self._latest_settings = settings
         self.calls.pause(settings.paused)
         self.mailbox.put(Nudge())
 
     def stop(self) -> None:
-        """Ask the worker to drain; safe in any thread."""
-        self._stop_by = min(self._stop_by, time.monotonic() + self._settings.grace.total_seconds())
+        """Request a graceful shutdown. Thread-safe."""
+        self._stop_deadline = min(self._stop_deadline, time.monotonic() + self._settings.grace.total_seconds())
         self._stop.set()
         self.mailbox.put(Nudge())
 
     def run(self) -> bool:
-        """Work until stopped. True: everything was finished or given back within the grace time.
+        """Run until stopped. Return whether all runs were finished or released within the grace period.
 
-        Raises what ended one of the threads, and `Stuck`.
+        Re-raises the error of a failed thread. Raises `WorkerStuck` if the loop stops making progress.
         """
-        conductor = self._start(lambda: self._end(self._work()), "conductor")
-        self._start(self.holding.keep, "lease")
+        loop_thread = self._start_thread(lambda: self._set_result(self._run_loop()), "worker-loop")
+        self._start_thread(self.holding.keep, "lease")
         try:
             while not self._stop.wait(WATCH_S):
-                self._watch(conductor)
-            return self._over.result(timeout=max(0.0, self._stop_by - time.monotonic()))
+                self._check_progress(loop_thread)
+            return self._result.result(timeout=max(0.0, self._stop_deadline - time.monotonic()))
         except TimeoutError:
             runs = len(self.conductor.desk)
-            log.warning("grace time over; another worker will take over what is left", runs=runs)
+            log.warning("shutdown grace period expired; another worker will take over the remaining runs", runs=runs)
             return False
         except BaseException:
-            self._stop_by = 0.0  # give nothing back: whatever ended us must be counted
+            self._stop_deadline = 0.0  # do not release the runs: this must count as a crash
             self.stop()
-            conductor.join(1.0)
+            loop_thread.join(1.0)
             raise
         finally:
             self.holding.stop()
 
-    def _start(self, work: Callable[[], None], name: str) -> threading.Thread:
+    def _start_thread(self, work: Callable[[], None], name: str) -> threading.Thread:
         def run() -> None:
             try:
                 work()
-            except BaseException as error:  # noqa: BLE001 - raised again where `run` was called
+            except BaseException as error:  # noqa: BLE001 - re-raised by `StepWorker.run`
                 self.fail(error)
 
         thread = threading.Thread(target=run, name=name, daemon=True)
         thread.start()
         return thread
 
-    def _end(self, drained: bool) -> None:  # noqa: FBT001 - the result of `run`
-        with self._ending:
-            if not self._over.done():
-                self._over.set_result(drained)
+    def _set_result(self, drained: bool) -> None:  # noqa: FBT001 - the result of `run`
+        with self._result_lock:
+            if not self._result.done():
+                self._result.set_result(drained)
 
     def fail(self, error: BaseException) -> None:
-        """End the worker: a thread of its own, or one that works for it, has ended."""
-        log.error("a thread of the worker has ended", thread=threading.current_thread().name, exc_info=error)
-        with self._ending:
-            if not self._over.done():
-                self._over.set_exception(error if isinstance(error, Exception) else ThreadDied(repr(error)))
+        """Stop the worker because one of its threads, or a thread that it depends on, has failed."""
+        log.error("worker thread failed", thread=threading.current_thread().name, exc_info=error)
+        with self._result_lock:
+            if not self._result.done():
+                self._result.set_exception(error if isinstance(error, Exception) else ThreadDied(repr(error)))
         self.stop()
 
-    def _watch(self, conductor: threading.Thread) -> None:
-        silent_s = time.monotonic() - self.conductor.alive_at
-        if silent_s > self._settings.stuck_after.total_seconds():
-            frame = sys._current_frames().get(conductor.ident or 0)  # noqa: SLF001 - the only way to say where it is
-            log.error("a round does not end", exception="".join(traceback.format_stack(frame)))
-            raise Stuck(f"the worker has been stuck for {silent_s:.0f} s; the log says where")
+    def _check_progress(self, loop_thread: threading.Thread) -> None:
+        stalled_s = time.monotonic() - self.conductor.alive_at
+        if stalled_s > self._settings.stuck_after.total_seconds():
+            frame = sys._current_frames().get(loop_thread.ident or 0)  # noqa: SLF001 - no public API for this
+            log.error("worker loop is stuck", exception="".join(traceback.format_stack(frame)))
+            raise Stuck(f"the worker has been stuck for {stalled_s:.0f} s; see the stack trace in the log")
 
-    def _work(self) -> bool:
+    def _run_loop(self) -> bool:
         backoff = Backoff()
         while not self._stop.is_set():
             try:
-                self._heed()
-                self.conductor.once(timeout_s=self._patience())
-                self._pulse.beat(reached=self.holding.in_force() is not None)
+                self._apply_settings()
+                self.conductor.once(timeout_s=self._mailbox_timeout_s())
+                self._heartbeat.beat(reached=self.holding.in_force() is not None)
                 backoff.reset()
             except StoreUnavailable as error:
                 pause_s = backoff.next_pause()
-                self._pulse.beat(reached=False)
+                self._heartbeat.beat(reached=False)
                 log.warning("store unavailable", reason=error.reason, failures=backoff.failures)
                 self._stop.wait(pause_s)
         return self._drain()
 
-    def _heed(self) -> None:
-        """Between two rounds, so that none of them goes by two versions."""
-        told = self._told
-        if told is not self._settings:
-            self._settings = told
-            self.conductor.adopt(told)
-            self.calls.resize(told.threads)
+    def _apply_settings(self) -> None:
+        """Apply pending settings between iterations, so that each iteration uses a single version."""
+        latest = self._latest_settings
+        if latest is not self._settings:
+            self._settings = latest
+            self.conductor.adopt(latest)
+            self.calls.resize(latest.threads)
 
-    def _patience(self) -> float:
-        """While a dependency is limited we ask often for a few of its runs, so that they flow instead of coming in bursts."""
+    def _mailbox_timeout_s(self) -> float:
+        """Return how long to wait for messages. Keep it short while a service is limited, to avoid bursts of calls."""
         if self.conductor.is_busy():
             return 0.0
-        longest_s = ASK_AGAIN_S if self._grants.limited() else CALLING_S if len(self.conductor.desk) else IDLE_S
+        longest_s = (
+            ASK_AGAIN_S if self._grants.limited() else IN_FLIGHT_WAIT_S if len(self.conductor.desk) else IDLE_WAIT_S
+        )
         return min(longest_s, self._settings.sweep.total_seconds())
 
     def _drain(self) -> bool:
-        """Conclude the calls that are being made, give the rest back; True if that was done within the grace time."""
-        calling = self._stop_by - self._settings.grace.total_seconds() / 2
+        """Finish calls in progress and release all other runs. Return whether that ended within the grace period."""
+        calls_deadline = self._stop_deadline - self._settings.grace.total_seconds() / 2
         backoff = Backoff(longest_s=0.3)
         self.conductor.drain()
         log.info("draining", runs=len(self.conductor.desk))
-        while time.monotonic() < self._stop_by:
-            self._pulse.beat(reached=False)
+        while time.monotonic() < self._stop_deadline:
+            self._heartbeat.beat(reached=False)
             try:
-                if len(self.conductor.desk) and not self.holding.is_lost() and time.monotonic() < calling:
+                if len(self.conductor.desk) and not self.holding.is_lost() and time.monotonic() < calls_deadline:
                     self.conductor.conclude(timeout_s=0.1)
                     continue
                 self.holding.leave()
@@ -224,4 +228,4 @@ class StepWorker:
                 time.sleep(backoff.next_pause())
         self.calls.close()
         log.info("drained", **asdict(self.counters))
-        return time.monotonic() < self._stop_by
+        return time.monotonic() < self._stop_deadline

@@ -1,4 +1,4 @@
-"""Processes with breakers on one board and one clock, and what happens to them."""
+"""Test harness that simulates several processes sharing a circuit breaker store and a fake clock."""
 
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
@@ -11,29 +11,29 @@ from tests.memory.breakers import MemoryBreakers
 
 START = datetime(2026, 1, 31, 12, 0, tzinfo=UTC)
 LIMITS = Limits()
-DOWN = OutcomeUnknown("status 503")
-REMEMBERED = OutcomeUnknown("status 500, as before", remembered=True)
-GONE = Unavailable("refused")
+SERVER_ERROR = OutcomeUnknown("status 503")
+REPLAYED_ERROR = OutcomeUnknown("status 500, as before", remembered=True)
+UNREACHABLE = Unavailable("refused")
 
 
 class Fleet:
-    """Processes on one board, and one clock for all."""
+    """Factory for `FleetBreakers` instances with a common store and clock."""
 
     def __init__(self) -> None:
         self.seconds = 1000.0
         self.backlog = 0
-        self.away = False
+        self.store_down = False
         self.round_trips = 0
-        self.forgiven: list[tuple[Sequence[Step], datetime]] = []
-        self.overlooked: list[tuple[datetime, datetime]] = []
-        self.board = Board(self)
+        self.restored: list[tuple[Sequence[Step], datetime]] = []
+        self.excluded_periods: list[tuple[datetime, datetime]] = []
+        self.store = FaultyBreakerStore(self)
 
     def process(self, name: str = "w") -> FleetBreakers:
         breakers = FleetBreakers(
-            self.board,
+            self.store,
             process=name,
-            forgive=self.forgive,
-            overlook=self.overlook,
+            forgive=self.restore_attempts,
+            overlook=self.exclude_outage_time,
             clock=lambda: self.seconds,
             random=lambda: 0.5,
         )
@@ -43,44 +43,44 @@ class Fleet:
     def now(self) -> datetime:
         return START + timedelta(seconds=self.seconds)
 
-    def forgive(self, steps: Sequence[Step], since: datetime, /) -> int:
-        self.forgiven.append((steps, since))
+    def restore_attempts(self, steps: Sequence[Step], since: datetime, /) -> int:
+        self.restored.append((steps, since))
         return 1
 
-    def overlook(self, steps: Sequence[Step], began: datetime, ended: datetime, /) -> int:
+    def exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime, /) -> int:
         assert Step.CAPTURE in steps
-        self.overlooked.append((began, ended))
+        self.excluded_periods.append((began, ended))
         return 1
 
     def state(self) -> State:
-        return self.board.read()[1].get("payment", Breaker(dependency="payment")).state
+        return self.store.read()[1].get("payment", Breaker(dependency="payment")).state
 
 
-class Board(MemoryBreakers):
-    """It counts what it is asked, and can be away."""
+class FaultyBreakerStore(MemoryBreakers):
+    """In-memory store that counts round trips and can be made unavailable."""
 
     def __init__(self, fleet: Fleet) -> None:
         super().__init__(fleet.now, lambda _, limit: min(fleet.backlog, limit))
         self.fleet = fleet
-        self.meanwhile: Callable[[], object] = lambda: None
+        self.after_read: Callable[[], object] = lambda: None
 
     def read(self) -> tuple[datetime, Mapping[str, Breaker]]:
-        self._trip()
+        self._round_trip()
         found = super().read()
-        meanwhile, self.meanwhile = self.meanwhile, lambda: None
-        meanwhile()
+        after_read, self.after_read = self.after_read, lambda: None
+        after_read()
         return found
 
     def lose_everything(self) -> None:
         self._breakers.clear()
 
     def change(self, after: Breaker, changes: Sequence[Changed], *, process: str) -> bool:
-        self._trip()
+        self._round_trip()
         return super().change(after, changes, process=process)
 
-    def _trip(self) -> None:
+    def _round_trip(self) -> None:
         self.fleet.round_trips += 1
-        if self.fleet.away:
+        if self.fleet.store_down:
             raise StoreUnavailable("gone")
 
 
@@ -94,10 +94,10 @@ def calls(breakers: FleetBreakers, count: int, error: Exception | None = None, e
         breakers.report("payment", run(number), error, elapsed_s)
 
 
-def open_it(fleet: Fleet, breakers: FleetBreakers) -> None:
+def open_breaker(fleet: Fleet, breakers: FleetBreakers) -> None:
     for number in range(LIMITS.window_calls):
         if fleet.state() is State.CLOSED:
-            breakers.report("payment", run(number), DOWN, 0.0)
+            breakers.report("payment", run(number), SERVER_ERROR, 0.0)
     assert fleet.state() is State.OPEN
 
 

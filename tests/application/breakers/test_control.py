@@ -1,4 +1,4 @@
-"""What a person sees of the breakers and decides about them."""
+"""Tests of operator actions on circuit breakers: status, history and manual overrides."""
 
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
@@ -16,34 +16,34 @@ START = datetime(2026, 1, 31, 12, 0, tzinfo=UTC)
 LIMITS = Limits()
 
 
-class Shop:
-    """A board, a person and a process, on one clock."""
+class Harness:
+    """A `BreakerControl` and one worker's breakers, sharing a store and a fake clock."""
 
     def __init__(self) -> None:
         self.seconds = 0.0
-        self.board = MemoryBreakers(lambda: START + timedelta(seconds=self.seconds), self.waiting)
-        self.overlooked: list[tuple[datetime, datetime]] = []
-        self.control = BreakerControl(self.board, LIMITS, process="cli", overlook=self.overlook)
+        self.store = MemoryBreakers(lambda: START + timedelta(seconds=self.seconds), self.waiting)
+        self.excluded_periods: list[tuple[datetime, datetime]] = []
+        self.control = BreakerControl(self.store, LIMITS, process="cli", overlook=self.exclude_outage_time)
         self.breakers = FleetBreakers(
-            self.board, process="w1", clock=lambda: self.seconds, random=lambda: 0.5, look_s=0.0
+            self.store, process="w1", clock=lambda: self.seconds, random=lambda: 0.5, look_s=0.0
         )
 
     @staticmethod
     def waiting(steps: Sequence[Step], limit: int) -> int:
         return min(limit, 12 if Step.CAPTURE in steps else 0)
 
-    def overlook(self, steps: Sequence[Step], began: datetime, ended: datetime, /) -> int:
+    def exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime, /) -> int:
         assert set(steps) == {Step.AUTHORIZE, Step.CAPTURE, Step.VOID, Step.REFUND}
-        self.overlooked.append((began, ended))
+        self.excluded_periods.append((began, ended))
         return 1
 
     def view(self, name: str = "payment") -> BreakerView:
-        return next(one for one in self.control.view() if one.dependency == name)
+        return next(view for view in self.control.view() if view.dependency == name)
 
     def force(self, to: State | None, lasting: timedelta | None = None) -> int:
         return len(self.control.force("payment", to, lasting=lasting, who="cli:ann", why="fraud"))
 
-    def later(self, seconds: float) -> None:
+    def advance(self, seconds: float) -> None:
         self.seconds += seconds
         self.breakers.refresh()
 
@@ -57,93 +57,93 @@ def run(number: int) -> Run:
 
 
 @pytest.fixture
-def shop() -> Shop:
-    return Shop()
+def harness() -> Harness:
+    return Harness()
 
 
-def test_every_dependency_is_shown_also_what_was_never_in_trouble(shop: Shop) -> None:
-    assert [one.dependency for one in shop.control.view()] == ["carrier", "mail", "payment", "risk", "warehouse"]
-    never = shop.view("mail")
-    assert (never.state, never.since, never.waiting, never.next_probe) == (State.CLOSED, None, 0, None)
+def test_view_includes_breakers_that_never_opened(harness: Harness) -> None:
+    assert [view.dependency for view in harness.control.view()] == ["carrier", "mail", "payment", "risk", "warehouse"]
+    view = harness.view("mail")
+    assert (view.state, view.since, view.waiting, view.next_probe) == (State.CLOSED, None, 0, None)
 
 
-def test_an_open_breaker_tells_why_and_what_will_happen(shop: Shop) -> None:
-    shop.fail()
-    seen = shop.view()
-    assert (seen.state, seen.since, seen.why) == (State.OPEN, START, "20 of the last 20 calls failed")
-    assert (seen.failure_rate, seen.waiting, seen.permits_out) == (1.0, 12, 0)
-    assert seen.next_probe == START + timedelta(seconds=LIMITS.open_s)
+def test_open_breaker_shows_reason_and_next_probe(harness: Harness) -> None:
+    harness.fail()
+    view = harness.view()
+    assert (view.state, view.since, view.why) == (State.OPEN, START, "20 of the last 20 calls failed")
+    assert (view.failure_rate, view.waiting, view.permits_out) == (1.0, 12, 0)
+    assert view.next_probe == START + timedelta(seconds=LIMITS.open_s)
 
 
-def test_permits_that_are_out_are_counted_until_they_expire(shop: Shop) -> None:
-    shop.fail()
-    shop.later(3)
-    shop.breakers.grant("payment", 2)
-    assert (shop.view().state, shop.view().permits_out) == (State.HALF_OPEN, 2)
-    shop.later(LIMITS.permit_s + 1)
-    assert shop.view().permits_out == 0
+def test_issued_permits_are_counted_until_they_expire(harness: Harness) -> None:
+    harness.fail()
+    harness.advance(3)
+    harness.breakers.grant("payment", 2)
+    assert (harness.view().state, harness.view().permits_out) == (State.HALF_OPEN, 2)
+    harness.advance(LIMITS.permit_s + 1)
+    assert harness.view().permits_out == 0
 
 
-def test_what_a_person_forces_holds_for_the_fleet_until_told_otherwise(shop: Shop) -> None:
-    assert shop.force(State.OPEN) == 1
-    shop.later(1e6)
-    assert shop.breakers.limited() == {"payment"}
-    assert shop.breakers.grant("payment", 10) == 0
-    assert shop.view().forced
-    shop.force(None)
-    shop.later(1)
-    assert shop.breakers.grant("payment", 10) == LIMITS.permits
+def test_forced_open_applies_to_workers_until_cleared(harness: Harness) -> None:
+    assert harness.force(State.OPEN) == 1
+    harness.advance(1e6)
+    assert harness.breakers.limited() == {"payment"}
+    assert harness.breakers.grant("payment", 10) == 0
+    assert harness.view().forced
+    harness.force(None)
+    harness.advance(1)
+    assert harness.breakers.grant("payment", 10) == LIMITS.permits
 
 
-def test_what_is_forced_closed_stays_so_whatever_fails(shop: Shop) -> None:
-    shop.force(State.CLOSED)
-    shop.later(1)
-    shop.fail()
-    shop.fail()
-    assert shop.breakers.limited() == frozenset()
-    assert shop.view().state is State.CLOSED
+def test_forced_closed_ignores_failures(harness: Harness) -> None:
+    harness.force(State.CLOSED)
+    harness.advance(1)
+    harness.fail()
+    harness.fail()
+    assert harness.breakers.limited() == frozenset()
+    assert harness.view().state is State.CLOSED
 
 
-def test_a_force_for_a_time_ends_by_itself(shop: Shop) -> None:
-    shop.force(State.OPEN, timedelta(minutes=10))
-    assert shop.view().next_probe == START + timedelta(minutes=10)
-    shop.later(601)
-    assert not shop.view().forced
-    assert shop.breakers.grant("payment", 10) == LIMITS.permits
+def test_timed_override_expires(harness: Harness) -> None:
+    harness.force(State.OPEN, timedelta(minutes=10))
+    assert harness.view().next_probe == START + timedelta(minutes=10)
+    harness.advance(601)
+    assert not harness.view().forced
+    assert harness.breakers.grant("payment", 10) == LIMITS.permits
 
 
-def test_what_is_forced_closed_for_a_time_may_open_afterwards(shop: Shop) -> None:
-    shop.force(State.CLOSED, timedelta(minutes=10))
-    shop.later(601)
-    shop.fail()
-    assert shop.view().state is State.OPEN
+def test_breaker_can_open_after_forced_closed_expires(harness: Harness) -> None:
+    harness.force(State.CLOSED, timedelta(minutes=10))
+    harness.advance(601)
+    harness.fail()
+    assert harness.view().state is State.OPEN
 
 
-def test_every_decision_is_recorded_with_its_person_and_reason(shop: Shop) -> None:
-    shop.force(State.OPEN)
-    shop.force(None)
-    last, first = shop.control.history("payment", 10)
+def test_history_records_operator_and_reason(harness: Harness) -> None:
+    harness.force(State.OPEN)
+    harness.force(None)
+    last, first = harness.control.history("payment", 10)
     assert (first.after, first.who, first.why, first.process) == (State.OPEN, "cli:ann", "fraud", "cli")
     assert (last.before, last.after, last.who) == (State.OPEN, State.OPEN, "cli:ann")
 
 
-def test_to_let_decide_what_decides_already_changes_nothing(shop: Shop) -> None:
-    assert shop.force(None) == 0
-    assert shop.control.history(None, 10) == []
+def test_clearing_a_nonexistent_override_changes_nothing(harness: Harness) -> None:
+    assert harness.force(None) == 0
+    assert harness.control.history(None, 10) == []
 
 
-def test_an_unknown_dependency_is_refused_with_the_known_ones(shop: Shop) -> None:
+def test_unknown_service_error_lists_valid_names(harness: Harness) -> None:
     with pytest.raises(CommandRefused, match="carrier, mail, payment, risk"):
-        shop.control.force("paypal", State.OPEN, lasting=None, who="x", why="x")
+        harness.control.force("paypal", State.OPEN, lasting=None, who="x", why="x")
     with pytest.raises(CommandRefused):
-        shop.control.history("paypal", 1)
+        harness.control.history("paypal", 1)
 
 
-def test_who_closes_a_breaker_by_hand_holds_its_time_against_no_run(shop: Shop) -> None:
-    shop.fail()
-    shop.later(3600.0)
-    shop.force(State.OPEN)
-    assert shop.overlooked == []
-    shop.force(State.CLOSED)
-    shop.force(State.CLOSED)
-    assert shop.overlooked == [(START, START + timedelta(seconds=3600.0))]
+def test_manual_close_excludes_outage_from_retry_deadlines(harness: Harness) -> None:
+    harness.fail()
+    harness.advance(3600.0)
+    harness.force(State.OPEN)
+    assert harness.excluded_periods == []
+    harness.force(State.CLOSED)
+    harness.force(State.CLOSED)
+    assert harness.excluded_periods == [(START, START + timedelta(seconds=3600.0))]

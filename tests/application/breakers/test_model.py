@@ -1,4 +1,4 @@
-"""The breaker's machine, by example; `test_breaker_machine.py` says what holds whatever happens."""
+"""Example-based tests of the circuit breaker state machine. See `test_state_machine.py` for property tests."""
 
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -57,75 +57,75 @@ def recovering(normal_rate: float = 100.0) -> Breaker:
     return after(opened, (11, probed(1, succeeded=True)), (11, probed(2, succeeded=True)))
 
 
-def test_a_closed_breaker_grants_whatever_is_wanted() -> None:
+def test_closed_breaker_grants_all_requests() -> None:
     assert granted(CLOSED, 1000, 0) == 1000
 
 
-def test_an_open_breaker_grants_nothing_before_its_time_is_over() -> None:
+def test_open_breaker_grants_nothing_before_timeout() -> None:
     assert OPEN.state is State.OPEN
     assert granted(OPEN, 5, 1.9) == 0
 
 
-def test_the_first_ask_after_its_time_makes_it_half_open_with_a_few_permits() -> None:
+def test_first_request_after_timeout_enters_half_open() -> None:
     assert granted(OPEN, 100, 10) == LIMITS.permits
     assert HALF_OPEN.state is State.HALF_OPEN
     assert granted(HALF_OPEN, 100, 11) == 0
 
 
-def test_every_change_is_told_with_its_reason() -> None:
+def test_transition_includes_reason() -> None:
     _, outputs = apply(CLOSED, TRIP, NOW, LIMITS)
     assert outputs == (Changed(before=State.CLOSED, after=State.OPEN, why=TRIP.why),)
 
 
-def test_the_permit_of_a_vanished_process_expires() -> None:
+def test_permit_of_crashed_process_expires() -> None:
     assert granted(HALF_OPEN, 100, 10 + LIMITS.permit_s - 1) == 0
     assert granted(HALF_OPEN, 100, 10 + LIMITS.permit_s + 1) == 3
 
 
-def test_a_used_permit_is_not_given_out_again() -> None:
+def test_used_permit_is_not_reissued() -> None:
     once = after(HALF_OPEN, (11, probed(1, succeeded=True)))
     assert granted(once, 100, 10 + LIMITS.permit_s + 1) == 2
 
 
-def test_a_permit_that_was_given_back_is_free() -> None:
+def test_returned_permit_is_reissued() -> None:
     assert granted(after(HALF_OPEN, (11, GiveBack(permits=frozenset({2})))), 100, 11) == 1
 
 
 def test_most_probes_have_to_succeed() -> None:
-    one = after(HALF_OPEN, (11, probed(1, succeeded=False)))
-    assert one.state is State.HALF_OPEN
-    assert after(one, (11, probed(2, succeeded=True)), (11, probed(3, succeeded=True))).state is State.RECOVERING
-    assert after(one, (11, probed(2, succeeded=False))).state is State.OPEN
+    one_failed = after(HALF_OPEN, (11, probed(1, succeeded=False)))
+    assert one_failed.state is State.HALF_OPEN
+    assert after(one_failed, (11, probed(2, succeeded=True)), (11, probed(3, succeeded=True))).state is State.RECOVERING
+    assert after(one_failed, (11, probed(2, succeeded=False))).state is State.OPEN
 
 
-def test_a_probe_that_succeeded_is_enough_if_nothing_else_waits() -> None:
+def test_one_successful_probe_suffices_when_backlog_is_empty() -> None:
     once = after(HALF_OPEN, (11, probed(1, succeeded=True)), (11, GiveBack(permits=frozenset({2, 3}))))
     assert after(once, (12, Looked(backlog=1))).state is State.HALF_OPEN
     assert after(once, (12, Looked(backlog=0))).state is State.RECOVERING
     assert after(once, (12, Looked(backlog=0)), (13, Looked(backlog=0))).state is State.CLOSED
 
 
-def test_probes_that_are_under_way_are_waited_for() -> None:
+def test_recovery_waits_for_probes_in_flight() -> None:
     once = after(HALF_OPEN, (11, probed(1, succeeded=True)))
     assert after(once, (12, Looked(backlog=0))).state is State.HALF_OPEN
     assert after(once, (10 + LIMITS.permit_s + 1, Looked(backlog=0))).state is State.RECOVERING
 
 
-def test_nothing_that_waits_is_no_proof_that_it_works() -> None:
+def test_empty_backlog_alone_does_not_start_recovery() -> None:
     untried = after(HALF_OPEN, (11, GiveBack(permits=frozenset({1, 2, 3}))))
     failed = after(HALF_OPEN, (11, probed(1, succeeded=False)), (11, GiveBack(permits=frozenset({2, 3}))))
     for breaker in (OPEN, untried, failed):
         assert after(breaker, (12, Looked(backlog=0))) == breaker
 
 
-def test_the_result_of_an_older_permit_counts_for_nothing() -> None:
+def test_probe_result_from_earlier_phase_is_ignored() -> None:
     again = after(HALF_OPEN, (11, probed(1, succeeded=False)), (11, probed(2, succeeded=False)))
     later_on = after(again, (60, Ask(wanted=3, holder="w")), (61, probed(3, succeeded=True)))
     assert (later_on.succeeded, later_on.failed) == (0, 0)
     assert len(later_on.permits) == 3
 
 
-def test_every_failed_probe_makes_the_wait_longer_up_to_a_bound() -> None:
+def test_open_timeout_grows_up_to_cap() -> None:
     breaker, at, waits = OPEN, 0.0, []
     for _ in range(12):
         waits.append((breaker.probe_at - breaker.since).total_seconds())
@@ -138,7 +138,7 @@ def test_every_failed_probe_makes_the_wait_longer_up_to_a_bound() -> None:
     assert waits[-1] == LIMITS.open_cap_s
 
 
-def test_recovering_lets_a_little_more_through_than_was_normal() -> None:
+def test_recovery_rate_is_slightly_above_normal() -> None:
     breaker, total = recovering(100.0), 0
     for tick in range(1, 101):
         breaker, outputs = apply(breaker, Ask(wanted=1000, holder="w"), later(11 + tick / 10), LIMITS)
@@ -146,59 +146,57 @@ def test_recovering_lets_a_little_more_through_than_was_normal() -> None:
     assert total == pytest.approx(1250, abs=2)
 
 
-def test_who_asks_seldom_cannot_save_up_tokens() -> None:
+def test_tokens_are_capped_at_burst_size() -> None:
     assert granted(recovering(100.0), 1000, 11 + 30) == pytest.approx(125 * LIMITS.burst_s, abs=1)
 
 
-def test_unused_tokens_are_given_back() -> None:
+def test_unused_tokens_are_returned() -> None:
     used, _ = apply(recovering(100.0), Ask(wanted=10, holder="w"), later(12), LIMITS)
     assert after(used, (12, GiveBack(tokens=10))).tokens == pytest.approx(used.tokens + 10)
 
 
-def test_it_closes_when_nothing_waits_any_more() -> None:
+def test_recovery_ends_when_backlog_is_empty() -> None:
     assert after(recovering(), (12, Looked(backlog=500))).state is State.RECOVERING
     closed = after(recovering(), (12, Looked(backlog=0)))
     assert (closed.state, closed.openings) == (State.CLOSED, 0)
 
 
-def test_a_breaker_that_learnt_no_rate_begins_carefully_and_doubles() -> None:
+def test_unknown_normal_rate_starts_at_floor_and_doubles() -> None:
     breaker = recovering(0.0)
     assert breaker.rate(later(11), LIMITS) == LIMITS.release_floor
     assert breaker.rate(later(11 + 2 * LIMITS.doubling_s), LIMITS) == 4 * LIMITS.release_floor
 
 
-def test_the_rate_stays_for_as_long_as_the_outage_can_explain() -> None:
+def test_recovery_rate_is_constant_for_expected_recovery_time() -> None:
     breaker = recovering(100.0)
     assert breaker.rate(later(11 + 40), LIMITS) == pytest.approx(125)
     assert breaker.rate(later(11 + 11 * LIMITS.patience + 100), LIMITS) > 500
 
 
-def test_too_many_failures_while_recovering_open_it_again_for_longer() -> None:
+def test_failures_during_recovery_reopen_breaker() -> None:
     again = after(recovering(), (12, TRIP))
     assert (again.state, again.openings) == (State.OPEN, 2)
 
 
-def test_a_named_pause_holds_a_closed_breaker_and_is_released_slowly() -> None:
+def test_retry_after_pauses_closed_breaker_then_limits_rate() -> None:
     pause = Pause(seconds=120.0, why="status 429", normal_rate=100.0)
-    held = after(CLOSED, (0, pause), (0, pause))
-    assert granted(held, 10, 119.9) == 0
-    assert granted(held, 1000, 121) == pytest.approx(100 * LIMITS.burst_s, abs=1)
+    paused = after(CLOSED, (0, pause), (0, pause))
+    assert granted(paused, 10, 119.9) == 0
+    assert granted(paused, 1000, 121) == pytest.approx(100 * LIMITS.burst_s, abs=1)
 
 
-def test_one_request_that_is_refused_for_an_hour_does_not_hold_the_others_for_an_hour() -> None:
+def test_single_long_retry_after_pauses_other_calls_only_briefly() -> None:
     pause = Pause(seconds=3600.0, why="status 429", normal_rate=100.0)
-    held = after(CLOSED, (0, pause))
-    assert granted(held, 10, LIMITS.open_cap_s - 1) == 0
-    assert granted(held, 10, LIMITS.open_cap_s + 1) > 0
-    again = after(held, (LIMITS.open_cap_s + 1, pause))
-    assert again.hold_until == later(LIMITS.open_cap_s + 1 + 3600), (
-        "the next one is refused as well: it is about everybody"
-    )
-    later_one = after(held, (100, pause))
-    assert later_one.hold_until == later(100 + LIMITS.open_cap_s), "others have been served since"
+    paused = after(CLOSED, (0, pause))
+    assert granted(paused, 10, LIMITS.open_cap_s - 1) == 0
+    assert granted(paused, 10, LIMITS.open_cap_s + 1) > 0
+    again = after(paused, (LIMITS.open_cap_s + 1, pause))
+    assert again.hold_until == later(LIMITS.open_cap_s + 1 + 3600), "a second rate limit applies to the whole service"
+    paused_later = after(paused, (100, pause))
+    assert paused_later.hold_until == later(100 + LIMITS.open_cap_s), "other calls have succeeded since"
 
 
-def test_a_pause_holds_half_open_and_open_too() -> None:
+def test_pause_applies_while_open_and_half_open() -> None:
     pause = Pause(seconds=120.0, why="status 429", normal_rate=100.0)
     assert granted(after(OPEN, (1, pause)), 10, 100) == 0
     freed = after(HALF_OPEN, (11, GiveBack(permits=frozenset({1, 2, 3}))), (11, pause))
@@ -206,67 +204,67 @@ def test_a_pause_holds_half_open_and_open_too() -> None:
     assert granted(freed, 10, 132) == 3
 
 
-def test_of_two_pauses_the_longer_one_counts() -> None:
+def test_longer_of_two_pauses_applies() -> None:
     pause = Pause(seconds=120.0, why="x", normal_rate=1.0)
-    held = after(CLOSED, (0, pause), (0, pause))
-    assert after(held, (1, Pause(seconds=5.0, why="x", normal_rate=1.0))).hold_until == later(120)
-    assert after(held, (1, Pause(seconds=200.0, why="x", normal_rate=1.0))).hold_until == later(201)
+    paused = after(CLOSED, (0, pause), (0, pause))
+    assert after(paused, (1, Pause(seconds=5.0, why="x", normal_rate=1.0))).hold_until == later(120)
+    assert after(paused, (1, Pause(seconds=200.0, why="x", normal_rate=1.0))).hold_until == later(201)
 
 
 def test_only_the_first_request_for_a_pause_lowers_the_rate() -> None:
-    held = after(recovering(100.0), (12, Pause(seconds=2.0, why="x", normal_rate=0.0)))
-    assert held.release_rate == pytest.approx(87.5)
-    assert after(held, (13, Pause(seconds=2.0, why="x", normal_rate=0.0))).release_rate == pytest.approx(87.5)
+    paused = after(recovering(100.0), (12, Pause(seconds=2.0, why="x", normal_rate=0.0)))
+    assert paused.release_rate == pytest.approx(87.5)
+    assert after(paused, (13, Pause(seconds=2.0, why="x", normal_rate=0.0))).release_rate == pytest.approx(87.5)
 
 
-def test_a_person_can_force_it_open_until_told_otherwise() -> None:
+def test_forced_open_lasts_until_cleared() -> None:
     forced = after(CLOSED, (0, Force(to=State.OPEN, until=None, who="ann", why="fraud")))
     assert granted(forced, 10, 1e6) == 0
     freed = after(forced, (1e6, Force(to=None, until=None, who="ann", why="over")))
     assert granted(freed, 10, 1e6) == 3
 
 
-def test_what_was_forced_for_a_time_is_probed_when_it_is_over() -> None:
+def test_breaker_is_probed_after_override_expires() -> None:
     forced = after(CLOSED, (0, Force(to=State.OPEN, until=later(600), who="ann", why="fraud")))
     assert granted(forced, 10, 599) == 0
     _, outputs = apply(forced, Ask(wanted=10, holder="w"), later(601), LIMITS)
     assert [type(output) for output in outputs] == [Changed, Changed, Granted]
 
 
-def test_forced_closed_hears_neither_failures_nor_pauses() -> None:
+def test_forced_closed_ignores_failures_and_pauses() -> None:
     forced = after(OPEN, (1, Force(to=State.CLOSED, until=None, who="ann", why="we know better")))
     assert after(forced, (2, TRIP), (3, Pause(seconds=60.0, why="x", normal_rate=0.0))) == forced
 
 
-def test_forcing_tells_who_it_was() -> None:
+def test_override_records_operator() -> None:
     _, outputs = apply(CLOSED, Force(to=State.OPEN, until=None, who="ann", why="fraud"), NOW, LIMITS)
     assert outputs == (Changed(before=State.CLOSED, after=State.OPEN, why="fraud", who="ann"),)
 
 
-def test_a_pause_that_is_called_off_holds_no_tokens_back() -> None:
+def test_tokens_are_issued_after_pause_is_cancelled() -> None:
     paused = after(recovering(), (20, Pause(seconds=60.0, why="429", normal_rate=0.0)))
     freed = after(paused, (30, Force(to=None, until=None, who="ann", why="they are back")))
     assert granted(freed, 1, 31) == 1
 
 
-def test_letting_a_closed_breaker_decide_changes_nothing() -> None:
+def test_automatic_mode_on_closed_breaker_changes_nothing() -> None:
     assert apply(CLOSED, Force(to=None, until=None, who="ann", why="x"), NOW, LIMITS) == (CLOSED, ())
 
 
-def test_the_next_probe_is_known() -> None:
+def test_next_probe_time() -> None:
     assert CLOSED.next_probe() is None
     assert OPEN.next_probe() == later(2)
     assert after(OPEN, (1, Pause(seconds=60.0, why="x", normal_rate=0.0))).next_probe() == later(61)
     assert after(OPEN, (1, Force(to=State.OPEN, until=None, who="a", why="x"))).next_probe() is None
 
 
-def test_a_clock_that_lags_behind_gives_out_no_token_twice() -> None:
+def test_lagging_clock_does_not_issue_tokens_twice() -> None:
     used, _ = apply(recovering(100.0), Ask(wanted=1000, holder="w"), later(20), LIMITS)
     assert granted(after(used, (15, Ask(wanted=1000, holder="v"))), 1000, 20) == 0
     assert used.tokens_at > NEVER
 
 
-def test_many_requests_for_a_pause_lower_the_rate_to_a_quarter_and_no_further() -> None:
+def test_repeated_pauses_lower_rate_to_a_quarter_at_most() -> None:
     breaker, at = recovering(100.0), 12.0
     for _ in range(20):
         breaker = after(breaker, (at, Pause(seconds=1.0, why="x", normal_rate=0.0)))
@@ -275,7 +273,7 @@ def test_many_requests_for_a_pause_lower_the_rate_to_a_quarter_and_no_further() 
 
 
 @pytest.mark.parametrize("back_s", [3600.0, 86_400.0])
-def test_a_clock_that_is_set_back_stops_nobody_for_longer(back_s: float) -> None:
+def test_setting_clock_back_does_not_block_calls(back_s: float) -> None:
     assert granted(OPEN, 10, -back_s) == LIMITS.permits
     assert granted(HALF_OPEN, 10, -back_s) == LIMITS.permits
     assert granted(recovering(100.0), 10, -back_s) > 0

@@ -1,4 +1,4 @@
-"""Orders that fail by themselves, told apart from those that an outage strikes."""
+"""Tests of outlier detection, which distinguishes failing orders from a service outage."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -8,41 +8,41 @@ from orderwright.application.breakers.outliers import KEPT, TIMES, FailingOrder,
 ORDERS = st.sampled_from(["a", "b", "c"])
 
 
-def lived(*answers: tuple[str, bool]) -> tuple[FailingOrder, ...]:
-    """What is known after these answers: order, and whether it succeeded."""
+def record(*results: tuple[str, bool]) -> tuple[FailingOrder, ...]:
+    """Return the failing orders after these (order ID, succeeded) results."""
     failing: tuple[FailingOrder, ...] = ()
-    for order_id, succeeded in answers:
+    for order_id, succeeded in results:
         failing = after_success(failing, order_id) if succeeded else after_failures(failing, [order_id])
     return failing
 
 
-def test_who_fails_time_after_time_while_others_succeed_is_an_outlier() -> None:
-    round_of_two = [("bad", False), ("good", True)]
-    assert outliers(lived(*round_of_two * TIMES)) == frozenset()
-    assert outliers(lived(*round_of_two * TIMES, ("bad", False))) == {"bad"}
+def test_order_that_keeps_failing_while_others_succeed_is_an_outlier() -> None:
+    failure_then_success = [("bad", False), ("good", True)]
+    assert outliers(record(*failure_then_success * TIMES)) == frozenset()
+    assert outliers(record(*failure_then_success * TIMES, ("bad", False))) == {"bad"}
 
 
-def test_in_an_outage_nobody_is_to_blame_however_long_it_lasts() -> None:
-    assert outliers(lived(*[("a", False), ("b", False)] * 1000)) == frozenset()
+def test_outage_produces_no_outliers() -> None:
+    assert outliers(record(*[("a", False), ("b", False)] * 1000)) == frozenset()
 
 
-def test_who_succeeds_is_forgotten() -> None:
-    known = lived(*[("bad", False), ("good", True)] * 9)
-    assert outliers(known) == {"bad"}
-    assert after_success(known, "bad") == ()
+def test_success_clears_outlier() -> None:
+    failing = record(*[("bad", False), ("good", True)] * 9)
+    assert outliers(failing) == {"bad"}
+    assert after_success(failing, "bad") == ()
 
 
-def test_an_outage_of_thousands_of_orders_is_remembered_by_a_few() -> None:
+def test_number_of_tracked_orders_is_bounded() -> None:
     failing = after_failures((), [str(number) for number in range(10_000)])
     assert len(failing) == KEPT
     assert failing[-1].order_id == "9999"
 
 
 @given(st.lists(st.tuples(ORDERS, st.booleans())))
-def test_whoever_is_blamed_has_failed_at_least_so_often_after_a_success_of_others(
-    answers: list[tuple[str, bool]],
+def test_outliers_have_more_consecutive_failures_than_threshold(
+    results: list[tuple[str, bool]],
 ) -> None:
-    for order_id in outliers(lived(*answers)):
-        own = [succeeded for other, succeeded in answers if other == order_id]
-        last_success = max((place for place, succeeded in enumerate(own) if succeeded), default=-1)
+    for order_id in outliers(record(*results)):
+        own = [succeeded for other, succeeded in results if other == order_id]
+        last_success = max((index for index, succeeded in enumerate(own) if succeeded), default=-1)
         assert len(own) - 1 - last_success > TIMES

@@ -1,44 +1,44 @@
-"""Dependencies that are held to a rate, beside their breakers."""
+"""Tests of per-service rate limits combined with circuit breakers."""
 
 from orderwright.application.breakers.rate_limiter import RateLimiter
-from tests.workers.step_worker.test_limited import ToldBreakers
+from tests.workers.step_worker.test_limited import FakeBreakers
 
 
-class Shared:
-    """A rate from which so many are left."""
+class FakeTokenBucket:
+    """Token bucket that never refills."""
 
-    def __init__(self, left: int) -> None:
-        self.left = left
+    def __init__(self, tokens: int) -> None:
+        self.tokens = tokens
 
     def take(self, dependency: str, wanted: int, rate: float) -> int:
-        taken = min(wanted, self.left)
-        self.left -= taken
+        taken = min(wanted, self.tokens)
+        self.tokens -= taken
         return taken
 
     def give_back(self, dependency: str, count: int, rate: float) -> None:
-        self.left += count
+        self.tokens += count
 
 
-def test_a_dependency_with_a_rate_is_served_by_grants() -> None:
-    rationing = RateLimiter(ToldBreakers(), Shared(5))
-    assert rationing.limited() == frozenset()
-    rationing.adopt({"payment": 5.0})
-    assert rationing.limited() == {"payment"}
-    assert [rationing.grant("payment", 3), rationing.grant("payment", 3)] == [3, 2]
-    rationing.give_back("payment", 1)
-    assert rationing.grant("payment", 3) == 1
+def test_rate_limited_service_requires_grants() -> None:
+    limiter = RateLimiter(FakeBreakers(), FakeTokenBucket(5))
+    assert limiter.limited() == frozenset()
+    limiter.adopt({"payment": 5.0})
+    assert limiter.limited() == {"payment"}
+    assert [limiter.grant("payment", 3), limiter.grant("payment", 3)] == [3, 2]
+    limiter.give_back("payment", 1)
+    assert limiter.grant("payment", 3) == 1
 
 
-def test_behind_an_open_breaker_no_more_of_the_rate_is_used_than_is_granted() -> None:
-    shared, breakers = Shared(10), ToldBreakers("payment", grants=2)
-    rationing = RateLimiter(breakers, shared)
-    rationing.adopt({"payment": 5.0})
-    assert rationing.grant("payment", 6) == 2
-    assert shared.left == 8
-    rationing.give_back("payment", 1)
-    assert (shared.left, breakers.given_back) == (9, 1)
+def test_tokens_are_returned_when_breaker_grants_fewer() -> None:
+    bucket, breakers = FakeTokenBucket(10), FakeBreakers("payment", grants=2)
+    limiter = RateLimiter(breakers, bucket)
+    limiter.adopt({"payment": 5.0})
+    assert limiter.grant("payment", 6) == 2
+    assert bucket.tokens == 8
+    limiter.give_back("payment", 1)
+    assert (bucket.tokens, breakers.returned) == (9, 1)
 
 
-def test_without_a_rate_the_breaker_alone_decides() -> None:
-    rationing = RateLimiter(ToldBreakers("payment", grants=2), Shared(0))
-    assert rationing.grant("payment", 6) == 2
+def test_only_breaker_applies_without_rate_limit() -> None:
+    limiter = RateLimiter(FakeBreakers("payment", grants=2), FakeTokenBucket(0))
+    assert limiter.grant("payment", 6) == 2

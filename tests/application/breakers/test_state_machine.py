@@ -1,4 +1,4 @@
-"""What holds for a breaker whatever happens to it, in whatever order: found by random days of a fleet."""
+"""Property-based tests of circuit breaker invariants under random input sequences."""
 
 from datetime import UTC, datetime, timedelta
 
@@ -24,7 +24,7 @@ from orderwright.application.breakers.model import (
 from orderwright.application.breakers.state_machine import apply
 
 LIMITS = Limits()
-BY_ITSELF = {
+AUTOMATIC_TRANSITIONS = {
     (State.CLOSED, State.OPEN),
     (State.CLOSED, State.RECOVERING),
     (State.OPEN, State.HALF_OPEN),
@@ -32,21 +32,21 @@ BY_ITSELF = {
     (State.HALF_OPEN, State.RECOVERING),
     (State.RECOVERING, State.OPEN),
     (State.RECOVERING, State.CLOSED),
-    (State.OPEN, State.OPEN),  # what was forced open for a time
-    (State.CLOSED, State.CLOSED),  # what was forced closed for a time
+    (State.OPEN, State.OPEN),  # a forced-open override expires
+    (State.CLOSED, State.CLOSED),  # a forced-closed override expires
 }
-chances = st.floats(0, 1, exclude_max=True)
+jitters = st.floats(0, 1, exclude_max=True)
 rates = st.sampled_from([0.0, 0.1, 5.0, 200.0])
 
 
-class FleetAndPerson(RuleBasedStateMachine):
-    """Processes ask, call and vanish; a person forces; time passes."""
+class BreakerMachine(RuleBasedStateMachine):
+    """Interleave grant requests, probes, crashes, operator overrides and clock advances."""
 
     def __init__(self) -> None:
         super().__init__()
         self.now = datetime(2026, 1, 31, tzinfo=UTC)
         self.breaker = Breaker(dependency="payment")
-        self.out: list[Permit] = []
+        self.issued_permits: list[Permit] = []
 
     def feed(self, event: Input) -> int:
         before = self.breaker
@@ -54,10 +54,10 @@ class FleetAndPerson(RuleBasedStateMachine):
         count = 0
         for output in outputs:
             if isinstance(output, Changed):
-                assert output.who or (output.before, output.after) in BY_ITSELF
+                assert output.who or (output.before, output.after) in AUTOMATIC_TRANSITIONS
             else:
                 assert isinstance(output, Granted)
-                self.out += output.permits
+                self.issued_permits += output.permits
                 count += output.count
         assert self.breaker == before or outputs or not isinstance(event, (Trip, Force))
         return count
@@ -66,59 +66,59 @@ class FleetAndPerson(RuleBasedStateMachine):
     def time_passes(self, seconds: float) -> None:
         self.now += timedelta(seconds=seconds)
 
-    @rule(chance=chances, rate=rates)
-    def a_window_trips(self, chance: float, rate: float) -> None:
+    @rule(chance=jitters, rate=rates)
+    def trip(self, chance: float, rate: float) -> None:
         self.feed(Trip(why="failures", failure_rate=0.9, normal_rate=rate, chance=chance))
 
     @rule(wanted=st.integers(0, 200))
-    def somebody_asks(self, wanted: int) -> None:
-        held, forced_open = self.breaker.is_held(self.now), self._is_forced_open()
+    def request_grants(self, wanted: int) -> None:
+        paused, forced_open = self.breaker.is_held(self.now), self._is_forced_open()
         before = self.now - self.breaker.tokens_at
         count = self.feed(Ask(wanted=wanted, holder="w"))
         assert count <= wanted
-        assert not (count and (forced_open or (held and self.breaker.state is not State.CLOSED)))
+        assert not (count and (forced_open or (paused and self.breaker.state is not State.CLOSED)))
         if self.breaker.state is State.RECOVERING and count:
             rate = self.breaker.rate(self.now, LIMITS)
             assert count <= max(1.0, rate * LIMITS.burst_s)
             assert before >= timedelta(0)
 
-    @precondition(lambda self: self.out)
-    @rule(succeeded=st.booleans(), chance=chances)
-    def a_probe_ends(self, succeeded: bool, chance: float) -> None:
-        self.feed(Probed(permit=self.out.pop().id, succeeded=succeeded, why="x", chance=chance))
+    @precondition(lambda self: self.issued_permits)
+    @rule(succeeded=st.booleans(), chance=jitters)
+    def finish_probe(self, succeeded: bool, chance: float) -> None:
+        self.feed(Probed(permit=self.issued_permits.pop().id, succeeded=succeeded, why="x", chance=chance))
 
-    @precondition(lambda self: self.out)
+    @precondition(lambda self: self.issued_permits)
     @rule()
-    def a_prober_vanishes(self) -> None:
-        self.out.pop()
+    def crash_during_probe(self) -> None:
+        self.issued_permits.pop()
 
-    @precondition(lambda self: self.out)
+    @precondition(lambda self: self.issued_permits)
     @rule()
-    def a_permit_comes_back(self) -> None:
-        self.feed(GiveBack(permits=frozenset({self.out.pop().id})))
+    def return_permit(self) -> None:
+        self.feed(GiveBack(permits=frozenset({self.issued_permits.pop().id})))
 
     @rule(seconds=st.none() | st.floats(0, 86_400), rate=rates)
-    def the_dependency_asks_for_a_pause(self, seconds: float | None, rate: float) -> None:
+    def request_pause(self, seconds: float | None, rate: float) -> None:
         self.feed(Pause(seconds=seconds, why="429", normal_rate=rate))
 
     @rule(backlog=st.integers(0, 100))
-    def somebody_looks(self, backlog: int) -> None:
+    def measure_backlog(self, backlog: int) -> None:
         self.feed(Looked(backlog=backlog))
 
     @rule(to=st.sampled_from([State.OPEN, State.CLOSED, None]), minutes=st.none() | st.integers(1, 60))
-    def a_person_decides(self, to: State | None, minutes: int | None) -> None:
+    def override(self, to: State | None, minutes: int | None) -> None:
         until = None if minutes is None or to is None else self.now + timedelta(minutes=minutes)
         self.feed(Force(to=to, until=until, who="ann", why="x"))
 
     @invariant()
-    def no_more_permits_are_out_than_allowed(self) -> None:
+    def permits_stay_within_limit(self) -> None:
         breaker = self.breaker
         live = [permit for permit in breaker.permits if permit.expires_at > self.now]
         assert len(live) + breaker.succeeded + breaker.failed <= LIMITS.permits
         assert not (breaker.permits and breaker.state is not State.HALF_OPEN)
 
     def teardown(self) -> None:
-        """Whatever state was reached: time and successes lead from there to closed."""
+        """Check that time and successful calls close the breaker from any reachable state."""
         breaker, now = self.breaker, self.now
         if breaker.forced and breaker.forced_until is None:
             return
@@ -139,4 +139,4 @@ class FleetAndPerson(RuleBasedStateMachine):
         return breaker.state is State.OPEN and breaker.forced and lasts
 
 
-TestFleetAndPerson = FleetAndPerson.TestCase
+TestBreakerMachine = BreakerMachine.TestCase

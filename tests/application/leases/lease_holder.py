@@ -1,8 +1,10 @@
-"""A process that holds a lease and writes under it as fast as it can, until its standard input ends or somebody kills it.
+"""Test subprocess that holds a lease and writes under it continuously until stdin closes or it is killed.
 
-Every write is one guarded transaction: it counts and notes its epoch and pid. It prints `holds <epoch>` when it has the lease, `refused <epoch>`
-when a guard refused a write, `ended <epoch>` when the server ended the session in which it was frozen, and begins anew. The leases
-are in Postgres, or in etcd. Usage: lease_holder.py DSN SECONDS [COORDINATION_URL PREFIX]
+Each write is a fenced transaction that increments a counter and records the fencing token and PID. The process prints
+`holds <epoch>` on acquiring the lease, `refused <epoch>` when fencing rejects a write, and `ended <epoch>` when the
+server closed its session while it was suspended. It then tries again. Leases are stored in PostgreSQL or etcd.
+
+Usage: lease_holder.py DSN SECONDS [COORDINATION_URL PREFIX]
 """
 
 import os
@@ -45,22 +47,22 @@ def write(connection: Connection, lease: Lease) -> None:
         connection.execute(COUNT, [lease.epoch, os.getpid()])
 
 
-def say(word: str, epoch: int) -> None:
-    sys.stdout.write(f"{word} {epoch}\n")
+def report(status: str, epoch: int) -> None:
+    sys.stdout.write(f"{status} {epoch}\n")
     sys.stdout.flush()
 
 
 def hold(leases: Leases, connection: Connection, stop: threading.Event) -> None:
     with leases.hold(NAME, wait_s=1.0) as lease:
-        say("holds", lease.epoch)
+        report("holds", lease.epoch)
         while not stop.is_set():
             try:
                 write(connection, lease)
             except LeaseLost:
-                say("refused", lease.epoch)
+                report("refused", lease.epoch)
                 return
             except (psycopg.OperationalError, psycopg.InternalError):
-                say("ended", lease.epoch)
+                report("ended", lease.epoch)
                 raise
 
 

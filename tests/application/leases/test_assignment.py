@@ -1,4 +1,4 @@
-"""Sharing work: everybody gets about as much, nothing moves without a reason, and it comes to rest."""
+"""Tests that partition assignment is even, moves as little as possible, and converges."""
 
 import threading
 from dataclasses import dataclass, field
@@ -14,7 +14,7 @@ from orderwright.application.leases.manager import Leases
 from tests.memory.clock import Clock
 from tests.memory.leases import MemoryLeases
 
-TIME = timedelta(seconds=10)
+LEASE_DURATION = timedelta(seconds=10)
 MODELS = ("orders", "stock", "timeline")
 
 
@@ -24,99 +24,99 @@ def names_of(partitions: int) -> list[str]:
 
 @dataclass
 class Fleet:
-    """Members who look at the same board, one after the other, in any order."""
+    """Simulated members that rebalance one at a time in random order."""
 
     names: list[str]
     random: Random
     members: dict[int, set[str]] = field(default_factory=dict)
     moves: int = 0
 
-    def look(self, member: int) -> None:
+    def rebalance(self, member: int) -> None:
         taken = set[str]().union(*self.members.values())
-        mine = self.members[member]
+        owned = self.members[member]
         move = deal(
             names=self.names,
-            mine=mine,
+            mine=owned,
             free=[name for name in self.names if name not in taken],
             rank=sorted(self.members).index(member),
             members=len(self.members),
         )
-        mine -= set(move.give_up)
-        mine |= set(move.take)
+        owned -= set(move.give_up)
+        owned |= set(move.take)
         self.moves += len(move.take)
 
-    def settle(self) -> None:
-        """Two looks of everybody: one to give up, one to take."""
+    def converge(self) -> None:
+        """Rebalance every member twice: once to release and once to acquire."""
         for _ in range(2):
             for member in self.random.sample(sorted(self.members), len(self.members)):
-                self.look(member)
+                self.rebalance(member)
 
     def is_fair(self) -> bool:
-        held = sorted(name for mine in self.members.values() for name in mine)
-        sizes = [len(mine) for mine in self.members.values()]
+        held = sorted(name for owned in self.members.values() for name in owned)
+        sizes = [len(owned) for owned in self.members.values()]
         return held == sorted(self.names) and max(sizes) - min(sizes) <= 1
 
 
-happenings = st.lists(st.one_of(st.integers(1, 9), st.sampled_from([1, 2, 3, 4, 7])), max_size=12)
+membership_changes = st.lists(st.one_of(st.integers(1, 9), st.sampled_from([1, 2, 3, 4, 7])), max_size=12)
 
 
-@given(st.integers(1, 8), happenings, st.randoms(use_true_random=False))
-def test_whoever_comes_and_goes_everything_is_had_by_somebody_and_shared_evenly(
+@given(st.integers(1, 8), membership_changes, st.randoms(use_true_random=False))
+def test_partitions_stay_evenly_assigned_as_members_join_and_leave(
     partitions: int, numbers: list[int], random: Random
 ) -> None:
     fleet = Fleet(names_of(partitions), random, {0: set()})
     for number in numbers:
         if fleet.members.pop(number, None) is None:
             fleet.members[number] = set()
-        fleet.settle()
+        fleet.converge()
         assert fleet.is_fair()
         before = fleet.moves
-        fleet.settle()
-        assert fleet.moves == before, "it does not come to rest"
+        fleet.converge()
+        assert fleet.moves == before, "the assignment does not converge"
 
 
 @given(st.integers(1, 8), st.integers(2, 6), st.randoms(use_true_random=False))
-def test_when_a_member_leaves_the_others_keep_what_they_have(partitions: int, size: int, random: Random) -> None:
+def test_remaining_members_keep_partitions_when_one_leaves(partitions: int, size: int, random: Random) -> None:
     fleet = Fleet(names_of(partitions), random, {number: set() for number in range(size)})
-    fleet.settle()
+    fleet.converge()
     fleet.members.pop(random.randrange(size))
-    before = {member: set(mine) for member, mine in fleet.members.items()}
-    fleet.settle()
-    assert all(mine <= fleet.members[member] for member, mine in before.items())
+    before = {member: set(owned) for member, owned in fleet.members.items()}
+    fleet.converge()
+    assert all(owned <= fleet.members[member] for member, owned in before.items())
 
 
 @given(st.integers(1, 8), st.integers(1, 6), st.randoms(use_true_random=False))
-def test_when_a_member_comes_no_more_moves_than_it_is_to_have(partitions: int, size: int, random: Random) -> None:
+def test_only_new_members_quota_moves_on_join(partitions: int, size: int, random: Random) -> None:
     fleet = Fleet(names_of(partitions), random, {number: set() for number in range(size)})
-    fleet.settle()
+    fleet.converge()
     fleet.members[99] = set()
     before = fleet.moves
-    fleet.settle()
+    fleet.converge()
     assert fleet.moves - before == quota(len(fleet.names), size + 1, size)
 
 
-def test_what_reads_the_same_events_stays_together() -> None:
+def test_partitions_with_same_number_stay_together() -> None:
     fleet = Fleet(names_of(4), Random(1), {1: set(), 2: set()})
-    fleet.settle()
-    numbers = [{number_of(name) for name in mine} for mine in fleet.members.values()]
-    assert [len(some) for some in numbers] == [2, 2]
+    fleet.converge()
+    numbers = [{number_of(name) for name in owned} for owned in fleet.members.values()]
+    assert [len(partitions) for partitions in numbers] == [2, 2]
 
 
-class Board:
-    """Processes with shares of one table of leases, driven by hand."""
+class Cluster:
+    """Factory for balancers that share an in-memory lease table."""
 
     def __init__(self, *names: str) -> None:
         self.table = MemoryLeases(Clock())
         self.names = list(names)
 
     def process(self, name: str, patience_s: float = 60.0) -> PartitionBalancer:
-        leases = Leases(self.table, name, TIME)
+        leases = Leases(self.table, name, LEASE_DURATION)
         return PartitionBalancer(leases, "projector", lambda: self.names, look_every_s=0.0, patience_s=patience_s)
 
 
-def test_a_process_that_comes_is_given_its_share_and_what_one_leaves_is_taken() -> None:
-    board = Board("orders", "stock")
-    first, second = board.process("a"), board.process("b")
+def test_partitions_move_when_process_joins_or_leaves() -> None:
+    cluster = Cluster("orders", "stock")
+    first, second = cluster.process("a"), cluster.process("b")
     assert set(first.held()) == {"orders", "stock"}
     assert set(second.held()) == set()
     assert len(first.held()) == 1
@@ -126,25 +126,25 @@ def test_a_process_that_comes_is_given_its_share_and_what_one_leaves_is_taken() 
     second.close()
 
 
-def test_a_share_that_could_not_be_trusted_for_a_while_is_worked_on_again() -> None:
-    """The renewal took longer than the trust, and came through: the lease is ours, so nobody else would see to it."""
+def test_partition_resumes_after_late_renewal() -> None:
+    """The lease is still assigned to this process, so no other process would take the partition."""
     now = [0.0]
-    leases = Leases(MemoryLeases(Clock()), "a", TIME, clock=lambda: now[0])
-    leases._thread = threading.current_thread()  # renewed by hand
-    shares = PartitionBalancer(leases, "projector", lambda: ["orders"], look_every_s=0.0)
-    assert set(shares.held()) == {"orders"}
-    now[0] = TIME.total_seconds()
-    assert shares.held() == {}
+    leases = Leases(MemoryLeases(Clock()), "a", LEASE_DURATION, clock=lambda: now[0])
+    leases._thread = threading.current_thread()  # disable background renewal
+    balancer = PartitionBalancer(leases, "projector", lambda: ["orders"], look_every_s=0.0)
+    assert set(balancer.held()) == {"orders"}
+    now[0] = LEASE_DURATION.total_seconds()
+    assert balancer.held() == {}
     assert leases._holder is not None
     leases._renew(leases._holder)
-    assert set(shares.held()) == {"orders"}
+    assert set(balancer.held()) == {"orders"}
     assert len(leases.table.rows()) == 2
-    shares.close()
+    balancer.close()
 
 
-def test_what_a_killed_process_had_is_spread_over_the_others() -> None:
-    board = Board(*names_of(4))
-    processes = [board.process(name) for name in "abc"]
+def test_partitions_of_killed_process_are_redistributed() -> None:
+    cluster = Cluster(*names_of(4))
+    processes = [cluster.process(name) for name in "abc"]
     for _ in range(3):
         for process in processes:
             process.held()
@@ -152,7 +152,7 @@ def test_what_a_killed_process_had_is_spread_over_the_others() -> None:
     dead = processes.pop()
     holder = dead._leases._holder
     assert holder is not None
-    board.table.forget(holder)
+    cluster.table.forget(holder)
     for _ in range(2):
         for process in processes:
             process.held()
@@ -161,13 +161,13 @@ def test_what_a_killed_process_had_is_spread_over_the_others() -> None:
         process.close()
 
 
-def test_names_that_are_gone_are_given_back_and_new_ones_are_taken() -> None:
-    board = Board("orders")
-    process = board.process("a")
+def test_removed_partitions_are_released_and_new_ones_acquired() -> None:
+    cluster = Cluster("orders")
+    process = cluster.process("a")
     assert set(process.held()) == {"orders"}
-    board.names[:] = ["orders/0", "orders/1"]
+    cluster.names[:] = ["orders/0", "orders/1"]
     assert set(process.held()) == {"orders/0", "orders/1"}
-    assert {row.name for row in board.table.rows()} == {
+    assert {row.name for row in cluster.table.rows()} == {
         "projector-member:1",
         "projector:orders/0",
         "projector:orders/1",
@@ -175,20 +175,20 @@ def test_names_that_are_gone_are_given_back_and_new_ones_are_taken() -> None:
     process.close()
 
 
-def test_what_nobody_comes_for_is_taken_by_another_and_kept_for_a_while() -> None:
-    board = Board("orders", "stock")
-    absent = Leases(board.table, "lives and does nothing", TIME)
+def test_partitions_of_unresponsive_member_are_taken_over() -> None:
+    cluster = Cluster("orders", "stock")
+    absent = Leases(cluster.table, "lives and does nothing", LEASE_DURATION)
     assert absent.take("projector-member:1") is not None
-    process = board.process("a", patience_s=0.0)
+    process = cluster.process("a", patience_s=0.0)
     assert set(process.held()) == {"orders", "stock"}
     assert set(process.held()) == {"orders", "stock"}
     process.close()
     absent.close()
 
 
-def test_a_share_that_turned_out_to_be_lost_is_asked_for_again() -> None:
-    board = Board("orders")
-    process = board.process("a")
+def test_lost_partition_is_reacquired() -> None:
+    cluster = Cluster("orders")
+    process = cluster.process("a")
     (before,) = process.held().values()
     process.drop(["orders"])
     (after,) = process.held().values()

@@ -1,4 +1,4 @@
-"""Leases under what happens to processes and networks: kills, freezes, cuts. No two ever write under one name."""
+"""Tests that leases keep writers mutually exclusive when processes are killed, suspended or partitioned."""
 
 import os
 import random
@@ -37,7 +37,7 @@ SHORT = timedelta(seconds=1.5)
 
 
 class Holder:
-    """A process that holds the lease, or wants to."""
+    """A subprocess that competes for the lease."""
 
     def __init__(self, dsn: str, lease: timedelta) -> None:
         arguments = [sys.executable, "-m", "tests.application.leases.lease_holder", dsn, str(lease.total_seconds())]
@@ -45,7 +45,7 @@ class Holder:
         self.pid = self.process.pid
 
     def said(self) -> list[str]:
-        """Its next words, once it says any."""
+        """Wait for the next line of output and return its words."""
         stdout: IO[bytes] | None = self.process.stdout
         assert stdout is not None
         return stdout.readline().decode().split()
@@ -76,19 +76,19 @@ def counter(database: str) -> str:
 
 
 def take_over_s(dsn: str, lease: timedelta, fault: Callable[[], object]) -> float:
-    """How long after the fault another process has the lease."""
+    """Return the seconds from the fault until another process acquires the lease."""
     leases = Leases(PostgresLeases(dsn), "rival", LONG)
-    leases.take("something else")  # connected, as one that waits is
+    leases.take("something else")  # connect in advance, like a standby process
     fault()
     started = time.monotonic()
     with leases.hold(NAME, wait_s=lease.total_seconds() + 20):
-        took = time.monotonic() - started
+        elapsed_s = time.monotonic() - started
     leases.close()
-    return took
+    return elapsed_s
 
 
 def written(dsn: str) -> list[int]:
-    """The epochs of all writes, in the order in which they were written."""
+    """Return the fencing tokens of all writes, in write order."""
     with psycopg.connect(dsn) as observer:
         rows = observer.execute("SELECT n, epoch FROM written ORDER BY n").fetchall()
         assert [n for n, _ in rows] == list(range(1, len(rows) + 1))
@@ -96,26 +96,26 @@ def written(dsn: str) -> list[int]:
 
 
 def test_the_lease_of_a_killed_process_is_taken_within_a_second(counter: str) -> None:
-    """The best of three counts: a busy machine is not what this is about."""
-    took: list[float] = []
-    while len(took) < 3 and min(took, default=9.0) >= 1.0:
+    """Use the best of three measurements to tolerate a busy machine."""
+    elapsed_s: list[float] = []
+    while len(elapsed_s) < 3 and min(elapsed_s, default=9.0) >= 1.0:
         with holder(counter, LONG) as killed:
             assert killed.said()[0] == "holds"
-            took.append(take_over_s(counter, LONG, lambda: killed.send(signal.SIGKILL)))
-    assert min(took) < 1.0
+            elapsed_s.append(take_over_s(counter, LONG, lambda: killed.send(signal.SIGKILL)))
+    assert min(elapsed_s) < 1.0
 
 
-def test_without_a_beacon_the_lease_of_a_killed_process_is_taken_when_it_runs_out(counter: str, pooled: str) -> None:
+def test_without_liveness_lock_takeover_waits_for_expiry(counter: str, pooled: str) -> None:
     with holder(pooled, SHORT) as killed:
         assert killed.said()[0] == "holds"
-        took = take_over_s(pooled, SHORT, lambda: killed.send(signal.SIGKILL))
-    assert 0.5 < took < SHORT.total_seconds() + 1.0
+        elapsed_s = take_over_s(pooled, SHORT, lambda: killed.send(signal.SIGKILL))
+    assert 0.5 < elapsed_s < SHORT.total_seconds() + 1.0
 
 
-def test_a_process_that_was_frozen_past_its_lease_writes_nothing_when_it_wakes_up(counter: str) -> None:
+def test_process_suspended_past_lease_expiry_cannot_write(counter: str) -> None:
     with holder(counter, SHORT) as frozen:
-        word, epoch = frozen.said()
-        assert word == "holds"
+        status, epoch = frozen.said()
+        assert status == "holds"
         leases = Leases(PostgresLeases(counter), "rival", LONG)
         frozen.send(signal.SIGSTOP)
         with leases.hold(NAME, wait_s=20.0) as lease:
@@ -140,7 +140,7 @@ print(settle(store, run, "done"), flush=True)
 """
 
 
-def test_a_worker_that_was_frozen_past_its_lease_settles_no_run_when_it_wakes_up(database: str) -> None:
+def test_worker_suspended_past_lease_expiry_cannot_complete_run(database: str) -> None:
     with closing(PostgresStore(database)) as store:
         want(store, run_key())
         with subprocess.Popen(
@@ -151,8 +151,8 @@ def test_a_worker_that_was_frozen_past_its_lease_settles_no_run_when_it_wakes_up
                 assert worker.stdout.readline().startswith(b"claimed")
                 worker.send_signal(signal.SIGSTOP)
                 await_that(lambda: store.orphans() == 1, within_s=20.0)
-                heir = store.register("heir", LONG)
-                runs = claim_patiently(store, heir)
+                successor = store.register("heir", LONG)
+                runs = claim_when_due(store, successor)
                 worker.send_signal(signal.SIGCONT)
                 out, _ = worker.communicate(b"\n", timeout=20)
                 assert out.strip() == b"fenced"
@@ -161,8 +161,8 @@ def test_a_worker_that_was_frozen_past_its_lease_settles_no_run_when_it_wakes_up
                 worker.kill()
 
 
-def claim_patiently(store: PostgresStore, holder: DomainHolder) -> Sequence[Run]:
-    """A run whose worker vanished is due again a little later."""
+def claim_when_due(store: PostgresStore, holder: DomainHolder) -> Sequence[Run]:
+    """Claim an orphaned run, which becomes due after a short delay."""
     runs: list[Run] = []
 
     def claimed() -> bool:
@@ -173,10 +173,10 @@ def claim_patiently(store: PostgresStore, holder: DomainHolder) -> Sequence[Run]
     return runs
 
 
-def test_a_holder_that_is_cut_off_stops_trusting_before_another_has_its_lease(counter: str) -> None:
-    given = conninfo_to_dict(counter)
+def test_partitioned_owner_stops_trusting_lease_before_takeover(counter: str) -> None:
+    params = conninfo_to_dict(counter)
     lost: list[float] = []
-    with Proxy("127.0.0.1", int(str(given["port"]))) as proxy:
+    with Proxy("127.0.0.1", int(str(params["port"]))) as proxy:
         leases = Leases(PostgresLeases(make_conninfo(counter, host="127.0.0.1", port=proxy.port)), "cut off", SHORT)
         with leases.hold(NAME, outside=True, on_lost=lambda: lost.append(time.monotonic())) as lease:
             proxy.blackhole()
@@ -192,27 +192,27 @@ def test_a_holder_that_is_cut_off_stops_trusting_before_another_has_its_lease(co
         leases.close()
 
 
-def test_of_many_who_are_killed_and_frozen_no_two_ever_write(counter: str) -> None:
-    """Whoever writes meets with a fault, again and again. Epochs only grow from write to write: nobody wrote after another had begun."""
+def test_writers_never_overlap_under_kills_and_suspensions(counter: str) -> None:
+    """Repeatedly kill or suspend the current writer. Fencing tokens must never decrease between writes."""
     holders = [Holder(counter, SHORT / 2) for _ in range(3)]
     faults = [*[signal.SIGKILL] * 3, *[signal.SIGSTOP] * 4]
     random.Random(7).shuffle(faults)
     try:
         for fault in faults:
             await_that(lambda: writer(counter, holders) is not None, within_s=30.0)
-            befall(counter, holders, fault)
+            inject_fault(counter, holders, fault)
             if fault is signal.SIGKILL:
                 holders.append(Holder(counter, SHORT / 2))
     finally:
-        for one in holders:
-            one.end()
+        for process in holders:
+            process.end()
     epochs = [epoch for epoch, _ in groupby(written(counter))]
     assert len(epochs) > len(faults)
     assert epochs == sorted(set(epochs))
 
 
-def befall(dsn: str, holders: Sequence[Holder], fault: signal.Signals) -> None:
-    """Whoever writes, until somebody else does."""
+def inject_fault(dsn: str, holders: Sequence[Holder], fault: signal.Signals) -> None:
+    """Signal the current writer and wait for another process to take over."""
     victim = writer(dsn, holders)
     assert victim is not None
     victim.send(fault)
@@ -221,7 +221,7 @@ def befall(dsn: str, holders: Sequence[Holder], fault: signal.Signals) -> None:
 
 
 def writer(dsn: str, holders: Sequence[Holder]) -> Holder | None:
-    """Who has written last."""
+    """Return the process that wrote last."""
     with psycopg.connect(dsn) as observer:
         row = observer.execute("SELECT pid FROM written ORDER BY n DESC LIMIT 1").fetchone()
-    return next((one for one in holders if row == (one.pid,)), None)
+    return next((process for process in holders if row == (process.pid,)), None)

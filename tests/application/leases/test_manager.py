@@ -1,4 +1,4 @@
-"""Holding leases: renewed in the background, given back, lost; and when they may be trusted."""
+"""Tests of lease acquisition, background renewal, release, loss and local validity."""
 
 import re
 import threading
@@ -18,44 +18,44 @@ from tests.memory.leases import MemoryLeases
 from tests.waiting import await_that
 
 ROOT = Path(__file__).parents[3]
-TIME = timedelta(seconds=10)
+LEASE_DURATION = timedelta(seconds=10)
 SHORT = timedelta(milliseconds=90)
 
 
-class Table(MemoryLeases):
-    """A table that can be away, and that counts."""
+class FaultyLeaseTable(MemoryLeases):
+    """In-memory lease table that counts renewals and can be made unavailable."""
 
     def __init__(self) -> None:
         self.time = Clock()
         super().__init__(self.time)
-        self.away = False
+        self.down = False
         self.renewals = 0
-        self.said_something = False
+        self.notice_pending = False
 
     def is_lit(self, holder: Holder) -> bool:
-        return super().is_lit(holder) and not self.said_something
+        return super().is_lit(holder) and not self.notice_pending
 
     def renew(self, holder: Holder, time: timedelta) -> frozenset[int] | None:
         self.renewals += 1
-        self.said_something = False
-        self._refuse_if_away()
+        self.notice_pending = False
+        self._raise_if_down()
         return super().renew(holder, time)
 
     def release(self, grant: Grant) -> bool:
-        self._refuse_if_away()
+        self._raise_if_down()
         return super().release(grant)
 
     def take(self, name: str, holder: Holder, time: timedelta, *, outside: bool = False) -> Grant | None:
-        self._refuse_if_away()
+        self._raise_if_down()
         return super().take(name, holder, time, outside=outside)
 
-    def _refuse_if_away(self) -> None:
-        if self.away:
+    def _raise_if_down(self) -> None:
+        if self.down:
             raise StoreUnavailable("away")
 
 
-class Steady:
-    """The clock of the process."""
+class FakeClock:
+    """A manually advanced monotonic clock."""
 
     def __init__(self) -> None:
         self.now = 1000.0
@@ -65,68 +65,68 @@ class Steady:
 
 
 @pytest.fixture
-def table() -> Table:
-    return Table()
+def table() -> FaultyLeaseTable:
+    return FaultyLeaseTable()
 
 
 @pytest.fixture
-def steady() -> Steady:
-    return Steady()
+def clock() -> FakeClock:
+    return FakeClock()
 
 
 @pytest.fixture
-def leases(table: Table, steady: Steady) -> Iterator[Leases]:
-    leases = Leases(table, "me", TIME, clock=steady)
+def leases(table: FaultyLeaseTable, clock: FakeClock) -> Iterator[Leases]:
+    leases = Leases(table, "me", LEASE_DURATION, clock=clock)
     yield leases
     leases.close()
 
 
 @pytest.fixture
-def rival(table: Table) -> Iterator[Leases]:
-    rival = Leases(table, "rival", TIME)
+def rival(table: FaultyLeaseTable) -> Iterator[Leases]:
+    rival = Leases(table, "rival", LEASE_DURATION)
     yield rival
     rival.close()
 
 
-def test_a_lease_is_held_for_the_time_of_the_block(leases: Leases, rival: Leases, table: Table) -> None:
+def test_a_lease_is_held_for_the_time_of_the_block(leases: Leases, rival: Leases, table: FaultyLeaseTable) -> None:
     with leases.hold("thing") as lease:
         assert (lease.name, lease.trusted()) == ("thing", True)
         with pytest.raises(LeaseTaken, match="thing"), rival.hold("thing"):
             pytest.fail("two held it")
     assert not lease.trusted()
     assert table.rows() == []
-    with rival.hold("thing") as next_one:
-        assert next_one.epoch > lease.epoch
+    with rival.hold("thing") as next_lease:
+        assert next_lease.epoch > lease.epoch
 
 
-def test_a_lease_is_given_back_when_the_block_fails(leases: Leases, table: Table) -> None:
+def test_lease_is_released_when_block_raises(leases: Leases, table: FaultyLeaseTable) -> None:
     with pytest.raises(ValueError, match="mine"), leases.hold("thing"):
         raise ValueError("mine")
     assert table.rows() == []
 
 
-def test_who_waits_gets_it_when_the_other_gives_it_back(leases: Leases, rival: Leases) -> None:
-    had = threading.Event()
+def test_waiter_acquires_lease_after_release(leases: Leases, rival: Leases) -> None:
+    acquired = threading.Event()
 
     def wait_for_it() -> None:
         with rival.hold("thing", wait_s=30.0):
-            had.set()
+            acquired.set()
 
     with leases.hold("thing"):
         waiting = threading.Thread(target=wait_for_it, daemon=True)
         waiting.start()
-        assert not had.is_set()
-    assert had.wait(10.0)
+        assert not acquired.is_set()
+    assert acquired.wait(10.0)
     waiting.join(10.0)
 
 
-def test_who_waits_for_a_store_that_is_away_learns_that_in_the_end(leases: Leases, table: Table) -> None:
-    table.away = True
+def test_wait_raises_if_store_stays_unavailable(leases: Leases, table: FaultyLeaseTable) -> None:
+    table.down = True
     with pytest.raises(StoreUnavailable), leases.hold("thing", wait_s=0.1):
         pytest.fail("held")
 
 
-def test_leases_are_renewed_in_the_background(table: Table) -> None:
+def test_leases_are_renewed_in_the_background(table: FaultyLeaseTable) -> None:
     leases = Leases(table, "me", SHORT)
     with leases.hold("thing") as lease:
         await_that(lambda: table.renewals >= 3)
@@ -134,100 +134,100 @@ def test_leases_are_renewed_in_the_background(table: Table) -> None:
     leases.close()
 
 
-def test_trust_ends_before_the_table_gives_the_lease_away(leases: Leases, steady: Steady) -> None:
+def test_local_validity_ends_before_lease_expires(leases: Leases, clock: FakeClock) -> None:
     lease = leases.take("thing")
     assert lease is not None
-    steady.now += 8.9
+    clock.now += 8.9
     lease.check()
-    steady.now += 0.2
+    clock.now += 0.2
     assert not lease.trusted()
     with pytest.raises(LeaseLost):
         lease.check()
 
 
-def test_trust_counts_from_before_the_request(table: Table, steady: Steady) -> None:
-    class Slow(Table):
-        def take(self, *args: object, **more: object) -> Grant | None:
-            steady.now += 9.5
-            return super().take(*args, **more)  # type: ignore[arg-type]
+def test_local_validity_is_measured_from_request_start(table: FaultyLeaseTable, clock: FakeClock) -> None:
+    class Slow(FaultyLeaseTable):
+        def take(self, *args: object, **kwargs: object) -> Grant | None:
+            clock.now += 9.5
+            return super().take(*args, **kwargs)  # type: ignore[arg-type]
 
-    leases = Leases(Slow(), "me", TIME, clock=steady)
+    leases = Leases(Slow(), "me", LEASE_DURATION, clock=clock)
     with leases.hold("thing") as lease:
         assert not lease.trusted()
     leases.close()
 
 
-def test_who_uses_a_lost_lease_is_told_once(leases: Leases, table: Table, steady: Steady) -> None:
-    told = []
-    with capture_logs() as logs, leases.hold("thing", on_lost=lambda: told.append(1)) as lease:
-        table.away = True
-        steady.now += 9.5
-        await_that(lambda: told)
+def test_on_lost_is_called_once(leases: Leases, table: FaultyLeaseTable, clock: FakeClock) -> None:
+    lost = []
+    with capture_logs() as logs, leases.hold("thing", on_lost=lambda: lost.append(1)) as lease:
+        table.down = True
+        clock.now += 9.5
+        await_that(lambda: lost)
         assert not lease.trusted()
-    assert told == [1]
+    assert lost == [1]
     assert [log["lease"] for log in logs if log["event"] == "lease lost"] == ["thing"]
 
 
-def test_what_we_believe_to_have_lost_is_kept_by_nobody(
-    leases: Leases, rival: Leases, table: Table, steady: Steady
+def test_lease_presumed_lost_is_eventually_released(
+    leases: Leases, rival: Leases, table: FaultyLeaseTable, clock: FakeClock
 ) -> None:
-    told = threading.Event()
-    assert leases.take("thing", on_lost=told.set) is not None
-    table.away = True
-    steady.now += 9.5
-    assert told.wait(10.0)
-    table.away = False
-    steady.now += 4.0
-    seen = table.renewals
-    await_that(lambda: table.renewals > seen)
+    lost = threading.Event()
+    assert leases.take("thing", on_lost=lost.set) is not None
+    table.down = True
+    clock.now += 9.5
+    assert lost.wait(10.0)
+    table.down = False
+    clock.now += 4.0
+    renewals_before = table.renewals
+    await_that(lambda: table.renewals > renewals_before)
     assert rival.take("thing") is None, "it was renewed, and may still be in use"
-    steady.now += 6.0
+    clock.now += 6.0
     await_that(lambda: rival.take("thing") is not None)
 
 
-def test_a_store_that_is_away_for_a_moment_costs_nothing(leases: Leases, table: Table, steady: Steady) -> None:
+def test_lease_survives_short_store_outage(leases: Leases, table: FaultyLeaseTable, clock: FakeClock) -> None:
     with leases.hold("thing") as lease:
-        table.away = True
-        steady.now += 4.0
-        seen = table.renewals
-        await_that(lambda: table.renewals > seen)
+        table.down = True
+        clock.now += 4.0
+        renewals_before = table.renewals
+        await_that(lambda: table.renewals > renewals_before)
         assert lease.trusted()
-        table.away = False
-        steady.now += 4.0
-        await_that(lambda: leases._renewed_at == steady.now)
-        steady.now += 4.0
+        table.down = False
+        clock.now += 4.0
+        await_that(lambda: leases._renewed_at == clock.now)
+        clock.now += 4.0
         assert lease.trusted()
 
 
-def test_a_beacon_that_is_out_ends_all_leases_and_the_next_one_is_taken_by_a_new_holder(
-    leases: Leases, table: Table
-) -> None:
-    told = threading.Event()
-    first = leases.take("thing", on_lost=told.set)
+def test_losing_liveness_lock_ends_leases_and_registers_new_owner(leases: Leases, table: FaultyLeaseTable) -> None:
+    lost = threading.Event()
+    first = leases.take("thing", on_lost=lost.set)
     assert first is not None
     table.forget(Holder(id=first.grant.holder, epoch=0))
-    assert told.wait(10.0)
+    assert lost.wait(10.0)
     second = leases.take("thing")
     assert second is not None
     assert (first.trusted(), second.trusted()) == (False, True)
     assert second.grant.holder != first.grant.holder
 
 
-def test_a_lease_that_is_not_ours_though_we_trusted_it_is_an_incident(leases: Leases, table: Table) -> None:
+def test_losing_a_trusted_lease_logs_an_error(leases: Leases, table: FaultyLeaseTable) -> None:
     with capture_logs() as logs, leases.hold("thing") as lease:
         assert table.release(lease.grant)
-    assert [(log["log_level"], log["lease"]) for log in logs if log["event"] == "a trusted lease was not ours"] == [
-        ("error", "thing")
-    ]
+    assert [
+        (log["log_level"], log["lease"])
+        for log in logs
+        if log["event"] == "lease was lost while still considered valid"
+    ] == [("error", "thing")]
 
 
-def test_a_lease_that_cannot_be_given_back_is_left_to_run_out(leases: Leases, table: Table) -> None:
+def test_failed_release_is_logged_and_not_raised(leases: Leases, table: FaultyLeaseTable) -> None:
     with capture_logs() as logs, leases.hold("thing"):
-        table.away = True
-    assert "lease not given back, it will run out" in [log["event"] for log in logs]
+        table.down = True
+    assert "failed to release lease; it will expire" in [log["event"] for log in logs]
 
 
-def test_closing_gives_everything_back_and_can_be_repeated(leases: Leases, table: Table) -> None:
+def test_close_releases_all_leases_and_is_idempotent(leases: Leases, table: FaultyLeaseTable) -> None:
     one, two = leases.take("one"), leases.take("two", outside=True)
     leases.close()
     leases.close()
@@ -237,16 +237,16 @@ def test_closing_gives_everything_back_and_can_be_repeated(leases: Leases, table
     assert not one.trusted()
 
 
-def test_leases_that_were_closed_take_nothing_any_more(leases: Leases) -> None:
+def test_closed_manager_cannot_acquire_leases(leases: Leases) -> None:
     leases.close()
     with pytest.raises(StoreUnavailable, match="closed"):
         leases.take("one")
 
 
-def test_a_server_that_only_said_something_costs_no_lease(leases: Leases, table: Table) -> None:
-    """The connection looks ended until it is asked."""
+def test_server_notice_does_not_end_leases(leases: Leases, table: FaultyLeaseTable) -> None:
+    """A pending notice looks like a closed connection until the next query."""
     first = leases.take("one")
-    table.said_something = True
+    table.notice_pending = True
     second = leases.take("two")
     assert first is not None
     assert second is not None
@@ -254,7 +254,7 @@ def test_a_server_that_only_said_something_costs_no_lease(leases: Leases, table:
     assert second.grant.holder == first.grant.holder
 
 
-def test_a_guard_is_asked_of_the_table(leases: Leases, table: Table) -> None:
+def test_guard_checks_the_lease_table(leases: Leases, table: FaultyLeaseTable) -> None:
     with leases.hold("thing") as lease:
         with table.transaction() as transaction:
             lease.guard(transaction)
@@ -263,13 +263,13 @@ def test_a_guard_is_asked_of_the_table(leases: Leases, table: Table) -> None:
             lease.guard(transaction)
 
 
-def test_the_wall_clock_is_never_read(table: Table, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It jumps by an hour to and fro with every look at it, and nobody looks."""
-    looks: list[int] = []
+def test_the_wall_clock_is_never_read(table: FaultyLeaseTable, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Replace the wall clock with one that jumps on every read, and check that it has no readers."""
+    reads: list[int] = []
 
     def jumping() -> float:
-        looks.append(1)
-        return 3600.0 if len(looks) % 2 else -3600.0
+        reads.append(1)
+        return 3600.0 if len(reads) % 2 else -3600.0
 
     monkeypatch.setattr("time.time", jumping)
     leases = Leases(table, "me", SHORT)
@@ -277,11 +277,14 @@ def test_the_wall_clock_is_never_read(table: Table, monkeypatch: pytest.MonkeyPa
         await_that(lambda: table.renewals >= 2)
         assert lease.trusted()
     leases.close()
-    assert looks == []
+    assert reads == []
 
 
-def test_nothing_that_decides_about_leases_runs_and_timers_reads_a_wall_clock() -> None:
-    """Their time is the database's, or one that nobody can set. Screens, signatures, daily letters and trials of services may look at the clock on the wall."""
+def test_scheduling_code_does_not_read_wall_clock() -> None:
+    """Leases, runs and timers use database or monotonic time.
+
+    CLI output, signatures, daily emails and conformance checks may use the wall clock.
+    """
     sources = [
         *(ROOT / "domain").rglob("*.py"),
         *(ROOT / "infrastructure" / "postgres").rglob("*.py"),

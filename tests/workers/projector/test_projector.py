@@ -1,4 +1,4 @@
-"""The projector's loop: it rests when it may, survives a lost database, and stops when told."""
+"""Tests of the projector loop: pacing, database outages, leases and shutdown."""
 
 import subprocess
 import sys
@@ -29,12 +29,12 @@ from tests.waiting import await_that
 from tests.workers.deaf import Deaf
 
 DEADLINE_S = 60.0
-TIME = timedelta(seconds=10)
+LEASE_DURATION = timedelta(seconds=10)
 
 
 @dataclass
-class Script:
-    """Projections that do what they are told, round by round, then tell the projector to stop."""
+class ScriptedProjections:
+    """Fake projections that return predefined results, then stop the projector."""
 
     rounds: list[Round | StoreUnavailable]
     done: Callable[[], None] = lambda: None
@@ -56,42 +56,42 @@ class Script:
         self.closed += 1
 
 
-def run(*rounds: Round | StoreUnavailable) -> Script:
-    script = Script(list(rounds))
+def run(*rounds: Round | StoreUnavailable) -> ScriptedProjections:
+    script = ScriptedProjections(list(rounds))
     projector = Projector(script)
     script.done = projector.stop
     projector.run()
     return script
 
 
-def pause_after(projector: Projector, done: Round, took_s: float = 0.0) -> float:
-    return projector._rest(done, took_s)
+def pause_after(projector: Projector, done: Round, elapsed_s: float = 0.0) -> float:
+    return projector._next_pause_s(done, elapsed_s)
 
 
-def test_a_full_page_is_followed_by_the_next_at_once() -> None:
-    assert pause_after(Projector(Script([])), Round(events=100, more=True), took_s=1.0) == 0
+def test_no_pause_after_full_page() -> None:
+    assert pause_after(Projector(ScriptedProjections([])), Round(events=100, more=True), elapsed_s=1.0) == 0
 
 
 def test_the_pause_after_work_is_as_long_as_the_work_within_bounds() -> None:
-    projector = Projector(Script([]))
-    pauses = [pause_after(projector, Round(events=1), took_s) for took_s in (0.001, 0.1, 10.0)]
+    projector = Projector(ScriptedProjections([]))
+    pauses = [pause_after(projector, Round(events=1), elapsed_s) for elapsed_s in (0.001, 0.1, 10.0)]
     assert pauses == [BUSY_S, 0.1, IDLE_S]
 
 
 def test_the_pause_doubles_while_nothing_happens_and_starts_over_after_work() -> None:
-    projector = Projector(Script([]))
+    projector = Projector(ScriptedProjections([]))
     assert [pause_after(projector, Round()) for _ in range(6)] == [0.02, 0.04, 0.08, 0.16, 0.25, 0.25]
     pause_after(projector, Round(events=1))
     assert pause_after(projector, Round()) == 0.02
 
 
-def test_it_sleeps_when_nothing_has_happened_for_some_time_and_nothing_is_held_back() -> None:
-    projector = Projector(Script([]), bell=Deaf())
+def test_long_sleep_when_idle_and_no_events_are_pending() -> None:
+    projector = Projector(ScriptedProjections([]), bell=Deaf())
     assert [pause_after(projector, Round()) for _ in range(6)] == [0.02, 0.04, 0.08, 0.16, SLEEP_S, SLEEP_S]
     assert pause_after(projector, Round(held_back=True)) == IDLE_S
 
 
-def test_a_bell_that_was_not_heard_delays_and_loses_nothing(database: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_events_are_projected_without_append_notifications(database: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "SLEEP_S", 0.01)
     projector = Projector(PostgresProjector(database), bell=Deaf())
     thread = threading.Thread(target=projector.run)
@@ -103,16 +103,16 @@ def test_a_bell_that_was_not_heard_delays_and_loses_nothing(database: str, monke
     assert not thread.is_alive()
 
 
-def test_a_lost_database_is_waited_for_with_a_growing_bounded_pause_and_logged_once() -> None:
-    projector = Projector(Script([]))
+def test_database_outage_backs_off_and_is_logged_once() -> None:
+    projector = Projector(ScriptedProjections([]))
     with structlog.testing.capture_logs() as logs:
-        pauses = [projector._wait_out(StoreUnavailable("gone")) for _ in range(200)]
+        pauses = [projector._back_off(StoreUnavailable("gone")) for _ in range(200)]
     assert max(pauses) <= 2.0
     assert max(pauses[100:]) > max(pauses[:2])
     assert [entry["event"] for entry in logs] == ["projector.waiting"]
 
 
-def test_work_goes_on_after_the_database_is_back() -> None:
+def test_projector_resumes_after_database_outage() -> None:
     with structlog.testing.capture_logs() as logs:
         script = run(StoreUnavailable("gone"), Round(events=1))
     assert len(script.taken) == 2
@@ -127,8 +127,8 @@ def test_a_stopped_projection_is_logged_with_position_and_reason() -> None:
     assert (entry["log_level"], entry["projection"], entry["position"]) == ("error", "order_summary", 7)
 
 
-def test_the_projections_are_closed_once_however_often_it_is_stopped() -> None:
-    projector = Projector(script := Script([]))
+def test_repeated_stop_closes_projections_once() -> None:
+    projector = Projector(script := ScriptedProjections([]))
     projector.stop()
     projector.stop()
     projector.run()
@@ -136,7 +136,7 @@ def test_the_projections_are_closed_once_however_often_it_is_stopped() -> None:
 
 
 def test_a_wake_up_ends_an_idle_pause() -> None:
-    projector = Projector(script := Script([Round() for _ in range(6)]))
+    projector = Projector(script := ScriptedProjections([Round() for _ in range(6)]))
     script.done = projector.stop
     thread = threading.Thread(target=projector.run)
     thread.start()
@@ -147,28 +147,28 @@ def test_a_wake_up_ends_an_idle_pause() -> None:
     assert len(script.taken) == 6
 
 
-def test_a_projector_without_a_lease_stands_by_and_one_whose_lease_is_lost_gives_it_up() -> None:
-    shares = PartitionBalancer(
-        Leases(MemoryLeases(Clock()), "a", TIME), "projector", lambda: ["orders"], look_every_s=0.0
+def test_projector_releases_lost_lease_and_stands_by_without_one() -> None:
+    balancer = PartitionBalancer(
+        Leases(MemoryLeases(Clock()), "a", LEASE_DURATION), "projector", lambda: ["orders"], look_every_s=0.0
     )
-    script = Script([Round(lost=["orders"]), Round()])
-    projector = Projector(script, shares)
+    script = ScriptedProjections([Round(lost=["orders"]), Round()])
+    projector = Projector(script, balancer)
     script.done = projector.stop
     projector.run()
     epochs = [grant.epoch for held in script.held for grant in (held or {}).values()]
     assert len(epochs) == 3
     assert epochs[0] < epochs[1] == epochs[2]
-    other = Leases(table := MemoryLeases(Clock()), "b", TIME)
+    other = Leases(table := MemoryLeases(Clock()), "b", LEASE_DURATION)
     assert other.take("projector:orders") is not None
     idle = Projector(
-        script, PartitionBalancer(Leases(table, "a", TIME), "projector", lambda: ["orders"], look_every_s=0.0)
+        script, PartitionBalancer(Leases(table, "a", LEASE_DURATION), "projector", lambda: ["orders"], look_every_s=0.0)
     )
     script.rounds, script.held = [Round()], []
-    assert idle._round() == IDLE_S
+    assert idle._run_once() == IDLE_S
     assert script.held == []
 
 
-ROLE = """
+PROJECTOR_PROGRAM = """
 import signal, sys
 from orderwright.infrastructure.postgres.projections import PostgresProjector
 from orderwright.workers.projector.projector import Projector
@@ -178,8 +178,8 @@ projector.run()
 """
 
 
-def start_role(dsn: str) -> subprocess.Popen[bytes]:
-    return subprocess.Popen([sys.executable, "-c", ROLE, dsn], cwd=Path(__file__).parents[3])
+def start_projector(dsn: str) -> subprocess.Popen[bytes]:
+    return subprocess.Popen([sys.executable, "-c", PROJECTOR_PROGRAM, dsn], cwd=Path(__file__).parents[3])
 
 
 def caught_up(dsn: str) -> bool:
@@ -190,13 +190,13 @@ def has_begun(dsn: str) -> bool:
     return all(line.position for line in status(dsn))
 
 
-def test_a_killed_projector_is_replaced_without_losing_or_doubling_anything(database: str) -> None:
+def test_killed_projector_is_replaced_without_lost_or_duplicate_updates(database: str) -> None:
     store_events(database, company(41, 600).appended)
-    first = start_role(database)
+    first = start_projector(database)
     await_that(lambda: has_begun(database))
     first.kill()
     first.wait(DEADLINE_S)
-    second = start_role(database)
+    second = start_projector(database)
     await_that(lambda: caught_up(database))
     second.terminate()
     assert second.wait(DEADLINE_S) == 0

@@ -1,4 +1,4 @@
-"""The loop of a rebuild: pages, progress, a way out, one switch at the end."""
+"""Tests of the read model rebuild loop: paging, progress, cancellation and the final switch."""
 
 from dataclasses import dataclass, field
 from types import TracebackType
@@ -8,8 +8,8 @@ from orderwright.workers.projector.replay import Replay
 
 
 @dataclass
-class Script:
-    """A rebuild of so many positions, of which more may come while it works."""
+class FakeRebuild:
+    """A rebuild of `total` events. `grows` simulates events appended during the rebuild."""
 
     total: int
     grows: int = 0
@@ -35,25 +35,25 @@ class Script:
         return ["orders"]
 
 
-def test_it_fills_to_the_end_and_switches_once() -> None:
-    seen = list[tuple[int, int]]()
-    script = Script(total=25)
-    assert Replay(script, on_progress=lambda done, total: seen.append((done, total))).run() == ["orders"]
-    assert seen == [(10, 25), (20, 25), (25, 25)]
-    assert script.history == ["enter", "switch", "exit"]
+def test_replay_applies_all_pages_and_switches_once() -> None:
+    progress = list[tuple[int, int]]()
+    rebuild = FakeRebuild(total=25)
+    assert Replay(rebuild, on_progress=lambda done, total: progress.append((done, total))).run() == ["orders"]
+    assert progress == [(10, 25), (20, 25), (25, 25)]
+    assert rebuild.history == ["enter", "switch", "exit"]
 
 
-def test_it_follows_an_end_that_moves() -> None:
-    script = Script(total=10, grows=4)
-    Replay(script).run()
-    assert (script.done, script.total) == (17, 17)
+def test_replay_includes_events_appended_during_rebuild() -> None:
+    rebuild = FakeRebuild(total=10, grows=4)
+    Replay(rebuild).run()
+    assert (rebuild.done, rebuild.total) == (17, 17)
 
 
 def test_an_empty_store_is_switched_too() -> None:
-    assert Replay(Script(total=0)).run() == ["orders"]
+    assert Replay(FakeRebuild(total=0)).run() == ["orders"]
 
 
-def test_stopping_leaves_without_the_switch() -> None:
-    script = Script(total=100)
-    assert Replay(script, stopping=lambda: script.done >= 30).run() is None
-    assert script.history == ["enter", "exit"]
+def test_cancelled_replay_does_not_switch() -> None:
+    rebuild = FakeRebuild(total=100)
+    assert Replay(rebuild, stopping=lambda: rebuild.done >= 30).run() is None
+    assert rebuild.history == ["enter", "exit"]

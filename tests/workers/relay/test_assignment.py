@@ -1,4 +1,4 @@
-"""Relays that share the due work: each order once, nothing is left lying, and trouble with the leases costs only doubled looks."""
+"""Tests that multiple relays send one wake-up per due run, even when leases fail."""
 
 from datetime import timedelta
 
@@ -13,30 +13,30 @@ from orderwright.workers.relay.relay import Relay, RelaySettings
 from tests.memory.clock import Clock
 from tests.memory.leases import MemoryLeases
 from tests.support.faulty_stores import FaultyMemory
-from tests.workers.relay.test_relay import Heard
+from tests.workers.relay.test_relay import WakeUpRecorder
 
-TIME = timedelta(seconds=10)
+LEASE_DURATION = timedelta(seconds=10)
 SETTINGS = RelaySettings(orphans_every_s=0.0, limit=100)
 
 
-class Board:
-    """Relays on one work list and one table of leases, and a clock that goes on when it is told."""
+class Cluster:
+    """Relays that share a job queue, a lease table and a fake clock."""
 
     def __init__(self, partitions: int) -> None:
         self.store = FaultyMemory()
         self.table = MemoryLeases(Clock())
         self.partitions = partitions
-        self.heard = Heard()
-        self.shares: list[RelayAssigner] = []
+        self.sent = WakeUpRecorder()
+        self.assigners: list[RelayAssigner] = []
         self.elapsed_s = 0.0
 
     def relay(self, name: str) -> Relay:
-        share = RelayAssigner(Leases(self.table, name, TIME), lambda: self.partitions, look_every_s=0.0)
-        self.shares.append(share)
-        return self.relay_with(share)
+        assigner = RelayAssigner(Leases(self.table, name, LEASE_DURATION), lambda: self.partitions, look_every_s=0.0)
+        self.assigners.append(assigner)
+        return self.relay_with(assigner)
 
-    def relay_with(self, share: RelayAssigner) -> Relay:
-        return Relay(self.store, self.heard, lambda _step: 0, SETTINGS, share=share, clock=lambda: self.elapsed_s)
+    def relay_with(self, assigner: RelayAssigner) -> Relay:
+        return Relay(self.store, self.sent, lambda _step: 0, SETTINGS, share=assigner, clock=lambda: self.elapsed_s)
 
     def want(self, *orders: str) -> None:
         self.store.want([DesiredRun(Key(order_id, Step.RISK)) for order_id in orders])
@@ -46,8 +46,8 @@ class Board:
         self.elapsed_s += time.total_seconds()
 
     def close(self) -> None:
-        for share in self.shares:
-            share.close()
+        for assigner in self.assigners:
+            assigner.close()
 
 
 @pytest.fixture
@@ -55,132 +55,134 @@ def orders() -> list[str]:
     return [f"o{number}" for number in range(40)]
 
 
-def mine(relay: Relay) -> Assignment:
-    share: Assignment = relay._share()
-    return share
+def assignment_of(relay: Relay) -> Assignment:
+    assignment: Assignment = relay._assignment()
+    return assignment
 
 
-def test_relays_announce_every_order_once_between_them(orders: list[str]) -> None:
-    board = Board(partitions=4)
-    relays = [board.relay(name) for name in "abc"]
+def test_relays_together_send_one_wakeup_per_order(orders: list[str]) -> None:
+    cluster = Cluster(partitions=4)
+    relays = [cluster.relay(name) for name in "abc"]
     for _ in range(3):
         for relay in relays:
             relay.look()
-    board.want(*orders)
+    cluster.want(*orders)
     counts = []
     for relay in relays:
         relay.look()
         counts.append(relay.announced)
-    assert sorted(order_id for _, order_id in board.heard.pairs) == sorted(orders)
+    assert sorted(order_id for _, order_id in cluster.sent.pairs) == sorted(orders)
     assert sum(count > 0 for count in counts) >= 2
-    board.close()
+    cluster.close()
 
 
-def test_the_partitions_of_a_relay_that_is_gone_are_taken_at_the_next_look(orders: list[str]) -> None:
-    board = Board(partitions=3)
-    first, second = board.relay("a"), board.relay("b")
+def test_partitions_of_stopped_relay_are_taken_over_on_next_poll(orders: list[str]) -> None:
+    cluster = Cluster(partitions=3)
+    first, second = cluster.relay("a"), cluster.relay("b")
     for relay in (first, second, first, second):
         relay.look()
-    board.shares[0].close()
-    board.want(*orders)
+    cluster.assigners[0].close()
+    cluster.want(*orders)
     second.look()
-    assert sorted(order_id for _, order_id in board.heard.pairs) == sorted(orders)
-    assert mine(second) == Assignment(portion=None, sweeps=True)
-    board.close()
+    assert sorted(order_id for _, order_id in cluster.sent.pairs) == sorted(orders)
+    assert assignment_of(second) == Assignment(portion=None, sweeps=True)
+    cluster.close()
 
 
-def test_a_relay_alone_does_everything_and_one_too_many_stands_by(orders: list[str]) -> None:
-    board = Board(partitions=1)
-    first, second, third = (board.relay(name) for name in "abc")
-    assert mine(first) == everything()
+def test_single_relay_owns_everything_and_surplus_relay_stands_by(orders: list[str]) -> None:
+    cluster = Cluster(partitions=1)
+    first, second, third = (cluster.relay(name) for name in "abc")
+    assert assignment_of(first) == everything()
     for relay in (second, first, second, third):
         relay.look()
-    assert [mine(first).stands_by, mine(second).stands_by, mine(third).stands_by].count(False) == 1
-    assert mine(third).stands_by
-    board.want(*orders)
+    assert [assignment_of(first).stands_by, assignment_of(second).stands_by, assignment_of(third).stands_by].count(
+        False
+    ) == 1
+    assert assignment_of(third).stands_by
+    cluster.want(*orders)
     third.look()
-    assert board.heard.pairs == []
-    board.close()
+    assert cluster.sent.pairs == []
+    cluster.close()
 
 
-def test_what_the_owner_of_a_partition_leaves_lying_is_announced_by_others_after_the_time_of_a_lease(
+def test_neglected_partition_is_handled_by_others_after_lease_duration(
     orders: list[str],
 ) -> None:
-    board = Board(partitions=2)
-    absent = Leases(board.table, "has the leases and does nothing", TIME)
+    cluster = Cluster(partitions=2)
+    absent = Leases(cluster.table, "has the leases and does nothing", LEASE_DURATION)
     for name in ("relay-member:1", "relay:0", "relay:1", "relay:sweep"):
         assert absent.take(name) is not None
-    relay = board.relay("b")
-    board.want(*orders)
+    relay = cluster.relay("b")
+    cluster.want(*orders)
     relay.look()
-    assert board.heard.pairs == []
-    board.advance(TIME)
+    assert cluster.sent.pairs == []
+    cluster.advance(LEASE_DURATION)
     relay.look()
-    assert sorted(order_id for _, order_id in board.heard.pairs) == sorted(orders)
+    assert sorted(order_id for _, order_id in cluster.sent.pairs) == sorted(orders)
     absent.close()
-    board.close()
+    cluster.close()
 
 
-def test_a_new_number_of_partitions_is_followed(orders: list[str]) -> None:
-    board = Board(partitions=1)
-    relays = [board.relay(name) for name in "ab"]
-    board.partitions = 6
+def test_relays_adapt_to_new_partition_count(orders: list[str]) -> None:
+    cluster = Cluster(partitions=1)
+    relays = [cluster.relay(name) for name in "ab"]
+    cluster.partitions = 6
     for _ in range(3):
         for relay in relays:
             relay.look()
-    portions = [mine(relay).portion for relay in relays]
-    assert set.union(*(set(portion.mine) for portion in portions if portion)) == set(range(6))
-    board.want(*orders)
+    partition_sets = [assignment_of(relay).portion for relay in relays]
+    assert set.union(*(set(portion.mine) for portion in partition_sets if portion)) == set(range(6))
+    cluster.want(*orders)
     for relay in relays:
         relay.look()
-    assert sorted(order_id for _, order_id in board.heard.pairs) == sorted(orders)
-    board.close()
+    assert sorted(order_id for _, order_id in cluster.sent.pairs) == sorted(orders)
+    cluster.close()
 
 
-def test_a_relay_that_cannot_reach_the_leases_does_everything(orders: list[str]) -> None:
-    board = Board(partitions=4)
+def test_relay_handles_all_partitions_when_leases_are_unavailable(orders: list[str]) -> None:
+    cluster = Cluster(partitions=4)
 
-    def away() -> int:
+    def unavailable() -> int:
         raise StoreUnavailable("away")
 
-    relay = board.relay_with(RelayAssigner(Leases(board.table, "b", TIME), away, look_every_s=0.0))
-    board.want(*orders)
+    relay = cluster.relay_with(RelayAssigner(Leases(cluster.table, "b", LEASE_DURATION), unavailable, look_every_s=0.0))
+    cluster.want(*orders)
     relay.look()
-    assert sorted(order_id for _, order_id in board.heard.pairs) == sorted(orders)
-    board.close()
+    assert sorted(order_id for _, order_id in cluster.sent.pairs) == sorted(orders)
+    cluster.close()
 
 
-def test_only_the_sweeper_looks_for_the_vanished_every_time_and_the_others_seldom() -> None:
-    board = Board(partitions=1)
-    looks: list[str] = []
-    first, second = board.relay("a"), board.relay("b")
+def test_only_sweep_owner_scans_for_orphans_on_every_poll() -> None:
+    cluster = Cluster(partitions=1)
+    scans: list[str] = []
+    first, second = cluster.relay("a"), cluster.relay("b")
     for relay in (first, second, first, second):
         relay.look()
-    assert mine(first).sweeps != mine(second).sweeps
-    sweeper, other = (first, second) if mine(first).sweeps else (second, first)
+    assert assignment_of(first).sweeps != assignment_of(second).sweeps
+    sweeper, other = (first, second) if assignment_of(first).sweeps else (second, first)
     names = {id(sweeper): "sweeper", id(other): "other"}
     for relay in (sweeper, other):
-        relay._store = Watched(board.store, looks, names[id(relay)])  # type: ignore[assignment]
+        relay._store = OrphanScanRecorder(cluster.store, scans, names[id(relay)])  # type: ignore[assignment]
     for _ in range(3):
         sweeper.look()
         other.look()
-    assert looks == ["sweeper"] * 3
-    board.advance(timedelta(seconds=SETTINGS.spare_every_s))
+    assert scans == ["sweeper"] * 3
+    cluster.advance(timedelta(seconds=SETTINGS.spare_every_s))
     other.look()
-    assert looks[3:] == ["other"]
-    board.close()
+    assert scans[3:] == ["other"]
+    cluster.close()
 
 
-class Watched:
-    """Notes who looks for the runs of the vanished."""
+class OrphanScanRecorder:
+    """Store wrapper that records which relay scans for orphaned runs."""
 
-    def __init__(self, store: FaultyMemory, looks: list[str], name: str) -> None:
+    def __init__(self, store: FaultyMemory, scans: list[str], name: str) -> None:
         self._store = store
-        self._looks = looks
+        self._scans = scans
         self._name = name
 
     def orphans(self, *, thorough: bool = False) -> int:
-        self._looks.append(self._name)
+        self._scans.append(self._name)
         return self._store.orphans(thorough=thorough)
 
     def __getattr__(self, name: str) -> object:

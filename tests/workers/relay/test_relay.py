@@ -1,4 +1,4 @@
-"""The relay: nothing that is due stays unannounced, and nobody is flooded."""
+"""Tests that the relay sends a wake-up for every due run without flooding the broker."""
 
 import threading
 from collections.abc import Callable, Iterable
@@ -19,11 +19,11 @@ from tests.waiting import await_that
 from tests.workers.deaf import Deaf
 
 HOUR = timedelta(hours=1)
-OFTEN = RelaySettings(interval_s=0.001, orphans_every_s=0.0, tidy_every_s=0.0, limit=3)
+FAST_SETTINGS = RelaySettings(interval_s=0.001, orphans_every_s=0.0, tidy_every_s=0.0, limit=3)
 
 
-class Heard:
-    """What was announced; `fail` may raise."""
+class WakeUpRecorder:
+    """Record sent wake-ups. Replace `fail` to inject an error."""
 
     def __init__(self) -> None:
         self.pairs: list[tuple[str, str]] = []
@@ -34,199 +34,201 @@ class Heard:
         self.pairs += pairs
 
 
-def relay(shop: PostgresShop, heard: Heard, backlog: int | None = None, settings: RelaySettings = OFTEN) -> Relay:
-    return Relay(shop.store, heard, lambda _step: backlog, settings)
+def relay(
+    shop: PostgresShop, sent: WakeUpRecorder, backlog: int | None = None, settings: RelaySettings = FAST_SETTINGS
+) -> Relay:
+    return Relay(shop.store, sent, lambda _step: backlog, settings)
 
 
 def fail() -> None:
     raise BrokerUnavailable("away")
 
 
-def test_what_its_appender_never_announced_is_announced(shop: PostgresShop) -> None:
+def test_sends_wakeup_that_appender_failed_to_send(shop: PostgresShop) -> None:
     shop.place("o1")
-    heard = Heard()
-    assert not relay(shop, heard).look()
-    assert heard.pairs == [], "for a while it is left to the appender"
+    sent = WakeUpRecorder()
+    assert not relay(shop, sent).look()
+    assert sent.pairs == [], "the appender has time to send the wake-up first"
     hasten(shop)
-    relay(shop, heard).look()
-    assert heard.pairs == [("risk", "o1")]
+    relay(shop, sent).look()
+    assert sent.pairs == [("risk", "o1")]
 
 
-def test_a_retry_is_announced_when_its_time_has_come(shop: PostgresShop) -> None:
+def test_sends_wakeup_for_due_retry(shop: PostgresShop) -> None:
     shop.place("o1")
     worker = shop.worker()
     shop.world.faults[outside.AssessRisk] = [Transient("later", retry_after_s=60.0)]
     shop.wake(worker, "o1")
     drive(shop, lambda: bool(shop.world.calls) and [row.state for row in shop.store.runs()] == ["ready"])
-    heard = Heard()
-    relay(shop, heard).look()
-    assert heard.pairs == []
+    sent = WakeUpRecorder()
+    relay(shop, sent).look()
+    assert sent.pairs == []
     hasten(shop)
-    relay(shop, heard).look()
-    assert heard.pairs == [("risk", "o1")]
+    relay(shop, sent).look()
+    assert sent.pairs == [("risk", "o1")]
 
 
-def test_a_timer_is_announced_when_it_is_due(shop: PostgresShop) -> None:
-    heard = Heard()
+def test_sends_wakeup_for_due_timer(shop: PostgresShop) -> None:
+    sent = WakeUpRecorder()
     shop.store.want([DesiredRun(RunKey("o1", Step.EXPIRE), shop.store.now() + HOUR)])
-    relay(shop, heard).look()
-    assert heard.pairs == []
+    relay(shop, sent).look()
+    assert sent.pairs == []
     hasten(shop)
-    relay(shop, heard).look()
-    assert heard.pairs == [("expire", "o1")]
+    relay(shop, sent).look()
+    assert sent.pairs == [("expire", "o1")]
 
 
-@pytest.mark.parametrize("how", ["its row is gone", "its lease ran out", "its beacon went out"])
-def test_the_runs_of_a_holder_who_is_gone_are_announced(shop: PostgresShop, how: str) -> None:
+@pytest.mark.parametrize("how", ["owner row deleted", "lease expired", "liveness lock lost"])
+def test_sends_wakeups_for_runs_of_dead_worker(shop: PostgresShop, how: str) -> None:
     shop.place("o1")
     holder = shop.store.register("doomed", HOUR)
     shop.store.claim(["o1"], list(Step), holder)
-    heard = Heard()
-    relay(shop, heard).look()
-    assert heard.pairs == []
+    sent = WakeUpRecorder()
+    relay(shop, sent).look()
+    assert sent.pairs == []
     match how:
-        case "its row is gone":
+        case "owner row deleted":
             shop.store.sql("DELETE FROM holders")
-        case "its lease ran out":
+        case "lease expired":
             shop.store.sql("UPDATE holders SET expires_at = clock_timestamp()")
         case _:
             shop.store.forget(holder)
-            dark = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND classid = 7302 AND granted"
-            await_that(lambda: shop.store.sql(dark) == [(0,)], "the server noticed")
-    more = rounds_until(lambda: bool(heard.pairs))
+            count_liveness_locks = (
+                "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND classid = 7302 AND granted"
+            )
+            await_that(lambda: shop.store.sql(count_liveness_locks) == [(0,)], "the server noticed")
+    pending = rounds_until(lambda: bool(sent.pairs))
     with capture_logs() as logs:
-        while more():
-            relay(shop, heard).look()
-    assert heard.pairs == [("risk", "o1")]
+        while pending():
+            relay(shop, sent).look()
+    assert sent.pairs == [("risk", "o1")]
     assert [(entry["log_level"], entry["runs"]) for entry in logs] == [("warning", 1)]
 
 
-def test_a_full_load_is_followed_by_another_look_at_once(shop: PostgresShop) -> None:
+def test_polls_again_immediately_after_full_batch(shop: PostgresShop) -> None:
     shop.place(*[f"o{number}" for number in range(7)])
     hasten(shop)
-    heard = Heard()
-    one = relay(shop, heard)
-    assert [one.look(), one.look(), one.look()] == [True, True, False]
-    assert len(set(heard.pairs)) == 7
-    assert one.announced == 7
+    sent = WakeUpRecorder()
+    instance = relay(shop, sent)
+    assert [instance.look(), instance.look(), instance.look()] == [True, True, False]
+    assert len(set(sent.pairs)) == 7
+    assert instance.announced == 7
 
 
-def test_while_workers_are_behind_nothing_is_added_to_the_queue(shop: PostgresShop) -> None:
+def test_sends_nothing_to_backlogged_queue(shop: PostgresShop) -> None:
     shop.place("o1")
     hasten(shop)
-    heard = Heard()
-    assert not relay(shop, heard, backlog=50).look()
-    assert heard.pairs == []
-    relay(shop, heard, backlog=49).look()
-    assert heard.pairs == [("risk", "o1")]
+    sent = WakeUpRecorder()
+    assert not relay(shop, sent, backlog=50).look()
+    assert sent.pairs == []
+    relay(shop, sent, backlog=49).look()
+    assert sent.pairs == [("risk", "o1")]
 
 
-def test_a_backlog_of_one_step_keeps_no_other_step_waiting(shop: PostgresShop) -> None:
+def test_backlog_of_one_step_does_not_delay_others(shop: PostgresShop) -> None:
     shop.place("o1")
     shop.place("o2")
     shop.store.sql("UPDATE step_runs SET step = 'label', part = 1 WHERE order_id = 'o2'")
     hasten(shop)
-    heard = Heard()
-    Relay(shop.store, heard, lambda step: 1_000 if step == "risk" else 0, OFTEN).look()
-    assert heard.pairs == [("label", "o2")]
+    sent = WakeUpRecorder()
+    Relay(shop.store, sent, lambda step: 1_000 if step == "risk" else 0, FAST_SETTINGS).look()
+    assert sent.pairs == [("label", "o2")]
 
 
-def test_runs_of_the_vanished_are_set_free_even_while_workers_are_behind(shop: PostgresShop) -> None:
+def test_requeues_orphans_despite_backlog(shop: PostgresShop) -> None:
     shop.place("o1")
     shop.store.claim(["o1"], list(Step), shop.store.register("doomed", HOUR))
     shop.store.sql("DELETE FROM holders")
-    relay(shop, Heard(), backlog=1_000).look()
+    relay(shop, WakeUpRecorder(), backlog=1_000).look()
     assert [row.state for row in shop.store.runs()] == ["ready"]
 
 
-def test_an_outage_of_broker_or_store_is_waited_out_without_spinning(shop: PostgresShop) -> None:
+def test_backs_off_during_broker_or_store_outage(shop: PostgresShop) -> None:
     shop.place("o1")
     hasten(shop)
-    heard = Heard()
+    sent = WakeUpRecorder()
     errors: list[Exception] = [BrokerUnavailable("away"), StoreUnavailable("away"), BrokerUnavailable("away")]
-    asked: list[int] = []
+    depth_checks: list[int] = []
 
     def backlog(step: str) -> None:
-        asked.append(1)
+        depth_checks.append(1)
         if errors:
             raise errors.pop(0)
 
-    one = Relay(shop.store, heard, backlog, OFTEN)
-    thread = threading.Thread(target=one.run)
+    instance = Relay(shop.store, sent, backlog, FAST_SETTINGS)
+    thread = threading.Thread(target=instance.run)
     with capture_logs() as logs:
         thread.start()
-        await_that(lambda: bool(heard.pairs))
-        one.stop()
+        await_that(lambda: bool(sent.pairs))
+        instance.stop()
         thread.join(10)
     assert not thread.is_alive()
-    assert [entry["failures"] for entry in logs if entry["event"] == "relay waits"] == [1, 2, 3]
-    assert heard.pairs == [("risk", "o1")]
+    assert [entry["failures"] for entry in logs if entry["event"] == "relay poll failed; will retry"] == [1, 2, 3]
+    assert sent.pairs == [("risk", "o1")]
 
 
-def test_wake_ups_that_the_broker_did_not_take_are_sent_again_later(shop: PostgresShop) -> None:
+def test_resends_wakeups_after_publish_failure(shop: PostgresShop) -> None:
     shop.place("o1")
     hasten(shop)
-    heard = Heard()
-    heard.fail = fail
+    sent = WakeUpRecorder()
+    sent.fail = fail
     with pytest.raises(BrokerUnavailable):
-        relay(shop, heard).look()
-    heard.fail = lambda: None
+        relay(shop, sent).look()
+    sent.fail = lambda: None
     hasten(shop)
-    relay(shop, heard).look()
-    assert heard.pairs == [("risk", "o1")]
+    relay(shop, sent).look()
+    assert sent.pairs == [("risk", "o1")]
 
 
-def test_holders_who_are_long_gone_are_forgotten(shop: PostgresShop) -> None:
+def test_deletes_long_expired_lease_owners(shop: PostgresShop) -> None:
     shop.store.register("old", HOUR)
     shop.store.sql("UPDATE holders SET expires_at = clock_timestamp() - interval '2 h'")
-    relay(shop, Heard()).look()
+    relay(shop, WakeUpRecorder()).look()
     assert shop.store.sql("SELECT count(*) FROM holders") == [(0,)]
 
 
-def test_a_broker_that_is_away_does_not_fail_what_was_committed() -> None:
-    heard = Heard()
-    heard.fail = fail
+def test_publish_failure_after_commit_is_only_logged() -> None:
+    sent = WakeUpRecorder()
+    sent.fail = fail
     with capture_logs() as logs:
-        patiently(heard)([("risk", "o1")])
+        patiently(sent)([("risk", "o1")])
     assert [(entry["log_level"], entry["wake_ups"]) for entry in logs] == [("warning", 1)]
 
 
-def test_where_there_is_nothing_to_announce_the_broker_is_left_alone() -> None:
-    heard = Heard()
-    heard.fail = fail
+def test_empty_batch_does_not_contact_broker() -> None:
+    sent = WakeUpRecorder()
+    sent.fail = fail
     with capture_logs() as logs:
-        patiently(heard)([])
+        patiently(sent)([])
     assert logs == []
 
 
-def test_it_sleeps_until_the_next_run_is_due(shop: PostgresShop) -> None:
-    one = Relay(shop.store, Heard(), lambda _step: None, OFTEN, bell=Deaf())
-    assert one._rest_s() == SLEEP_S, "there is nothing to do"
+def test_sleeps_until_next_run_is_due(shop: PostgresShop) -> None:
+    instance = Relay(shop.store, WakeUpRecorder(), lambda _step: None, FAST_SETTINGS, bell=Deaf())
+    assert instance._next_pause_s() == SLEEP_S, "there is nothing to do"
     shop.store.want([DesiredRun(RunKey("o1", Step.EXPIRE), shop.store.now() + HOUR)])
-    assert one._rest_s() == SLEEP_S
+    assert instance._next_pause_s() == SLEEP_S
     shop.store.sql("UPDATE step_runs SET wake_at = clock_timestamp() + interval '3 s'")
-    assert one._rest_s() <= 3.0
+    assert instance._next_pause_s() <= 3.0
     hasten(shop)
-    assert one._rest_s() < 0.01, "something is due"
+    assert instance._next_pause_s() < 0.01, "something is due"
 
 
-def test_it_does_not_sleep_while_a_run_is_under_way_whose_holder_may_vanish(shop: PostgresShop) -> None:
+def test_keeps_polling_while_a_run_is_claimed(shop: PostgresShop) -> None:
     shop.place("o1")
     shop.store.claim(["o1"], list(Step), shop.store.register("doomed", HOUR))
-    assert Relay(shop.store, Heard(), lambda _step: None, OFTEN, bell=Deaf())._rest_s() < 0.01
+    assert Relay(shop.store, WakeUpRecorder(), lambda _step: None, FAST_SETTINGS, bell=Deaf())._next_pause_s() < 0.01
 
 
-def test_a_bell_that_was_not_heard_delays_and_loses_nothing(
-    shop: PostgresShop, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_sends_wakeups_without_append_notifications(shop: PostgresShop, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "SLEEP_S", 0.01)
-    heard = Heard()
-    one = Relay(shop.store, heard, lambda _step: None, RelaySettings(interval_s=0.001), bell=Deaf())
-    thread = threading.Thread(target=one.run)
+    sent = WakeUpRecorder()
+    instance = Relay(shop.store, sent, lambda _step: None, RelaySettings(interval_s=0.001), bell=Deaf())
+    thread = threading.Thread(target=instance.run)
     thread.start()
     shop.place("o1")
     hasten(shop)
-    await_that(lambda: heard.pairs == [("risk", "o1")])
-    one.stop()
+    await_that(lambda: sent.pairs == [("risk", "o1")])
+    instance.stop()
     thread.join(10)
     assert not thread.is_alive()

@@ -1,4 +1,4 @@
-"""What a worker takes on while a dependency is limited."""
+"""Tests of how a worker claims runs when grants or capacity are limited."""
 
 from collections import Counter
 from datetime import timedelta
@@ -19,24 +19,24 @@ from tests.memory.store import MemoryStore
 
 
 class PaymentLimited(AllClosed):
-    """Payment is recovering; so many grants are given each time."""
+    """Fake breakers that limit the payment service to a fixed number of grants per request."""
 
     def __init__(self) -> None:
-        self.each = 4
+        self.grants_per_request = 4
         self.returned = 0
 
     def limited(self) -> frozenset[str]:
         return frozenset({"payment"})
 
     def grant(self, dependency: str, wanted: int, /) -> int:
-        return min(self.each, wanted)
+        return min(self.grants_per_request, wanted)
 
     def give_back(self, dependency: str, count: int, /) -> None:
         self.returned += count
 
 
 class NoCalls:
-    """Nobody calls."""
+    """Call executor that does nothing."""
 
     def make(self, call: Call) -> None: ...
 
@@ -47,35 +47,35 @@ class NoCalls:
 
 
 class Worker:
-    """Claims on a store of its own, one look a tenth of a second."""
+    """A `Claims` instance with an in-memory store. Each poll advances the clock by 100 ms."""
 
     def __init__(self, *, in_flight: int = 1000) -> None:
         self.seconds = 0.0
         self.store = MemoryStore(Clock())
-        self.desk = InFlightRuns()
+        self.in_flight = InFlightRuns()
         self.breakers = PaymentLimited()
-        holding = WorkerLease(self.store, "w", timedelta(seconds=30), lambda: None)
-        holding.acquire()
-        tools = Dependencies(
+        lease = WorkerLease(self.store, "w", timedelta(seconds=30), lambda: None)
+        lease.acquire()
+        deps = Dependencies(
             store=self.store,
             calls=NoCalls(),
             announce=lambda _: None,
             mailbox=Mailbox(),
-            holding=holding,
+            holding=lease,
             breakers=self.breakers,
             grants=self.breakers,
             clock=lambda: self.seconds,
         )
-        self.claims = Claims(tools, WorkerSettings(name="w", in_flight=in_flight), self.desk, Counters())
+        self.claims = Claims(deps, WorkerSettings(name="w", in_flight=in_flight), self.in_flight, Counters())
 
     def want(self, step: Step, count: int) -> None:
         self.store.want([DesiredRun(RunKey(f"{step}-{number:03}", step)) for number in range(count)])
 
-    def look(self, times: int) -> Counter[str]:
+    def poll(self, times: int) -> Counter[str]:
         for _ in range(times):
             self.seconds += ASK_AGAIN_S
             self.claims.look()
-        return Counter(key.step.value for key in self.desk.held)
+        return Counter(key.step.value for key in self.in_flight.held)
 
 
 @pytest.fixture
@@ -83,53 +83,55 @@ def worker() -> Worker:
     return Worker()
 
 
-def test_the_steps_of_a_limited_dependency_take_turns(worker: Worker) -> None:
+def test_grants_are_distributed_round_robin_over_steps(worker: Worker) -> None:
     worker.want(Step.AUTHORIZE, 100)
     worker.want(Step.CAPTURE, 100)
-    assert worker.look(10) == {"authorize": 20, "capture": 20}
+    assert worker.poll(10) == {"authorize": 20, "capture": 20}
 
 
-def test_a_step_without_runs_leaves_its_turn_to_the_others(worker: Worker) -> None:
+def test_round_robin_skips_steps_without_runs(worker: Worker) -> None:
     worker.want(Step.AUTHORIZE, 100)
     worker.want(Step.VOID, 2)
-    assert worker.look(5) == {"authorize": 18, "void": 2}
+    assert worker.poll(5) == {"authorize": 18, "void": 2}
     assert worker.breakers.returned == 0
 
 
-def test_grants_without_runs_are_given_back(worker: Worker) -> None:
+def test_unused_grants_are_returned(worker: Worker) -> None:
     worker.want(Step.CAPTURE, 1)
-    assert worker.look(1) == {"capture": 1}
+    assert worker.poll(1) == {"capture": 1}
     assert worker.breakers.returned == 3
 
 
-def test_no_more_is_claimed_of_a_limited_dependency_than_was_granted(worker: Worker) -> None:
-    worker.breakers.each = 0
+def test_claims_do_not_exceed_grants(worker: Worker) -> None:
+    worker.breakers.grants_per_request = 0
     worker.want(Step.AUTHORIZE, 100)
     worker.want(Step.LABEL, 1)
-    worker.look(3)
-    assert set(worker.look(30)) <= {"label"}
+    worker.poll(3)
+    assert set(worker.poll(30)) <= {"label"}
 
 
-def test_a_frame_that_finds_no_room_for_long_is_let_go_and_its_runs_stay() -> None:
-    small, settled = Worker(in_flight=2), list[str]()
+def test_stale_wakeup_is_acknowledged_and_run_stays_ready() -> None:
+    small, acks = Worker(in_flight=2), list[str]()
     small.want(Step.LABEL, 10)
-    while small.claims._room().free > 0:
-        small.look(1)
-    held = len(small.desk)
+    while small.claims._bulkhead().free > 0:
+        small.poll(1)
+    held = len(small.in_flight)
     small.want(Step.RISK, 1)
-    small.claims.woken(WakeUp(["risk-000"], lambda: settled.append("acknowledged")))
-    small.look(90)
-    assert settled == []
-    small.look(20)
-    assert (settled, len(small.desk)) == (["acknowledged"], held)
+    small.claims.woken(WakeUp(["risk-000"], lambda: acks.append("acknowledged")))
+    small.poll(90)
+    assert acks == []
+    small.poll(20)
+    assert (acks, len(small.in_flight)) == (["acknowledged"], held)
     assert [run.state for run in small.store.runs("risk-000")] == ["ready"]
 
 
-def test_a_frame_whose_orders_have_no_work_is_acknowledged_and_told_so(worker: Worker) -> None:
-    heard = list[str]()
+def test_wakeup_without_runs_is_acknowledged_and_reported(worker: Worker) -> None:
+    callbacks = list[str]()
     worker.want(Step.RISK, 1)
-    for order_id in ("risk-000", "nobody's"):
-        frame = WakeUp([order_id], lambda: heard.append("acknowledged"), lambda one=order_id: heard.append(one))  # type: ignore[misc]
-        worker.claims.woken(frame)
-        worker.look(1)
-    assert heard == ["acknowledged", "acknowledged", "nobody's"]
+    for order_id in ("risk-000", "unknown-order"):
+        wakeup = WakeUp(
+            [order_id], lambda: callbacks.append("acknowledged"), lambda order_id=order_id: callbacks.append(order_id)
+        )  # type: ignore[misc]
+        worker.claims.woken(wakeup)
+        worker.poll(1)
+    assert callbacks == ["acknowledged", "acknowledged", "unknown-order"]

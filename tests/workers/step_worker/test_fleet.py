@@ -1,4 +1,4 @@
-"""Several workers on the same orders: each order once, whoever gets it."""
+"""Tests that concurrent workers process each order exactly once."""
 
 from datetime import timedelta
 
@@ -9,7 +9,7 @@ from tests.domain.examples import NOON
 from tests.support.shop import PostgresShop, drive, rounds_until, working
 from tests.waiting import await_that
 
-WAITING = (
+COUNT_LOCK_WAITERS = (
     "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted"
     " AND database = (SELECT oid FROM pg_database WHERE datname = current_database())"
 )
@@ -33,41 +33,43 @@ def test_two_workers_that_are_woken_for_the_same_orders_close_each_once(shop: Po
     assert sorted(set(shop.settled)) == sorted(orders)
 
 
-def test_two_workers_on_one_sku_follow_each_other_instead_of_colliding(shop: PostgresShop) -> None:
+def test_two_workers_allocate_same_sku_without_conflicts(shop: PostgresShop) -> None:
     shop.receive("cup")
     shop.receive("pot")
-    mine, yours = [f"m{number}" for number in range(40)], [f"y{number}" for number in range(40)]
-    shop.place(*mine, *yours)
+    first_orders, second_orders = [f"m{number}" for number in range(40)], [f"y{number}" for number in range(40)]
+    shop.place(*first_orders, *second_orders)
     first, second = shop.worker(batch=10), shop.worker(batch=10)
     with working(first, second):
         for start in range(0, 40, 10):
-            shop.wake(first, *mine[start : start + 10])
-            shop.wake(second, *yours[start : start + 10])
-        await_that(lambda: shop.at_rest() and shop.closed(*mine, *yours))
+            shop.wake(first, *first_orders[start : start + 10])
+            shop.wake(second, *second_orders[start : start + 10])
+        await_that(lambda: shop.at_rest() and shop.closed(*first_orders, *second_orders))
     assert first.counters.conflicts + second.counters.conflicts == 0
     assert shop.stock("cup").on_hand == 1_000 - 240
 
 
-def test_who_plans_waits_for_who_moves_the_same_stock_and_sees_what_he_did(shop: PostgresShop) -> None:
+def test_allocation_waits_for_concurrent_stock_change(shop: PostgresShop) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
     worker = shop.worker()
     stream = stock_stream("north", "cup")
-    more = StockReceived(quantity=5, delivery="d2", at=NOON)
-    unit = AppendRequest(lock=stream, expected={stream: 1}, events=[(stream, more)], meta=Meta(command_id="more"))
+    received = StockReceived(quantity=5, delivery="d2", at=NOON)
+    request = AppendRequest(
+        lock=stream, expected={stream: 1}, events=[(stream, received)], meta=Meta(command_id="more")
+    )
     with working(worker):
         with shop.store.transaction() as transaction:
             transaction.lock([stream])
             shop.wake(worker, "o1")
-            await_that(lambda: shop.store.sql(WAITING) == [(1,)], "the worker waits for the stock")
-            transaction.append([unit])
+            await_that(lambda: shop.store.sql(COUNT_LOCK_WAITERS) == [(1,)], "the worker waits for the stock")
+            transaction.append([request])
         await_that(lambda: shop.closed("o1"))
     assert worker.counters.conflicts == 0
     assert shop.stock("cup").on_hand == 1_005 - 3
 
 
-def test_scarce_stock_is_promised_once_by_two_workers(shop: PostgresShop) -> None:
+def test_two_workers_do_not_overallocate_scarce_stock(shop: PostgresShop) -> None:
     shop.receive("cup", 30)
     shop.receive("pot")
     orders = [f"o{number}" for number in range(20)]
@@ -83,36 +85,36 @@ def test_scarce_stock_is_promised_once_by_two_workers(shop: PostgresShop) -> Non
     assert (stock.allocated, stock.backordered, len(stock.backorders)) == (0, 30, 10)
 
 
-def test_the_orders_of_a_killed_worker_go_on_at_another(shop: PostgresShop) -> None:
+def test_orders_of_killed_worker_are_taken_over(shop: PostgresShop) -> None:
     shop.receive("cup")
     shop.receive("pot")
     orders = [f"o{number}" for number in range(10)]
     shop.place(*orders)
     killed = shop.worker()
     shop.wake(killed, *orders)
-    more = rounds_until(lambda: killed.counters.batches >= 3)
-    while more():
+    pending = rounds_until(lambda: killed.counters.batches >= 3)
+    while pending():
         killed.conductor.once(timeout_s=0.0)
     assert len(killed.conductor.desk) > 0
     shop.store.forget(killed.holding.current)
-    heir = shop.worker()
-    drive(shop, lambda: shop.at_rest() and shop.closed(*orders), heir)
+    successor = shop.worker()
+    drive(shop, lambda: shop.at_rest() and shop.closed(*orders), successor)
     assert shop.world.captures() == {f"{order_id}+1": 1 for order_id in orders}
     assert shop.stock("cup").on_hand == 1_000 - 30
 
 
-def test_a_frozen_worker_that_wakes_up_writes_nothing_of_what_others_took_over(shop: PostgresShop) -> None:
+def test_suspended_worker_is_fenced_after_takeover(shop: PostgresShop) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
     frozen = shop.worker(disown=timedelta(hours=1))
     shop.wake(frozen, "o1")
-    more = rounds_until(lambda: bool(shop.world.calls))
-    while more():
+    pending = rounds_until(lambda: bool(shop.world.calls))
+    while pending():
         frozen.conductor.once(timeout_s=0.0)
     shop.store.sql("UPDATE holders SET expires_at = clock_timestamp() - interval '1 h'")
-    heir = shop.worker()
-    drive(shop, lambda: shop.closed("o1"), heir)
+    successor = shop.worker()
+    drive(shop, lambda: shop.closed("o1"), successor)
     frozen.conductor.once(timeout_s=0.0)
     assert frozen.counters.fenced == 1
     assert shop.names("o1").count("RiskAssessed") == 1

@@ -1,4 +1,4 @@
-"""Leases of a worker: kept, lost, taken over, given back; and the way a worker leaves."""
+"""Tests of worker lease renewal, lease loss and graceful shutdown."""
 
 import threading
 from collections.abc import Callable
@@ -18,17 +18,17 @@ from tests.waiting import await_that
 
 SECOND = timedelta(seconds=1)
 LONG = timedelta(hours=1)
-BLINK = timedelta(milliseconds=30)
+SHORT = timedelta(milliseconds=30)
 
 
-class Book:
-    """Who holds, by the word of a test."""
+class FakeRegistry:
+    """Lease owner registry whose renewal result is controlled by the test."""
 
     def __init__(self) -> None:
         self.registered = 0
         self.renewals = 0
         self.forgotten: list[int] = []
-        self.renew_answers: Callable[[], bool] = lambda: True
+        self.on_renew: Callable[[], bool] = lambda: True
 
     def register(self, name: str, lease: timedelta) -> Holder:
         self.registered += 1
@@ -36,7 +36,7 @@ class Book:
 
     def renew(self, holder: Holder, lease: timedelta) -> bool:
         self.renewals += 1
-        return self.renew_answers()
+        return self.on_renew()
 
     def release(self, holder: Holder) -> int:
         return 0
@@ -48,83 +48,83 @@ class Book:
         self.forgotten.append(holder.id)
 
 
-def keep(holding: WorkerLease) -> None:
-    threading.Thread(target=holding.keep, daemon=True).start()
+def start_renewal(lease: WorkerLease) -> None:
+    threading.Thread(target=lease.keep, daemon=True).start()
 
 
 def raising(error: Exception) -> Callable[[], bool]:
-    def answer() -> bool:
+    def renew() -> bool:
         raise error
 
-    return answer
+    return renew
 
 
-def test_who_never_registered_is_no_holder() -> None:
-    holding = WorkerLease(Book(), "w", SECOND, lambda: None)
-    assert holding.is_lost()
+def test_unregistered_worker_has_no_lease() -> None:
+    lease = WorkerLease(FakeRegistry(), "w", SECOND, lambda: None)
+    assert lease.is_lost()
     with pytest.raises(StoreUnavailable):
-        _ = holding.current
+        _ = lease.current
 
 
-def test_a_lease_is_renewed_until_it_is_given_up() -> None:
-    book = Book()
-    holding = WorkerLease(book, "w", BLINK * 10, lambda: None)
-    holder = holding.acquire()
-    keep(holding)
-    await_that(lambda: book.renewals >= 3)
-    assert holding.current == holder
-    assert not holding.is_lost()
-    holding.stop()
+def test_lease_is_renewed_in_background() -> None:
+    registry = FakeRegistry()
+    lease = WorkerLease(registry, "w", SHORT * 10, lambda: None)
+    holder = lease.acquire()
+    start_renewal(lease)
+    await_that(lambda: registry.renewals >= 3)
+    assert lease.current == holder
+    assert not lease.is_lost()
+    lease.stop()
 
 
-def test_a_lease_that_is_not_renewed_is_lost_and_somebody_is_told() -> None:
-    book, told = Book(), threading.Event()
-    book.renew_answers = lambda: False
-    holding = WorkerLease(book, "w", BLINK, told.set)
-    holding.acquire()
-    keep(holding)
-    await_that(told.is_set)
-    assert holding.is_lost()
-    holding.stop()
+def test_rejected_renewal_calls_on_lost() -> None:
+    registry, lost = FakeRegistry(), threading.Event()
+    registry.on_renew = lambda: False
+    lease = WorkerLease(registry, "w", SHORT, lost.set)
+    lease.acquire()
+    start_renewal(lease)
+    await_that(lost.is_set)
+    assert lease.is_lost()
+    lease.stop()
 
 
 @pytest.mark.parametrize("error", [StoreUnavailable("away"), ValueError("anything")])
-def test_a_lease_that_cannot_be_renewed_is_lost_when_its_time_is_over(error: Exception) -> None:
-    book, told = Book(), threading.Event()
-    book.renew_answers = raising(error)
-    holding = WorkerLease(book, "w", BLINK, told.set)
-    holding.acquire()
-    keep(holding)
-    await_that(told.is_set)
-    assert holding.is_lost()
-    holding.stop()
+def test_lease_is_lost_when_renewals_keep_failing(error: Exception) -> None:
+    registry, lost = FakeRegistry(), threading.Event()
+    registry.on_renew = raising(error)
+    lease = WorkerLease(registry, "w", SHORT, lost.set)
+    lease.acquire()
+    start_renewal(lease)
+    await_that(lost.is_set)
+    assert lease.is_lost()
+    lease.stop()
 
 
-def test_after_any_error_the_next_lease_is_renewed_again() -> None:
-    book = Book()
-    book.renew_answers = raising(ValueError("anything"))
-    holding = WorkerLease(book, "w", BLINK * 10, lambda: None)
-    holding.acquire()
-    keep(holding)
-    await_that(holding.is_lost)
-    book.renew_answers = lambda: True
-    holding.acquire()
-    renewals = book.renewals
-    await_that(lambda: book.renewals > renewals + 1)
-    assert not holding.is_lost()
-    assert book.forgotten == [1]
-    holding.stop()
+def test_renewal_thread_survives_unexpected_error() -> None:
+    registry = FakeRegistry()
+    registry.on_renew = raising(ValueError("anything"))
+    lease = WorkerLease(registry, "w", SHORT * 10, lambda: None)
+    lease.acquire()
+    start_renewal(lease)
+    await_that(lease.is_lost)
+    registry.on_renew = lambda: True
+    lease.acquire()
+    renewals = registry.renewals
+    await_that(lambda: registry.renewals > renewals + 1)
+    assert not lease.is_lost()
+    assert registry.forgotten == [1]
+    lease.stop()
 
 
-def test_a_renewal_of_a_former_lease_says_nothing_about_the_present_one() -> None:
-    book, told = Book(), threading.Event()
-    holding = WorkerLease(book, "w", LONG, told.set)
-    former = holding.acquire()
-    holding.acquire()
-    holding._note(former, renewed=False, asked_at=0.0)
-    assert not holding.is_lost()
-    assert not told.is_set()
-    holding.stop()
+def test_renewal_result_of_previous_lease_is_ignored() -> None:
+    registry, lost = FakeRegistry(), threading.Event()
+    lease = WorkerLease(registry, "w", LONG, lost.set)
+    former = lease.acquire()
+    lease.acquire()
+    lease._record_renewal(former, renewed=False, requested_at=0.0)
+    assert not lease.is_lost()
+    assert not lost.is_set()
+    lease.stop()
 
 
 @pytest.mark.parametrize(
@@ -144,19 +144,19 @@ def test_a_worker_that_lost_its_lease_starts_over_and_finishes(shop: PostgresSho
     shop.world.meanwhile[outside.AuthorizePayment] = lambda: shop.store.sql(loss)
     with working(worker) as drained:
         shop.wake(worker, *orders)
-        more = rounds_until(lambda: shop.closed(*orders) and shop.at_rest())
-        while more():
+        pending = rounds_until(lambda: shop.closed(*orders) and shop.at_rest())
+        while pending():
             shop.relay.look()
     assert drained == [True]
     assert shop.world.captures() == {f"{order_id}+1": 1 for order_id in orders}
 
 
-def test_what_belongs_to_a_lost_lease_is_not_written(shop: PostgresShop) -> None:
+def test_results_under_lost_lease_are_not_written(shop: PostgresShop) -> None:
     shop.place("o1")
     worker = shop.worker()
     shop.wake(worker, "o1")
-    more = rounds_until(lambda: bool(shop.world.calls))
-    while more():
+    pending = rounds_until(lambda: bool(shop.world.calls))
+    while pending():
         round_of(worker)
     worker.holding._renewed_at = float("-inf")
     round_of(worker)
@@ -167,25 +167,25 @@ def test_what_belongs_to_a_lost_lease_is_not_written(shop: PostgresShop) -> None
     assert shop.names("o1").count("RiskAssessed") == 1
 
 
-def test_calls_that_are_being_made_are_concluded_and_the_rest_is_given_back_when_the_worker_stops(
+def test_shutdown_finishes_active_calls_and_releases_other_runs(
     shop: PostgresShop,
 ) -> None:
     orders = [f"o{number}" for number in range(6)]
     shop.place(*orders)
-    entered, leave = threading.Event(), threading.Event()
+    entered, unblock = threading.Event(), threading.Event()
     worker = shop.worker(threads=1)
 
-    def linger() -> None:
+    def block_call() -> None:
         entered.set()
-        assert leave.wait(30)
+        assert unblock.wait(30)
 
-    shop.world.meanwhile[outside.AssessRisk] = linger
+    shop.world.meanwhile[outside.AssessRisk] = block_call
     with working(worker) as drained:
         shop.wake(worker, *orders)
         await_that(entered.is_set)
         worker.stop()
-        await_that(lambda: len(worker.conductor.desk) == 1, "what was not begun is let go")
-        leave.set()
+        await_that(lambda: len(worker.conductor.desk) == 1, "unstarted runs are dropped")
+        unblock.set()
     assert drained == [True]
     assert len(shop.world.calls) == 1
     assert [order_id for order_id in orders if "RiskAssessed" in shop.names(order_id)] == ["o0"]
@@ -193,7 +193,7 @@ def test_calls_that_are_being_made_are_concluded_and_the_rest_is_given_back_when
     assert shop.store.sql("SELECT count(*) FROM holders") == [(0,)]
 
 
-def test_a_worker_leaves_within_its_grace_time_while_the_store_is_down(shop: PostgresShop) -> None:
+def test_shutdown_respects_grace_period_when_store_is_down(shop: PostgresShop) -> None:
     shop.place("o1")
     worker = shop.worker(grace=timedelta(milliseconds=500))
     with working(worker) as drained:
@@ -204,21 +204,21 @@ def test_a_worker_leaves_within_its_grace_time_while_the_store_is_down(shop: Pos
     assert drained == [False]
 
 
-def test_a_worker_leaves_within_its_grace_time_while_the_store_does_not_answer(shop: PostgresShop) -> None:
+def test_shutdown_respects_grace_period_when_store_hangs(shop: PostgresShop) -> None:
     shop.place("o1")
-    answer = threading.Event()
+    unblock = threading.Event()
     worker = shop.worker(grace=timedelta(milliseconds=200))
-    shop.store.faults.silence["claim"] = answer
+    shop.store.faults.silence["claim"] = unblock
     with working(worker) as drained:
         shop.wake(worker, "o1")
         await_that(lambda: shop.store.faults.calls["claim"] == 1)
         worker.stop()
         await_that(lambda: bool(drained))
     assert drained == [False]
-    answer.set()
+    unblock.set()
 
 
-def test_a_worker_that_is_stopped_before_it_ever_registered_leaves(shop: PostgresShop) -> None:
+def test_shutdown_succeeds_before_registration(shop: PostgresShop) -> None:
     shop.store.faults.down = True
     worker = shop.worker()
     with working(worker) as drained:
@@ -226,7 +226,7 @@ def test_a_worker_that_is_stopped_before_it_ever_registered_leaves(shop: Postgre
     assert drained == [True]
 
 
-def test_a_store_that_is_away_when_we_give_back_is_asked_again(shop: PostgresShop) -> None:
+def test_shutdown_retries_failed_release(shop: PostgresShop) -> None:
     shop.place("o1")
     worker = shop.worker()
     shop.store.faults.of["release"] = [BEFORE, BEFORE]
@@ -236,7 +236,7 @@ def test_a_store_that_is_away_when_we_give_back_is_asked_again(shop: PostgresSho
     assert shop.store.sql("SELECT count(*) FROM holders") == [(0,)]
 
 
-def test_while_the_store_is_away_a_worker_waits_and_does_not_spin(shop: PostgresShop) -> None:
+def test_worker_backs_off_while_store_is_unavailable(shop: PostgresShop) -> None:
     shop.store.faults.down = True
     worker = shop.worker()
     with capture_logs() as logs, working(worker):
@@ -246,7 +246,7 @@ def test_while_the_store_is_away_a_worker_waits_and_does_not_spin(shop: Postgres
     assert {entry["log_level"] for entry in logs if entry["event"] == "store unavailable"} == {"warning"}
 
 
-def test_what_was_claimed_and_not_begun_is_not_begun_by_a_worker_that_stops(shop: PostgresShop) -> None:
+def test_shutdown_does_not_start_claimed_runs(shop: PostgresShop) -> None:
     shop.place("o1")
     first = shop.worker(steps=frozenset({Step.RISK}))
     shop.wake(first, "o1")

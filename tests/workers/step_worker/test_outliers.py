@@ -1,6 +1,6 @@
-"""Two orders that a service always fails, in a quiet shop: they become dead letters, and its breaker does not go on opening for ever.
+"""Test that two always-failing orders in a low-traffic shop are dead-lettered and stop tripping the breaker.
 
-Everything but the clock is the program's own: hours pass in a second.
+The real worker loop and breakers run on a fake clock.
 """
 
 from collections.abc import Sequence
@@ -24,54 +24,54 @@ from tests.memory.store import MemoryStore
 from tests.support.shop import WatchedWorld, placing
 
 BAD = ("bad-1", "bad-2")
-EVERY_S = 60.0
-ROUND_S = 0.5
+ORDER_INTERVAL_S = 60.0
+ITERATION_S = 0.5
 HOUR_S = 3600.0
 
 
-class Stubborn(WatchedWorld):
-    """Has no answer but an error to the payments of some orders."""
+class SelectivelyFailingGateway(WatchedWorld):
+    """Fake gateway that fails every authorization of the `BAD` orders."""
 
-    def call(self, request: Request, *, inquire_first: bool, **more: object) -> Answer:
+    def call(self, request: Request, *, inquire_first: bool, **kwargs: object) -> Answer:
         if isinstance(request, AuthorizePayment) and request.order_id in BAD:
             self.calls.append((request, inquire_first))
             raise OutcomeUnknown("status 500")
-        return super().call(request, inquire_first=inquire_first, **more)  # type: ignore[arg-type]
+        return super().call(request, inquire_first=inquire_first, **kwargs)  # type: ignore[arg-type]
 
 
-class QuietShop:
-    """One worker, one good order a minute."""
+class LowTrafficShop:
+    """A shop with one worker and one valid order per minute."""
 
     def __init__(self) -> None:
         self.seconds, self.good = 0.0, 0
-        chance = Random(1)
-        self.store = MemoryStore(lambda: NOON + timedelta(seconds=self.seconds), chance.random)
-        self.board = MemoryBreakers(self.store.now, lambda steps, limit: len(self._waiting(steps)[:limit]))
-        self.world, mailbox = Stubborn(), Mailbox()
+        rng = Random(1)
+        self.store = MemoryStore(lambda: NOON + timedelta(seconds=self.seconds), rng.random)
+        self.breaker_store = MemoryBreakers(self.store.now, lambda steps, limit: len(self._waiting(steps)[:limit]))
+        self.gateway, mailbox = SelectivelyFailingGateway(), Mailbox()
         breakers = FleetBreakers(
-            self.board, process="w", forgive=self.store.forgive, clock=lambda: self.seconds, random=chance.random
+            self.breaker_store, process="w", forgive=self.store.forgive, clock=lambda: self.seconds, random=rng.random
         )
-        holding = WorkerLease(self.store, "w", timedelta(days=1), lambda: None, lambda: self.seconds)
+        lease = WorkerLease(self.store, "w", timedelta(days=1), lambda: None, lambda: self.seconds)
         calls = CallThreads(
-            self.world,
+            self.gateway,
             lambda run, answer: mailbox.put(Answered(run, answer)),
             threads=0,
             breakers=breakers,
             clock=lambda: self.seconds,
-            lease=holding.in_force,
+            lease=lease.in_force,
         )
-        tools = Dependencies(
+        deps = Dependencies(
             store=self.store,
             calls=calls,
             announce=lambda _: None,
             mailbox=mailbox,
-            holding=holding,
+            holding=lease,
             breakers=breakers,
             grants=breakers,
             clock=lambda: self.seconds,
-            random=chance.random,
+            random=rng.random,
         )
-        self.worker = WorkerLoop(tools, WorkerSettings(name="w", threads=0, retry=RetryPolicy(attempts=8)))
+        self.worker = WorkerLoop(deps, WorkerSettings(name="w", threads=0, retry=RetryPolicy(attempts=8)))
         self.place(*BAD)
 
     def _waiting(self, steps: Sequence[Step]) -> list[RunRow]:
@@ -81,23 +81,25 @@ class QuietShop:
     def place(self, *order_ids: str) -> None:
         self.store.append([placing(order_id, self.store) for order_id in order_ids])
 
-    def live(self, hours: float) -> None:
+    def simulate(self, hours: float) -> None:
         until = self.seconds + hours * HOUR_S
         while self.seconds < until:
-            if self.seconds >= self.good * EVERY_S:
+            if self.seconds >= self.good * ORDER_INTERVAL_S:
                 self.good += 1
                 self.place(f"good-{self.good}")
             self.worker.once()
-            self.seconds += ROUND_S
+            self.seconds += ITERATION_S
 
 
 def test_orders_that_always_fail_become_dead_letters_while_others_are_served() -> None:
-    shop = QuietShop()
-    shop.live(hours=1)
-    assert {letter.order_id for letter in shop.store.dead_letters() if letter.step == "authorize"} == set(BAD)
-    calls = len(shop.world.requests(AuthorizePayment)) - shop.good
+    shop = LowTrafficShop()
+    shop.simulate(hours=1)
+    assert {
+        dead_letter.order_id for dead_letter in shop.store.dead_letters() if dead_letter.step == "authorize"
+    } == set(BAD)
+    calls = len(shop.gateway.requests(AuthorizePayment)) - shop.good
     assert calls < 100
-    openings = len(shop.board.transitions("payment", 10_000))
-    shop.live(hours=1)
-    assert len(shop.board.transitions("payment", 10_000)) <= openings + 2
-    assert len(shop.world.requests(AuthorizePayment)) - shop.good <= calls + 1
+    openings = len(shop.breaker_store.transitions("payment", 10_000))
+    shop.simulate(hours=1)
+    assert len(shop.breaker_store.transitions("payment", 10_000)) <= openings + 2
+    assert len(shop.gateway.requests(AuthorizePayment)) - shop.good <= calls + 1

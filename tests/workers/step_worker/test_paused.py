@@ -1,4 +1,4 @@
-"""Steps that somebody paused, and other settings that change under a worker."""
+"""Tests of pausing and resuming steps on a running worker and relay."""
 
 from dataclasses import replace
 from datetime import timedelta
@@ -8,18 +8,18 @@ from orderwright.workers.relay.relay import Relay, RelaySettings
 from tests.support.shop import PostgresShop, drive, hasten, round_of, rounds_until
 from tests.workers.step_worker.test_limited import rows
 
-AT_ONCE = timedelta(0)
+NO_DELAY = timedelta(0)
 
 
-def test_a_paused_step_is_neither_claimed_nor_carried_on_nor_announced(shop: PostgresShop) -> None:
+def test_paused_step_is_not_started_and_gets_no_wakeups(shop: PostgresShop) -> None:
     shop.place("o1", "o2")
-    worker = shop.worker(sweep=AT_ONCE, paused=frozenset({Step.AUTHORIZE}))
-    woken: list[tuple[str, str]] = []
-    relay = Relay(shop.store, woken.extend, lambda _step: None, RelaySettings())
+    worker = shop.worker(sweep=NO_DELAY, paused=frozenset({Step.AUTHORIZE}))
+    wakeups: list[tuple[str, str]] = []
+    relay = Relay(shop.store, wakeups.extend, lambda _step: None, RelaySettings())
     relay.pause(frozenset({Step.AUTHORIZE}))
     shop.wake(worker, "o1", "o2")
-    more = rounds_until(lambda: len(rows(shop, Step.AUTHORIZE)) == 2)
-    while more():
+    pending = rounds_until(lambda: len(rows(shop, Step.AUTHORIZE)) == 2)
+    while pending():
         round_of(worker)
     hasten(shop)
     shop.wake(worker, "o1", "o2")
@@ -27,23 +27,23 @@ def test_a_paused_step_is_neither_claimed_nor_carried_on_nor_announced(shop: Pos
         round_of(worker)
         relay.look()
     assert rows(shop, Step.AUTHORIZE) == [("ready", 0, None)] * 2
-    assert not any(step == Step.AUTHORIZE for step, _ in woken)
+    assert not any(step == Step.AUTHORIZE for step, _ in wakeups)
     relay.pause(frozenset())
     relay.look()
-    assert sum(step == Step.AUTHORIZE for step, _ in woken) == 2
+    assert sum(step == Step.AUTHORIZE for step, _ in wakeups) == 2
 
 
-def test_a_step_goes_on_in_the_worker_that_is_told_so(shop: PostgresShop) -> None:
+def test_step_resumes_after_settings_change(shop: PostgresShop) -> None:
     shop.place("o1")
-    worker = shop.worker(sweep=AT_ONCE, paused=frozenset(Step))
+    worker = shop.worker(sweep=NO_DELAY, paused=frozenset(Step))
     hasten(shop)
     shop.wake(worker, "o1")
     for _ in range(3):
         round_of(worker)
     assert rows(shop, Step.RISK) == [("ready", 0, None)]
     worker.adopt(replace(worker.conductor.settings, paused=frozenset()))
-    more = rounds_until(lambda: rows(shop, Step.RISK) == [])
-    while more():
+    pending = rounds_until(lambda: rows(shop, Step.RISK) == [])
+    while pending():
         round_of(worker)
     hasten(shop)
     drive(shop, lambda: "Authorized" in shop.names("o1"))

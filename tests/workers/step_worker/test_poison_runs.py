@@ -1,4 +1,4 @@
-"""Runs that end their workers: they are told apart from their neighbours, taken alone, and given up in the end."""
+"""Tests that poison runs (jobs that crash the worker) are identified, isolated and eventually dead-lettered."""
 
 import os
 import signal
@@ -17,14 +17,14 @@ from orderwright.domain.process.runs import Step
 from orderwright.workers.relay.relay import Relay
 from tests.support.shop import PostgresShop, drive, hasten, round_of, rounds_until, working
 from tests.waiting import await_that
-from tests.workers.step_worker.test_limited import ToldBreakers
+from tests.workers.step_worker.test_limited import FakeBreakers
 
-AT_ONCE = timedelta(0)
-LONG_AGO = "due_at = due_at - interval '1 h', wake_at = wake_at - interval '1 h'"
+NO_DELAY = timedelta(0)
+MAKE_OVERDUE = "due_at = due_at - interval '1 h', wake_at = wake_at - interval '1 h'"
 
 
 def crash(shop: PostgresShop, *orders: str, times: int = 2) -> None:
-    """Let workers vanish with the runs of these orders."""
+    """Simulate workers that crash while holding the runs of these orders."""
     for _ in range(times):
         holder = shop.store.register("doomed", timedelta(hours=1))
         shop.store.claim(orders, list(Step), holder) or shop.store.claim_suspect(list(Step), holder)
@@ -33,146 +33,148 @@ def crash(shop: PostgresShop, *orders: str, times: int = 2) -> None:
         hasten(shop)
 
 
-def test_a_suspect_waits_until_the_desk_is_empty_and_then_has_it_alone(shop: PostgresShop) -> None:
+def test_suspected_run_waits_for_in_flight_runs_to_finish(shop: PostgresShop) -> None:
     shop.place("good")
-    worker = shop.worker(threads=1, sweep=AT_ONCE, steps=frozenset({Step.RISK}))
-    calling, answer = threading.Event(), threading.Event()
+    worker = shop.worker(threads=1, sweep=NO_DELAY, steps=frozenset({Step.RISK}))
+    calling, unblock = threading.Event(), threading.Event()
 
-    def linger() -> None:
+    def block_call() -> None:
         calling.set()
-        assert answer.wait(30)
+        assert unblock.wait(30)
 
-    shop.world.meanwhile[outside.AssessRisk] = linger
+    shop.world.meanwhile[outside.AssessRisk] = block_call
     shop.wake(worker, "good")
     with working(worker):
         await_that(calling.is_set)
         shop.place("bad")
-        shop.store.sql(f"UPDATE step_runs SET crashes = 2, {LONG_AGO} WHERE order_id = 'bad'")
-        await_that(lambda: not worker.conductor._claims.may_carry(), "nothing more is taken on")
+        shop.store.sql(f"UPDATE step_runs SET crashes = 2, {MAKE_OVERDUE} WHERE order_id = 'bad'")
+        await_that(lambda: not worker.conductor._claims.may_carry(), "the worker stops claiming")
         shop.place("late")
         shop.wake(worker, "late")
         assert {key.order_id for key in worker.conductor.desk.held} == {"good"}
-        answer.set()
+        unblock.set()
         await_that(lambda: "RiskAssessed" in shop.names("bad"))
-        await_that(lambda: "RiskAssessed" in shop.names("late"), "the others are not forgotten")
+        await_that(lambda: "RiskAssessed" in shop.names("late"), "normal work resumes")
 
 
-def test_suspects_are_taken_one_by_one_and_nothing_beside_them(shop: PostgresShop) -> None:
+def test_suspected_runs_execute_one_at_a_time(shop: PostgresShop) -> None:
     shop.place("s1", "s2", "s3", "other")
     crash(shop, "s1", "s2", "s3")
-    worker = shop.worker(sweep=AT_ONCE, steps=frozenset({Step.RISK}))
+    worker = shop.worker(sweep=NO_DELAY, steps=frozenset({Step.RISK}))
     shop.wake(worker, "other")
-    most: list[set[str]] = []
-    more = rounds_until(lambda: all("RiskAssessed" in shop.names(one) for one in ("s1", "s2", "s3", "other")))
-    while more():
+    snapshots: list[set[str]] = []
+    pending = rounds_until(
+        lambda: all("RiskAssessed" in shop.names(order_id) for order_id in ("s1", "s2", "s3", "other"))
+    )
+    while pending():
         round_of(worker)
-        most.append({key.order_id for key in worker.conductor.desk.held})
-    assert {len(held) for held in most if held & {"s1", "s2", "s3"}} <= {0, 1}
+        snapshots.append({key.order_id for key in worker.conductor.desk.held})
+    assert {len(held) for held in snapshots if held & {"s1", "s2", "s3"}} <= {0, 1}
 
 
-def test_a_suspect_is_the_probe_of_a_limited_dependency_for_which_nothing_else_waits(shop: PostgresShop) -> None:
+def test_suspected_run_probes_breaker_when_no_other_run_waits(shop: PostgresShop) -> None:
     shop.place("bad")
     crash(shop, "bad")
-    breakers = ToldBreakers("risk")
-    worker = shop.worker(sweep=AT_ONCE, breakers=breakers)
-    more = rounds_until(lambda: "RiskAssessed" in shop.names("bad"))
-    while more():
+    breakers = FakeBreakers("risk")
+    worker = shop.worker(sweep=NO_DELAY, breakers=breakers)
+    pending = rounds_until(lambda: "RiskAssessed" in shop.names("bad"))
+    while pending():
         breakers.grants = 1
         round_of(worker)
         assert len(worker.conductor.desk) <= 1
 
 
-def test_a_run_that_its_worker_survives_is_no_suspect_any_more(shop: PostgresShop) -> None:
+def test_crash_count_resets_when_worker_survives(shop: PostgresShop) -> None:
     shop.place("s1")
     crash(shop, "s1")
-    worker = shop.worker(sweep=AT_ONCE)
+    worker = shop.worker(sweep=NO_DELAY)
     shop.world.faults[outside.AssessRisk] = [TimeoutError("anything")]
-    more = rounds_until(lambda: [row.state for row in shop.store.runs()] == ["ready"] and bool(shop.world.calls))
-    while more():
+    pending = rounds_until(lambda: [row.state for row in shop.store.runs()] == ["ready"] and bool(shop.world.calls))
+    while pending():
         round_of(worker)
     [row] = shop.store.runs()
     assert (row.crashes, row.attempts) == (0, 1)
 
 
-def test_a_run_that_ended_too_many_workers_is_a_dead_letter_and_its_order_knows(shop: PostgresShop) -> None:
+def test_run_is_dead_lettered_after_too_many_crashes(shop: PostgresShop) -> None:
     shop.place("s1")
     crash(shop, "s1", times=CRASHES + 1)
-    drive(shop, lambda: bool(shop.store.dead_letters()), shop.worker(sweep=AT_ONCE))
+    drive(shop, lambda: bool(shop.store.dead_letters()), shop.worker(sweep=NO_DELAY))
     assert shop.world.calls == []
-    [failed] = [one.event for one in shop.store.read_orders(["s1"]) if isinstance(one.event, StepFailed)]
+    [failed] = [recorded.event for recorded in shop.store.read_orders(["s1"]) if isinstance(recorded.event, StepFailed)]
     assert "its workers ended" in failed.reason
     assert failed.unknown
 
 
 @contextmanager
-def program(shop: PostgresShop, how: str) -> Iterator["subprocess.Popen[str]"]:
-    """Worker processes that end badly, in a group of their own; one for each line that they are sent."""
-    command = [sys.executable, "-m", "tests.workers.doomed", shop.store._dsn, how]
-    pipe, nowhere = subprocess.PIPE, subprocess.DEVNULL
-    with subprocess.Popen(command, stdin=pipe, stdout=nowhere, text=True, start_new_session=True) as process:
+def crashing_workers(shop: PostgresShop, mode: str) -> Iterator["subprocess.Popen[str]"]:
+    """Start the crashing-worker launcher in its own process group. It forks one worker per input line."""
+    command = [sys.executable, "-m", "tests.workers.doomed", shop.store._dsn, mode]
+    pipe, devnull = subprocess.PIPE, subprocess.DEVNULL
+    with subprocess.Popen(command, stdin=pipe, stdout=devnull, text=True, start_new_session=True) as process:
         try:
             yield process
         finally:
             os.killpg(process.pid, signal.SIGKILL)
 
 
-def another(process: "subprocess.Popen[str]", count: int = 1) -> None:
+def spawn_worker(process: "subprocess.Popen[str]", count: int = 1) -> None:
     assert process.stdin is not None
     process.stdin.write("another\n" * count)
     process.stdin.flush()
 
 
-def test_an_order_that_kills_its_workers_is_the_only_one_that_pays_for_it(shop: PostgresShop) -> None:
-    innocents = [f"o{number}" for number in range(49)]
-    shop.place("poison", *innocents)
+def test_poison_order_does_not_affect_other_orders(shop: PostgresShop) -> None:
+    healthy = [f"o{number}" for number in range(49)]
+    shop.place("poison", *healthy)
     hasten(shop)
-    with program(shop, "poison") as process:
-        another(process, CRASHES + 2)
-        await_that(lambda: bool(shop.store.dead_letters()), "poison is given up")
-        await_that(lambda: all("RiskAssessed" in shop.names(order_id) for order_id in innocents), "the others go on")
-    [letter] = shop.store.dead_letters()
-    assert letter.order_id == "poison"
-    assert f"{CRASHES + 1} times" in letter.reason
+    with crashing_workers(shop, "poison") as process:
+        spawn_worker(process, CRASHES + 2)
+        await_that(lambda: bool(shop.store.dead_letters()), "the poison order is dead-lettered")
+        await_that(lambda: all("RiskAssessed" in shop.names(order_id) for order_id in healthy), "other orders continue")
+    [dead_letter] = shop.store.dead_letters()
+    assert dead_letter.order_id == "poison"
+    assert f"{CRASHES + 1} times" in dead_letter.reason
     assert shop.names("poison") == ["OrderPlaced", "StepFailed"]
-    assert all(shop.names(order_id).count("RiskAssessed") == 1 for order_id in innocents)
+    assert all(shop.names(order_id).count("RiskAssessed") == 1 for order_id in healthy)
     assert {(row.attempts, row.crashes) for row in shop.store.runs() if row.key.order_id != "poison"} == {(0, 0)}
 
 
 def test_the_work_of_a_killed_process_is_taken_over_within_a_second(shop: PostgresShop) -> None:
-    """Most of three times: a machine may be busy with other things."""
-    heir = shop.worker(sweep=timedelta(hours=1), steps=frozenset({Step.RISK}))
-    round_of(heir)  # after this it works on what it is woken for
-    with working(heir), program(shop, "hang") as process:
-        took = sorted(_take_over(shop, process, order_id) for order_id in ("o1", "o2", "o3"))
-    assert took[1] < 1.0
+    """Use the median of three measurements to tolerate a busy machine."""
+    successor = shop.worker(sweep=timedelta(hours=1), steps=frozenset({Step.RISK}))
+    round_of(successor)  # after the initial sweep, it only reacts to wake-ups
+    with working(successor), crashing_workers(shop, "hang") as process:
+        elapsed_s = sorted(_take_over(shop, process, order_id) for order_id in ("o1", "o2", "o3"))
+    assert elapsed_s[1] < 1.0
 
 
 def _take_over(shop: PostgresShop, process: "subprocess.Popen[str]", order_id: str) -> float:
-    """Seconds from the death of who had the order until another one has done his work."""
+    """Return the seconds from killing the order's worker until another worker completes the run."""
     shop.place(order_id)
     hasten(shop)
-    another(process)
+    spawn_worker(process)
     owner = "SELECT h.name FROM holders h JOIN step_runs r ON r.holder = h.id WHERE r.order_id = %s"
-    await_that(lambda: bool(shop.store.sql(owner, order_id)), "somebody works on the order")
+    await_that(lambda: bool(shop.store.sql(owner, order_id)), "a worker claims the order")
     [(name,)] = shop.store.sql(owner, order_id)
     relay = Relay(shop.store, shop.announce, lambda _step: None)
-    clock = threading.Thread(target=relay.run)
-    clock.start()
+    relay_thread = threading.Thread(target=relay.run)
+    relay_thread.start()
     os.kill(int(name.removeprefix("doomed ")), signal.SIGKILL)
     killed_at = time.monotonic()
     await_that(lambda: "RiskAssessed" in shop.names(order_id))
-    took = time.monotonic() - killed_at
+    elapsed_s = time.monotonic() - killed_at
     relay.stop()
-    clock.join(10)
-    return took
+    relay_thread.join(10)
+    return elapsed_s
 
 
-def test_a_run_that_ends_even_who_wants_to_give_it_up_is_given_up_unseen(shop: PostgresShop) -> None:
+def test_run_that_crashes_dead_lettering_is_quarantined_without_loading(shop: PostgresShop) -> None:
     shop.place("bad", "good")
-    shop.store.sql(f"UPDATE step_runs SET crashes = {CRASHES + 4}, {LONG_AGO} WHERE order_id = 'bad'")
-    worker = shop.worker(sweep=AT_ONCE)
+    shop.store.sql(f"UPDATE step_runs SET crashes = {CRASHES + 4}, {MAKE_OVERDUE} WHERE order_id = 'bad'")
+    worker = shop.worker(sweep=NO_DELAY)
     shop.wake(worker, "good")
-    drive(shop, lambda: [letter.order_id for letter in shop.store.dead_letters()] == ["bad"])
-    assert "bad" not in worker.conductor.batch.known, "nobody looked at it"
-    told = [recorded.event for recorded in shop.store.read({"process-bad": 0})]
-    assert [type(event) for event in told] == [StepFailed]
+    drive(shop, lambda: [dead_letter.order_id for dead_letter in shop.store.dead_letters()] == ["bad"])
+    assert "bad" not in worker.conductor.batch.known, "the order must not be loaded"
+    events = [recorded.event for recorded in shop.store.read({"process-bad": 0})]
+    assert [type(event) for event in events] == [StepFailed]

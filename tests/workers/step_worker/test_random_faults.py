@@ -1,7 +1,7 @@
-"""Whatever fails, and when: every order ends, each parcel is captured once, stock is conserved and no run is left behind.
+"""Property test: under random faults all orders close, each parcel is captured once, and no stock or run is lost.
 
-Hypothesis says which calls of the store and of the outside fail, and how. Two workers and the relay take turns on a store in memory
-whose clock goes on by a second a round.
+Hypothesis chooses which store and gateway calls fail, and how. Two workers and the relay alternate on an in-memory
+store whose clock advances one second per iteration.
 """
 
 from datetime import timedelta
@@ -20,7 +20,7 @@ from tests.support.faulty_stores import AFTER, BEFORE, FaultyMemory
 from tests.support.shop import Shop, WatchedWorld, round_of, rounds_until
 
 ORDERS = ("o1", "o2", "o3")
-KINDS = (
+REQUEST_TYPES = (
     outside.AssessRisk,
     outside.AuthorizePayment,
     outside.BuyLabel,
@@ -29,23 +29,23 @@ KINDS = (
     outside.NotifyCustomer,
     outside.TrackParcel,
 )
-CALLS = ("append", "claim", "claim_due", "transaction", "disown", "register")
+STORE_METHODS = ("append", "claim", "claim_due", "transaction", "disown", "register")
 store_faults = st.fixed_dictionaries(
-    {name: st.lists(st.sampled_from([None, BEFORE, AFTER]), max_size=8) for name in CALLS}
+    {name: st.lists(st.sampled_from([None, BEFORE, AFTER]), max_size=8) for name in STORE_METHODS}
 )
-world_faults = st.dictionaries(st.sampled_from(KINDS), st.lists(st.sampled_from("-utol"), max_size=4))
+gateway_faults = st.dictionaries(st.sampled_from(REQUEST_TYPES), st.lists(st.sampled_from("-utol"), max_size=4))
 
 
-class ForgetfulWorld(WatchedWorld):
-    """Fails as told, one letter a call: not reached, later, unknown, or done and the answer lost."""
+class FaultyGateway(WatchedWorld):
+    """Fake gateway with one fault code per call: `u` unavailable, `t` transient, `o` unknown, `l` response lost."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.told: dict[type[Request], list[str]] = {}
+        self.fault_codes: dict[type[Request], list[str]] = {}
 
-    def call(self, request: Request, *, inquire_first: bool, act: bool = True, **more: Any) -> Answer:
-        left = self.told.get(type(request))
-        match left.pop(0) if left else "-":
+    def call(self, request: Request, *, inquire_first: bool, act: bool = True, **kwargs: Any) -> Answer:
+        codes = self.fault_codes.get(type(request))
+        match codes.pop(0) if codes else "-":
             case "u":
                 raise Unavailable("no route")
             case "t":
@@ -53,26 +53,26 @@ class ForgetfulWorld(WatchedWorld):
             case "o":
                 raise OutcomeUnknown("500")
             case "l":
-                super().call(request, inquire_first=inquire_first, act=act, **more)
+                super().call(request, inquire_first=inquire_first, act=act, **kwargs)
                 raise OutcomeUnknown("lost")
             case _:
-                return super().call(request, inquire_first=inquire_first, act=act, **more)
+                return super().call(request, inquire_first=inquire_first, act=act, **kwargs)
 
 
-@given(store=store_faults, world=world_faults, batch=st.integers(1, 4), divided=st.booleans())
-def test_whatever_fails_every_order_ends_well(
+@given(store=store_faults, world=gateway_faults, batch=st.integers(1, 4), divided=st.booleans())
+def test_all_orders_complete_under_random_faults(
     store: dict[str, list[str | None]], world: dict[type[Request], list[str]], batch: int, divided: bool
 ) -> None:
-    shop = Shop(FaultyMemory(), ForgetfulWorld())
+    shop = Shop(FaultyMemory(), FaultyGateway())
     shop.receive("cup", 9)
     shop.receive("pot", 3)
     shop.place(*ORDERS)
     shop.store.faults.of |= {name: list(faults) for name, faults in store.items()}
-    shop.world.told = {kind: list(faults) for kind, faults in world.items()}
+    shop.world.fault_codes = {kind: list(faults) for kind, faults in world.items()}
     workers = _workers(shop, batch, divided)
     shop.announce([("risk", order_id) for order_id in ORDERS])
-    more = rounds_until(lambda: shop.at_rest() and shop.closed(*ORDERS))
-    while more():
+    pending = rounds_until(lambda: shop.at_rest() and shop.closed(*ORDERS))
+    while pending():
         shop.relay.look()
         for worker in workers:
             round_of(worker)
@@ -85,13 +85,13 @@ def test_whatever_fails_every_order_ends_well(
         assert (shop.unknown_runs(worker), worker.conductor.batch.known) == ([], {})
 
 
-def _workers(shop: Shop[FaultyMemory, ForgetfulWorld], batch: int, divided: bool) -> list[StepWorker]:
+def _workers(shop: Shop[FaultyMemory, FaultyGateway], batch: int, divided: bool) -> list[StepWorker]:
     common: dict[str, Any] = {
         "batch": batch,
         "sweep": timedelta(0),
         "lease": timedelta(days=9),
         "retry": RetryPolicy(attempts=99, base_s=0.001, cap_s=0.001),
     }
-    money = frozenset({Step.RISK, Step.AUTHORIZE, Step.CAPTURE, Step.VOID})
-    parts = (money, frozenset(Step) - money) if divided else (frozenset(Step), frozenset(Step))
+    payment_steps = frozenset({Step.RISK, Step.AUTHORIZE, Step.CAPTURE, Step.VOID})
+    parts = (payment_steps, frozenset(Step) - payment_steps) if divided else (frozenset(Step), frozenset(Step))
     return [shop.worker(steps=steps, **common) for steps in parts]

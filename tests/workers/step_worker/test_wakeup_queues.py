@@ -1,4 +1,4 @@
-"""Frames of steps that cannot be served stay at the broker until they can."""
+"""Tests that a worker pauses the broker queues of steps that it cannot currently execute."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -9,31 +9,31 @@ from orderwright.domain.process.runs import Step
 from orderwright.workers.step_worker.wakeup_queues import WakeUpQueues
 from orderwright.workers.step_worker.worker import StepWorker
 from tests.support.shop import PostgresShop, round_of
-from tests.workers.step_worker.test_limited import ToldBreakers
+from tests.workers.step_worker.test_limited import FakeBreakers
 
 STEPS = frozenset({Step.NOTIFY, Step.CAPTURE, Step.AUTHORIZE})
 
 
-class Consumer:
-    """Remembers which queues rest."""
+class FakeConsumer:
+    """Record which queues are paused."""
 
     def __init__(self) -> None:
         self.connected = True
-        self.resting: set[str] = set()
+        self.paused: set[str] = set()
 
     def pause(self, queues: Iterable[str]) -> None:
-        self.resting |= set(queues)
+        self.paused |= set(queues)
 
     def resume(self, queues: Iterable[str]) -> None:
-        self.resting -= set(queues)
+        self.paused -= set(queues)
 
 
 @pytest.fixture
-def consumer() -> Consumer:
-    return Consumer()
+def consumer() -> FakeConsumer:
+    return FakeConsumer()
 
 
-def worker_of(shop: PostgresShop, consumer: Consumer, breakers: ToldBreakers) -> StepWorker:
+def worker_of(shop: PostgresShop, consumer: FakeConsumer, breakers: FakeBreakers) -> StepWorker:
     return shop.worker(steps=STEPS, breakers=breakers, frames=WakeUpQueues(consumer, STEPS, "q.{}".format))
 
 
@@ -42,29 +42,27 @@ def pause(worker: StepWorker, *steps: Step) -> None:
     round_of(worker)
 
 
-def test_the_queues_of_paused_steps_and_of_limited_dependencies_rest(shop: PostgresShop, consumer: Consumer) -> None:
-    breakers = ToldBreakers("mail")
+def test_queues_of_paused_steps_and_limited_services_are_paused(shop: PostgresShop, consumer: FakeConsumer) -> None:
+    breakers = FakeBreakers("mail")
     worker = worker_of(shop, consumer, breakers)
     pause(worker, Step.CAPTURE, Step.LABEL)
-    assert consumer.resting == {"q.notify", "q.capture"}
+    assert consumer.paused == {"q.notify", "q.capture"}
     pause(worker)
-    assert consumer.resting == {"q.notify"}
+    assert consumer.paused == {"q.notify"}
     breakers.now_limited = {"payment"}
     round_of(worker)
-    assert consumer.resting == {"q.authorize", "q.capture"}
+    assert consumer.paused == {"q.authorize", "q.capture"}
     breakers.now_limited.clear()
     round_of(worker)
-    assert consumer.resting == set()
+    assert consumer.paused == set()
 
 
-def test_a_step_that_is_held_twice_over_goes_on_when_neither_holds_it_any_more(
-    shop: PostgresShop, consumer: Consumer
-) -> None:
-    breakers = ToldBreakers("payment")
+def test_queue_resumes_only_when_neither_paused_nor_limited(shop: PostgresShop, consumer: FakeConsumer) -> None:
+    breakers = FakeBreakers("payment")
     worker = worker_of(shop, consumer, breakers)
     pause(worker, Step.CAPTURE)
     breakers.now_limited.clear()
     round_of(worker)
-    assert consumer.resting == {"q.capture"}
+    assert consumer.paused == {"q.capture"}
     pause(worker)
-    assert consumer.resting == set()
+    assert consumer.paused == set()

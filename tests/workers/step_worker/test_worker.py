@@ -1,4 +1,4 @@
-"""The step worker: from acceptance to close, and through everything that is lost, late, doubled or gone on the way."""
+"""Tests of the step worker from order acceptance to close, including lost, late and duplicate messages."""
 
 from collections.abc import Sequence
 from datetime import timedelta
@@ -19,7 +19,7 @@ from tests.support.faulty_stores import AFTER, BEFORE
 from tests.support.shop import PostgresShop, drive, hasten, round_of, rounds_until, working
 from tests.waiting import await_that
 
-ALL_CALLS = ["append", "claim", "claim_due", "transaction", "disown", "register"]
+STORE_METHODS = ["append", "claim", "claim_due", "transaction", "disown", "register"]
 
 
 def cancel(shop: PostgresShop, order_id: str = "o1") -> None:
@@ -43,7 +43,7 @@ def test_an_order_goes_from_acceptance_to_close(shop: PostgresShop, threads: int
     assert (shop.stock("cup").on_hand, shop.stock("pot").on_hand) == (997, 999)
 
 
-def test_an_answer_that_comes_after_a_cancellation_is_concluded_on_the_fresh_view_and_the_money_is_voided(
+def test_authorization_that_completes_after_cancellation_is_voided(
     shop: PostgresShop,
 ) -> None:
     shop.receive("cup")
@@ -61,7 +61,7 @@ def test_an_answer_that_comes_after_a_cancellation_is_concluded_on_the_fresh_vie
     assert shop.stock("cup").on_hand == 1_000
 
 
-def test_an_answer_that_comes_while_the_order_is_on_hold_is_kept_and_nothing_follows_before_the_release(
+def test_response_during_hold_is_recorded_and_order_waits_for_release(
     shop: PostgresShop,
 ) -> None:
     shop.receive("cup")
@@ -78,7 +78,7 @@ def test_an_answer_that_comes_while_the_order_is_on_hold_is_kept_and_nothing_fol
     assert shop.world.captures() == {"o1+1": 1}
 
 
-def test_a_lost_fence_writes_nothing_and_gives_back_the_other_runs_of_the_order(shop: PostgresShop) -> None:
+def test_fenced_worker_writes_nothing_and_releases_runs(shop: PostgresShop) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
@@ -95,10 +95,10 @@ def test_a_lost_fence_writes_nothing_and_gives_back_the_other_runs_of_the_order(
     assert shop.world.captures() == {"o1+1": 1}
 
 
-@pytest.mark.parametrize("name", ALL_CALLS)
+@pytest.mark.parametrize("name", STORE_METHODS)
 @pytest.mark.parametrize("when", [BEFORE, AFTER])
 @pytest.mark.parametrize("nth", range(3))
-def test_an_answer_of_the_store_that_was_lost_leads_to_one_effect_and_leaves_no_run_behind(
+def test_lost_store_response_causes_no_duplicate_effect_or_leaked_run(
     shop: PostgresShop, name: str, when: str, nth: int
 ) -> None:
     shop.receive("cup")
@@ -113,13 +113,13 @@ def test_an_answer_of_the_store_that_was_lost_leads_to_one_effect_and_leaves_no_
     assert (shop.stock("cup").on_hand, shop.stock("cup").allocated) == (994, 0)
 
 
-def test_a_store_that_fails_again_and_again_at_every_call_delays_orders_only(shop: PostgresShop) -> None:
+def test_repeated_store_failures_only_delay_orders(shop: PostgresShop) -> None:
     shop.receive("cup")
     shop.receive("pot")
     orders = [f"o{number}" for number in range(8)]
     shop.place(*orders)
     worker = shop.worker(sweep=timedelta(0), batch=3)
-    for name in ALL_CALLS:
+    for name in STORE_METHODS:
         shop.store.faults.of[name] = [AFTER, None, BEFORE, AFTER, None, None] * 4
     shop.wake(worker, *orders)
     drive(shop, lambda: shop.at_rest() and shop.closed(*orders))
@@ -127,7 +127,7 @@ def test_a_store_that_fails_again_and_again_at_every_call_delays_orders_only(sho
     assert shop.unknown_runs(worker) == []
 
 
-def test_a_commit_that_arrives_after_we_gave_up_on_it_leaves_no_run_behind(shop: PostgresShop) -> None:
+def test_claim_committed_after_client_timeout_is_released(shop: PostgresShop) -> None:
     shop.place("o1")
     worker = shop.worker(disown=timedelta(0))
     round_of(worker)
@@ -137,7 +137,7 @@ def test_a_commit_that_arrives_after_we_gave_up_on_it_leaves_no_run_behind(shop:
     assert shop.unknown_runs(worker) == []
 
 
-def test_what_a_sweep_claimed_without_our_hearing_of_it_is_given_back(shop: PostgresShop) -> None:
+def test_sweep_claim_with_lost_response_is_released(shop: PostgresShop) -> None:
     shop.place("o1")
     hasten(shop)
     worker = shop.worker(sweep=timedelta(0))
@@ -148,7 +148,7 @@ def test_what_a_sweep_claimed_without_our_hearing_of_it_is_given_back(shop: Post
     assert shop.unknown_runs(worker) == []
 
 
-def test_an_outside_that_is_not_reached_costs_no_attempt(shop: PostgresShop) -> None:
+def test_unreachable_service_uses_no_attempts(shop: PostgresShop) -> None:
     shop.place("o1")
     worker = shop.worker()
     shop.world.faults[outside.AssessRisk] = [Unavailable("no route")] * 7
@@ -158,7 +158,7 @@ def test_an_outside_that_is_not_reached_costs_no_attempt(shop: PostgresShop) -> 
     assert shop.store.dead_letters() == []
 
 
-def test_each_failed_try_uses_an_attempt_and_the_last_one_makes_a_dead_letter_that_the_order_knows_of(
+def test_run_is_dead_lettered_after_last_attempt(
     shop: PostgresShop,
 ) -> None:
     shop.place("o1")
@@ -167,14 +167,14 @@ def test_each_failed_try_uses_an_attempt_and_the_last_one_makes_a_dead_letter_th
     shop.wake(worker, "o1")
     drive(shop, lambda: bool(shop.store.dead_letters()))
     assert len(shop.world.requests(outside.AssessRisk)) == 3
-    [letter] = shop.store.dead_letters()
-    assert (letter.order_id, letter.step, letter.attempts) == ("o1", "risk", 3)
-    assert "later" in letter.reason
+    [dead_letter] = shop.store.dead_letters()
+    assert (dead_letter.order_id, dead_letter.step, dead_letter.attempts) == ("o1", "risk", 3)
+    assert "later" in dead_letter.reason
     assert shop.names("o1") == ["OrderPlaced", "StepFailed"]
     assert [row.state for row in shop.store.runs()] == ["dead"]
 
 
-def test_a_time_that_the_other_side_named_is_waited_for(shop: PostgresShop) -> None:
+def test_retry_after_is_respected(shop: PostgresShop) -> None:
     shop.place("o1")
     worker = shop.worker()
     shop.world.faults[outside.AssessRisk] = [Transient("429", retry_after_s=600.0)]
@@ -184,7 +184,7 @@ def test_a_time_that_the_other_side_named_is_waited_for(shop: PostgresShop) -> N
     assert timedelta(seconds=500) < row.due_at - shop.store.now()
 
 
-def test_poison_is_a_dead_letter_at_once(shop: PostgresShop) -> None:
+def test_poison_error_is_dead_lettered_immediately(shop: PostgresShop) -> None:
     shop.place("o1")
     worker = shop.worker()
     shop.world.faults[outside.AssessRisk] = [Poison("nonsense")]
@@ -193,7 +193,7 @@ def test_poison_is_a_dead_letter_at_once(shop: PostgresShop) -> None:
     assert len(shop.world.calls) == 1
 
 
-def test_after_an_unknown_outcome_the_gateway_is_asked_first_and_by_the_same_key(shop: PostgresShop) -> None:
+def test_unknown_outcome_triggers_status_lookup_with_same_key(shop: PostgresShop) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
@@ -218,7 +218,7 @@ def test_the_reason_of_a_failure_may_be_any_text(shop: PostgresShop) -> None:
     assert "StepFailed" in shop.names("o1")
 
 
-def test_a_last_try_whose_outcome_is_unknown_says_so_before_it_is_given_up(shop: PostgresShop) -> None:
+def test_unknown_outcome_is_recorded_before_dead_lettering(shop: PostgresShop) -> None:
     shop.place("o1")
     shop.world.faults[outside.AuthorizePayment] = [OutcomeUnknown("lost")] * 9
     worker = shop.worker(retry=RetryPolicy(attempts=1))
@@ -231,12 +231,12 @@ def test_a_run_of_an_order_that_does_not_exist_is_a_dead_letter(shop: PostgresSh
     shop.store.want([DesiredRun(RunKey("nobody", Step.LABEL, 1))])
     shop.wake(shop.worker(), "nobody")
     drive(shop, lambda: bool(shop.store.dead_letters()))
-    [letter] = shop.store.dead_letters()
-    assert (letter.order_id, letter.reason) == ("nobody", "there is no such order")
+    [dead_letter] = shop.store.dead_letters()
+    assert (dead_letter.order_id, dead_letter.reason) == ("nobody", "there is no such order")
     assert shop.store.read_all(after=0) == []
 
 
-def test_wake_ups_that_are_doubled_late_or_about_nobody_do_nothing(shop: PostgresShop) -> None:
+def test_duplicate_late_and_unknown_wakeups_have_no_effect(shop: PostgresShop) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
@@ -251,7 +251,7 @@ def test_wake_ups_that_are_doubled_late_or_about_nobody_do_nothing(shop: Postgre
     assert shop.store.dead_letters() == []
 
 
-def test_a_frame_is_settled_only_after_its_orders_were_claimed(shop: PostgresShop) -> None:
+def test_wakeup_is_acknowledged_only_after_claim(shop: PostgresShop) -> None:
     shop.place("o1")
     worker = shop.worker()
     round_of(worker)
@@ -264,7 +264,7 @@ def test_a_frame_is_settled_only_after_its_orders_were_claimed(shop: PostgresSho
     assert shop.settled == ["o1"]
 
 
-def test_frames_that_come_during_an_outage_are_settled_when_it_is_over(shop: PostgresShop) -> None:
+def test_wakeups_during_store_outage_are_acknowledged_afterwards(shop: PostgresShop) -> None:
     orders = [f"o{number}" for number in range(6)]
     shop.place(*orders)
     worker = shop.worker()
@@ -277,19 +277,19 @@ def test_frames_that_come_during_an_outage_are_settled_when_it_is_over(shop: Pos
     drive(shop, lambda: sorted(shop.settled) == orders)
 
 
-def test_work_that_nobody_announced_is_found(shop: PostgresShop) -> None:
+def test_sweep_finds_runs_without_wakeup(shop: PostgresShop) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
     hasten(shop)
     worker = shop.worker(sweep=timedelta(0))
-    deadline = rounds_until(lambda: worker.counters.swept == 1)
-    while deadline():
+    pending = rounds_until(lambda: worker.counters.swept == 1)
+    while pending():
         round_of(worker)
     assert shop.settled == []
 
 
-def test_a_backlog_that_nobody_announced_is_taken_batch_after_batch_without_a_pause(shop: PostgresShop) -> None:
+def test_backlog_without_wakeups_is_processed_without_pauses(shop: PostgresShop) -> None:
     orders = [f"o{number}" for number in range(24)]
     shop.receive("cup")
     shop.receive("pot")
@@ -299,53 +299,53 @@ def test_a_backlog_that_nobody_announced_is_taken_batch_after_batch_without_a_pa
         await_that(lambda: shop.closed(*orders), "with a pause after each batch it takes a minute")
 
 
-class Cut(UnfilteredWakeUps):
-    """The way to the broker, which may be cut."""
+class DisconnectableWakeUps(UnfilteredWakeUps):
+    """Wake-up source that can simulate a lost broker connection."""
 
-    cut = False
+    disconnected = False
 
     def can_come(self) -> bool:
-        return not self.cut
+        return not self.disconnected
 
 
-def test_a_worker_that_hears_no_wake_ups_takes_what_was_announced_too(shop: PostgresShop) -> None:
+def test_disconnected_worker_claims_runs_marked_as_woken(shop: PostgresShop) -> None:
     shop.place("o1")
-    frames = Cut()
-    worker = shop.worker(sweep=timedelta(0), frames=frames)
+    wakeups = DisconnectableWakeUps()
+    worker = shop.worker(sweep=timedelta(0), frames=wakeups)
     round_of(worker)
     assert worker.counters.swept == 0
-    frames.cut = True
-    found = rounds_until(lambda: worker.counters.swept > 0)
-    while found():
+    wakeups.disconnected = True
+    pending = rounds_until(lambda: worker.counters.swept > 0)
+    while pending():
         round_of(worker)
 
 
-def test_a_sweep_that_was_full_is_followed_by_another_at_once(shop: PostgresShop) -> None:
+def test_full_sweep_is_repeated_immediately(shop: PostgresShop) -> None:
     shop.place(*[f"o{number}" for number in range(10)])
     hasten(shop)
     worker = shop.worker(sweep=timedelta(hours=1), batch=2)
-    more = rounds_until(lambda: worker.counters.swept == 10)
-    while more():
+    pending = rounds_until(lambda: worker.counters.swept == 10)
+    while pending():
         round_of(worker)
 
 
-def test_no_more_runs_are_held_than_there_is_room_for_and_every_order_gets_its_turn(shop: PostgresShop) -> None:
+def test_in_flight_limit_is_respected_and_all_orders_complete(shop: PostgresShop) -> None:
     shop.receive("cup")
     shop.receive("pot")
     orders = [f"o{number}" for number in range(30)]
     shop.place(*orders)
     worker = shop.worker(in_flight=4, batch=5)
-    most = 0
+    peak = 0
     for order_id in orders:
         shop.wake(worker, order_id)
-    more = rounds_until(lambda: shop.at_rest() and shop.closed(*orders) and set(shop.settled) == set(orders))
-    while more():
+    pending = rounds_until(lambda: shop.at_rest() and shop.closed(*orders) and set(shop.settled) == set(orders))
+    while pending():
         round_of(worker)
-        most = max(most, len({key.order_id for key in worker.conductor.desk.held}))
-    assert most == 4
+        peak = max(peak, len({key.order_id for key in worker.conductor.desk.held}))
+    assert peak == 4
 
 
-def test_an_order_that_always_conflicts_waits_like_any_other_retry(
+def test_persistent_conflicts_are_retried_then_dead_lettered(
     shop: PostgresShop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shop.receive("cup")
@@ -354,21 +354,21 @@ def test_an_order_that_always_conflicts_waits_like_any_other_retry(
     worker = shop.worker()
     real = shop.store.append
 
-    def never_o1(units: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
+    def append_with_conflict(units: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
         stale = [replace(u, expected={**u.expected, "order-o1": 77}) if "order-o1" in u.expected else u for u in units]
-        verdicts: Sequence[AppendResult] = real(stale, holder=holder)
-        return verdicts
+        results: Sequence[AppendResult] = real(stale, holder=holder)
+        return results
 
-    monkeypatch.setattr(shop.store, "append", never_o1)
+    monkeypatch.setattr(shop.store, "append", append_with_conflict)
     shop.wake(worker, "o1", "o2")
     drive(shop, lambda: shop.closed("o2") and bool(shop.store.dead_letters()))
-    [letter] = shop.store.dead_letters()
-    assert (letter.order_id, letter.attempts) == ("o1", 3)
+    [dead_letter] = shop.store.dead_letters()
+    assert (dead_letter.order_id, dead_letter.attempts) == ("o1", 3)
     assert worker.counters.conflicts == 3 * CONFLICTS
     assert shop.unknown_runs(worker) == []
 
 
-def test_what_the_worker_remembers_is_forgotten_with_its_orders(shop: PostgresShop) -> None:
+def test_finished_orders_are_evicted_from_memory(shop: PostgresShop) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1", "o2", "o3")
@@ -384,16 +384,16 @@ def test_what_the_worker_remembers_is_forgotten_with_its_orders(shop: PostgresSh
     )
 
 
-def test_steps_that_the_worker_does_not_serve_are_announced_to_others(shop: PostgresShop) -> None:
+def test_worker_sends_wakeups_for_steps_it_does_not_handle(shop: PostgresShop) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
-    money = shop.worker(steps=frozenset({Step.RISK, Step.AUTHORIZE, Step.CAPTURE, Step.VOID}))
-    goods = shop.worker(steps=frozenset(Step) - money.conductor.settings.steps)
-    shop.wake(money, "o1")
-    more = rounds_until(lambda: shop.closed("o1") and shop.at_rest())
-    while more():
-        round_of(money)
-        round_of(goods)
-    assert money.counters.runs > 0
-    assert goods.counters.runs > 0
+    payment_worker = shop.worker(steps=frozenset({Step.RISK, Step.AUTHORIZE, Step.CAPTURE, Step.VOID}))
+    shipping_worker = shop.worker(steps=frozenset(Step) - payment_worker.conductor.settings.steps)
+    shop.wake(payment_worker, "o1")
+    pending = rounds_until(lambda: shop.closed("o1") and shop.at_rest())
+    while pending():
+        round_of(payment_worker)
+        round_of(shipping_worker)
+    assert payment_worker.counters.runs > 0
+    assert shipping_worker.counters.runs > 0

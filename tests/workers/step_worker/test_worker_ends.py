@@ -1,4 +1,4 @@
-"""What ends a worker: it must not go on with half of its threads, nor stand still unseen."""
+"""Tests that a worker exits when one of its threads dies or its loop is stuck."""
 
 import threading
 from datetime import timedelta
@@ -12,7 +12,7 @@ from tests.support.shop import PostgresShop
 from tests.waiting import await_that
 
 
-def test_an_error_that_nobody_expected_ends_the_process_and_not_a_thread(shop: PostgresShop) -> None:
+def test_unexpected_loop_error_stops_worker(shop: PostgresShop) -> None:
     worker = shop.worker()
 
     def broken() -> None:
@@ -24,9 +24,9 @@ def test_an_error_that_nobody_expected_ends_the_process_and_not_a_thread(shop: P
 
 
 @pytest.mark.parametrize("thread", ["lease", "call"])
-def test_a_thread_that_ends_by_an_error_ends_the_worker(shop: PostgresShop, thread: str) -> None:
-    often = timedelta(milliseconds=300)  # the lease is renewed soon, or kept however slow we are
-    worker = shop.worker(threads=1, lease=often if thread == "lease" else timedelta(minutes=1))
+def test_failed_thread_stops_worker(shop: PostgresShop, thread: str) -> None:
+    short_lease = timedelta(milliseconds=300)  # triggers a prompt renewal; the other case must not lose its lease
+    worker = shop.worker(threads=1, lease=short_lease if thread == "lease" else timedelta(minutes=1))
 
     def die(*_: object, **__: object) -> bool:
         raise SystemExit("in a thread")
@@ -41,14 +41,14 @@ def test_a_thread_that_ends_by_an_error_ends_the_worker(shop: PostgresShop, thre
         worker.run()
 
 
-def test_a_round_that_does_not_end_ends_the_worker_and_says_where_it_was(shop: PostgresShop) -> None:
-    go_on = threading.Event()
-    shop.store.faults.silence["claim"] = go_on
+def test_stuck_loop_stops_worker_and_logs_stack_trace(shop: PostgresShop) -> None:
+    unblock = threading.Event()
+    shop.store.faults.silence["claim"] = unblock
     worker = shop.worker(stuck_after=timedelta(milliseconds=100))
     shop.wake(worker, "o1")
     with capture_logs() as logs, pytest.raises(Stuck):
         worker.run()
-    go_on.set()
-    (told,) = [entry for entry in logs if entry["event"] == "a round does not end"]
-    assert "conductor.py" in told["exception"]
-    await_that(lambda: not any(thread.name == "conductor" for thread in threading.enumerate()))
+    unblock.set()
+    (record,) = [entry for entry in logs if entry["event"] == "worker loop is stuck"]
+    assert "loop.py" in record["exception"]
+    await_that(lambda: not any(thread.name == "worker-loop" for thread in threading.enumerate()))
