@@ -102,7 +102,7 @@ class DeadLetterConsumer:
         )
 
     def _flag_invalid_signature(self, inbound: Inbound, message: Message) -> Message:
-        """Flag the stated reason if the signature is invalid, since any publisher to the queue could have written it."""
+        """Flag the stated reason if the signature is invalid, since any publisher could have written it."""
         reason = self._check_signature(inbound)
         return (
             message

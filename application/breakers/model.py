@@ -257,7 +257,7 @@ Output = Granted | Changed
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Transition:
-    """A recorded state transition, with the database time, the writing process and the operator (empty if automatic)."""
+    """A recorded transition, with the database time, the writing process and the operator (empty if automatic)."""
 
     dependency: str
     at: datetime

@@ -15,7 +15,7 @@ USUAL = (
     "unavailable",
     "did not answer",
     "did not respond",
-    "is not ours any more",
+    "lost ownership of a run",
     "lease not renewed",
     "InjectedFault",
     "Fault: fail point",

@@ -98,7 +98,7 @@ def test_a_worker_ends_in_time_although_its_database_is_gone(
         worker.await_word("store unavailable")
         ended = worker.end()
     assert ended.code in (0, 1)
-    assert "drained" in ended.err or "grace time over" in ended.err  # it may be waiting for a connection just then
+    assert "drained" in ended.err or "grace period expired" in ended.err  # it may be waiting for a connection just then
 
 
 @pytest.mark.parametrize(("number", "code"), [(signal.SIGINT, 130), (signal.SIGTERM, 143)])

@@ -18,17 +18,17 @@ MUTANTS: tuple[Mutant, ...] = (
         *("M1", "frames are acknowledged before the claim", "killed_after_wake_up", "K8 K18 K34 K35"),
         Edit(
             "workers/step_worker/claims.py",
-            "        self._pending.append((self._tools.clock(), frame))",
-            "        self._pending.append((self._tools.clock(), frame))\n        frame.settle()",
+            "        self._pending.append((self._deps.clock(), wakeup))",
+            "        self._pending.append((self._deps.clock(), wakeup))\n        wakeup.settle()",
         ),
     ),
     _mutant(
         *("M2", "the idempotency key is another one at every attempt", "rough", "K10 K11"),
         Edit(
             "workers/step_worker/calls.py",
-            "                call.request, inquire_first=call.inquire",
+            "                call.request,",
             "                __import__('msgspec').structs.replace(call.request, key=f'{call.request.key}:{call.run.attempts}')"
-            " if hasattr(call.request, 'key') else call.request, inquire_first=call.inquire",
+            " if hasattr(call.request, 'key') else call.request,",
         ),
     ),
     _mutant(
@@ -150,13 +150,13 @@ MUTANTS: tuple[Mutant, ...] = (
         *("M16", "every process has a breaker of its own", "outage", "K25"),
         Edit(
             "application/breakers/fleet.py",
-            "            self._look()\n",
-            "            self._look() if self._time[0] == NEVER else None\n",
+            "            self._sync_with_store()\n",
+            "            self._sync_with_store() if self._time[0] == NEVER else None\n",
         ),
         Edit(
             "application/breakers/fleet.py",
-            "not self._board.change(after, changes, process=self._process):",
-            "self._board.change(after, changes, process=self._process) is None:",
+            "not self._store.change(after, changes, process=self._process):",
+            "self._store.change(after, changes, process=self._process) is None:",
         ),
     ),
     _mutant(

@@ -74,7 +74,7 @@ def _no_versions(judge: Any) -> Any:
 
 MUTATIONS: Mapping[str, Mutation] = {
     "a key for every attempt": Mutation(
-        ((CallThreads, "_ask", _key_for_every_attempt),),
+        ((CallThreads, "_call_service", _key_for_every_attempt),),
         frozenset({"answer lost"}),
     ),
     "no fence": Mutation(

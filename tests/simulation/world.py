@@ -168,7 +168,7 @@ class World:
         """While nothing happened the living renewed their leases and looked at the breakers."""
         leases = self.database.store._leases
         for worker in self.workers:
-            worker.breakers._looked_at = float("-inf")
+            worker.breakers._refreshed_at = float("-inf")
             current = worker.holding._current if worker.alive else None
             if current is not None and current.id in leases:
                 leases[current.id] += timedelta(seconds=gap)

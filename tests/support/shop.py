@@ -198,7 +198,7 @@ def _placing(placed: OrderPlaced, store: EventStore, policy: Policy) -> AppendRe
 def round_of(worker: StepWorker) -> None:
     """One round as `run` makes it."""
     with suppress(StoreUnavailable):
-        worker._heed()
+        worker._apply_settings()
         worker.conductor.once(timeout_s=0.0)
 
 

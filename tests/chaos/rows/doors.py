@@ -98,7 +98,7 @@ def hostile(run: Run) -> None:
     "two operators retry and discard the same dead letters at once",
     group=GROUP,
     level="N",
-    errors=("dead letter", "order is broken", "order by order"),
+    errors=("dead letter", "failed to process order", "one order at a time"),
 )
 def two_operators(run: Run) -> None:
     orders = run.make(6)

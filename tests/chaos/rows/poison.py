@@ -40,7 +40,7 @@ def poisoned(run: Run, action: str, count: int = 1) -> tuple[list[Order], list[s
     "an order whose handler always fails",
     group=GROUP,
     level="N",
-    errors=("dead letter", "order is broken", "order by order"),
+    errors=("dead letter", "failed to process order", "one order at a time"),
 )
 def always_fails(run: Run) -> None:
     orders, guilty = poisoned(run, "in_turn:raise", count=2)
@@ -67,7 +67,7 @@ def kills_its_worker(run: Run) -> None:
     "an order that kills whoever looks at it",
     group=GROUP,
     level="N",
-    errors=("dead letter", "ends its workers"),
+    errors=("dead letter", "crashes workers"),
     outage_s=90,
 )
 def kills_who_looks(run: Run) -> None:
@@ -81,7 +81,7 @@ def kills_who_looks(run: Run) -> None:
     "an order that cannot be looked at",
     group=GROUP,
     level="N",
-    errors=("dead letter", "order is broken", "order by order"),
+    errors=("dead letter", "failed to process order", "one order at a time"),
 )
 def cannot_be_looked_at(run: Run) -> None:
     orders, guilty = poisoned(run, "before_turn:raise", count=2)
@@ -101,7 +101,7 @@ def kills_its_caller(run: Run) -> None:
     "an order whose handler never returns",
     group=GROUP,
     level="N",
-    errors=("dead letter", "stuck", "a round does not end"),
+    errors=("dead letter", "stuck", "worker loop is stuck"),
     outage_s=60,
 )
 def never_returns(run: Run) -> None:

@@ -89,7 +89,7 @@ def asked_to_leave(run: Run) -> None:
                 run.shop.role(name).start()
 
 
-@row("F10", "SIGTERM twice: an end at once", group=GROUP, level="N", errors=("grace time over",))
+@row("F10", "SIGTERM twice: an end at once", group=GROUP, level="N", errors=("grace period expired",))
 def asked_twice(run: Run) -> None:
     run.shop.behave(latency={"fixed_ms": 3000})
     with run.load(20):
