@@ -13,8 +13,8 @@ import psycopg
 
 from benchmarks.flow import Case, _order_id, _place, _wait_until_closed, _worker, fresh_database, measure
 from benchmarks.processors import Meter, peak_mb, postmaster_of
+from orderwright.application.commands.stock import ReceiveStock
 from orderwright.application.settings.model import load
-from orderwright.domain import stock as stocks
 from orderwright.entrypoints.bootstrap import Runtime
 
 PATIENCE_S = 600.0
@@ -42,8 +42,7 @@ def serve_all(case: Case) -> Served:
         runtime.messaging.wake_ups().announce(("risk", _order_id(50 * number)) for number in range(case.orders))
         _wait_until_queued(dsn, case.orders)
         meter, started = Meter({"worker": [worker.pid], "postgres": [postmaster_of(dsn)]}), time.monotonic()
-        delivery = stocks.Receive(quantity=2 * case.orders, delivery="truck", at=runtime.storage.store().now())
-        runtime.handler().on_stock("MAIN", "SKU0", delivery, command_id="truck", actor="bench")
+        runtime.handler().execute(ReceiveStock("MAIN", "SKU0", 2 * case.orders, delivery="truck"), actor="bench")
         _wait_until_closed(dsn, case.orders)
         seconds = time.monotonic() - started
         worker_us, postgres_us = (used / case.orders * 1e6 for used in meter.used().values())

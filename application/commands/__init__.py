@@ -1,1 +1,1 @@
-"""Use cases that change state."""
+"""Use cases that change orders and stock. Each is one command class, run by `CommandHandler.execute`."""

@@ -1,281 +1,224 @@
-"""A person's command on one order or one stock: read, decide, append; on a conflict again.
+"""Execute commands: check the idempotency key, decide, append with an audit record, and wake the workers."""
 
-The unit expects every stream of the order as it was read, so a command never decides on a view that a worker has just changed. What
-the process manager wants because of it is written with it. A repeated command id does nothing.
-"""
-
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Sequence
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass, replace
 from datetime import datetime
+from typing import Any
 
-from msgspec.structs import replace
+from msgspec import structs
 
-from orderwright.application.commands.stock_losses import Loss
-from orderwright.application.engine.batch import Batch, Store
-from orderwright.application.engine.order_runner import LoadedOrder
+from orderwright.application.commands.appending import append, request_for
+from orderwright.application.commands.command import Command, CommandContext, OrderCommand, StockCommand, Transition
+from orderwright.application.commands.idempotency import command_id, find_earlier
+from orderwright.application.commands.result import CommandResult, Effect, KeyConflict, Status, StockChange, TooLate
+from orderwright.application.commands.stock_losses import StockLoss
+from orderwright.application.engine.batch import Store
+from orderwright.application.engine.order_runner import LoadedOrder, view_of
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.engine.wakeups import SendWakeUps
-from orderwright.application.ports.store import AppendRequest, AppendResult, Meta
+from orderwright.application.ports.encryption import KeyStore
+from orderwright.application.ports.store import AppendRequest, Meta, RecordedEvent, Transaction
 from orderwright.application.support.failpoints import reach
-from orderwright.domain import order as orders
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused, VersionConflict
-from orderwright.domain.keys import decode_id
-from orderwright.domain.personal import Seal, as_typed
+from orderwright.domain.keys import decode_id, encode_id
 from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.process.runs import Step
-from orderwright.domain.process.steps import Context
-from orderwright.domain.process.steps.context import Changes, on_order, parcel_stock, waiting_elsewhere
-from orderwright.domain.values import Units
+from orderwright.domain.process.steps.context import accepted, waiting_elsewhere
 
-TRIES = 10
-
-Decision = Callable[[OrderView, datetime], Changes]
-"""What becomes of an order as it is now."""
-Report = Callable[[OrderView, Context], Changes]
-"""The same where the stock of a parcel moves, too."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CommandResult:
-    """The names of the events that a command caused; none: there was nothing to do, or the command id was known.
-
-    `awaited`: the keys of the operations whose outcome a cancellation waits for.
-    """
-
-    events: tuple[str, ...]
-    awaited: tuple[str, ...] = ()
+MAX_ATTEMPTS = 10
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CommandHandler:
-    """Commands for orders and stock on one store; `seal` closes what people say with them. Errors: `CommandRefused`, `StoreUnavailable`."""
+    """Runs the commands of every entry point. Thread-safe."""
 
     store: Store
     announce: SendWakeUps
     policy: Policy
     warehouses: Sequence[str] = ()
-    seal: Seal = as_typed
+    key_store: KeyStore | None = None
 
-    def on_order(
-        self,
-        order_id: str,
-        command: Callable[[OrderView, datetime], orders.OrderCommand],
-        *,
-        command_id: str,
-        actor: str,
-    ) -> CommandResult:
-        """`command` makes the command from the order as it is now and the time."""
+    def execute(self, command: Command, *, actor: str, key: str = "", dry_run: bool = False) -> CommandResult:
+        """Run a command at most once per `key`. A dry run returns the same result and writes nothing.
 
-        def decision(view: OrderView, now: datetime) -> Changes:
-            return on_order(view, self._sealed(command(view, now), view))
-
-        return self.decide(order_id, decision, command_id=command_id, actor=actor)
-
-    def decide(self, order_id: str, decision: Decision, *, command_id: str, actor: str) -> CommandResult:
-        """`decision` may change all streams of the order."""
-        stream = processes.order_stream(order_id)
-        meta = Meta(command_id=command_id, causation_id=command_id, correlation_id=order_id, actor=actor)
-        return self._unless_done(meta, stream, lambda: self._decide(order_id, decision, meta))
-
-    def _decide(self, order_id: str, decision: Decision, meta: Meta) -> CommandResult:
-        verdict = AppendResult(outcome="conflict", stream=processes.order_stream(order_id))
-        for _ in range(TRIES):
-            known = self.known(order_id)
-            unit, after = unit_of(known, decision(known.view, self.store.now()), self.policy, meta)
-            awaited = processes.awaited(after.view) if after.view.order.cancelling else ()
-            if not unit.events:
-                return CommandResult(events=(), awaited=awaited)
-            reach("before_command")
-            verdict = self.store.append([unit])[0]
-            if verdict.outcome == "appended":
-                self._announce(unit)
-                return CommandResult(events=_names(unit), awaited=awaited)
-            if verdict.outcome == "repeated":
-                return CommandResult(events=())
-        raise _conflict(verdict)
-
-    def on_parcel(self, order_id: str, number: int, report: Report, *, command_id: str, actor: str) -> CommandResult:
-        """What somebody reports of a parcel: the order and the stock change together, or nothing does."""
-        stream = processes.order_stream(order_id)
-        meta = Meta(command_id=command_id, causation_id=command_id, correlation_id=order_id, actor=actor)
-        return self._unless_done(meta, stream, lambda: self._on_parcel(order_id, number, report, meta))
-
-    def _on_parcel(self, order_id: str, number: int, report: Report, meta: Meta) -> CommandResult:
-        verdict = AppendResult(outcome="conflict", stream=processes.order_stream(order_id))
-        for _ in range(TRIES):
-            known, memory = self.known(order_id), StockCache(self.store.stock, self.store.now)
-            streams = sorted(parcel_stock(known.view, number))
-            memory.read(streams)
-            with self.store.transaction() as transaction:
-                book = memory.locked_book(transaction, streams, beside=[order_id])
-                before = {stream: book.version(stream) for stream in streams}
-                context = Context(now=self.store.now(), policy=self.policy, stock=book)
-                unit, _ = unit_of(known, report(known.view, context), self.policy, meta, before)
-                if not unit.events:
-                    return CommandResult(events=())
-                verdict = transaction.append([unit])[0]
-            if verdict.outcome == "appended":
-                self._announce(unit)
-                return CommandResult(events=_names(unit))
-            if verdict.outcome == "repeated":
-                return CommandResult(events=())
-        raise _conflict(verdict)
-
-    def _announce(self, unit: AppendRequest) -> None:
-        self.announce([(want.key.step, unit.lock) for want in unit.wanted if want.due is None])
-        self.announce([(Step.ALLOCATE, order_id) for order_id in unit.due_now])
-
-    def _sealed(self, command: orders.OrderCommand, view: OrderView) -> orders.OrderCommand:
-        """Whoever types a note may say anything about the customer in it."""
-        if not isinstance(command, (orders.PlaceHold, orders.ReleaseHold, orders.RequestCancellation)):
-            return command
-        if isinstance(command.note, str) and view.order.placed is not None:
-            return replace(command, note=self.seal(view.order.placed.person.owner, command.note))
-        return command
-
-    def on_stock(
-        self, warehouse: str, sku: str, command: stocks.StockCommand, *, command_id: str, actor: str
-    ) -> CommandResult:
-        """One command on one stock; whoever waits for what came in is planned again, those who wait at this warehouse first.
-
-        Raises `CommandRefused` for the id of a delivery that was received with another quantity.
+        Raises `CommandRefused` if a rule forbids the command, `KeyConflict` if the key was used for a different
+        request, and `StoreUnavailable` if the outcome is unknown. Retrying with the same key is always safe.
         """
-        stream = processes.stock_stream(warehouse, sku)
-        meta = Meta(command_id=command_id, causation_id=command_id, actor=actor)
-        others = [processes.stock_stream(other, sku) for other in self.warehouses if other != warehouse]
-        if isinstance(command, stocks.Adjust) and command.quantity < 0:
-            return self._unless_done(meta, stream, lambda: self._lose(stream, command, meta))
-        done = self._unless_done(meta, stream, lambda: self._on_stock(stream, others, command, meta))
-        if not done.events and isinstance(command, stocks.Receive):
-            self._refuse_another_delivery(stream, command, meta)
-        return done
+        identity = command_id(command, key)
+        meta = Meta(command_id=identity, causation_id=identity, actor=actor)
 
-    def _on_stock(self, stream: str, others: Sequence[str], command: stocks.StockCommand, meta: Meta) -> CommandResult:
-        verdict = AppendResult(outcome="conflict", stream=stream)
-        for _ in range(TRIES):
-            memory = StockCache(self.store.stock, self.store.now)
-            memory.read([stream, *others])
-            with self.store.transaction() as transaction:
-                book = memory.locked_book(transaction, [stream], beside=[f"command {meta.command_id}"])
-                before, version = book.mark(), book.version(stream)
-                events = stocks.decide(command, book[stream])
-                if not events:
-                    return CommandResult(events=())
-                book.apply(stream, events)
-                waiting = [*book.gainers(before), *waiting_elsewhere(memory.book([stream, *others]), stream, others)]
-                unit = AppendRequest(
-                    lock=stream,
-                    expected={stream: version},
-                    events=[(stream, event) for event in events],
-                    meta=meta,
-                    due_now=waiting,
-                )
-                verdict = transaction.append([unit])[0]
-            if verdict.outcome == "appended":
-                self.announce(("allocate", order_id) for order_id in waiting)
-                return CommandResult(events=tuple(type(event).__name__ for event in events))
-            if verdict.outcome == "repeated":
-                return CommandResult(events=())
-        raise _conflict(verdict)
+        def attempt() -> CommandResult:
+            if isinstance(command, OrderCommand):
+                return self._on_order(command, key, meta, dry_run=dry_run)
+            return self._on_stock(command, structs.replace(meta, audit=command.records.__name__), dry_run=dry_run)
 
-    def _lose(self, stream: str, loss: stocks.Adjust, meta: Meta) -> CommandResult:
-        """Whoever goes without his goods is planned anew."""
-        if self._is_done(meta, stream):
-            return CommandResult(events=())
-        units = Loss(self.store, self.policy, stream, loss).book(meta)
-        wanted = [want for unit in units for want in unit.wanted]
-        self.announce([(want.key.step, want.key.order_id) for want in wanted if want.due is None])
-        return CommandResult(events=tuple(type(event).__name__ for unit in units for _, event in unit.events))
-
-    def _refuse_another_delivery(self, stream: str, command: stocks.Receive, meta: Meta) -> None:
-        for recorded in self.store.read({stream: 0}):
-            if recorded.meta.command_id == meta.command_id and recorded.event.quantity != command.quantity:
-                raise CommandRefused(
-                    f"this delivery was received with {recorded.event.quantity} units before", field="quantity"
-                )
-
-    def _unless_done(self, meta: Meta, stream: str, attempt: Callable[[], CommandResult]) -> CommandResult:
-        """Repeating a command that was done is no refusal, even if it could not be done once more."""
-        try:
-            return attempt()
-        except CommandRefused:
-            if self._is_done(meta, stream):
-                return CommandResult(events=())
-            raise
-
-    def _is_done(self, meta: Meta, stream: str) -> bool:
-        """The command was done before."""
-        never = AppendRequest(lock=stream, expected={stream: -1}, events=(), meta=meta)
-        return self.store.append([never])[0].outcome == "repeated"
+        for _ in range(MAX_ATTEMPTS - 1):
+            with suppress(VersionConflict):
+                return attempt()
+        return attempt()
 
     def known(self, order_id: str) -> LoadedOrder:
-        """The order as it is now. Raises `CommandRefused` if there is none."""
-        batch = Batch(self.store, self.policy, ())
-        known = batch.look(order_id)
-        if known.view.order.placed is None:
+        """Load an order by its encoded ID. Raises `CommandRefused` if it does not exist."""
+        return LoadedOrder.of(self._load(order_id)[0], self.policy)
+
+    def currency(self, order_id: str) -> str:
+        """Return the currency in which to parse an amount for the order with this encoded ID."""
+        return accepted(self._load(order_id)[0]).total.currency
+
+    def now(self) -> datetime:
+        """Return the database time, against which deadlines are checked."""
+        return self.store.now()
+
+    def _load(self, order_id: str) -> tuple[OrderView, Sequence[RecordedEvent]]:
+        history = self.store.read_orders([order_id])
+        view = view_of(order_id, history)
+        if view.order.placed is None:
             raise CommandRefused(f"there is no order {decode_id(order_id)}")
-        return known
+        return view, history
 
-
-def unit_of(
-    known: LoadedOrder, changes: Changes, policy: Policy, meta: Meta, stock: Mapping[str, int] | None = None
-) -> tuple[AppendRequest, LoadedOrder]:
-    """What is to be written, with all work that follows, and the order after it. `stock`: the versions that it was decided on."""
-    view, events = known.view, []
-    for stream, some in changes:
-        events += [(stream, event) for event in some]
-        if not stream.startswith("stock-"):
-            view = processes.extend(view, stream, some)  # type: ignore[arg-type]
-    after = LoadedOrder.of(view, policy)
-    unit = AppendRequest(
-        lock=view.order_id,
-        expected={stream: 0 for stream, _ in changes} | dict(known.view.versions) | dict(stock or {}),
-        events=events,
-        meta=meta,
-        wanted=sorted(want for key, want in after.wants.items() if key not in known.wants),
-        dropped=sorted(known.wants.keys() - after.wants.keys()),
-        due_now=after.hastened(known.wants),
-    )
-    return unit, after
-
-
-def _names(unit: AppendRequest) -> tuple[str, ...]:
-    return tuple(type(event).__name__ for _, event in unit.events)
-
-
-def _conflict(verdict: AppendResult) -> VersionConflict:
-    return VersionConflict(verdict.stream, expected=verdict.expected, current=verdict.current)
-
-
-def cancel(
-    reason: orders.CancelReason, note: str, by: str, lines: Sequence[tuple[int, int]] = ()
-) -> Callable[[OrderView, datetime], orders.OrderCommand]:
-    """Cancel what is not handed over yet, or of that so many units of some lines (by number)."""
-
-    def command(view: OrderView, now: datetime) -> orders.OrderCommand:
-        return orders.RequestCancellation(
-            reason=reason,
-            note=note,
-            by=by,
-            at=now,
-            handed_over=view.handed_over(),
-            units=tuple([Units(line=line, sku="", quantity=quantity) for line, quantity in lines]),
+    def _on_order(self, command: OrderCommand, key: str, meta: Meta, *, dry_run: bool) -> CommandResult:
+        view, history = self._load(encode_id(command.order_id))
+        context = CommandContext(
+            now=self.now(), policy=self.policy, actor=meta.actor, key_store=self.key_store, dry_run=dry_run
         )
+        if earlier := find_earlier(command, key, history):
+            if not command.matches(earlier, context):
+                raise KeyConflict(
+                    f"{key!r} was already used for a different {command.operation} request on order {command.order_id}; "
+                    "use a new key",
+                    field="key",
+                )
+            too_late = command.status(earlier) is Status.TOO_LATE
+            return CommandResult(status=Status.TOO_LATE if too_late else Status.DUPLICATE, awaited=_awaited(view))
+        try:
+            return self._change_order(command, view, context, meta)
+        except TooLate as refusal:
+            return CommandResult(status=Status.TOO_LATE, refusal=refusal)
+        except CommandRefused:
+            # The stock is read after the order, so a concurrent change to both can cause a false refusal.
+            if command.stock_streams(view):
+                self._require_unchanged(view)
+            raise
 
-    return command
+    def _require_unchanged(self, view: OrderView) -> None:
+        if newer := self.store.read(view.versions):
+            raise VersionConflict(newer[0].stream, expected=view.versions[newer[0].stream], current=newer[0].version)
+
+    def _change_order(
+        self, command: OrderCommand, view: OrderView, context: CommandContext, meta: Meta
+    ) -> CommandResult:
+        target: Store | Transaction = self.store
+        with ExitStack() as stack:
+            if streams := sorted(command.stock_streams(view)):
+                cache = self._read_stock(streams, dry_run=context.dry_run)
+                target = transaction = stack.enter_context(self.store.transaction())
+                context = structs.replace(context, stock=cache.locked_book(transaction, streams, [view.order_id]))
+            versions = {stream: context.stock.version(stream) for stream in streams}
+            change = Transition.of(view, command.decide(view, context))
+            result = _order_result(command, change)
+            if context.dry_run or not change.events:
+                return result
+            audit = next((kind.__name__ for kind in command.records if change.find(kind)), result.events[0])
+            meta = structs.replace(meta, correlation_id=view.order_id, audit=audit)
+            request = request_for(change, self.policy, meta, versions)
+            reach("before_command")
+            append(target, [request])
+        self._wake_workers([request])
+        return result
+
+    def _on_stock(self, command: StockCommand, meta: Meta, *, dry_run: bool) -> CommandResult:
+        stream = processes.stock_stream(command.warehouse, encode_id(command.sku))
+        if self._is_duplicate(command, stream, meta):
+            return CommandResult(status=Status.DUPLICATE)
+        try:
+            requests = self._change_stock(command, stream, meta, dry_run=dry_run)
+        except CommandRefused:
+            if self._is_duplicate(command, stream, meta):  # a concurrent call with this key took the units
+                return CommandResult(status=Status.DUPLICATE)
+            raise
+        if not requests:
+            return CommandResult(status=Status.NO_CHANGE)
+        if not dry_run:
+            self._wake_workers(requests)
+        events = [event for request in requests for event in request.events]
+        affected = {name for request in requests for name in (request.lock, *request.due_now)} - {stream}
+        effect = Effect(stock=_stock_changes(events), other_orders=tuple(sorted(map(decode_id, affected))))
+        return CommandResult(status=Status.APPLIED, effect=effect, events=_names(events))
+
+    def _change_stock(
+        self, command: StockCommand, stream: str, meta: Meta, *, dry_run: bool
+    ) -> Sequence[AppendRequest]:
+        """Book the change. New units go to the orders waiting at this warehouse first, then to those at others."""
+        change = command.to_domain(meta.actor, self.now())
+        if isinstance(change, stocks.Adjust) and change.quantity < 0:
+            cache = self._read_stock([stream], dry_run=dry_run)
+            return StockLoss(self.store, self.policy, stream, change).book(cache, meta, dry_run=dry_run)
+        sku = encode_id(command.sku)
+        others = [processes.stock_stream(other, sku) for other in self.warehouses if other != command.warehouse]
+        cache = self._read_stock([stream, *others], dry_run=dry_run)
+        with self.store.transaction() as transaction:
+            book = cache.locked_book(transaction, [stream], beside=[f"command {meta.command_id}"])
+            mark, version = book.mark(), book.version(stream)
+            events = stocks.decide(change, book[stream])
+            if not events:
+                return []
+            book.apply(stream, events)
+            request = AppendRequest(
+                lock=stream,
+                expected={stream: version},
+                events=[(stream, event) for event in events],
+                meta=meta,
+                due_now=[*book.gainers(mark), *waiting_elsewhere(cache.book([stream, *others]), stream, others)],
+            )
+            if not dry_run:
+                append(transaction, [request])
+        return [request]
+
+    def _is_duplicate(self, command: StockCommand, stream: str, meta: Meta) -> bool:
+        """Stock streams are long, so first look the key up with an append that can never succeed."""
+        probe = AppendRequest(lock=stream, expected={stream: -1}, events=(), meta=meta)
+        if self.store.append([probe])[0].outcome != "repeated":
+            return False
+        for row in self.store.read({stream: 0}):
+            if row.meta.command_id == meta.command_id and row.event.quantity != command.quantity:
+                raise KeyConflict(
+                    f"this delivery ID or key was booked with {row.event.quantity} units before; use a new one",
+                    field="quantity",
+                )
+        return True
+
+    def _read_stock(self, streams: Sequence[str], *, dry_run: bool) -> StockCache:
+        cache = StockCache(self.store.stock, self.store.now, save_snapshots=not dry_run)
+        cache.read(streams)
+        return cache
+
+    def _wake_workers(self, requests: Sequence[AppendRequest]) -> None:
+        due = [(run.key.step, run.key.order_id) for request in requests for run in request.wanted if run.due is None]
+        self.announce(due + [(Step.ALLOCATE, order_id) for request in requests for order_id in request.due_now])
 
 
-def hold(
-    reason: orders.HoldReason, note: str, by: str, until: datetime | None = None
-) -> Callable[[OrderView, datetime], orders.OrderCommand]:
-    """Stop everything before the hand-over until the hold is released."""
-    return lambda _, now: orders.PlaceHold(reason=reason, note=note, by=by, at=now, until=until)
+def _order_result(command: OrderCommand, change: Transition) -> CommandResult:
+    status, effect = command.status(change), Effect()
+    if status is Status.APPLIED:
+        effect = replace(command.effect(change), stock=_stock_changes(change.events))
+    return CommandResult(status=status, effect=effect, events=_names(change.events), awaited=_awaited(change.after))
 
 
-def release(
-    reason: orders.HoldReason | None, note: str, by: str
-) -> Callable[[OrderView, datetime], orders.OrderCommand]:
-    """Release one hold, or all of them."""
-    return lambda _, now: orders.ReleaseHold(reason=reason, note=note, by=by, at=now)
+def _awaited(view: OrderView) -> tuple[str, ...]:
+    return processes.awaited(view) if view.order.cancelling else ()
+
+
+def _names(events: Iterable[tuple[str, Any]]) -> tuple[str, ...]:
+    return tuple(type(event).__name__ for _, event in events)
+
+
+def _stock_changes(events: Iterable[tuple[str, Any]]) -> tuple[StockChange, ...]:
+    changes = []
+    for stream, event in events:
+        if isinstance(event, stocks.StockReceived | stocks.StockAdjusted):
+            warehouse, _, sku = stream.removeprefix("stock-").partition("+")
+            changes.append(StockChange(warehouse, decode_id(sku), event.quantity))
+    return tuple(changes)

@@ -1,42 +1,154 @@
-"""What a warehouse or a person reports of a parcel: for `Handler.on_parcel`."""
+"""Commands that report what happened to a parcel."""
 
 import re
-from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import StrEnum
 
-from orderwright.application.commands.handler import Report
+from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, by_line, with_skus
+from orderwright.application.commands.result import Effect
+from orderwright.application.commands.validation import Lines, as_units, checked_lines, one_of, positive
+from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.process import OrderView, shipment_reports
-from orderwright.domain.process.steps import Context, picking
-from orderwright.domain.process.steps.context import Changes
-from orderwright.domain.values import Units
+from orderwright.domain.process import OrderView, fulfillment_stream, shipment_reports
+from orderwright.domain.process.pricing import value_handed_over
+from orderwright.domain.process.steps import picking
+from orderwright.domain.process.steps.context import Changes, on_fulfillment, parcel_stock
 
 _NAME = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9 ._/-]{0,62}[A-Za-z0-9])?", re.ASCII)
 
 
-def shipped(
-    number: int, *, tracking: str = "", carrier: str = "", lines: Sequence[tuple[int, int]] = (), by: str
-) -> Report:
-    """It has left; of some `lines` (by number) only so many units, and the rest follows in another parcel. Raises `CommandRefused`."""
-    for name, text in (("tracking", tracking), ("carrier", carrier)):
-        if text and not _NAME.fullmatch(text):
-            raise CommandRefused("must be at most 64 letters, digits, spaces and . _ / -", field=name)
+class DeliveryOutcome(StrEnum):
+    """The final state of a shipped parcel."""
 
-    def report(view: OrderView, context: Context) -> Changes:
+    DELIVERED = "delivered"
+    LOST = "lost"
+    RETURNED = "returned"
+
+
+@dataclass(frozen=True, kw_only=True)
+class _WarehouseReport(OrderCommand):
+    """Changes a parcel and its stock atomically. `parcel` may be omitted if the order has only one."""
+
+    parcel: int | None = None
+
+    def validate(self) -> dict[str, object]:
+        return {"parcel": None if self.parcel is None else positive(self.parcel, "parcel")}
+
+    def stock_streams(self, view: OrderView) -> set[str]:
+        return parcel_stock(view, self._number(view))
+
+    def _number(self, view: OrderView) -> int:
+        if self.parcel is not None:
+            return self.parcel
+        numbers = [
+            number
+            for number, parcel in view.fulfillments.items()
+            if parcel.created and parcel.created.warehouse and not parcel.stood_down
+        ]
+        if len(numbers) != 1:
+            raise CommandRefused(f"the order has {len(numbers)} parcels: specify which one", field="parcel")
+        return numbers[0]
+
+    def _stream(self, view: OrderView) -> str:
+        return fulfillment_stream(view.order_id, self._number(view))
+
+
+@dataclass(frozen=True, kw_only=True)
+class ShipParcel(_WarehouseReport):
+    """Report a parcel as shipped. With `lines`, only those units shipped and the rest follows in a new parcel."""
+
+    operation = "shipped"
+    records = (fulfillments.HandedOver, fulfillments.SentAnyway, fulfillments.TrackingNamed)
+
+    tracking: str = ""
+    carrier: str = ""
+    lines: Lines | None = None
+
+    def validate(self) -> dict[str, object]:
+        names = {"tracking": (self.tracking or "").strip(), "carrier": (self.carrier or "").strip()}
+        for name, text in names.items():
+            if text and not _NAME.fullmatch(text):
+                raise CommandRefused("must be at most 64 letters, digits, spaces and . _ / -", field=name)
+        return {**super().validate(), **names, "lines": checked_lines(self.lines)}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
         return shipment_reports.shipped(
-            view, number, context, by=by, tracking=tracking, carrier=carrier, units=_units(lines)
+            view,
+            self._number(view),
+            context,
+            by=context.actor,
+            tracking=self.tracking,
+            carrier=self.carrier,
+            units=as_units(self.lines),
         )
 
-    return report
+    def effect(self, change: Transition) -> Effect:
+        number, unbilled = self._number(change.before), bool(change.find(fulfillments.SentAnyway))
+        return Effect(
+            parcel=number,
+            units=with_skus(change.before, by_line(change.after.fulfillments[number].units)),
+            captured=None if unbilled else value_handed_over(change.after) - value_handed_over(change.before),
+            unbilled=unbilled,
+        )
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        if not any(earlier.find(kind, self._stream(earlier.before)) for kind in self.records):
+            return False
+        number = self._number(earlier.before)
+        requested = as_units(self.lines) or earlier.before.fulfillments[number].units
+        return by_line(requested) == by_line(earlier.after.fulfillments[number].units)
 
 
-def short(number: int, lines: Sequence[tuple[int, int]], *, by: str) -> Report:
-    """So many units of these lines are not on the shelf."""
+@dataclass(frozen=True, kw_only=True)
+class ReportShortPick(_WarehouseReport):
+    """Report units as missing and replan them. This also writes off all unallocated stock of their SKUs."""
 
-    def report(view: OrderView, context: Context) -> Changes:
-        return picking.short(view, number, _units(lines), by, context)
+    operation = "short"
+    records = (fulfillments.ShortPicked,)
 
-    return report
+    lines: Lines
+
+    def validate(self) -> dict[str, object]:
+        return {**super().validate(), "lines": checked_lines(self.lines or ())}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        return picking.short(view, self._number(view), as_units(self.lines), context.actor, context)
+
+    def effect(self, change: Transition) -> Effect:
+        return Effect(parcel=self._number(change.before), units=with_skus(change.before, by_line(as_units(self.lines))))
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        reports = earlier.find(fulfillments.ShortPicked, self._stream(earlier.before))
+        return any(by_line(report.units) == by_line(as_units(self.lines)) for report in reports)
 
 
-def _units(lines: Sequence[tuple[int, int]]) -> tuple[Units, ...]:
-    return tuple([Units(line=line, sku="", quantity=quantity) for line, quantity in lines])
+@dataclass(frozen=True, kw_only=True)
+class RecordDelivery(OrderCommand):
+    """Record the outcome of a parcel that the carrier no longer reports on."""
+
+    operation = "delivery"
+    records = (fulfillments.Delivered, fulfillments.Undelivered)
+
+    parcel: int
+    outcome: DeliveryOutcome
+
+    def validate(self) -> dict[str, object]:
+        return {"parcel": positive(self.parcel, "parcel"), "outcome": one_of(DeliveryOutcome, self.outcome, "outcome")}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        if self.parcel not in view.fulfillments:
+            raise CommandRefused(f"there is no parcel {self.parcel}", field="parcel")
+        if self.outcome is DeliveryOutcome.DELIVERED:
+            return on_fulfillment(view, self.parcel, fulfillments.RecordDelivered(at=context.now))
+        fate: fulfillments.Fate = "lost" if self.outcome is DeliveryOutcome.LOST else "returned"
+        return on_fulfillment(view, self.parcel, fulfillments.RecordUndelivered(fate=fate, at=context.now))
+
+    def effect(self, change: Transition) -> Effect:
+        units = by_line(change.before.fulfillments[self.parcel].units)
+        return Effect(parcel=self.parcel, units=with_skus(change.before, units))
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        stream = fulfillment_stream(earlier.before.order_id, self.parcel)
+        if self.outcome is DeliveryOutcome.DELIVERED:
+            return bool(earlier.find(fulfillments.Delivered, stream))
+        return any(event.fate == self.outcome.value for event in earlier.find(fulfillments.Undelivered, stream))

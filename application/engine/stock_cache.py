@@ -29,7 +29,8 @@ def snapshot_interval(ledger: Ledger) -> int:
 class StockCache:
     """Used by one thread. Whatever raises `StoreUnavailable` leaves it as true as it was."""
 
-    def __init__(self, store: StockStore, clock: Callable[[], datetime]) -> None:
+    def __init__(self, store: StockStore, clock: Callable[[], datetime], *, save_snapshots: bool = True) -> None:
+        self._save_snapshots = save_snapshots
         self._store = store
         self._clock = clock
         self._ledgers: OrderedDict[str, Ledger] = OrderedDict()
@@ -110,7 +111,7 @@ class StockCache:
             self._due.add(stream)
 
     def _renew_snapshots(self) -> None:
-        if self._due:
+        if self._due and self._save_snapshots:
             ledgers = {stream: self._ledgers[stream] for stream in self._due}
             self._store.keep({stream: (ledger.stock(), ledger.version) for stream, ledger in ledgers.items()})
             self._due.clear()

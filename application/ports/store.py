@@ -26,6 +26,8 @@ class Meta(Struct, frozen=True, kw_only=True, gc=False, omit_defaults=True):
     causation_id: str = ""
     correlation_id: str = ""
     actor: str = ""
+    audit: str = ""
+    """Set by the command handler: the type of the event that represents the command in the audit log."""
 
 
 class RecordedEvent(Struct, frozen=True, kw_only=True, gc=False):

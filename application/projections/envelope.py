@@ -29,6 +29,8 @@ class EventEnvelope(msgspec.Struct, frozen=True, gc=False):
     category: str
     subject: str
     part: int
+    audit_actor: str | None = None
+    """The actor if this event represents a command in the audit log, "" for that command's other events, else None."""
 
 
 class Undecodable(Poison):
@@ -55,4 +57,8 @@ def fact(position: int, stream: str, version: int, event: object, at: datetime) 
 
 def of(recorded: RecordedEvent) -> EventEnvelope:
     """A fact from what a `Reader` gives."""
-    return fact(recorded.position, recorded.stream, recorded.version, recorded.event, recorded.recorded_at)
+    envelope = fact(recorded.position, recorded.stream, recorded.version, recorded.event, recorded.recorded_at)
+    if not recorded.meta.audit:
+        return envelope
+    actor = (recorded.meta.actor or "unknown") if recorded.meta.audit == envelope.kind.__name__ else ""
+    return msgspec.structs.replace(envelope, audit_actor=actor)

@@ -52,6 +52,15 @@ def value_handed_over(view: OrderView) -> Money:
     return _value_after(view, Counter(), units)
 
 
+def value_cancelled(view: OrderView, units: Counter[int]) -> Money:
+    """Return how much less the gateway collects if these units are cancelled on top of earlier cancellations."""
+    lines = view.order.placed.lines if view.order.placed else ()
+    kept = Counter({line.number: line.quantity for line in lines})
+    for cancelled in (*view.order.cancelled, *view.order.cancelling_units):
+        kept[cancelled.line] -= cancelled.quantity
+    return _value_after(view, kept - units, units)
+
+
 def _value_after(view: OrderView, captured: Counter[int], units: Counter[int]) -> Money:
     """What these units add to those captured before."""
     placed = view.order.placed

@@ -73,14 +73,14 @@ class Runtime:
         """The process manager's durations."""
         return role_config.policy(self.settings)
 
-    def handler(self) -> CommandHandler:
-        """Commands of a person."""
+    def handler(self, *, dry_run: bool = False) -> CommandHandler:
+        """Create the command handler. `dry_run` skips the master key check, which stores a key on first use."""
         return CommandHandler(
             store=self.storage.store(),
             announce=self.messaging.announce(),
             policy=self.policy(),
             warehouses=[place.id for place in self.settings.warehouses],
-            seal=self.storage.safe().note,
+            key_store=self.storage.unchecked_safe() if dry_run else self.storage.safe(),
         )
 
     def review(self) -> "DeadLetterManager":

@@ -1,4 +1,4 @@
-"""Who is at the keyboard, and what he says beside a decision: events keep both."""
+"""The operator's name and explanation, which are stored with each command."""
 
 import getpass
 from typing import Annotated
@@ -7,11 +7,11 @@ import typer
 
 from orderwright.entrypoints.cli.exit_codes import Usage
 
-Reason = Annotated[str, typer.Option("--reason", help="why, for those who come after you; it is recorded")]
+Reason = Annotated[str, typer.Option("--reason", help="an explanation, stored with the change")]
 
 
 def person() -> str:
-    """Whoever is logged in."""
+    """Return the actor name of the logged-in user."""
     try:
         return f"cli:{getpass.getuser()}"
     except (OSError, KeyError):
@@ -19,14 +19,14 @@ def person() -> str:
 
 
 def note(text: str, option: str = "--note") -> str:
-    """What was typed, by the rules of an order's note. Raises `Refusal`."""
+    """Validate a note. Raises `Refusal`, naming the option."""
     from orderwright.application.submission import parse_note
 
     return parse_note(text, option)
 
 
 def required_reason(reason: str) -> str:
-    """A note that must not be missing. Raises `Usage` if it is."""
+    """Validate `--reason`. Raises `Usage` if it is empty."""
     if not reason.strip():
-        raise Usage("--reason is missing: say why; it is kept with the decision")
+        raise Usage("--reason is missing: say why; it is stored with the change")
     return note(reason.strip(), "--reason")

@@ -1,18 +1,22 @@
-"""One decision after the other, from a file: what is refused is named, and the others are carried out."""
+"""Run one command per row of a file. A rejected row is reported and does not stop the others."""
 
 from collections.abc import Callable, Sequence
-from typing import Protocol, TypeVar
+from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.command import Cli
+from orderwright.entrypoints.cli.execution import describe
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, REFUSED
 from orderwright.entrypoints.cli.progress import progress
 
-NAMED = 20
+if TYPE_CHECKING:
+    from orderwright.application.commands.result import CommandResult
+
+MAX_MESSAGES = 20
 
 
 class Row(Protocol):
-    """`place` names the file and the line."""
+    """A parsed row. `place` is its file name and line number."""
 
     @property
     def place(self) -> str: ...
@@ -21,22 +25,33 @@ class Row(Protocol):
 R = TypeVar("R", bound=Row)
 
 
-def each(cli: Cli, rows: Sequence[R], decide: Callable[[R], str], *, done: str) -> int:
-    """`decide` returns what is to be said, or nothing if all went as it should. Returns the exit code."""
-    carried_out, told = 0, 0
-    with progress(done) as show:
+def execute_rows(
+    cli: Cli,
+    rows: Sequence[R],
+    execute: "Callable[[R], CommandResult]",
+    *,
+    summary: str,
+    dry_run: bool,
+    duplicate: str = "",
+) -> int:
+    """Return the exit code. A row that comes too late counts as rejected. A dry run prints the effect of every row."""
+    succeeded = messages = 0
+    with progress(summary) as show:
         for number, row in enumerate(rows, 1):
             try:
-                words, is_done = decide(row), True
-            except CommandRefused as refused:
-                words, is_done = str(refused), False
-            carried_out += is_done
-            if words and (told := told + 1) <= NAMED:
-                cli.say(f"{row.place}: {words}")
+                result = execute(row)
+            except CommandRefused as error:
+                message = str(error)
+            else:
+                succeeded += result.status != "too_late"
+                notable = dry_run or not result.applied or result.effect.other_orders
+                message = describe(result, duplicate) if notable else ""
+            if message and (dry_run or (messages := messages + 1) <= MAX_MESSAGES):
+                cli.say(f"{row.place}: {message}")
             show(number, len(rows))
-    if told > NAMED:
-        cli.say(f"... and {told - NAMED} lines more")
-    cli.say(f"{carried_out} of {len(rows)} {done}")
-    if carried_out == len(rows):
+    if messages > MAX_MESSAGES:
+        cli.say(f"... and {messages - MAX_MESSAGES} more lines")
+    cli.say(f"{'dry run: ' if dry_run else ''}{succeeded} of {len(rows)} {summary}")
+    if succeeded == len(rows):
         return OK
-    return PARTIAL if carried_out else REFUSED
+    return PARTIAL if succeeded else REFUSED

@@ -1,50 +1,46 @@
-"""`orderwright orders cancel|hold|release|change|collect|parcel`: decide about orders. Who did it, and why, is kept as an event."""
+"""`orderwright orders cancel|hold|release|change|collect|parcel`."""
 
 import shlex
 import sys
 import time
-import uuid
-from collections.abc import Callable
 from datetime import UTC, datetime
 from enum import StrEnum
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orderwright.domain.keys import decode_id
+from orderwright.domain.keys import decode_id, encode_id
 from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.process.runs import RunKey
-from orderwright.entrypoints.cli.actor import note as noted
+from orderwright.entrypoints.cli.actor import note as parse_note
 from orderwright.entrypoints.cli.actor import person
-from orderwright.entrypoints.cli.bulk import each
+from orderwright.entrypoints.cli.bulk import execute_rows
 from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.execution import DryRun, Key, Note, checked_id, execute, parse_lines, report
 from orderwright.entrypoints.cli.exit_codes import REFUSED, Usage
-from orderwright.entrypoints.cli.ids import parse_id
 from orderwright.entrypoints.cli.orders import OrderId, app
 
 if TYPE_CHECKING:
-    from orderwright.application.commands.handler import CommandHandler, CommandResult, Decision
-    from orderwright.domain.payment import Settlement
+    from orderwright.application.commands.handler import CommandHandler
+    from orderwright.application.commands.result import CommandResult
+    from orderwright.application.csv_import import Cancellation
     from orderwright.domain.process.order_view import OrderView
-    from orderwright.entrypoints.bootstrap import Runtime
 
-Note = Annotated[str, typer.Option(help="why, for those who come after you")]
-CommandId = Annotated[str, typer.Option(help="makes a repeat harmless (default: a fresh one)", show_default=False)]
-LOOK_S = 0.2
-SAY_S = 10.0
+POLL_INTERVAL_S = 0.2
+REPORT_INTERVAL_S = 10.0
 
 
-class Money(StrEnum):
-    """What becomes of the money for parcels that were sent and are not paid."""
+class CollectChoice(StrEnum):
+    """The values of `collect --how`."""
 
     AGAIN = "again"
     ELSEWHERE = "elsewhere"
     WRITTEN_OFF = "written-off"
 
 
-class Arrival(StrEnum):
-    """What became of a parcel."""
+class OutcomeChoice(StrEnum):
+    """The outcomes that `orders parcel` accepts."""
 
     DELIVERED = "delivered"
     LOST = "lost"
@@ -58,76 +54,66 @@ def cancel(  # noqa: PLR0913 - one option each
     order_id: Annotated[str | None, typer.Argument(metavar="ORDER")] = None,
     line: Annotated[
         list[str] | None,
-        typer.Option(help="only this: 2:1 is one unit of line 2 (lines count from 1); may be repeated"),
+        typer.Option(help="only these units: 2:1 is one unit of line 2 (lines count from 1); may be repeated"),
     ] = None,
     file: Annotated[
         Path | None,
-        typer.Option(help="many orders: CSV with order_id, and line, quantity, reason, note if you like", exists=True),
+        typer.Option(help="CSV with order_id and optional line, quantity, reason, note", exists=True),
     ] = None,
-    reason: Annotated[CancelReason, typer.Option(help="who wants it, or why")] = CancelReason.STAFF,
+    reason: Annotated[CancelReason, typer.Option(help="the reason for cancelling")] = CancelReason.STAFF,
     note: Note = "",
-    wait: Annotated[bool, typer.Option("--wait", help="until it is known how it ended")] = False,
-    command_id: CommandId = "",
+    wait: Annotated[bool, typer.Option("--wait", help="wait until a worker has completed the cancellation")] = False,
+    key: Key = "",
+    dry_run: DryRun = False,
 ) -> int:
-    """Cancel what is not handed over yet, or some units of it. Too late is an answer (exit code 3), not an error."""
-    from orderwright.application.commands import handler as commands
+    """Cancel an order's unshipped units, or some of them. Exits with code 3 if they have already shipped."""
+    from orderwright.application.commands.orders import CancelOrder
 
     if (order_id is None) == (file is None):
-        raise Usage("name one ORDER, or --file with many")
+        raise Usage("specify either ORDER or --file")
     if file is not None:
         if line or wait:
-            raise Usage("--file names the lines itself, and does not wait")
-        return _cancel_many(cli, file, reason, noted(note), command_id)
-    lines = [line_of(one) for one in line or ()]
-    key = parse_id(order_id or "", "ORDER")
-    order_command = commands.cancel(reason, noted(note), person(), lines)
+            raise Usage("--file cannot be combined with --line or --wait")
+        return _cancel_file(cli, file, reason, parse_note(note), key=key, dry_run=dry_run)
+    request = CancelOrder(checked_id(order_id or ""), lines=parse_lines(line), reason=reason, note=parse_note(note))
+    if dry_run or not wait:
+        return execute(cli, request, key=key, dry_run=dry_run)
     with cli.runtime() as runtime:
-        handler = runtime.handler()
-        before = handler.known(key).view.order.cancellations if wait else 0
-        done = handler.on_order(key, order_command, command_id=fresh(command_id), actor=person())
-        if "CancellationRequested" in done.events and wait:
-            return _await_end(cli, handler, key, before)
-    return _tell(cli, key, done)
+        handler, encoded = runtime.handler(), encode_id(request.order_id)
+        before = handler.known(encoded).view.order.cancellations
+        result = handler.execute(request, actor=person(), key=key)
+        if result.applied:
+            return _await_end(cli, handler, encoded, before)
+    return report(cli, request.order_id, result, dry_run=False)
 
 
-def line_of(text: str) -> tuple[int, int]:
-    number, _, quantity = text.partition(":")
-    if not (number.isdecimal() and quantity.isdecimal() and int(number) and int(quantity)):
-        raise Usage(f"--line {text}: write 2:1 for one unit of line 2; lines count from 1")
-    return int(number), int(quantity)
-
-
-def _cancel_many(cli: Cli, file: Path, reason: CancelReason, note: str, command_id: str) -> int:
-    """A whole order is cancelled once, and units are with every command, unless it has the same id."""
-    from orderwright.application.commands import handler as commands
+def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str, *, key: str, dry_run: bool) -> int:
+    from orderwright.application.commands.orders import CancelOrder
     from orderwright.application.csv_import import read_cancellations
 
     rows = list(read_cancellations(file))
-    if any(row.lines for row in rows) and not command_id:
-        raise Usage(
-            "--file with lines needs --command-id, such as credit-17: a repeat then cancels only what is missing"
-        )
+    if any(row.lines for row in rows) and not (key or dry_run):
+        raise Usage("--file with lines needs --key (or --command-id), so that a rerun does not cancel more units")
     with cli.runtime() as runtime:
-        handler = runtime.handler()
+        handler = runtime.handler(dry_run=dry_run)
 
-        def one(row: Any) -> str:  # noqa: ANN401 - a `Cancellation`
-            why, said = row.reason or reason, noted(row.note, f"{row.place}: note") or note
-            order_command = commands.cancel(why, said, person(), row.lines)
-            identity = f"{command_id}:{row.order_id}" if command_id else fresh("")
-            done = handler.on_order(row.order_id, order_command, command_id=identity, actor=person())
-            return "" if done.events else "there was nothing to cancel, or it was asked for before"
+        def cancel_row(row: "Cancellation") -> "CommandResult":
+            request = CancelOrder(
+                decode_id(row.order_id), lines=row.lines or None, reason=row.reason or reason, note=row.note or note
+            )
+            return handler.execute(request, actor=person(), key=key, dry_run=dry_run)
 
-        return each(cli, rows, one, done="cancellations asked for")
+        return execute_rows(cli, rows, cancel_row, summary="cancellations requested", dry_run=dry_run)
 
 
 def _await_end(cli: Cli, handler: "CommandHandler", key: str, before: int) -> int:
-    """It may have to wait for the answer of a gateway or a carrier, and that for a person. `before`: how many there were."""
-    next_at = time.monotonic() + SAY_S
+    """Poll until the cancellation completes. `before` is the number of cancellations completed earlier."""
+    next_at = time.monotonic() + REPORT_INTERVAL_S
     while (order := (known := handler.known(key)).view.order).cancelling:
         if time.monotonic() > next_at:
             cli.say(f"{decode_id(key)}: waits for {_awaited(key, known.view)}")
-            next_at = time.monotonic() + SAY_S
-        time.sleep(LOOK_S)
+            next_at = time.monotonic() + REPORT_INTERVAL_S
+        time.sleep(POLL_INTERVAL_S)
     if order.cancellations == before:
         cli.say(f"{decode_id(key)}: too late, the carrier has it; a return is offered")
         return REFUSED
@@ -137,51 +123,59 @@ def _await_end(cli: Cli, handler: "CommandHandler", key: str, before: int) -> in
 
 
 def _awaited(key: str, view: "OrderView") -> str:
-    """What ends the cancellation."""
+    """Describe what the cancellation is waiting for."""
     from orderwright.domain.process import awaited, is_open
 
     for step, part, ordinal in view.process.failed:
         if is_open(view, RunKey(view.order_id, step, part, ordinal)):
-            known = f"nobody knows what became of `{step}`"
+            known = f"the outcome of `{step}` is unknown"
             return f"you: {known}. See orderwright dlq list {shlex.quote(f'order={decode_id(key)}')}"
     return f"the outcome of {', '.join(awaited(view)) or 'a worker'}"
 
 
 @command(app, "hold")
-def hold(
+def hold(  # noqa: PLR0913 - one option each
     cli: Cli,
+    *,
     order_id: OrderId,
-    reason: Annotated[HoldReason, typer.Option(help="what it waits for")] = HoldReason.OTHER,
+    reason: Annotated[HoldReason, typer.Option(help="the reason for the hold")] = HoldReason.OTHER,
     note: Note = "",
     until: Annotated[
         datetime | None,
-        typer.Option(help="cancel it then if nobody has released it (UTC)", formats=["%Y-%m-%dT%H:%M:%S", "%Y-%m-%d"]),
+        typer.Option(
+            help="cancel the order if it is still held at this time (UTC)", formats=["%Y-%m-%dT%H:%M:%S", "%Y-%m-%d"]
+        ),
     ] = None,
-    command_id: CommandId = "",
+    key: Key = "",
+    dry_run: DryRun = False,
 ) -> int:
-    """Stop everything before the hand-over until the hold is released."""
-    from orderwright.application.commands import handler as commands
+    """Stop an order from shipping until the hold is released."""
+    from orderwright.application.commands.orders import HoldOrder
 
-    moment = until.replace(tzinfo=UTC) if until else None
-    return _command(cli, order_id, commands.hold(reason, noted(note), person(), moment), command_id)
+    deadline = until.replace(tzinfo=UTC) if until else None
+    request = HoldOrder(checked_id(order_id), reason=reason, note=parse_note(note), until=deadline)
+    return execute(cli, request, key=key, dry_run=dry_run)
 
 
 @command(app, "release")
 def release(
     cli: Cli,
+    *,
     order_id: OrderId,
-    reason: Annotated[HoldReason | None, typer.Option(help="only this hold; without it all of them")] = None,
+    reason: Annotated[HoldReason | None, typer.Option(help="release only this hold (default: all)")] = None,
     note: Note = "",
-    command_id: CommandId = "",
+    key: Key = "",
+    dry_run: DryRun = False,
 ) -> int:
-    """Release a hold; the order goes on."""
-    from orderwright.application.commands import handler as commands
+    """Release a hold, so that the order continues."""
+    from orderwright.application.commands.orders import ReleaseOrder
 
-    return _command(cli, order_id, commands.release(reason, noted(note), person()), command_id)
+    request = ReleaseOrder(checked_id(order_id), reason=reason, note=parse_note(note))
+    return execute(cli, request, key=key, dry_run=dry_run)
 
 
 @command(app, "change")
-def change(
+def change(  # noqa: PLR0913 - one option each
     cli: Cli,
     *,
     order_id: OrderId,
@@ -189,33 +183,30 @@ def change(
         Path | None, typer.Option(help="JSON with the new address, as in an order; - is standard input")
     ] = None,
     payment_token_file: Annotated[
-        Path | None, typer.Option(help="the gateway's token of another means of payment; - is standard input")
+        Path | None, typer.Option(help="file with the gateway's new payment token; - is standard input")
     ] = None,
-    note: Annotated[str, typer.Option(help="why it goes to another address, for those who come after you")] = "",
-    command_id: CommandId = "",
+    note: Annotated[str, typer.Option(help="an explanation of the address change")] = "",
+    key: Key = "",
+    dry_run: DryRun = False,
 ) -> int:
-    """Correct the address of what the carrier does not have yet, or name another means of payment.
+    """Change the shipping address of unshipped units, or the payment method.
 
-    Risk is judged anew, and labels are refunded and bought anew.
+    After an address change, risk is assessed again and labels are refunded and replaced.
     """
-    from orderwright.application.commands import order_changes
-    from orderwright.application.submission import parse_ship_to, parse_token
+    from orderwright.application.commands.orders import ChangeAddress
+    from orderwright.application.commands.payments import ChangePaymentToken
+    from orderwright.application.submission import parse_ship_to
     from orderwright.application.support.text_files import decoded
 
     if (ship_to is None) == (payment_token_file is None):
-        raise Usage("name one of --ship-to and --payment-token-file")
+        raise Usage("specify either --ship-to or --payment-token-file")
     if ship_to is not None:
-        address, said = parse_ship_to(_read(ship_to)), noted(note)
-        return decided(
-            cli,
-            order_id,
-            lambda runtime: order_changes.ship_to(address, runtime.storage.safe(), person(), said),
-            command_id,
-        )
+        request = ChangeAddress(checked_id(order_id), address=parse_ship_to(_read(ship_to)), note=parse_note(note))
+        return execute(cli, request, key=key, dry_run=dry_run)
     if note:
-        raise Usage("--note goes with --ship-to")
-    token = parse_token(decoded(_read(payment_token_file)))
-    return decided(cli, order_id, lambda _: order_changes.payment_token(token, person()), command_id)
+        raise Usage("--note requires --ship-to")
+    token = decoded(_read(payment_token_file))
+    return execute(cli, ChangePaymentToken(checked_id(order_id), token=token), key=key, dry_run=dry_run)
 
 
 def _read(path: Path | None) -> bytes:
@@ -228,69 +219,32 @@ def collect(
     *,
     order_id: OrderId,
     how: Annotated[
-        Money,
-        typer.Option(help="ask the gateway for another authorization; or it came elsewhere; or it never will"),
-    ] = Money.AGAIN,
+        CollectChoice,
+        typer.Option(help="charge again, record as paid elsewhere, or write off"),
+    ] = CollectChoice.AGAIN,
     note: Note = "",
-    command_id: CommandId = "",
+    key: Key = "",
+    dry_run: DryRun = False,
 ) -> int:
-    """Decide about money for parcels that were sent and are not paid. Then the order can end."""
-    from orderwright.application.commands import order_changes
+    """Resolve parcels that shipped but are unpaid, so that the order can close."""
+    from orderwright.application.commands.payments import Collection, CollectPayment
 
-    told: dict[Money, Settlement | None] = {
-        Money.AGAIN: None,
-        Money.ELSEWHERE: "elsewhere",
-        Money.WRITTEN_OFF: "written_off",
-    }
-    said = noted(note)
-    return decided(
-        cli,
-        order_id,
-        lambda runtime: order_changes.collect(told[how], runtime.storage.safe(), said, person()),
-        command_id,
-    )
+    request = CollectPayment(checked_id(order_id), how=Collection[how.name], note=parse_note(note))
+    return execute(cli, request, key=key, dry_run=dry_run)
 
 
 @command(app, "parcel")
 def parcel(
     cli: Cli,
+    *,
     order_id: OrderId,
     number: Annotated[int, typer.Argument(metavar="PARCEL", help="its number in `orders show`", min=1)],
-    fate: Annotated[Arrival, typer.Argument(help="what you found out")],
-    command_id: CommandId = "",
+    outcome: Annotated[OutcomeChoice, typer.Argument(help="what happened to the parcel")],
+    key: Key = "",
+    dry_run: DryRun = False,
 ) -> int:
-    """Say what became of a parcel that the carrier says nothing more about. What came back is received as stock by you."""
-    from orderwright.application.commands import order_changes
+    """Record a parcel as delivered, lost or returned. Book returned goods with `stock receive`."""
+    from orderwright.application.commands.parcels import DeliveryOutcome, RecordDelivery
 
-    undelivered: Any = None if fate is Arrival.DELIVERED else fate.value
-    return decided(cli, order_id, lambda _: order_changes.parcel(number, undelivered), command_id)
-
-
-def _command(cli: Cli, order_id: str, order_command: Callable[..., Any], command_id: str) -> int:
-    key = parse_id(order_id, "ORDER")
-    with cli.runtime() as runtime:
-        done = runtime.handler().on_order(key, order_command, command_id=fresh(command_id), actor=person())
-    return _tell(cli, key, done)
-
-
-def decided(cli: Cli, order_id: str, decision: "Callable[[Runtime], Decision]", command_id: str) -> int:
-    key = parse_id(order_id, "ORDER")
-    with cli.runtime() as runtime:
-        done = runtime.handler().decide(key, decision(runtime), command_id=fresh(command_id), actor=person())
-    return _tell(cli, key, done)
-
-
-def fresh(command_id: str) -> str:
-    return command_id or f"cli:{uuid.uuid4()}"
-
-
-def _tell(cli: Cli, key: str, done: "CommandResult") -> int:
-    order_id = decode_id(key)
-    if "CancellationRefused" in done.events:
-        cli.say(f"{order_id}: too late, the carrier has everything; a return is offered (CancellationRefused)")
-        return REFUSED
-    waits = f"; waits for the outcome of {', '.join(done.awaited)}" if done.awaited else ""
-    if "CancellationRequested" in done.events and not waits:
-        waits = "; a worker carries it out, --wait tells how it ends"
-    cli.say(f"{order_id}: {', '.join(done.events) or 'nothing to do'}{waits}")
-    return 0
+    request = RecordDelivery(checked_id(order_id), parcel=number, outcome=DeliveryOutcome(outcome))
+    return execute(cli, request, key=key, dry_run=dry_run)

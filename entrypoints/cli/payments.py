@@ -1,30 +1,20 @@
-"""`orderwright payments`: money that goes back to a customer."""
+"""`orderwright payments`: refunds."""
 
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
-from orderwright.application.queries.labels import format_money
-from orderwright.domain.keys import decode_id
 from orderwright.domain.payment.events import RefundReason
-from orderwright.entrypoints.cli.actor import note as noted
+from orderwright.entrypoints.cli.actor import note as parse_note
 from orderwright.entrypoints.cli.actor import person
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.execution import DryRun, Key, Note, checked_id, execute, parse_lines, report
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.ids import parse_id
-from orderwright.entrypoints.cli.order_actions import CommandId, Note, decided, fresh, line_of
 from orderwright.entrypoints.cli.orders import OrderId
 
-if TYPE_CHECKING:
-    from orderwright.domain.payment import Payment
-
-app = group("payments", "Give money back to a customer.")
-
-
-Key = Annotated[
-    str, typer.Option("--key", help="your own id of it, such as ticket-17: it is refunded once, however often you ask")
-]
+app = group("payments", "Refund customers.")
 
 
 @command(app, "refund")
@@ -34,79 +24,62 @@ def refund(  # noqa: PLR0913 - one option each
     order_id: OrderId,
     line: Annotated[
         list[str] | None,
-        typer.Option(help="these goods: 2:1 is one unit of line 2 (lines count from 1); may be repeated"),
+        typer.Option(help="these units: 2:1 is one unit of line 2 (lines count from 1); may be repeated"),
     ] = None,
     shipping: Annotated[bool, typer.Option("--shipping", help="the shipping, alone or with lines")] = False,
     amount: Annotated[
-        str | None, typer.Option(help="so much: 5.00, or 500 in cents, as an order has it", show_default=False)
+        str | None, typer.Option(help="an amount: 5.00, or 500 in minor units", show_default=False)
     ] = None,
     everything: Annotated[bool, typer.Option("--all", help="all that was paid and is not refunded yet")] = False,
-    reason: Annotated[RefundReason, typer.Option(help="why")] = RefundReason.GOODWILL,
+    reason: Annotated[RefundReason, typer.Option(help="the reason for the refund")] = RefundReason.GOODWILL,
     note: Note = "",
     key: Key = "",
+    dry_run: DryRun = False,
 ) -> int:
-    """Refund goods, the shipping, an amount, or everything; a worker asks the gateway, and the customer gets a letter."""
-    from orderwright.application.commands import refunds
+    """Refund units, the shipping, an amount or everything. A worker calls the gateway and emails the customer."""
+    from orderwright.application.commands.payments import RefundOrder
     from orderwright.application.submission import parse_amount
 
     if sum([bool(line or shipping), amount is not None, everything]) != 1:
         raise Usage("say what to refund: --line 2:1, --shipping, --amount 5.00, or --all")
-    lines, said = [line_of(one) for one in line or ()], noted(note)
-    inner = parse_id(order_id, "ORDER")
+    lines, note, encoded = parse_lines(line), parse_note(note), parse_id(order_id, "ORDER")
     with cli.runtime() as runtime:
-        handler = runtime.handler()
-        before = handler.known(inner).view
-        currency = before.order.placed.total.currency if before.order.placed else ""
-        decision = refunds.refund(
-            runtime.storage.safe(),
-            lines=lines,
-            amount=None if amount is None else parse_amount(amount, currency, "--amount"),
-            shipping=shipping,
-            reason=reason,
-            note=said,
-            by=person(),
-        )
-        done = handler.decide(inner, decision, command_id=fresh(f"refund:{inner}:{key}" if key else ""), actor=person())
-        after = handler.known(inner).view.payment
-        words = _promised(after, currency) if done.events else f"refunded before, under the key {key}"
-    cli.say(f"{decode_id(inner)}: {words}")
-    return 0
-
-
-def _promised(payment: "Payment", currency: str) -> str:
-    number, promised = max(payment.refunds.items())
-    return f"refund {number}: {format_money(promised.amount(), currency)} go back to the customer"
+        handler = runtime.handler(dry_run=dry_run)
+        minor_units = None if amount is None else parse_amount(amount, handler.currency(encoded), "--amount")
+        request = RefundOrder(order_id, lines=lines, shipping=shipping, amount=minor_units, reason=reason, note=note)
+        result = handler.execute(request, actor=person(), key=key, dry_run=dry_run)
+    return report(cli, request.order_id, result, dry_run=dry_run, duplicate=f"refunded before with the key {key}")
 
 
 @command(app, "withdraw")
 def withdraw(
     cli: Cli,
+    *,
     order_id: OrderId,
     number: Annotated[int, typer.Argument(metavar="REFUND", help="its number in `orders show`", min=1)],
     note: Note = "",
-    command_id: CommandId = "",
+    key: Key = "",
+    dry_run: DryRun = False,
 ) -> int:
-    """Take back the promise of a refund, as far as the gateway has not paid it."""
-    from orderwright.application.commands import refunds
+    """Withdraw the part of a refund that the gateway has not paid."""
+    from orderwright.application.commands.payments import WithdrawRefund
 
-    said = noted(note)
-    return decided(
-        cli,
-        order_id,
-        lambda runtime: refunds.withdraw(number, runtime.storage.safe(), note=said, by=person()),
-        command_id,
-    )
+    request = WithdrawRefund(checked_id(order_id), number=number, note=parse_note(note))
+    return execute(cli, request, key=key, dry_run=dry_run)
 
 
 @command(app, "bounced")
 def bounced(
     cli: Cli,
+    *,
     order_id: OrderId,
-    reference: Annotated[str, typer.Argument(metavar="REFERENCE", help="what the gateway calls the refund")],
-    code: Annotated[str, typer.Option(help="why, in the gateway's words")] = "bounced",
-    command_id: CommandId = "",
+    reference: Annotated[str, typer.Argument(metavar="REFERENCE", help="the gateway's ID of the refund")],
+    code: Annotated[str, typer.Option(help="the gateway's failure code")] = "bounced",
+    key: Key = "",
+    dry_run: DryRun = False,
 ) -> int:
-    """Record that refunded money came back to you: the customer still waits for it. It becomes a dead letter."""
-    from orderwright.application.commands import refunds
+    """Record that a confirmed refund failed. The customer is still owed the money, so it becomes a dead letter."""
+    from orderwright.application.commands.payments import RecordRefundBounced
 
-    return decided(cli, order_id, lambda _: refunds.bounced(reference.strip(), noted(code, "--code")), command_id)
+    request = RecordRefundBounced(checked_id(order_id), reference=reference, code=parse_note(code, "--code"))
+    return execute(cli, request, key=key, dry_run=dry_run)

@@ -1,37 +1,32 @@
-"""Deciding about orders from a Python program, as `orderwright orders`, `parcels` and `payments` do from a shell.
+"""Run order and stock commands from a Python program.
 
     with OrderDesk.connect() as desk:
         desk.refund("SHOP-1", amount=500, reason="goodwill", key="ticket-17")
 
-Every decision takes a `key` of your own: under the same one it is made once, so after an error it is safe to repeat it.
+Every command accepts an idempotency `key`, which makes it safe to retry after an error.
 """
 
-from collections.abc import Mapping
-from enum import StrEnum
 from types import TracebackType
-from typing import TYPE_CHECKING, Self, TypeVar
-from uuid import uuid4
+from typing import TYPE_CHECKING, Self
 
-from orderwright.application.commands import handler, parcels, refunds
-from orderwright.application.submission import parse_note
-from orderwright.domain import keys
-from orderwright.domain.errors import CommandRefused
+from orderwright.application.commands.command import Command
+from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
+from orderwright.application.commands.parcels import ReportShortPick, ShipParcel
+from orderwright.application.commands.payments import RefundOrder
+from orderwright.application.commands.result import CommandResult
+from orderwright.application.commands.validation import Lines, one_of
 from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.payment.events import RefundReason
 
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Runtime
 
-E = TypeVar("E", bound=StrEnum)
-Lines = Mapping[int, int]
-"""Units by the number of their line; lines count from 1."""
-
 
 class OrderDesk:
-    """Use it in a `with` statement; it may be shared between threads.
+    """A thread-safe command client. Use it in a `with` statement. `by` is the actor in events and the audit log.
 
-    Each decision returns whether it changed anything: False if it was made before, or there was nothing to do. It raises `CommandRefused`
-    if the rules forbid it, and `StoreUnavailable` if the database does not answer. `by` is kept with every event.
+    `execute` returns a typed result. The other methods are shortcuts that return whether the command was applied.
+    All raise `CommandRefused` if a rule forbids the command, and `StoreUnavailable` if the database does not respond.
     """
 
     def __init__(self, runtime: "Runtime", *, by: str = "program") -> None:
@@ -41,7 +36,7 @@ class OrderDesk:
 
     @classmethod
     def connect(cls, url: str | None = None, *, by: str = "program") -> Self:
-        """To a database (`postgresql://`); without a URL, to that of the settings."""
+        """Connect to a `postgresql://` URL, or to the database in the settings."""
         from orderwright.application.settings.model import load
         from orderwright.entrypoints.bootstrap import Runtime
 
@@ -52,31 +47,35 @@ class OrderDesk:
             runtime.close()
             raise
 
+    def execute(self, command: Command, *, key: str = "", dry_run: bool = False) -> CommandResult:
+        """Run a command from `orderwright.commands` and return its status and effect.
+
+        With `dry_run`, nothing is written. Raises `KeyConflict` if `key` was used for a different request.
+        """
+        return self._handler.execute(command, actor=self._by, key=str(key or ""), dry_run=dry_run)
+
     def cancel(
         self, order_id: str, *, lines: Lines | None = None, reason: str = "customer", note: str = "", key: str = ""
     ) -> bool:
-        """What is not handed over yet, or these units of it. False also if it is too late."""
-        command = handler.cancel(_one_of(CancelReason, reason), parse_note(note), self._by, _units(lines))
-        done = self._handler.on_order(
-            _inside(order_id), command, command_id=_id("cancel", order_id, key), actor=self._by
+        """Cancel all unshipped units, or those in `lines`. Use `execute` to tell "too late" from a duplicate."""
+        result = self.execute(
+            CancelOrder(order_id, lines=lines, reason=one_of(CancelReason, reason), note=note), key=key
         )
-        return "CancellationRequested" in done.events
+        if result.refusal:
+            raise result.refusal
+        return result.applied
 
     def hold(self, order_id: str, *, reason: str = "OTHER", note: str = "", key: str = "") -> bool:
-        """Stop everything before the hand-over."""
-        command = handler.hold(_one_of(HoldReason, reason), parse_note(note), self._by)
-        return self._changed(
-            self._handler.on_order(_inside(order_id), command, command_id=_id("hold", order_id, key), actor=self._by)
-        )
+        """Stop the order from shipping until the hold is released."""
+        command = HoldOrder(order_id, reason=one_of(HoldReason, reason), note=note)
+        return self.execute(command, key=key).applied
 
     def release(self, order_id: str, *, reason: str | None = None, note: str = "", key: str = "") -> bool:
-        """One hold, or all."""
-        command = handler.release(_one_of(HoldReason, reason) if reason else None, parse_note(note), self._by)
-        return self._changed(
-            self._handler.on_order(_inside(order_id), command, command_id=_id("release", order_id, key), actor=self._by)
-        )
+        """Release the hold with this reason, or all holds."""
+        command = ReleaseOrder(order_id, reason=one_of(HoldReason, reason) if reason else None, note=note)
+        return self.execute(command, key=key).applied
 
-    def refund(  # noqa: PLR0913 - what a refund says
+    def refund(  # noqa: PLR0913 - public signature
         self,
         order_id: str,
         *,
@@ -87,19 +86,11 @@ class OrderDesk:
         note: str = "",
         key: str = "",
     ) -> bool:
-        """Goods, the shipping, or an amount in minor units; of none of these, everything that was paid and is not refunded yet."""
-        decision = refunds.refund(
-            self._runtime.storage.safe(),
-            lines=_units(lines),
-            amount=amount,
-            shipping=shipping,
-            reason=_one_of(RefundReason, reason),
-            note=parse_note(note),
-            by=self._by,
+        """Refund units, the shipping, or an amount in minor units. With none of them, refund all that is left."""
+        command = RefundOrder(
+            order_id, lines=lines, shipping=shipping, amount=amount, reason=one_of(RefundReason, reason), note=note
         )
-        return self._changed(
-            self._handler.decide(_inside(order_id), decision, command_id=_id("refund", order_id, key), actor=self._by)
-        )
+        return self.execute(command, key=key).applied
 
     def shipped(
         self,
@@ -111,15 +102,14 @@ class OrderDesk:
         lines: Lines | None = None,
         key: str = "",
     ) -> bool:
-        """A parcel has left, or these units of it."""
-        some = _units(lines)
-        report = parcels.shipped(parcel, tracking=tracking, carrier=carrier, lines=some, by=self._by)
-        return self._reported(order_id, parcel, report, _id("shipped", order_id, key))
+        """Report that a parcel has shipped, or only the units in `lines`."""
+        command = ShipParcel(order_id, parcel=parcel, tracking=tracking, carrier=carrier, lines=lines)
+        return self.execute(command, key=key).applied
 
     def short(self, order_id: str, parcel: int, lines: Lines, *, key: str = "") -> bool:
-        """These units are not on the shelf."""
-        report = parcels.short(parcel, _units(lines), by=self._by)
-        return self._reported(order_id, parcel, report, _id("short", order_id, key))
+        """Report units of a parcel as missing from the shelf."""
+        command = ReportShortPick(order_id, parcel=parcel, lines=lines)
+        return self.execute(command, key=key).applied
 
     def close(self) -> None:
         self._runtime.close()
@@ -131,34 +121,3 @@ class OrderDesk:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         self.close()
-
-    def _reported(self, order_id: str, parcel: int, report: handler.Report, command_id: str) -> bool:
-        done = self._handler.on_parcel(_inside(order_id), parcel, report, command_id=command_id, actor=self._by)
-        return self._changed(done)
-
-    @staticmethod
-    def _changed(done: handler.CommandResult) -> bool:
-        return bool(done.events)
-
-
-def _units(lines: Lines | None) -> tuple[tuple[int, int], ...]:
-    """None is everything. A list that came out empty is a mistake, and must not be taken for that."""
-    if lines is not None and (not lines or min(lines.values()) < 1):
-        raise CommandRefused("name one unit or more of each line; without lines it is everything", field="lines")
-    return tuple((lines or {}).items())
-
-
-def _one_of(kind: type[E], value: str) -> E:
-    try:
-        return kind(value)
-    except ValueError:
-        raise CommandRefused(f"must be one of {', '.join(kind)}", field="reason") from None
-
-
-def _inside(order_id: str) -> str:
-    return keys.encode_id(keys.checked(order_id, "order_id"))
-
-
-def _id(what: str, order_id: str, key: str) -> str:
-    """The command line makes the same of the same key."""
-    return f"{what}:{_inside(order_id)}:{key}" if key else f"program:{uuid4()}"

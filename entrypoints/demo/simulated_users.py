@@ -1,95 +1,90 @@
-"""The people of the demonstration: buyers who change their mind or send something back, a clerk who decides about held orders, a lorry that arrives.
+"""Simulated buyers, a clerk and suppliers for the demo. They run the same commands as real operators."""
 
-They use the very commands that the command line offers, and are no part of the pipeline.
-"""
+from collections.abc import Iterable
+from datetime import timedelta
 
-from collections.abc import Callable, Iterable
-from datetime import datetime, timedelta
-
-from orderwright.application.commands.handler import cancel, release
-from orderwright.application.commands.refunds import refund
+from orderwright.application.commands.orders import CancelOrder, ReleaseOrder
+from orderwright.application.commands.payments import RefundOrder
+from orderwright.application.commands.stock import ReceiveStock
 from orderwright.application.projections.read_models import OrderFilter
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.order import CancelReason, HoldReason, OrderCommand
+from orderwright.domain.keys import decode_id
+from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.payment.events import RefundReason
-from orderwright.domain.process import OrderView
-from orderwright.domain.stock import Receive
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.demo.scenario import Delivery, decides
 
-Command = Callable[[OrderView, datetime], OrderCommand]
-
-THINKS = timedelta(seconds=2)
+REVIEW_DELAY = timedelta(seconds=2)
 
 
 class People:
-    """Counts what they did, for the summary."""
+    """Runs the simulated users' commands and counts them for the summary."""
 
     def __init__(self, runtime: Runtime) -> None:
         self._runtime = runtime
         self._handler = runtime.handler()
-        self._looked_at: set[tuple[str, str]] = set()
-        self._lorries = 2
+        self._reviewed: set[tuple[str, str]] = set()
+        self._deliveries = 2
         self.done = {"released": 0, "cancelled": 0, "cancelled too late": 0, "left to expire": 0, "refunded": 0}
 
     def deliver(self, delivery: Delivery, number: int) -> int:
-        """Bring goods to the warehouses; returns how many units."""
-        now = self._runtime.storage.store().now()
+        """Receive a delivery and return its number of units."""
         for (warehouse, sku), units in delivery.items():
-            receipt = Receive(quantity=units, delivery=f"lorry-{number}", at=now)
-            command_id = f"receive:lorry-{number}:{warehouse}:{sku}"
-            self._handler.on_stock(warehouse, sku, receipt, command_id=command_id, actor="demo")
+            command = ReceiveStock(warehouse, decode_id(sku), units, delivery=f"lorry-{number}")
+            self._handler.execute(command, actor="demo")
         return sum(delivery.values())
 
     def change_mind(self, order_ids: Iterable[str]) -> None:
-        """The buyers cancel."""
+        """Cancel these orders as their buyers."""
         for order_id in order_ids:
-            command = cancel(CancelReason.CUSTOMER, "changed his mind", "buyer")
-            self._cancel(order_id, command_id=f"demo:cancel:{order_id}", command=command)
+            self._cancel(
+                CancelOrder(decode_id(order_id), note="changed their mind"), "buyer", f"demo:cancel:{order_id}"
+            )
 
     def order_what_is_missing(self) -> None:
-        """Where shelves were emptier than the books, orders wait; the lorry comes once more."""
+        """Deliver all backordered units."""
         missing = {(row.warehouse, row.sku): row.backordered for row in self._runtime.queries.stock.levels()}
         wanted = {place: units for place, units in missing.items() if units}
         if wanted:
-            self._lorries += 1
-            self.deliver(wanted, self._lorries)
+            self._deliveries += 1
+            self.deliver(wanted, self._deliveries)
 
     def give_money_back(self, order_ids: Iterable[str]) -> None:
-        """A unit of the first line was returned; nothing of what was never paid."""
-        safe = self._runtime.storage.safe()
+        """Refund one unit of each order's first line. Skip orders that never paid for it."""
         for order_id in order_ids:
-            decision = refund(safe, lines=[(1, 1)], reason=RefundReason.RETURNED, note="", by="clerk")
+            command = RefundOrder(decode_id(order_id), lines={1: 1}, reason=RefundReason.RETURNED)
             try:
-                done = self._handler.decide(order_id, decision, command_id=f"demo:refund:{order_id}", actor="clerk")
+                result = self._handler.execute(command, key=f"demo:refund:{order_id}", actor="clerk")
             except CommandRefused:
                 continue
-            self.done["refunded"] += bool(done.events)
+            self.done["refunded"] += result.applied
 
     def decide(self) -> None:
-        """Look through the held orders and decide about those that have waited for a moment."""
-        now = self._runtime.storage.store().now()
+        """Review the orders that have been held for at least `REVIEW_DELAY`."""
+        now = self._handler.now()
         for row, _ in self._runtime.queries.orders.find(OrderFilter(stage="held"), limit=200):
             for hold in row.holds:
-                if now - row.updated_at >= THINKS:
+                if now - row.updated_at >= REVIEW_DELAY:
                     self._decide(row.order_id, hold, f"demo:{row.order_id}:{row.position}")
 
-    def _decide(self, order_id: str, hold: str, command_id: str) -> None:
+    def _decide(self, order_id: str, hold: str, key: str) -> None:
         match decides(order_id, hold):
             case "release":
-                command = release(HoldReason(hold), "looked at it", "clerk")
-                done = self._handler.on_order(order_id, command, command_id=command_id, actor="clerk")
-                self.done["released"] += bool(done.events)
+                command = ReleaseOrder(decode_id(order_id), reason=HoldReason(hold), note="reviewed")
+                result = self._handler.execute(command, key=key, actor="clerk")
+                self.done["released"] += result.applied
             case "cancel":
-                self._cancel(order_id, command_id=command_id, command=cancel(CancelReason.STAFF, "not good", "clerk"))
+                self._cancel(
+                    CancelOrder(decode_id(order_id), reason=CancelReason.STAFF, note="failed review"), "clerk", key
+                )
             case _:
-                self.done["left to expire"] += (order_id, hold) not in self._looked_at
-                self._looked_at.add((order_id, hold))
+                self.done["left to expire"] += (order_id, hold) not in self._reviewed
+                self._reviewed.add((order_id, hold))
 
-    def _cancel(self, order_id: str, *, command_id: str, command: Command) -> None:
+    def _cancel(self, command: CancelOrder, actor: str, key: str) -> None:
         try:
-            events = self._handler.on_order(order_id, command, command_id=command_id, actor="demo").events
+            result = self._handler.execute(command, actor=actor, key=key)
         except CommandRefused:
             return
-        if events:
-            self.done["cancelled too late" if "CancellationRefused" in events else "cancelled"] += 1
+        if result.events:
+            self.done["cancelled" if result.applied else "cancelled too late"] += 1

@@ -189,7 +189,7 @@ def test_a_held_order_goes_on_without_a_mouse(shop: Shop, person: Person) -> Non
     person.keys("a customer of many years")
     person.tabs_to("Release the order")
     person.keys(Keys.ENTER)
-    person.awaits("The order goes on.", "The warehouse has to send parcel 1.")
+    person.awaits("The order is released.", "The warehouse has to send parcel 1.")
     person.tabs_to("Hold")
     person.keys(Keys.ENTER)
     person.tabs_to("What it waits for")
@@ -227,7 +227,7 @@ def test_the_warehouse_works_with_a_telephone_in_one_hand(shop: Shop, telephone:
     person.types("1", "of 2")
     person.presses("They are missing", beside="P-2")
     person.agrees()
-    person.awaits("Parcel 1 of order P-2 goes without what is missing.")
+    person.awaits("Parcel 1 of order P-2 continues without the missing units.")
     await_that(shop.is_at_rest)
     query = "SELECT units_shipped, units_backordered FROM order_summary_v1 WHERE order_id = %s"
     assert [shop.rows(query, order_id) for order_id in ("P-1", "P-2")] == [[(2, 0)], [(0, 1)]]

@@ -37,14 +37,14 @@ def test_a_person_picks_ships_and_misses_and_the_customer_pays_for_what_came(
         await_that(lambda: order(program)["units_backordered"] == 1)
         assert program.call("parcels", "shipped", "A-1", "--line", "2:1").code == 0
         await_that(lambda: to_pick(program) == {2: {"TEA": 2}})
-        assert "name one with --parcel" in program.call("parcels", "shipped", "A-1").err
+        assert "parcels: specify which one" in program.call("parcels", "shipped", "A-1").err
         assert program.call("parcels", "shipped", "A-1", "--parcel", "2").code == 0
-        assert "reported before" in program.call("parcels", "shipped", "A-1", "--parcel", "2").err
+        assert "nothing to do" in program.call("parcels", "shipped", "A-1", "--parcel", "2").err
         receive(program, "TEA", 1, "D-2")
         await_that(lambda: to_pick(program) == {3: {"TEA": 1}})
         program.call("orders", "cancel", "A-1", "--wait")
         await_that(lambda: to_pick(program) == {})
-        assert "nobody pays for it" in program.call("parcels", "shipped", "A-1", "--parcel", "3").err
+        assert "not charged" in program.call("parcels", "shipped", "A-1", "--parcel", "3").err
         await_that(lambda: order(program)["outcome"] == "partially_delivered")
         await_that(lambda: "sent anyway" in {one["check"] for one in program.call("doctor", "--json").json()})
         assert program.call("orders", "parcel", "A-1", "3", "returned").code == 0
@@ -82,7 +82,7 @@ def test_money_goes_back_once_and_what_the_gateway_refuses_is_for_a_person(
         assert program.call("payments", "refund", "A-1").code == 2
         assert program.call("payments", "refund", "A-1", "--amount", "1,0").code == 3
         once = ("payments", "refund", "A-1", "--line", "1:1", "--reason", "returned", "--key", "ticket-1")
-        assert "EUR 3.33 go back" in program.call(*once).err
+        assert "refund EUR 3.33" in program.call(*once).err
         assert "refunded before" in program.call(*once).err
         await_that(lambda: order(program)["refunded"] == 333)
         assert order(program)["payment"] == "partially_refunded"

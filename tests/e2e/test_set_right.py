@@ -39,7 +39,7 @@ def test_some_units_are_cancelled_and_what_is_left_is_paid_to_the_cent(
     assert "there is no line 3" in program.call("orders", "cancel", "A-1", "--line", "3:1").err
     assert program.call("orders", "cancel", "A-1", "--line", "tea").code == 2
     asked = program.call("orders", "cancel", "A-1", "--line", "1:1", "--line", "2:1", "--reason", "customer")
-    assert "--wait tells how it ends" in asked.err
+    assert "CancellationRequested (1 x " in asked.err
     with program.running("worker", "--gateway-url", simulator.url):
         await_that(lambda: order(program)["units_cancelled"] == 2)
         ended = program.call("orders", "cancel", "A-1", "--line", "1:1", "--wait")
@@ -87,7 +87,7 @@ def test_goods_that_are_gone_are_booked_out_and_their_orders_wait_for_others(
             await_that(lambda number=number: order(program, f"A-{number}")["holds"])
         assert program.call("stock", "adjust", "MAIN", "TEA", "-3").code == 2, "nobody books a loss without a reason"
         lost = program.call("stock", "adjust", "MAIN", "TEA", "-3", "--reason", "water")
-        assert "1 parcels go without it and are planned again" in lost.err
+        assert "replan 1 order" in lost.err
         assert [order(program, f"A-{number}")["parcels"][0]["units"] for number in (1, 2)] == [4, 2]
         simulator.behave(refused_label_share=0.0)
         for number in (1, 2):
@@ -138,21 +138,21 @@ def test_many_at_once_come_from_a_table_and_a_repeat_changes_nothing(program: Pr
         "Warehouse;SKU;Quantity\r\nMAIN;TEA;5\r\nMAIN;TEA;2\r\nMAIN;CUP;1\r\n".encode("utf-16")
     )
     first, again = (program.call("stock", "receive", "--file", "in.csv", "--delivery", "D-9") for _ in range(2))
-    assert "2 of 2 articles received" in first.err
+    assert "2 of 2 SKUs received" in first.err
     assert again.err.count("was counted before") == 2
     (tmp_path / "gone.csv").write_text("warehouse,sku,quantity,reason\nMAIN,TEA,-1,broken\nMAIN,CUP,-5,stolen\n")
-    assert "--file needs --command-id" in program.call("stock", "adjust", "--file", "gone.csv").err
+    assert "--file needs --key" in program.call("stock", "adjust", "--file", "gone.csv").err
     gone = program.call("stock", "adjust", "--file", "gone.csv", "--command-id", "count-1")
     assert (gone.code, "gone.csv line 3: quantity: only 1 are there" in gone.err) == (4, True)
-    assert "was booked before" in program.call("stock", "adjust", "--file", "gone.csv", "--command-id", "count-1").err
+    assert "already done" in program.call("stock", "adjust", "--file", "gone.csv", "--command-id", "count-1").err
     (tmp_path / "cancel.csv").write_text(
         "order_id,line,quantity,note\nA-1,,,\nA-2,1,1,one too many\nA-2,2,1,\nA-9,,,\n"
     )
     assert program.call("orders", "cancel", "--file", "cancel.csv").code == 2
     asked = ("orders", "cancel", "--file", "cancel.csv", "--reason", "customer", "--command-id", "credit-1")
     cancelled = program.call(*asked)
-    assert (cancelled.code, "2 of 3 cancellations asked for" in cancelled.err) == (4, True)
-    assert program.call(*asked).err.count("asked for before") == 2
+    assert (cancelled.code, "2 of 3 cancellations requested" in cancelled.err) == (4, True)
+    assert program.call(*asked).err.count("already done") == 2
     assert "cancel.csv line 5: there is no order A-9" in cancelled.err
     assert [event["type"] for event in order(program, "A-2")["events"]] == ["OrderPlaced", "CancellationRequested"]
 

@@ -3,8 +3,7 @@
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from orderwright.application.commands import refunds
-from orderwright.application.commands.order_changes import collect
+from orderwright.application.commands.payments import CollectPayment, RecordRefundBounced, RefundOrder, WithdrawRefund
 
 if TYPE_CHECKING:
     from tests.simulation.world import World
@@ -27,14 +26,14 @@ class Cashiers:
             {"lines": [(chance.randint(1, 3), 1)]},
         ]
         if self._world.oracle.orders[order_id].placed:
-            promise = refunds.refund(self._world.safe, **chance.choice(kinds), reason="goodwill", note="", by="ann")
-            self._world.people.decide(order_id, "refunds something of", promise)
+            promise = RefundOrder(order_id, **chance.choice(kinds))
+            self._world.people.execute(f"refunds something of {order_id}", promise)
 
     def withdraw(self, order_id: str) -> None:
         """The last promise."""
         if promised := self._world.oracle.orders[order_id].refunds:
-            withdrawal = refunds.withdraw(max(promised), self._world.safe, note="", by="ann")
-            self._world.people.decide(order_id, "withdraws a refund of", withdrawal)
+            withdrawal = WithdrawRefund(order_id, number=max(promised))
+            self._world.people.execute(f"withdraws a refund of {order_id}", withdrawal)
 
     def bounce(self) -> None:
         """An account is closed: the money of one refund comes back, and the gateway tells so."""
@@ -43,7 +42,10 @@ class Cashiers:
             if not refund.bounced and reference in order.refund_references:
                 refund.bounced = True
                 order_id = refund.key.partition("+")[0]
-                self._world.people.decide(order_id, "hears of a bounce of", refunds.bounced(reference, "closed"))
+                self._world.people.execute(
+                    f"hears of a bounce of {order_id}",
+                    RecordRefundBounced(order_id, reference=reference, code="closed"),
+                )
                 return
 
     def satisfy(self) -> None:
@@ -58,5 +60,5 @@ class Cashiers:
         """Ask again for what was sent and is not paid, or let it be paid elsewhere."""
         for order_id, order in list(self._world.oracle.orders.items()):
             if order.unpaid and not order.paying:
-                how: Any = self._chance.choice([None, None, "elsewhere", "written_off"])
-                self._world.people.decide(order_id, "collects the money of", collect(how, self._world.safe, "", "ann"))
+                how: Any = self._chance.choice(["again", "again", "elsewhere", "written_off"])
+                self._world.people.execute(f"collects the money of {order_id}", CollectPayment(order_id, how=how))

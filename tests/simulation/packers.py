@@ -6,7 +6,7 @@ A parcel leaves by their hands first. Until they have told, its order may be hel
 from random import Random
 from typing import TYPE_CHECKING
 
-from orderwright.application.commands import parcels
+from orderwright.application.commands.parcels import ReportShortPick, ShipParcel
 from tests.simulation.books import Label
 
 if TYPE_CHECKING:
@@ -36,8 +36,8 @@ class Packers:
         """One unit of some line is not on the shelf."""
         for some_order, name, parcel in self._parcels():
             if some_order == order_id and parcel.state == "picking" and name not in self._world.outside.books.sent:
-                report = parcels.short(_number(name), [(self._chance.randint(1, 3), 1)], by=JOE)
-                self._world.people.report(order_id, _number(name), "misses something for", report)
+                report = ReportShortPick(order_id, parcel=_number(name), lines=[(self._chance.randint(1, 3), 1)])
+                self._world.people.execute(f"misses something for {name}", report, JOE)
 
     def _parcels(self) -> list[tuple[str, str, "Parcel"]]:
         if self._world.shape.sender != "person":
@@ -60,9 +60,9 @@ class Packers:
 
     def _tell(self, order_id: str, name: str, lines: list[tuple[int, int]]) -> None:
         tracking = self._world.outside.books.sent[name]
-        report = parcels.shipped(_number(name), tracking=tracking, carrier="van", lines=lines, by=JOE)
+        report = ShipParcel(order_id, parcel=_number(name), tracking=tracking, carrier="van", lines=lines or None)
         later = self._chance.choice([0.0, 0.0, 1.0, 10.0])
-        tell = lambda: self._world.people.report(order_id, _number(name), "has sent", report)  # noqa: E731
+        tell = lambda: self._world.people.execute(f"has sent {name}", report, JOE)  # noqa: E731
         self._world.agenda.after(later, "people", "", tell)
 
 

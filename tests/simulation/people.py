@@ -7,7 +7,11 @@ from collections.abc import Callable
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from orderwright.application.commands.handler import CommandHandler, Decision, Report, cancel, hold, release
+from orderwright.application.commands.command import Command
+from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
+from orderwright.application.commands.result import KeyConflict
+from orderwright.application.commands.stock import AdjustStock, ReceiveStock
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Intake, Refused
 from orderwright.application.submission.schema import OrderSubmission
 from orderwright.domain.errors import (
@@ -17,8 +21,7 @@ from orderwright.domain.errors import (
     StoreUnavailable,
     VersionConflict,
 )
-from orderwright.domain.order import CancelReason, HoldReason
-from orderwright.domain.stock import Adjust, Receive
+from orderwright.domain.order import HoldReason
 from orderwright.infrastructure.messaging.wakeups import WakeUps
 from tests.simulation.chance import stream
 from tests.simulation.database import Connection, Killed
@@ -108,62 +111,37 @@ class People:
             self._world.oracle.find(order.order_id, f"with other content: {outcome}")
 
     def cancel(self, order_id: str) -> None:
-        self._command(order_id, "cancels", cancel(CancelReason.CUSTOMER, "", "customer"))
+        self.execute(f"cancels {order_id}", CancelOrder(order_id), "customer")
 
     def cancel_line(self, order_id: str) -> None:
         """Of the first line one unit; whoever has no such unit left is refused."""
-        self._command(order_id, "cancels a line of", cancel(CancelReason.CUSTOMER, "", "customer", [(1, 1)]))
+        self.execute(f"cancels a line of {order_id}", CancelOrder(order_id, lines={1: 1}), "customer")
 
     # --- operators ---
 
     def hold(self, order_id: str) -> None:
         reason = self._chance.choice(list(HoldReason))
-        self._command(order_id, "holds", hold(reason, "", "ann"))
+        self.execute(f"holds {order_id}", HoldOrder(order_id, reason=reason))
 
     def release(self, order_id: str) -> None:
-        self._command(order_id, "releases", release(None, "", "ann"))
+        self.execute(f"releases {order_id}", ReleaseOrder(order_id))
 
-    def decide(self, order_id: str, verb: str, decision: Decision) -> None:
-        """What somebody else decides about an order."""
-        command_id = self.command_id()
-        self.persist(
-            f"{verb} {order_id}", lambda: self.handler.decide(order_id, decision, command_id=command_id, actor="ann")
-        )
-
-    def report(self, order_id: str, number: int, verb: str, report: Report) -> None:
-        """What a person who is the warehouse says of a parcel."""
-        command_id = self.command_id()
-        self.persist(
-            f"{verb} {order_id}+{number}",
-            lambda: self.handler.on_parcel(order_id, number, report, command_id=command_id, actor="joe"),
-        )
-
-    def _command(self, order_id: str, verb: str, command: Callable[..., Any]) -> None:
-        command_id = self.command_id()
-        self.persist(
-            f"{verb} {order_id}",
-            lambda: self.handler.on_order(order_id, command, command_id=command_id, actor="ann"),
-        )
+    def execute(self, what: str, command: Command, actor: str = "ann") -> None:
+        """Run a command, retrying with the same key until it has a result."""
+        key = self.command_id()
+        self.persist(what, lambda: self.handler.execute(command, actor=actor, key=key))
 
     # --- goods ---
 
     def deliver(self, warehouse: str, sku: str, quantity: int) -> None:
         """A truck brings goods. The papers name the delivery, so it is booked once."""
-        command_id = self.command_id()
-        receive = Receive(quantity=quantity, delivery=command_id, at=self._store.now())
-        self.persist(
-            f"brings {quantity} {sku} to {warehouse}",
-            lambda: self.handler.on_stock(warehouse, sku, receive, command_id=command_id, actor="truck"),
-        )
+        receive = ReceiveStock(warehouse, sku, quantity, delivery=self.command_id())
+        self.execute(f"brings {quantity} {sku} to {warehouse}", receive, "truck")
 
     def lose(self, warehouse: str, sku: str, quantity: int) -> None:
         """Somebody counts, and finds less."""
-        command_id = self.command_id()
-        loss = Adjust(quantity=-quantity, reason="broken", by="eve", at=self._store.now())
-        self.persist(
-            f"loses {quantity} {sku} at {warehouse}",
-            lambda: self.handler.on_stock(warehouse, sku, loss, command_id=command_id, actor="eve"),
-        )
+        loss = AdjustStock(warehouse, sku, -quantity, reason="broken")
+        self.execute(f"loses {quantity} {sku} at {warehouse}", loss, "eve")
 
     def command_id(self) -> str:
         self._commands += 1
@@ -177,6 +155,8 @@ class People:
         except (Killed, StoreUnavailable, BrokerUnavailable, VersionConflict):
             pause = PATIENCE_S * self._chance.random()
             self._world.agenda.after(pause, "people", "", lambda: self.persist(what, action))
+        except KeyConflict as conflict:
+            self._world.oracle.find("people", f"{what}: an identical retry was rejected: {conflict}")
         except CommandRefused as refusal:
             self._world.trace.note("people", f"{what}, refused: {refusal}")
         except OrderwrightError as error:

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from orderwright.application.breakers.interfaces import Breakers, Grants
 from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.commands.stock import ReceiveStock
 from orderwright.application.engine.batch import Batch
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.application.ports.store import AppendRequest, EventStore, Meta
@@ -23,6 +24,7 @@ from orderwright.application.support.health import HeartbeatPort
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import StoreUnavailable
+from orderwright.domain.keys import decode_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.process import OrderView, Policy
@@ -38,7 +40,7 @@ from orderwright.workers.step_worker.mailbox import WakeUp
 from orderwright.workers.step_worker.settings import WorkerSettings
 from orderwright.workers.step_worker.wakeup_queues import WakeUpSource
 from orderwright.workers.step_worker.worker import StepWorker
-from tests.domain.examples import NOON, an_order
+from tests.domain.examples import an_order
 from tests.memory.person_keys import MemoryPersonKeys
 from tests.support.faulty_stores import PATIENCE_S, FaultyMemory, FaultyPostgres
 
@@ -128,9 +130,8 @@ class Shop(Generic[S, W]):
         return worker
 
     def receive(self, sku: str = "cup", quantity: int = 1_000, warehouse: str = "north", command: str = "") -> None:
-        command_id = command or f"receive-{warehouse}-{sku}-{time.monotonic_ns()}"
-        stock = stocks.Receive(quantity=quantity, delivery="d1", at=NOON)
-        self.handler.on_stock(warehouse, sku, stock, command_id=command_id, actor="test")
+        delivery = command or f"d{time.monotonic_ns()}"
+        self.handler.execute(ReceiveStock(warehouse, decode_id(sku), quantity, delivery=delivery), actor="test")
 
     def place(self, *order_ids: str, **changes: Any) -> None:
         """Accept orders; nobody is woken."""

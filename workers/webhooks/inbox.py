@@ -5,24 +5,21 @@ looked at is tried again, for days; a refund that bounces is told by nobody else
 """
 
 from collections.abc import Callable, Sequence
-from datetime import datetime, timedelta
+from datetime import timedelta
 from threading import Event, Thread
 from typing import Protocol
 
 import structlog
 
-from orderwright.application.commands import disputes, refunds
-from orderwright.application.commands.handler import CommandHandler, Decision
+from orderwright.application.commands.command import OrderCommand
+from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.commands.payments import ConfirmCustomerPayment, RecordDispute, RecordRefundBounced
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.webhooks import SERVICES, PaymentStatus, WebhookEvent
 from orderwright.application.support.backoff import Backoff
-from orderwright.domain import order as orders
 from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable, Transient, VersionConflict
-from orderwright.domain.order import HoldReason
-from orderwright.domain.outside import MUST_ACT
-from orderwright.domain.process import OrderView
+from orderwright.domain.keys import decode_id
 from orderwright.domain.process.runs import Step
-from orderwright.domain.process.steps.context import Changes, on_order
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 log = structlog.get_logger()
@@ -148,23 +145,29 @@ class InboxProcessor:
         if seen.bounced:
             self._bounce(hint, seen)
         if (dispute := seen.dispute) is not None:
-            heard = disputes.disputed(hint.about, dispute.amount, dispute.reason, lost=dispute.lost, by=hint.service)
-            self._decide(hint, seen.order_id, heard)
+            command = RecordDispute(
+                decode_id(seen.order_id),
+                reference=hint.about,
+                amount=dispute.amount,
+                reason=dispute.reason,
+                lost=dispute.lost,
+            )
+            self._execute(hint, command)
         if seen.paid:
-            self._decide(hint, seen.order_id, customer_has_paid)
+            self._execute(hint, ConfirmCustomerPayment(decode_id(seen.order_id)))
         self._hasten(seen.order_id, OF_PAYMENTS, None)
         return seen.order_id
 
     def _bounce(self, hint: WebhookEvent, seen: PaymentStatus) -> None:
         try:
-            self._decide(hint, seen.order_id, refunds.bounced(hint.about, seen.bounced))
+            self._execute(hint, RecordRefundBounced(decode_id(seen.order_id), reference=hint.about, code=seen.bounced))
         except CommandRefused as error:
             if error.field == "reference":
                 raise _NotYetError("the refund has failed before its success was noted") from None
             raise
 
-    def _decide(self, hint: WebhookEvent, order_id: str, decision: Decision) -> None:
-        self._handler.decide(order_id, decision, command_id=f"{hint.service}:{hint.id}", actor=hint.service)
+    def _execute(self, hint: WebhookEvent, command: OrderCommand) -> None:
+        self._handler.execute(command, key=f"{hint.service}:{hint.id}", actor=hint.service)
 
     def _hasten(self, order_id: str, steps: Sequence[Step], part: int | None) -> None:
         """Whoever is asking at this moment may hear how things were, and has to ask once more."""
@@ -172,14 +175,3 @@ class InboxProcessor:
         self._announce([(step, order_id) for step in hastened])
         if is_asking:
             raise _NotYetError("it is being asked about")
-
-
-def customer_has_paid(view: OrderView, now: datetime) -> Changes:
-    """Whoever was asked to finish his payment has done so. A hold for any other reason is for people to release."""
-    payment = view.payment
-    waits = HoldReason.AWAITING_PAYMENT in view.order.holds and payment.open is None and not payment.capture_failed
-    if not waits or payment.decline_codes.get(payment.authorizations) != MUST_ACT:
-        return ()
-    return on_order(
-        view, orders.ReleaseHold(reason=HoldReason.AWAITING_PAYMENT, note="the customer has paid", by="payment", at=now)
-    )

@@ -1,4 +1,4 @@
-"""What people have typed, checked as the command line checks it. Everything raises `CommandRefused` with the field and what is wrong."""
+"""Parse form fields. Each function raises `CommandRefused` with the field and the problem."""
 
 import re
 from collections.abc import Iterator
@@ -7,6 +7,7 @@ from typing import TypeVar
 
 from werkzeug import Request
 
+from orderwright.application.commands.validation import one_of
 from orderwright.application.submission import parse_note
 from orderwright.domain import keys
 from orderwright.domain.errors import CommandRefused
@@ -19,43 +20,40 @@ _LINE = re.compile(r"line-([0-9]{1,6})")
 
 
 def note(request: Request) -> str:
-    """Why, for those who come after; it may be missing."""
+    """Parse the optional note."""
     return parse_note(request.form.get("note", "").strip(), "note")
 
 
 def because(request: Request) -> str:
-    """A reason that must be there."""
+    """Parse the required reason."""
     if not (said := parse_note(request.form.get("note", "").strip(), "reason")):
-        raise CommandRefused("is missing: say why; it is kept with the decision", field="reason")
+        raise CommandRefused("is missing: say why; it is stored with the change", field="reason")
     return said
 
 
 def choice(request: Request, name: str, kind: type[E]) -> E:
-    """One of a list."""
-    try:
-        return kind(request.form.get(name, ""))
-    except ValueError:
-        raise CommandRefused(f"must be one of {', '.join(kind)}", field=name) from None
+    """Parse a value of an enum."""
+    return one_of(kind, request.form.get(name, ""), name)
 
 
 def number(request: Request, name: str, *, most: int) -> int:
-    """0 where nothing was typed."""
+    """Parse a whole number. An empty field is 0."""
     text = request.form.get(name, "").strip() or "0"
     if not _UNITS.fullmatch(text) or int(text) > most:
         raise CommandRefused(f"must be a whole number up to {most}", field=name)
     return int(text)
 
 
-def command_id(request: Request) -> str:
-    """Each form has an id of its own: sent twice, it does its work once."""
+def idempotency_key(request: Request) -> str:
+    """Return the form's random ID, so that submitting it twice has one effect."""
     given = request.form.get("id", "")
     if not _ID.fullmatch(given):
         raise CommandRefused("the form is incomplete: open its page again")
-    return f"web:{given}"
+    return given
 
 
 def lines(request: Request) -> list[tuple[int, int]]:
-    """Units by the number of their line, where any were named."""
+    """Return (line number, quantity) for each line with a quantity above 0."""
     return list(_lines(request))
 
 
@@ -69,5 +67,5 @@ def _lines(request: Request) -> Iterator[tuple[int, int]]:
 
 
 def key(text: str, field: str = "order") -> str:
-    """The inner form of a key in an address."""
+    """Validate and encode an ID from a URL."""
     return keys.encode_id(keys.checked(text, field))

@@ -80,7 +80,7 @@ class Pages:
             codec.KINDS,
             codec.decode,
         )
-        for position, stream, version, name, schema, data, at in rows:
+        for position, stream, version, name, schema, data, at, actor in rows:
             count += 1
             category, subject, part = streams[stream]
             if category in wanted:
@@ -91,5 +91,5 @@ class Pages:
                     except Poison as error:
                         event = Undecodable(str(error))
                     kind = type(event)
-                facts.append(EventEnvelope(position, stream, version, kind, event, at, category, subject, part))
+                facts.append(EventEnvelope(position, stream, version, kind, event, at, category, subject, part, actor))
         return facts, count, position

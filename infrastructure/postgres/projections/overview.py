@@ -1,7 +1,6 @@
-"""The read model `overview`: what people ask of all orders together, and no summary of one tells.
+"""The `overview` read model: orders by SKU, order counts per minute, and the audit log.
 
-Which orders have an article, how many were accepted and closed in each minute, and who decided what. Each row is written once, or once a batch, so
-this costs a fraction of what the summaries do; and one model costs less than three.
+Each row is written once, or once per batch. The three tables share one model because that is cheaper than three.
 """
 
 from collections import Counter
@@ -17,18 +16,17 @@ from orderwright.infrastructure.postgres.projections.tables import Table
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("read_models")
-PEOPLE = frozenset({"web", "cli"})
-"""How the names of people in events begin, up to a colon. What the program decides by itself is no decision here."""
+OPERATOR_PREFIXES = frozenset({"web", "cli"})
 COUNTED: Mapping[type[Any], str] = {OrderPlaced: "accepted", OrderClosed: "closed", StepFailed: "died"}
-DECIDED = frozenset[type[Any]](kind for kind in EVENT_TYPES.values() if "by" in kind.__struct_fields__)
+EVENTS_WITH_ACTOR = frozenset[type[Any]](kind for kind in EVENT_TYPES.values() if "by" in kind.__struct_fields__)
 
 
 class Overview:
-    """Three tables that have nothing to do with each other."""
+    """Maintains three independent tables."""
 
     name = "overview"
     categories = frozenset({"order", "payment", "fulfillment", "process", "stock", "letter"})
-    looks_into = DECIDED | {OrderPlaced}
+    looks_into = EVENTS_WITH_ACTOR | {OrderPlaced}
     mixed = True  # the counts by minute
     articles = Table("order_articles_v1", {"sku": "text", "placed_position": "int8"}, keys=2)
     rates = Table("order_rates_v1", {"minute": "timestamptz", "accepted": "int8", "closed": "int8", "died": "int8"})
@@ -38,11 +36,10 @@ class Overview:
     tables = (articles, rates, decisions)
 
     def apply(self, connection: Connection, facts: Sequence[EventEnvelope]) -> None:
-        """The counts come last: other partitions change them as well, and wait for the commit."""
+        """Update the counts last: other partitions update the same rows and block until this commit."""
         if articles := {(line.sku, f.position) for f in facts if f.kind is OrderPlaced for line in f.event.lines}:
             self.articles.insert(connection, sorted(articles))
-        decided = (fact for fact in facts if fact.kind in DECIDED)
-        if decisions := [_decision(fact) for fact in decided if fact.event.by.partition(":")[0] in PEOPLE]:
+        if decisions := [(f.position, f.at, actor, f.stream, f.kind.__name__) for f in facts if (actor := _actor(f))]:
             self.decisions.insert(connection, decisions)
         self._count(connection, [fact for fact in facts if fact.kind in COUNTED])
 
@@ -54,5 +51,11 @@ class Overview:
             connection.execute(_SQL["add_rates"], {"minutes": minutes, **counts})
 
 
-def _decision(fact: EventEnvelope) -> tuple[Any, ...]:
-    return fact.position, fact.at, fact.event.by, fact.stream, fact.kind.__name__
+def _actor(fact: EventEnvelope) -> str:
+    """Return the actor to list in the audit log, or "" to omit the event."""
+    if fact.audit_actor is not None:
+        return fact.audit_actor
+    # Dead-letter actions and commands of earlier releases name the operator only in the event.
+    if fact.kind in EVENTS_WITH_ACTOR and fact.event.by.partition(":")[0] in OPERATOR_PREFIXES:
+        return str(fact.event.by)
+    return ""

@@ -61,7 +61,8 @@ UPDATE checkpoints SET rebuilds = rebuilds + 1 WHERE name = %(name)s
 
 -- name: page
 SELECT e.position, e.stream, e.version, e.type, e.schema,
-    CASE WHEN e.type <> ALL (%(unread)s::text[]) THEN e.data::text END, e.recorded_at
+    CASE WHEN e.type <> ALL (%(unread)s::text[]) THEN e.data::text END, e.recorded_at,
+    CASE e.meta ->> 'audit' = e.type WHEN true THEN coalesce(e.meta ->> 'actor', 'unknown') WHEN false THEN '' END
 FROM events e
 WHERE e.position > %(after)s AND e.position <= %(up_to)s
 ORDER BY e.position
@@ -69,7 +70,8 @@ LIMIT %(limit)s
 
 -- name: page_of_partitions
 SELECT e.position, e.stream, e.version, e.type, e.schema,
-    CASE WHEN e.type <> ALL (%(unread)s::text[]) THEN e.data::text END, e.recorded_at
+    CASE WHEN e.type <> ALL (%(unread)s::text[]) THEN e.data::text END, e.recorded_at,
+    CASE e.meta ->> 'audit' = e.type WHEN true THEN coalesce(e.meta ->> 'actor', 'unknown') WHEN false THEN '' END
 FROM events e
 WHERE e.position > %(after)s AND e.position <= %(up_to)s
   AND partition_of(partition_key(e.stream), %(partitions)s) = ANY (%(mine)s)

@@ -1,36 +1,32 @@
-"""Commands of a person, beside workers that change the same orders."""
+"""Commands that run while workers change the same orders."""
 
 from functools import partial
 
 import pytest
 
-from orderwright.application.commands import handler
+from orderwright.application.commands.command import Command
+from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
+from orderwright.application.commands.stock import AdjustStock, ReceiveStock
 from orderwright.domain import outside
-from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison
-from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.outside import Request
 from orderwright.domain.process.runs import Step
-from tests.domain.examples import NOON
 from tests.support.faulty_stores import AFTER
 from tests.support.shop import EAGER, PostgresShop, drive, hasten
 
-CANCEL = handler.cancel(CancelReason.CUSTOMER, "changed my mind", "ada")
-HOLD = handler.hold(HoldReason.OTHER, "look at it", "ada")
-RELEASE = handler.release(None, "fine", "ada")
+CANCEL, HOLD, RELEASE = CancelOrder("o1"), HoldOrder("o1"), ReleaseOrder("o1")
 
 
 def is_waiting(shop: PostgresShop, order_id: str) -> bool:
     return bool(shop.view(order_id).order.backorders)
 
 
-def command(shop: PostgresShop, what: object, command_id: str = "c1", order_id: str = "o1") -> tuple[str, ...]:
-    return shop.handler.on_order(order_id, what, command_id=command_id, actor="ada").events  # type: ignore[arg-type]
+def command(shop: PostgresShop, request: Command, key: str = "c1") -> tuple[str, ...]:
+    return shop.handler.execute(request, key=key, actor="ada").events
 
 
-def adjust(shop: PostgresShop, quantity: int, command_id: str = "a1") -> tuple[str, ...]:
-    stock = stocks.Adjust(quantity=quantity, reason="counted", by="ada", at=NOON)
-    return shop.handler.on_stock("north", "cup", stock, command_id=command_id, actor="ada").events
+def adjust(shop: PostgresShop, quantity: int, key: str = "a1") -> tuple[str, ...]:
+    return command(shop, AdjustStock("north", "cup", quantity, reason="counted"), key)
 
 
 def test_an_order_is_cancelled_and_the_work_that_follows_is_announced(shop: PostgresShop) -> None:
@@ -84,7 +80,7 @@ def test_a_command_whose_answer_was_lost_is_done_once_when_it_is_repeated(shop: 
 
 def test_there_is_no_order_to_change(shop: PostgresShop) -> None:
     with pytest.raises(CommandRefused, match="no order"):
-        command(shop, CANCEL, order_id="nobody")
+        command(shop, CancelOrder("nobody"))
 
 
 def test_a_command_decides_again_when_a_worker_was_faster(shop: PostgresShop) -> None:
@@ -92,14 +88,15 @@ def test_a_command_decides_again_when_a_worker_was_faster(shop: PostgresShop) ->
     worker = shop.worker()
     looked: list[int] = []
 
-    def slowly(view: object, now: object) -> object:
-        if not looked:
-            shop.wake(worker, "o1")
-            drive(shop, lambda: "RiskAssessed" in shop.names("o1"))
-        looked.append(1)
-        return CANCEL(view, now)  # type: ignore[arg-type]
+    class SlowCancel(CancelOrder):
+        def decide(self, view, context):
+            if not looked:
+                shop.wake(worker, "o1")
+                drive(shop, lambda: "RiskAssessed" in shop.names("o1"))
+            looked.append(1)
+            return super().decide(view, context)
 
-    assert command(shop, slowly) == ("CancellationRequested",)
+    assert command(shop, SlowCancel("o1")) == ("CancellationRequested",)
     assert len(looked) == 2
 
 
@@ -158,8 +155,7 @@ def test_a_delivery_that_comes_again_with_another_quantity_is_refused(shop: Post
 
 
 def receive(shop: PostgresShop, quantity: int, delivery: str) -> tuple[str, ...]:
-    command = stocks.Receive(quantity=quantity, delivery=delivery, at=shop.store.now())
-    return shop.handler.on_stock("north", "cup", command, command_id=f"receive:{delivery}", actor="ada").events
+    return command(shop, ReceiveStock("north", "cup", quantity, delivery=delivery))
 
 
 def in_trouble(shop: PostgresShop, kind: type[Request], error: Exception) -> None:
@@ -182,15 +178,15 @@ def test_an_order_in_trouble_can_be_held_and_released_and_its_dead_run_stays_dea
 
 def test_an_order_in_trouble_can_be_cancelled(shop: PostgresShop) -> None:
     in_trouble(shop, outside.AssessRisk, Poison("no"))
-    done = shop.handler.on_order("o1", CANCEL, command_id="c", actor="ada")
+    done = shop.handler.execute(CANCEL, key="c", actor="ada")
     assert (done.events, done.awaited) == (("CancellationRequested",), ())
     drive(shop, lambda: shop.closed("o1") and shop.at_rest())
 
 
 def test_a_cancellation_that_waits_for_an_unknown_outcome_says_so(shop: PostgresShop) -> None:
     in_trouble(shop, outside.BuyLabel, OutcomeUnknown("lost"))
-    done = shop.handler.on_order("o1", CANCEL, command_id="c", actor="ada")
+    done = shop.handler.execute(CANCEL, key="c", actor="ada")
     assert (done.events, done.awaited) == (("CancellationRequested",), ("o1+1:label:1",))
-    again = shop.handler.on_order("o1", CANCEL, command_id="c2", actor="ada")
+    again = shop.handler.execute(CANCEL, key="c2", actor="ada")
     assert (again.events, again.awaited) == ((), ("o1+1:label:1",))
     assert [(row.key.step, row.state) for row in shop.store.runs()] == [(Step.LABEL, "dead")]

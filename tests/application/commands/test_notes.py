@@ -1,12 +1,12 @@
-"""What people type with their decisions is sealed with the key of the order's customer."""
+"""Notes are encrypted with the key of the order's customer."""
 
 import psycopg
 import pytest
 from msgspec.structs import replace
 
-from orderwright.application.commands import handler as handle
 from orderwright.application.commands.handler import CommandHandler
-from orderwright.domain.order import CancelReason, HoldReason
+from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
+from orderwright.domain.order import HoldReason
 from orderwright.domain.personal import CustomerIdentity, Person
 from orderwright.domain.process import order_stream
 from orderwright.domain.values import Address
@@ -16,24 +16,17 @@ from tests.support.shop import PostgresShop, placing
 WORDS = "Mrs Lovelace called"
 
 
-@pytest.mark.parametrize(
-    "decision",
-    [
-        handle.hold(HoldReason.OTHER, WORDS, "ann"),
-        handle.release(None, WORDS, "ann"),
-        handle.cancel(CancelReason.STAFF, WORDS, "ann"),
-    ],
-)
-def test_a_note_is_read_with_the_customers_key_alone(shop: PostgresShop, database: str, decision: object) -> None:
+@pytest.mark.parametrize("command", [HoldOrder, ReleaseOrder, CancelOrder])
+def test_a_note_is_read_with_the_customers_key_alone(shop: PostgresShop, database: str, command: type) -> None:
     safe = safe_of(shop.store)
     [key] = safe.keys_of([CustomerIdentity(customer_id="c-77")])
     person = key.seal_person(Person(ship_to=Address(name="Ada", street="1", city="Oslo", country="NO")))
     unit = placing("o1", shop.store)
     [(stream, placed)] = unit.events
     shop.store.append([replace(unit, events=[(stream, replace(placed, customer=key.owner, person=person))])])
-    handler = CommandHandler(store=shop.store, announce=shop.announce, policy=shop.policy, seal=safe.note)
-    handler.on_order("o1", handle.hold(HoldReason.HIGH_RISK_OF_FRAUD, "", "ann"), command_id="c0", actor="ann")
-    assert handler.on_order("o1", decision, command_id="c1", actor="ann").events
+    handler = CommandHandler(store=shop.store, announce=shop.announce, policy=shop.policy, key_store=safe)
+    handler.execute(HoldOrder("o1", reason=HoldReason.HIGH_RISK_OF_FRAUD), actor="ann")
+    assert handler.execute(command("o1", note=WORDS), actor="ann").events
     noted = shop.store.read({order_stream("o1"): 0})[-1].event.note
     assert (noted.owner, safe.text(noted)) == (key.owner, WORDS)
     with psycopg.connect(database) as connection:

@@ -2,14 +2,13 @@
 
 import pytest
 
-from orderwright.application.commands.handler import cancel
+from orderwright.application.commands.orders import CancelOrder
 from orderwright.application.dead_letters import DeadLetterManager, Outcome
 from orderwright.application.dead_letters.decision import Operator
 from orderwright.application.engine.job_queue_repair import Derived, derive
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter
 from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison
-from orderwright.domain.order import CancelReason
 from orderwright.domain.process import StepDiscarded, StepRestored, StepRetried
 from tests.application.dead_letters.conftest import ADA, only
 from tests.support.shop import PostgresShop, drive
@@ -63,8 +62,7 @@ def test_a_dead_run_whose_row_was_lost_is_wanted_anew(shop: PostgresShop, review
 def test_a_run_that_the_order_does_not_want_any_more_is_obsolete(shop: PostgresShop, review: DeadLetterManager) -> None:
     dead_order(shop)
     letter = only(review)
-    command = cancel(CancelReason.CUSTOMER, "", "ada")
-    shop.handler.on_order("o1", command, command_id="c1", actor="ada")
+    shop.handler.execute(CancelOrder("o1"), key="c1", actor="ada")
     drive(shop, lambda: shop.closed("o1"))
     assert review.letter(letter.id).state is DeadLetterState.OBSOLETE
     assert review.retry([letter.id], ADA)[0].words == "it is not open any more: obsolete"

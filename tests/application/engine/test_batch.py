@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 from msgspec.structs import replace
 
-from orderwright.application.commands import handler
+from orderwright.application.commands.orders import HoldOrder, ReleaseOrder
 from orderwright.application.engine.batch import Batch
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import outside
@@ -98,14 +98,13 @@ def test_stock_is_conserved_when_an_order_in_the_middle_of_a_batch_is_refused(
     more = rounds_until(lambda: any(run.key.step == "allocate" for run in worker.conductor.desk.held.values()))
     while more():
         round_of(worker)
-    hold = handler.hold(HoldReason.OTHER, "", "ada")
-    shop.handler.on_order("o2", hold, command_id="h", actor="ada")
+    shop.handler.execute(HoldOrder("o2"), key="h", actor="ada")
     others = [order_id for order_id in orders if order_id != "o2"]
     drive(shop, lambda: shop.closed(*others))
     assert worker.counters.conflicts > 0
     stock = shop.stock("cup")
     assert (stock.on_hand, stock.allocated) == (1_000 - 3 * 5, 0)
-    shop.handler.on_order("o2", handler.release(None, "", "ada"), command_id="r", actor="ada")
+    shop.handler.execute(ReleaseOrder("o2"), key="r", actor="ada")
     drive(shop, lambda: shop.closed("o2"))
     assert shop.stock("cup").on_hand == 1_000 - 3 * 6
 
@@ -181,8 +180,7 @@ def test_looking_at_an_order_reads_it_anew(shop: PostgresShop) -> None:
     shop.place("o1")
     batch = Batch(shop.store, shop.policy, ())
     assert batch.look("o1").view.order.holds == {}
-    hold = handler.hold(HoldReason.OTHER, "", "ada")
-    shop.handler.on_order("o1", hold, command_id="h", actor="ada")
+    shop.handler.execute(HoldOrder("o1"), key="h", actor="ada")
     assert HoldReason.OTHER in batch.look("o1").view.order.holds
 
 
@@ -220,7 +218,7 @@ def test_a_conflict_costs_only_the_stock_that_it_is_about(shop: PostgresShop, mo
     more = rounds_until(lambda: len(allocating(worker)) == 2)
     while more():
         round_of(worker)
-    shop.handler.on_order("o2", handler.hold(HoldReason.OTHER, "", "ada"), command_id="h", actor="ada")
+    shop.handler.execute(HoldOrder("o2"), key="h", actor="ada")
     round_of(worker)
     memory = worker.conductor.batch.stock
     assert "FulfillmentPlanned" in shop.names("o1")

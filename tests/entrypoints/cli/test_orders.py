@@ -6,12 +6,11 @@ from typing import Any
 from msgspec.structs import replace
 from typer.testing import CliRunner, Result
 
-from orderwright.application.commands.handler import hold
+from orderwright.application.commands.orders import HoldOrder
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.errors import Poison
-from orderwright.domain.order import HoldReason
 from orderwright.domain.process.runs import Step
 from orderwright.entrypoints.cli.registry import app
 from tests.domain.examples import CUPS
@@ -37,7 +36,7 @@ def test_a_list_marks_what_waits_for_a_person_and_shows_it_alone_if_asked(shop: 
     shop.receive("pot")
     shop.place("fine", "held", "dead")
     worker = shop.worker()
-    shop.handler.on_order("held", hold(HoldReason.OTHER, "", "ada"), command_id="1", actor="ada")
+    shop.handler.execute(HoldOrder("held"), key="1", actor="ada")
     shop.world.faults[outside.AssessRisk] = [Poison("nonsense")]
     shop.wake(worker, "dead")
     drive(shop, lambda: bool(shop.store.dead_letters()))

@@ -16,5 +16,5 @@ def test_an_answer_that_is_still_to_come_is_named_by_its_key() -> None:
 
 def test_a_dead_letter_is_named_with_the_command_that_shows_it() -> None:
     dead = StepFailed(step=Step.AUTHORIZE, part=0, ordinal=1, attempts=8, reason="no answer", at=NOON)
-    said = "you: nobody knows what became of `authorize`. See orderwright dlq list order=o1"
+    said = "you: the outcome of `authorize` is unknown. See orderwright dlq list order=o1"
     assert _awaited("o1", having(an_order(), APPROVED, ASKED, dead)) == said

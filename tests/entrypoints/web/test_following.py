@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from orderwright.application.commands import refunds
+from orderwright.application.commands.payments import RefundOrder
 from orderwright.application.ports.webhooks import PaymentStatus, WebhookEvent
 from orderwright.domain.order import HoldReason
 from orderwright.entrypoints.bootstrap.doctor import health_checks
@@ -119,8 +119,7 @@ def test_a_refund_that_bounces_days_later_is_owed_again_once(
 ) -> None:
     place(shop, stripe_account.paid(price(), "pm_card_refundFail"))
     until(shop, lambda: shop.closed("o1"))
-    promise = refunds.refund(shop.world._safe, reason="returned", note="", by="test")
-    shop.handler.decide("o1", promise, command_id="refund", actor="test")
+    shop.handler.execute(RefundOrder("o1", reason="returned"), actor="test")
     until(shop, lambda: "Refunded" in shop.names("o1"))
     stripe_account.later(days=4)
     stripe_account.get("refunds")

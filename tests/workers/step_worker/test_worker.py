@@ -6,12 +6,11 @@ from datetime import timedelta
 import pytest
 from msgspec.structs import replace
 
-from orderwright.application.commands import handler
+from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.application.ports.store import AppendRequest, AppendResult, Holder
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Poison, Transient, Unavailable
-from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.process.runs import DesiredRun, RunKey, Step
 from orderwright.workers.step_worker.loop import CONFLICTS
 from orderwright.workers.step_worker.wakeup_queues import UnfilteredWakeUps
@@ -23,8 +22,7 @@ STORE_METHODS = ["append", "claim", "claim_due", "transaction", "disown", "regis
 
 
 def cancel(shop: PostgresShop, order_id: str = "o1") -> None:
-    command = handler.cancel(CancelReason.CUSTOMER, "", "ada")
-    shop.handler.on_order(order_id, command, command_id=f"cancel-{order_id}", actor="ada")
+    shop.handler.execute(CancelOrder(order_id), key=f"cancel-{order_id}", actor="ada")
 
 
 @pytest.mark.parametrize("threads", [0, 4])
@@ -68,12 +66,11 @@ def test_response_during_hold_is_recorded_and_order_waits_for_release(
     shop.receive("pot")
     shop.place("o1")
     worker = shop.worker()
-    hold = handler.hold(HoldReason.OTHER, "wait", "ada")
-    shop.world.meanwhile[outside.BuyLabel] = lambda: shop.handler.on_order("o1", hold, command_id="h", actor="ada")
+    shop.world.meanwhile[outside.BuyLabel] = lambda: shop.handler.execute(HoldOrder("o1"), key="h", actor="ada")
     shop.wake(worker, "o1")
     drive(shop, lambda: "LabelPurchased" in shop.names("o1") and shop.at_rest())
     assert "HandOverStarted" not in shop.names("o1")
-    shop.handler.on_order("o1", handler.release(None, "go", "ada"), command_id="r", actor="ada")
+    shop.handler.execute(ReleaseOrder("o1"), key="r", actor="ada")
     drive(shop, lambda: shop.closed("o1"))
     assert shop.world.captures() == {"o1+1": 1}
 

@@ -7,10 +7,9 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright.application.breakers.model import State
-from orderwright.application.commands.handler import hold
+from orderwright.application.commands.orders import HoldOrder
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison
-from orderwright.domain.order import HoldReason
 from orderwright.domain.personal import CustomerIdentity
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.infrastructure.gateways.inprocess.behaviour import InProcessBehaviour
@@ -31,7 +30,7 @@ def test_the_list_marks_what_is_stuck_and_takes_the_filters_of_the_command(
     shop: PostgresShop, database: str, here: Browser
 ) -> None:
     shop.place("fine", "held")
-    shop.handler.on_order("held", hold(HoldReason.OTHER, "", "ada"), command_id="1", actor="ada")
+    shop.handler.execute(HoldOrder("held"), key="1", actor="ada")
     catch_up(database)
     everything = here.page("/orders").text
     assert "fine" in everything
@@ -47,7 +46,7 @@ def test_orders_are_found_by_an_article_and_marked_there_as_well(
 ) -> None:
     shop.place("cups", "held")
     shop.place_lines("tea", replace(CUPS, sku="tea%2Fgreen"))
-    shop.handler.on_order("held", hold(HoldReason.OTHER, "", "ada"), command_id="1", actor="ada")
+    shop.handler.execute(HoldOrder("held"), key="1", actor="ada")
     catch_up(database)
     listed = here.page("/orders?article=cup").text.partition("Placed")[2]
     assert "cups" in listed
@@ -108,7 +107,7 @@ def test_a_hold_and_its_release_keep_who_said_what(shop: PostgresShop, here: Bro
     placed = last(shop, "o1", "HoldPlaced")
     assert (placed.reason, placed.by, placed.note) == ("INCORRECT_ADDRESS", "web", "no such street")
     assert "It is held (incorrect address)" in here.page("/order/o1").text
-    assert "The order goes on." in here.said(here.send("/order/o1", "/release/", note="asked"))
+    assert "The order is released." in here.said(here.send("/order/o1", "/release/", note="asked"))
     assert last(shop, "o1", "HoldReleased").by == "web"
 
 
@@ -137,8 +136,8 @@ def test_what_became_of_a_parcel_is_said_by_whoever_found_out(shop: PostgresShop
 def test_a_form_that_is_sent_twice_does_its_work_once(shop: PostgresShop, here: Browser) -> None:
     shop.place("o1")
     form = {"id": "0" * 32, "reason": "staff", "what": "lines", "line-1": "1"}
-    assert "a worker carries it out" in here.said(here.post("/cancel/o1", form))
-    assert "it was done before" in here.said(here.post("/cancel/o1", form))
+    assert "Cancellation requested" in here.said(here.post("/cancel/o1", form))
+    assert "already submitted" in here.said(here.post("/cancel/o1", form))
     assert last(shop, "o1", "CancellationRequested").units[0].quantity == 1
 
 
@@ -153,8 +152,8 @@ def test_money_goes_back_once_it_came(shop: PostgresShop, here: Browser) -> None
     assert "the customer was written to: parcel 1 is on its way" in page
     refused = here.send("/order/o1", "/refund/", what="amount", amount="many")
     assert refused.status_code == 409
-    assert "The money goes back" in here.said(here.send("/order/o1", "/refund/", what="amount", amount="5.00"))
-    assert "The money goes back" in here.said(here.send("/order/o1", "/refund/", **{"what": "lines", "line-1": "1"}))
+    assert "Refund requested" in here.said(here.send("/order/o1", "/refund/", what="amount", amount="5.00"))
+    assert "Refund requested" in here.said(here.send("/order/o1", "/refund/", **{"what": "lines", "line-1": "1"}))
     assert "EUR 5.00" in here.page("/order/o1").text
 
 

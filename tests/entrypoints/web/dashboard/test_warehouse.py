@@ -48,7 +48,7 @@ def test_a_parcel_that_has_left_leaves_the_list(shop: PostgresShop, packer: Brow
 def test_what_is_missing_is_planned_anew(shop: PostgresShop, packer: Browser) -> None:
     assert packer.send("/warehouse", "/short/1/o1").status_code == 409
     missing = packer.send("/warehouse", "/short/1/o1", **{"line-1": "1"})
-    assert "goes without what is missing" in packer.said(missing)
+    assert "continues without the missing units" in packer.said(missing)
     assert "ShortPicked" in shop.names("o1")
 
 

@@ -7,9 +7,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from orderwright.application.commands.handler import cancel
+from orderwright.application.commands.orders import CancelOrder
 from orderwright.application.settings.model import load
-from orderwright.domain.order.events import CancelReason
 from orderwright.entrypoints.bootstrap.role_config import policy
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
@@ -100,7 +99,7 @@ def test_whoever_cancels_at_once_has_his_money_back(
         an_order(CUPS, POT), payment_token=stripe_account.paid(4499, capture_method=method)
     )
     shop.store.append([_placing(placed, shop.store, shop.policy)])
-    shop.handler.on_order("o1", cancel(CancelReason.CUSTOMER, "", "ada"), command_id="1", actor="ada")
+    shop.handler.execute(CancelOrder("o1"), key="1", actor="ada")
     shop.wake(shop.workers[0], "o1")
     until(shop, lambda: shop.closed("o1"))
     assert captures(stripe_account) == [left]

@@ -1,8 +1,9 @@
-"""A customer's bank wants money back: what has left has left, and the rest waits for a person."""
+"""A dispute holds unshipped goods for review."""
 
-from orderwright.application.commands.disputes import disputed
 from orderwright.domain.order import HoldPlaced, HoldReason
+from orderwright.domain.payment import RecordDispute
 from orderwright.domain.process import OrderView
+from orderwright.domain.process.steps.disputes import record_dispute
 from tests.domain.examples import CUPS, NOON, POT, assigned, eur, units
 from tests.domain.views import authorized, handed_over, having, planned
 
@@ -10,7 +11,8 @@ PLANNED = planned(authorized(), assigned(1, units(CUPS), units(POT)))
 
 
 def heard(view: OrderView, *, lost: bool | None = None) -> tuple[OrderView, list[str]]:
-    changes = disputed("dp_1", eur(10), "fraudulent", lost=lost, by="stripe")(view, NOON)
+    dispute = RecordDispute(reference="dp_1", amount=eur(10), reason="fraudulent", lost=lost, at=NOON)
+    changes = record_dispute(view, dispute, by="stripe")
     events = [event for _, some in changes for event in some]
     assert {event.reason for event in events if isinstance(event, HoldPlaced)} <= {HoldReason.HIGH_RISK_OF_FRAUD}
     return having(*events, view=view), [type(event).__name__ for event in events]

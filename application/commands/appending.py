@@ -1,0 +1,30 @@
+"""Build and append the requests that store a command's events."""
+
+from collections.abc import Mapping, Sequence
+
+from orderwright.application.commands.command import Transition
+from orderwright.application.engine.order_runner import LoadedOrder
+from orderwright.application.ports.store import AppendRequest, EventStore, Meta, Transaction
+from orderwright.domain.errors import VersionConflict
+from orderwright.domain.process import Policy
+
+
+def request_for(change: Transition, policy: Policy, meta: Meta, stock_versions: Mapping[str, int]) -> AppendRequest:
+    """Combine the events with the step runs that follow. Every stream that was read must be unchanged."""
+    before, after = LoadedOrder.of(change.before, policy), LoadedOrder.of(change.after, policy)
+    return AppendRequest(
+        lock=change.before.order_id,
+        expected={stream: 0 for stream, _ in change.events} | dict(change.before.versions) | dict(stock_versions),
+        events=change.events,
+        meta=meta,
+        wanted=sorted(run for key, run in after.wants.items() if key not in before.wants),
+        dropped=sorted(before.wants.keys() - after.wants.keys()),
+        due_now=after.hastened(before.wants),
+    )
+
+
+def append(target: EventStore | Transaction, requests: Sequence[AppendRequest]) -> None:
+    """Append the requests. Raise `VersionConflict` if another writer changed a stream or used the key first."""
+    for request, result in zip(requests, target.append(requests), strict=True):
+        if result.outcome != "appended":
+            raise VersionConflict(result.stream or request.lock, expected=result.expected, current=result.current)

@@ -1,0 +1,147 @@
+"""Base classes of commands. A new use case subclasses one of them and needs no registration."""
+
+import re
+from abc import ABC, abstractmethod
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, ClassVar, TypeVar
+
+from orderwright.application.commands.result import Effect, Status
+from orderwright.application.ports.encryption import KeyStore
+from orderwright.domain import keys
+from orderwright.domain import stock as stocks
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.personal import Note
+from orderwright.domain.process import OrderView, extend
+from orderwright.domain.process.steps.context import Changes, Context, accepted
+from orderwright.domain.values import Units
+
+T = TypeVar("T")
+
+
+class CommandContext(Context, frozen=True, kw_only=True):
+    """What a command may use besides the order. Without `key_store`, notes are stored as plain text."""
+
+    actor: str
+    key_store: KeyStore | None
+    dry_run: bool
+
+    def encrypt(self, view: OrderView, note: str) -> Note:
+        """Encrypt a note with the customer's key, because it may contain personal data."""
+        return self.key_store.note(accepted(view).person.owner, note) if self.key_store else note
+
+
+@dataclass(frozen=True, slots=True)
+class Transition:
+    """The events of one command, each with its stream, and the order before and after them."""
+
+    before: OrderView
+    events: Sequence[tuple[str, Any]]
+    after: OrderView
+
+    @classmethod
+    def of(cls, before: OrderView, changes: Changes) -> "Transition":
+        """Apply the changes to the order."""
+        after = before
+        for stream, events in changes:
+            if not stream.startswith("stock-"):
+                after = extend(after, stream, events)  # type: ignore[arg-type]
+        return cls(before, [(stream, event) for stream, events in changes for event in events], after)
+
+    def find(self, kind: type[T], stream: str | None = None) -> list[T]:
+        """Return the events of one type, optionally of one stream only."""
+        return [event for name, event in self.events if isinstance(event, kind) and stream in {None, name}]
+
+
+@dataclass(frozen=True)
+class OrderCommand(ABC):
+    """A request to change one order, named by the shop's order ID. Invalid input raises `CommandRefused`."""
+
+    operation: ClassVar[str]
+    """Scopes idempotency keys. It is stored, so it must never change."""
+    records: ClassVar[tuple[type[Any], ...]]
+    """The event types that identify this command. The audit log shows the first of them that was appended."""
+
+    order_id: str
+
+    def __post_init__(self) -> None:
+        for name, value in {"order_id": keys.checked(self.order_id, "order_id"), **self.validate()}.items():
+            object.__setattr__(self, name, value)
+
+    def validate(self) -> dict[str, object]:
+        """Check the input and return the normalized value of each checked field."""
+        return {}
+
+    def stock_streams(self, _view: OrderView, /) -> set[str]:
+        """Return the stock streams that `decide` needs locked."""
+        return set()
+
+    @abstractmethod
+    def decide(self, view: OrderView, context: CommandContext, /) -> Changes:
+        """Return the events to append. Called again after a version conflict."""
+
+    def status(self, change: Transition, /) -> Status:
+        """Classify the outcome of `decide`."""
+        return Status.APPLIED if change.events else Status.NO_CHANGE
+
+    def effect(self, _change: Transition, /) -> Effect:
+        """Describe the money and units that an applied command affects."""
+        return Effect()
+
+    def matches(self, _earlier: Transition, _context: CommandContext, /) -> bool:
+        """Return whether an earlier command with the same key asked for the same thing."""
+        return True
+
+
+@dataclass(frozen=True)
+class StockCommand(ABC):
+    """A request to change the stock of one SKU at one warehouse. Invalid input raises `CommandRefused`."""
+
+    operation: ClassVar[str]
+    records: ClassVar[type[Any]]
+
+    warehouse: str
+    sku: str
+    quantity: int
+
+    def __post_init__(self) -> None:
+        check_warehouse(self.warehouse)
+        if type(self.quantity) is not int:
+            raise CommandRefused(f"must be a whole number, not {self.quantity!r}", field="quantity")
+        object.__setattr__(self, "sku", keys.checked(self.sku, "sku"))
+
+    def idempotency_key(self, key: str, /) -> str:
+        """Return the key to deduplicate by, given the caller's."""
+        return key
+
+    @abstractmethod
+    def to_domain(self, actor: str, now: datetime, /) -> stocks.StockCommand:
+        """Return the command for the stock aggregate."""
+
+
+Command = OrderCommand | StockCommand
+
+
+def check_warehouse(warehouse: str, field: str = "warehouse") -> None:
+    """Reject a warehouse ID that cannot be part of a stream name."""
+    if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_.]{0,31}", warehouse):
+        raise CommandRefused("must be 1 to 32 letters, digits, dots and underscores", field=field)
+
+
+def by_line(units: Iterable[Units]) -> Counter[int]:
+    """Sum quantities by line number."""
+    total = Counter[int]()
+    for item in units:
+        total[item.line] += item.quantity
+    return total
+
+
+def with_skus(view: OrderView, quantities: Counter[int]) -> tuple[Units, ...]:
+    """Return the units with their SKUs as the shop spells them, in line order."""
+    return tuple(
+        Units(line=line.number, sku=keys.decode_id(line.sku), quantity=quantities[line.number])
+        for line in accepted(view).lines
+        if quantities[line.number]
+    )

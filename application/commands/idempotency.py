@@ -1,0 +1,46 @@
+"""Idempotency keys: how they are stored, and how the earlier use of one is found.
+
+A repeated request is compared with the events that its key produced. No fingerprint of the request is stored, so
+nothing derived from personal data outlives an erasure, and keys from earlier releases are checked in the same way.
+"""
+
+from collections.abc import Sequence
+from uuid import uuid4
+
+from orderwright.application.commands.command import Command, OrderCommand, Transition
+from orderwright.application.engine.order_runner import view_of
+from orderwright.application.ports.store import Meta, RecordedEvent
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.keys import checked, encode_id
+
+MAX_KEY_BYTES = 2_000  # PostgreSQL limits the size of an index entry
+
+
+def command_id(command: Command, key: str) -> str:
+    """Scope a key to the operation and to the order or stock. Without a key the ID is random."""
+    if isinstance(command, OrderCommand):
+        if "\0" in key or len(key.encode(errors="replace")) > MAX_KEY_BYTES:
+            raise CommandRefused(f"must be at most {MAX_KEY_BYTES} bytes, without NUL characters", field="key")
+        return f"{command.operation}:{encode_id(command.order_id)}:{key or uuid4()}"
+    key = checked(command.idempotency_key(key) or str(uuid4()))
+    return f"{command.operation}:{encode_id(key)}:{command.warehouse}:{encode_id(command.sku)}"
+
+
+def find_earlier(command: OrderCommand, key: str, history: Sequence[RecordedEvent]) -> Transition | None:
+    """Return what this operation did under this key, given all events of the order."""
+    if not key:
+        return None
+    order_id, current = encode_id(command.order_id), command_id(command, key)
+    # Earlier releases stored unscoped keys, from the CLI, from files and from the dashboard. They set no `audit`.
+    legacy = {key, f"{key}:{order_id}", f"web:{key}"}
+
+    def used_key(meta: Meta) -> bool:
+        return meta.command_id == current or (not meta.audit and meta.command_id in legacy)
+
+    found = next((row for row in history if isinstance(row.event, command.records) and used_key(row.meta)), None)
+    if found is None:
+        return None
+    rows = [row for row in history if row.meta.command_id == found.meta.command_id]
+    start = min(row.position for row in rows)
+    before = view_of(order_id, [row for row in history if row.position < start])
+    return Transition.of(before, tuple((row.stream, (row.event,)) for row in rows))

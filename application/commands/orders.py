@@ -1,0 +1,184 @@
+"""Commands that cancel, hold, release or redirect an order."""
+
+from collections import Counter
+from dataclasses import dataclass, field
+from datetime import datetime
+
+import msgspec
+from msgspec.structs import replace
+
+from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, by_line, with_skus
+from orderwright.application.commands.result import Effect, Status, TooLate
+from orderwright.application.commands.validation import Lines, as_units, checked_lines, one_of
+from orderwright.application.ports.encryption import KeyStore, unsealed
+from orderwright.application.submission import parse_note, parse_ship_to
+from orderwright.domain import order as orders
+from orderwright.domain.errors import CommandRefused, Misconfigured
+from orderwright.domain.order import CancelReason, HoldReason
+from orderwright.domain.order.cancellation import open_units
+from orderwright.domain.personal import CustomerIdentity, Person, Sealed
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.pricing import value_cancelled
+from orderwright.domain.process.steps.context import Changes, accepted, on_order
+from orderwright.domain.values import Address
+
+
+@dataclass(frozen=True, kw_only=True)
+class CancelOrder(OrderCommand):
+    """Cancel all unshipped units, or only those in `lines`. A worker then releases the money and the stock."""
+
+    operation = "cancel"
+    records = (orders.CancellationRequested, orders.CancellationRefused)
+
+    lines: Lines | None = None
+    reason: CancelReason = CancelReason.CUSTOMER
+    note: str = ""
+
+    def validate(self) -> dict[str, object]:
+        return {
+            "lines": checked_lines(self.lines),
+            "reason": one_of(CancelReason, self.reason),
+            "note": parse_note(self.note),
+        }
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        request = orders.RequestCancellation(
+            reason=self.reason,
+            note=context.encrypt(view, self.note),
+            by=context.actor,
+            at=context.now,
+            handed_over=view.handed_over(),
+            units=as_units(self.lines),
+        )
+        try:
+            return on_order(view, request)
+        except CommandRefused as error:
+            including_shipped = by_line(open_units(view.order, frozenset())) - by_line(view.order.cancelling_units)
+            if request.handed_over and by_line(request.units) <= including_shipped:
+                raise TooLate(error.reason, field=error.field) from None
+            raise
+
+    def status(self, change: Transition) -> Status:
+        if change.events:
+            return Status.TOO_LATE if change.find(orders.CancellationRefused) else Status.APPLIED
+        order = change.before.order
+        already_cancelled = order.cancelling or order.cancellations > len(order.cancelled_lines)
+        return Status.TOO_LATE if change.before.handed_over() and not already_cancelled else Status.NO_CHANGE
+
+    def effect(self, change: Transition) -> Effect:
+        units = self._requested(change.before)
+        return Effect(units=with_skus(change.before, units), released=value_cancelled(change.before, units))
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        view = earlier.before
+        # The event includes pending cancellations, and lists no units if it takes everything that is left.
+        total = self._requested(view) + by_line(view.order.cancelling_units)
+        return all(
+            by_line(event.units or open_units(view.order, view.handed_over())) == total
+            for event in earlier.find(orders.CancellationRequested)
+        )
+
+    def _requested(self, view: OrderView) -> Counter[int]:
+        if self.lines:
+            return by_line(as_units(self.lines))
+        return by_line(open_units(view.order, view.handed_over())) - by_line(view.order.cancelling_units)
+
+
+@dataclass(frozen=True, kw_only=True)
+class HoldOrder(OrderCommand):
+    """Stop an order from shipping. If the hold is not released by `until`, the order is cancelled."""
+
+    operation = "hold"
+    records = (orders.HoldPlaced,)
+
+    reason: HoldReason = HoldReason.OTHER
+    note: str = ""
+    until: datetime | None = None
+
+    def validate(self) -> dict[str, object]:
+        if self.until and self.until.utcoffset() is None:
+            raise CommandRefused(f"{self.until} needs a time zone", field="until")
+        return {"reason": one_of(HoldReason, self.reason), "note": parse_note(self.note)}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        note = context.encrypt(view, self.note)
+        return on_order(
+            view, orders.PlaceHold(reason=self.reason, note=note, by=context.actor, at=context.now, until=self.until)
+        )
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        return self.reason in earlier.after.order.holds
+
+
+@dataclass(frozen=True, kw_only=True)
+class ReleaseOrder(OrderCommand):
+    """Release the hold with this reason, or all holds."""
+
+    operation = "release"
+    records = (orders.HoldReleased,)
+
+    reason: HoldReason | None = None
+    note: str = ""
+
+    def validate(self) -> dict[str, object]:
+        return {"reason": one_of(HoldReason, self.reason) if self.reason else None, "note": parse_note(self.note)}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        note = context.encrypt(view, self.note)
+        return on_order(view, orders.ReleaseHold(reason=self.reason, note=note, by=context.actor, at=context.now))
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        released = {event.reason for event in earlier.find(orders.HoldReleased)}
+        return self.reason in released if self.reason else not earlier.after.order.holds
+
+
+@dataclass(frozen=True, kw_only=True)
+class ChangeAddress(OrderCommand):
+    """Send the unshipped units to another address."""
+
+    operation = "address"
+    records = (orders.ShippingAddressChanged,)
+
+    address: Address = field(repr=False)
+    note: str = ""
+
+    def validate(self) -> dict[str, object]:
+        return {"address": parse_ship_to(msgspec.json.encode(self.address)), "note": parse_note(self.note)}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        key_store = _key_store(context)
+        person = key_store.person(accepted(view).person)
+        if person is None:
+            raise CommandRefused("the personal data of this order were erased")
+        if person.ship_to == self.address:
+            return ()
+        moved = replace(person, ship_to=self.address)
+        change = orders.ChangeShippingAddress(
+            person=unsealed(moved) if context.dry_run else _encrypt(moved, view, key_store),
+            country=self.address.country,
+            by=context.actor,
+            at=context.now,
+            note=context.encrypt(view, self.note),
+            handed_over=view.handed_over(),
+        )
+        return on_order(view, change)
+
+    def matches(self, earlier: Transition, context: CommandContext) -> bool:
+        person = _key_store(context).person(accepted(earlier.after).person)
+        return person is None or person.ship_to == self.address
+
+
+def _key_store(context: CommandContext) -> KeyStore:
+    if context.key_store is None:
+        raise Misconfigured("changing an address needs a command handler with a key store")
+    return context.key_store
+
+
+def _encrypt(person: Person, view: OrderView, key_store: KeyStore) -> Sealed:
+    """Encrypt personal data. This stores a new key if the order predates encryption."""
+    owner = accepted(view).person.owner
+    key = key_store.key(owner) if owner else None
+    if key is None:
+        customer = CustomerIdentity(customer_id=person.customer_id, order_id=view.order_id, email=person.email)
+        [key] = key_store.keys_of([customer])
+    return key.seal_person(person)

@@ -1,0 +1,235 @@
+"""Commands that refund or collect money, or record what the payment gateway reports."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from enum import StrEnum
+
+from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, by_line, with_skus
+from orderwright.application.commands.result import Effect
+from orderwright.application.commands.validation import Lines, as_units, checked_lines, one_of, positive
+from orderwright.application.submission import parse_note, parse_token
+from orderwright.domain import order as orders
+from orderwright.domain import payment as payments
+from orderwright.domain.order import HoldReason
+from orderwright.domain.outside import MUST_ACT
+from orderwright.domain.payment import RefundReason
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.pricing import parcel_value
+from orderwright.domain.process.steps import refunds, unpaid_parcels
+from orderwright.domain.process.steps.context import Changes, on_order, on_payment
+from orderwright.domain.process.steps.disputes import record_dispute
+from orderwright.domain.values import Money
+
+
+class Collection(StrEnum):
+    """How to resolve parcels that shipped but are unpaid."""
+
+    AGAIN = "again"
+    ELSEWHERE = "elsewhere"
+    WRITTEN_OFF = "written_off"
+
+
+@dataclass(frozen=True, kw_only=True)
+class RefundOrder(OrderCommand):
+    """Refund `lines`, the `shipping`, or an `amount` in minor units. With none of them, refund all that is left."""
+
+    operation = "refund"
+    records = (payments.RefundPromised,)
+
+    lines: Lines | None = None
+    shipping: bool = False
+    amount: int | None = None
+    reason: RefundReason = RefundReason.GOODWILL
+    note: str = ""
+
+    def validate(self) -> dict[str, object]:
+        if self.amount is not None:
+            positive(self.amount, "amount")
+        return {
+            "lines": checked_lines(self.lines),
+            "reason": one_of(RefundReason, self.reason),
+            "note": parse_note(self.note),
+        }
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        return refunds.promise(
+            view,
+            lines=list(dict(self.lines or ()).items()),
+            amount=self.amount,
+            shipping=self.shipping,
+            reason=self.reason,
+            by=context.actor,
+            note=context.encrypt(view, self.note),
+            now=context.now,
+        )
+
+    def effect(self, change: Transition) -> Effect:
+        [refund] = change.find(payments.RefundPromised)
+        return Effect(
+            units=with_skus(change.before, by_line(refund.units)),
+            refunded=_total([share.amount for share in refund.shares]),
+            refund_number=refund.number,
+        )
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        [refund] = earlier.find(payments.RefundPromised)
+        if by_line(refund.units) != by_line(as_units(self.lines)) or bool(refund.shipping) != bool(self.shipping):
+            return False
+        if self.lines or self.shipping:
+            return self.amount is None
+        requested = self.amount or earlier.before.payment.most_refundable()
+        return requested == sum(share.amount.amount for share in refund.shares)
+
+
+@dataclass(frozen=True, kw_only=True)
+class WithdrawRefund(OrderCommand):
+    """Withdraw the part of a refund that the gateway has not paid."""
+
+    operation = "withdraw"
+    records = (payments.RefundSettled,)
+
+    number: int
+    note: str = ""
+
+    def validate(self) -> dict[str, object]:
+        return {"number": positive(self.number, "number"), "note": parse_note(self.note)}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        note = context.encrypt(view, self.note)
+        return on_payment(
+            view,
+            payments.SettleRefund(number=self.number, how="withdrawn", by=context.actor, note=note, at=context.now),
+        )
+
+    def effect(self, change: Transition) -> Effect:
+        amounts = [event.amount for event in change.find(payments.RefundSettled)]
+        return Effect(withdrawn=_total(amounts), refund_number=self.number)
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        return all(event.number == self.number for event in earlier.find(payments.RefundSettled))
+
+
+@dataclass(frozen=True, kw_only=True)
+class RecordRefundBounced(OrderCommand):
+    """Record that a refund failed after the gateway confirmed it. `reference` is the gateway's ID of the refund."""
+
+    operation = "bounced"
+    records = (payments.RefundBounced,)
+
+    reference: str
+    code: str = "bounced"
+
+    def validate(self) -> dict[str, object]:
+        return {"reference": self.reference.strip(), "code": parse_note(self.code, "code")}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        return on_payment(view, payments.RecordBounced(reference=self.reference, code=self.code, at=context.now))
+
+    def effect(self, change: Transition) -> Effect:
+        events = change.find(payments.RefundBounced)
+        return Effect(owed=_total([event.amount for event in events]), refund_number=events[0].number)
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        event = earlier.find(payments.RefundBounced)[0]
+        return earlier.before.payment.refunds[event.number].shares[event.fulfillment_id].reference == self.reference
+
+
+@dataclass(frozen=True, kw_only=True)
+class ChangePaymentToken(OrderCommand):
+    """Use another payment method, and charge it at once for any parcels that shipped unpaid."""
+
+    operation = "payment-token"
+    records = (orders.PaymentTokenChanged,)
+
+    token: str = field(repr=False)
+
+    def validate(self) -> dict[str, object]:
+        return {"token": parse_token(self.token)}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        changes = on_order(view, orders.ChangePaymentToken(token=self.token, by=context.actor, at=context.now))
+        view = Transition.of(view, changes).after
+        if changes and unpaid_parcels.unpaid(view) and view.payment.open is None:
+            changes += unpaid_parcels.ask_again(view, by=context.actor, note="", now=context.now)
+        return changes
+
+    def effect(self, change: Transition) -> Effect:
+        return Effect(captured=None if change.before.payment.open else _unpaid_amount(change.before))
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        return earlier.after.order.payment_token == self.token
+
+
+@dataclass(frozen=True, kw_only=True)
+class CollectPayment(OrderCommand):
+    """Charge again for parcels that shipped unpaid, or record them as paid elsewhere or written off."""
+
+    operation = "collect"
+    records = (payments.ParcelSettled, payments.AuthorizationExpiring, orders.HoldReleased)
+
+    how: Collection = Collection.AGAIN
+    note: str = ""
+
+    def validate(self) -> dict[str, object]:
+        return {"how": one_of(Collection, self.how, "how"), "note": parse_note(self.note)}
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        note = context.encrypt(view, self.note)
+        if self.how is Collection.AGAIN:
+            return unpaid_parcels.ask_again(view, by=context.actor, note=note, now=context.now)
+        how: payments.Settlement = "elsewhere" if self.how is Collection.ELSEWHERE else "written_off"
+        return unpaid_parcels.settle(view, how, by=context.actor, note=note, now=context.now)
+
+    def effect(self, change: Transition) -> Effect:
+        amount = _unpaid_amount(change.before)
+        return Effect(captured=amount) if self.how is Collection.AGAIN else Effect(settled=amount)
+
+    def matches(self, earlier: Transition, _context: CommandContext) -> bool:
+        if settled := earlier.find(payments.ParcelSettled):
+            return settled[0].how == self.how.value
+        return self.how is Collection.AGAIN or not unpaid_parcels.unpaid(earlier.before)
+
+
+@dataclass(frozen=True, kw_only=True)
+class RecordDispute(OrderCommand):
+    """Record a dispute as the gateway reports it, and hold unshipped goods. `lost` is None while it is open."""
+
+    operation = "dispute"
+    records = (payments.DisputeDecided, payments.Disputed)
+
+    reference: str
+    amount: Money
+    reason: str
+    lost: bool | None = None
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        dispute = payments.RecordDispute(
+            reference=self.reference, amount=self.amount, reason=self.reason, lost=self.lost, at=context.now
+        )
+        return record_dispute(view, dispute, by=context.actor)
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConfirmCustomerPayment(OrderCommand):
+    """Release the payment hold after the customer completed a required action, such as 3-D Secure."""
+
+    operation = "customer-paid"
+    records = (orders.HoldReleased,)
+
+    def decide(self, view: OrderView, context: CommandContext) -> Changes:
+        payment, reason = view.payment, HoldReason.AWAITING_PAYMENT
+        waiting = reason in view.order.holds and payment.open is None and not payment.capture_failed
+        if not waiting or payment.decline_codes.get(payment.authorizations) != MUST_ACT:
+            return ()
+        return on_order(
+            view, orders.ReleaseHold(reason=reason, note="the customer has paid", by="payment", at=context.now)
+        )
+
+
+def _unpaid_amount(view: OrderView) -> Money | None:
+    numbers = unpaid_parcels.unpaid(view)
+    return _total([parcel_value(view, number, after=numbers[:index]) for index, number in enumerate(numbers)])
+
+
+def _total(amounts: Sequence[Money]) -> Money | None:
+    return sum(amounts[1:], amounts[0]) if amounts else None

@@ -1,0 +1,106 @@
+"""The result of a command: its status and its effect on money and goods."""
+
+from dataclasses import dataclass, field
+from enum import StrEnum
+
+from orderwright.domain.amounts import money
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.values import Money, Units
+
+SUMMARY_LINES = 10
+
+
+class Status(StrEnum):
+    """How a command ended, or would end in a dry run."""
+
+    APPLIED = "applied"
+    DUPLICATE = "duplicate"
+    NO_CHANGE = "no_change"
+    TOO_LATE = "too_late"
+
+
+class KeyConflict(CommandRefused):
+    """The idempotency key was already used for a different request."""
+
+
+class TooLate(CommandRefused):
+    """The goods have shipped. The handler turns this error into the status `too_late`."""
+
+
+@dataclass(frozen=True, slots=True)
+class StockChange:
+    """Units added to (positive) or written off from (negative) the stock on hand."""
+
+    warehouse: str
+    sku: str
+    quantity: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Effect:
+    """What a command changes. Workers make the gateway calls afterwards."""
+
+    units: tuple[Units, ...] = ()
+    """The units cancelled, refunded, shipped or reported missing."""
+    refunded: Money | None = None
+    released: Money | None = None
+    """The amount that the customer no longer pays because of a cancellation."""
+    captured: Money | None = None
+    settled: Money | None = None
+    """An unpaid amount recorded as paid elsewhere or written off."""
+    withdrawn: Money | None = None
+    """An amount that will no longer be refunded."""
+    owed: Money | None = None
+    """The amount of a failed refund, which the shop owes again."""
+    stock: tuple[StockChange, ...] = ()
+    other_orders: tuple[str, ...] = ()
+    """The orders that are replanned because they gain or lose stock."""
+    parcel: int | None = None
+    refund_number: int | None = None
+    unbilled: bool = False
+    """The parcel shipped after it was cancelled, so the customer is not charged for it."""
+
+    def __str__(self) -> str:
+        """Summarize the effect, for example `1 x CUP, release EUR 9.95`."""
+        amounts = {
+            "refund": self.refunded,
+            "release": self.released,
+            "capture": self.captured,
+            "settle": self.settled,
+            "withdraw": self.withdrawn,
+            "owe": self.owed,
+        }
+        parts = [f"{units.quantity} x {units.sku}" for units in self.units[:SUMMARY_LINES]]
+        if len(self.units) > SUMMARY_LINES:
+            parts.append(f"{len(self.units) - SUMMARY_LINES} more lines")
+        parts += [f"{verb} {money(amount)}" for verb, amount in amounts.items() if amount]
+        for change in self.stock:
+            verb = "add" if change.quantity > 0 else "write off"
+            parts.append(f"{verb} {abs(change.quantity)} x {change.sku} at {change.warehouse}")
+        if count := len(self.other_orders):
+            parts.append(f"replan {count} order{'s' if count > 1 else ''}")
+        if self.unbilled:
+            parts.append("not charged because the parcel was cancelled")
+        return ", ".join(parts)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CommandResult:
+    """The outcome of one call. `effect` is empty unless the status is `applied`."""
+
+    status: Status
+    effect: Effect = field(default_factory=Effect)
+    events: tuple[str, ...] = ()
+    """The names of the appended events."""
+    awaited: tuple[str, ...] = ()
+    """The keys of the gateway calls that a pending cancellation waits for."""
+    refusal: TooLate | None = field(default=None, compare=False)
+    """The reason for `too_late`, if the request was rejected without being recorded."""
+
+    @property
+    def applied(self) -> bool:
+        """Whether the command took effect."""
+        return self.status is Status.APPLIED
+
+    def __bool__(self) -> bool:
+        return self.applied

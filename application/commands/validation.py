@@ -1,0 +1,47 @@
+"""Input checks shared by commands. Each raises `CommandRefused` with the name of the field."""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from enum import StrEnum
+from typing import TypeVar
+
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.values import Units
+
+E = TypeVar("E", bound=StrEnum)
+
+Lines = Mapping[int, int] | Sequence[tuple[int, int]]
+"""Quantities by line number. Lines count from 1."""
+
+
+def one_of(kind: type[E], value: str, field: str = "reason") -> E:
+    """Convert text to a member of an enum."""
+    try:
+        return kind(value)
+    except ValueError:
+        raise CommandRefused(f"must be one of {', '.join(kind)}", field=field) from None
+
+
+def positive(value: int, field: str) -> int:
+    """Require an integer of at least 1."""
+    if type(value) is not int or value < 1:
+        raise CommandRefused(f"must be a whole number of at least 1, not {value!r}", field=field)
+    return value
+
+
+def checked_lines(lines: Lines | None) -> Lines | None:
+    """Sort and sum the lines. None means all units, so an empty selection is rejected instead of widened."""
+    if lines is None:
+        return None
+    pairs = list(lines.items() if isinstance(lines, Mapping) else lines)
+    if not pairs or any(type(quantity) is not int or quantity < 1 for _, quantity in pairs):
+        raise CommandRefused("specify at least one line, and one unit or more of each", field="lines")
+    total = Counter[int]()
+    for line, quantity in pairs:
+        total[positive(line, "lines")] += quantity
+    return tuple(sorted(total.items()))
+
+
+def as_units(lines: Lines | None) -> tuple[Units, ...]:
+    """Convert checked lines for the domain, which fills in the SKUs."""
+    return tuple(Units(line=line, sku="", quantity=quantity) for line, quantity in dict(lines or ()).items())

@@ -1,0 +1,15 @@
+"""Payment disputes (chargebacks) and the hold that they cause."""
+
+from orderwright.domain.order import HoldReason, PlaceHold
+from orderwright.domain.payment import RecordDispute
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.steps.context import Changes, held_by, on_payment
+
+
+def record_dispute(view: OrderView, dispute: RecordDispute, *, by: str) -> Changes:
+    """Record the dispute. Unless the shop won it, hold any unshipped goods for an operator to review."""
+    changes = on_payment(view, dispute)
+    if dispute.lost is False or view.order.closed or len(view.handed_over()) == len(view.order.assignments) > 0:
+        return changes
+    note = f"the customer's bank wants the money back ({dispute.reason})"
+    return held_by(view, changes, PlaceHold(reason=HoldReason.HIGH_RISK_OF_FRAUD, note=note, by=by, at=dispute.at))

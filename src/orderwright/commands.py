@@ -1,0 +1,49 @@
+"""The commands that `OrderDesk.execute` accepts, and the types of their arguments and results."""
+
+from orderwright.application.commands.command import Command
+from orderwright.application.commands.orders import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
+from orderwright.application.commands.parcels import DeliveryOutcome, RecordDelivery, ReportShortPick, ShipParcel
+from orderwright.application.commands.payments import (
+    ChangePaymentToken,
+    Collection,
+    CollectPayment,
+    RecordRefundBounced,
+    RefundOrder,
+    WithdrawRefund,
+)
+from orderwright.application.commands.result import CommandResult, Effect, KeyConflict, Status, StockChange
+from orderwright.application.commands.stock import AdjustStock, ReceiveStock
+from orderwright.domain.order import CancelReason, HoldReason
+from orderwright.domain.payment import RefundReason
+from orderwright.domain.values import Address, Money, Units
+
+__all__ = [
+    "Address",
+    "AdjustStock",
+    "CancelOrder",
+    "CancelReason",
+    "ChangeAddress",
+    "ChangePaymentToken",
+    "CollectPayment",
+    "Collection",
+    "Command",
+    "CommandResult",
+    "DeliveryOutcome",
+    "Effect",
+    "HoldOrder",
+    "HoldReason",
+    "KeyConflict",
+    "Money",
+    "ReceiveStock",
+    "RecordDelivery",
+    "RecordRefundBounced",
+    "RefundOrder",
+    "RefundReason",
+    "ReleaseOrder",
+    "ReportShortPick",
+    "ShipParcel",
+    "Status",
+    "StockChange",
+    "Units",
+    "WithdrawRefund",
+]
