@@ -1,7 +1,7 @@
 """HTTP transport for etcd, with failover between members, authentication and deadlines.
 
     connection refused or reset, or no leader      try the next member; back off briefly after trying all
-    a member hangs                                 try the next member after `ATTEMPT_TIMEOUT_S`, well within the deadline
+    a member hangs                                 try the next member after `ATTEMPT_TIMEOUT_S`
     no member responds before the deadline         raise `StoreUnavailable` with each member's error
     no valid certificate, or rejected credentials  raise `Misconfigured`
     etcd rejects the request                       raise `Refused` with the status code

@@ -9,14 +9,14 @@ from time import monotonic
 
 from orderwright.application.support.randomness import chance
 
-REMEMBERED_S = 15.0
+FAILURE_TTL_S = 15.0
 
 _failed_at: dict[str, float] = {}
 
 
 def in_order(nodes: Sequence[str]) -> list[str]:
     """Return all nodes in connection order, with the most recently failed one last."""
-    cutoff = monotonic() - REMEMBERED_S
+    cutoff = monotonic() - FAILURE_TTL_S
     shuffled = chance.sample(nodes, len(nodes))
     return sorted(shuffled, key=lambda node: failed if (failed := _failed_at.get(node, 0.0)) > cutoff else 0.0)
 
