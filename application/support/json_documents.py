@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from orderwright.domain.errors import OrderwrightError
 
-GIVE_UP = 64 * 1_048_576
+MAX_LINE_BYTES = 64 * 1_048_576
 
 _SEPARATORS = re.compile(rb"[\s,\[\]]*+")
 _TOKEN = re.compile(rb'"[^"\\]*+(?:\\.[^"\\]*+)*+("?)|[{}\[\]]', re.DOTALL)
@@ -35,7 +35,9 @@ class EndlessLineError(OrderwrightError):
 
     def __init__(self, number: int) -> None:
         self.number = number
-        super().__init__(f"line {number} does not end within {GIVE_UP // 1_048_576} MB: check that the input is JSON")
+        super().__init__(
+            f"line {number} does not end within {MAX_LINE_BYTES // 1_048_576} MB: check that the input is JSON"
+        )
 
 
 def read_documents(chunks: Iterable[bytes], *, limit: int, key: bytes = b'"order_id"') -> Iterator[list[NumberedLine]]:
@@ -73,7 +75,7 @@ class _Splitter:
         for line in lines:
             self._process_line(line)
         self._partial_line = self._read(rest, ends_line=False) if len(rest) > self._max_size else rest
-        if self._bytes_since_boundary > GIVE_UP:
+        if self._bytes_since_boundary > MAX_LINE_BYTES:
             raise EndlessLineError(self._line_number)
         return self._documents
 

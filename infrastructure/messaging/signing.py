@@ -30,7 +30,7 @@ log = logging.getLogger(__name__)
 KEY, SIGNATURE = "ow-key", "ow-signature"
 HEADER_PREFIX = "ow"
 SHORTEST_SECRET = 32
-LOOK_AGAIN_S = 1.0
+RELOAD_INTERVAL_S = 1.0
 
 _LINE = re.compile(r"([A-Za-z0-9._-]{1,32})\s+(\S+)")
 
@@ -43,7 +43,7 @@ class Keyring:
         self._lock = threading.Lock()
         self._file_version = _file_version(path)
         self._keys = read_keys(path)
-        self._next_reload = monotonic() + LOOK_AGAIN_S
+        self._next_reload = monotonic() + RELOAD_INTERVAL_S
 
     def signed(self, message: Outbound) -> Outbound:
         """Return a copy of the message with key ID and signature headers."""
@@ -77,7 +77,7 @@ class Keyring:
     def _current(self) -> Mapping[str, bytes]:
         with self._lock:
             if monotonic() >= self._next_reload:
-                self._next_reload = monotonic() + LOOK_AGAIN_S
+                self._next_reload = monotonic() + RELOAD_INTERVAL_S
                 self._reload()
             return self._keys
 

@@ -192,7 +192,7 @@ class BrokerContract:
             publisher.publish([Outbound(queue=answers, body=b"2")])
             assert inbox.has(2)
         publisher.drop(answers)
-        with pytest.raises(BrokerUnavailable, match="gone"):
+        with pytest.raises(BrokerUnavailable, match="deleted"):
             publisher.publish([Outbound(queue=answers, body=b"3")])
         assert publisher.depth(answers) is None, "an answer does not bring back the queue of a reader who has left"
 

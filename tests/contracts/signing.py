@@ -21,7 +21,7 @@ class SigningContract:
 
     @pytest.fixture
     def keys(self, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-        monkeypatch.setattr(signing, "LOOK_AGAIN_S", 0.0)
+        monkeypatch.setattr(signing, "RELOAD_INTERVAL_S", 0.0)
         path = tmp_path / "keys"
         path.write_text(f"# ours\n{OLD}\n")
         return path

@@ -47,7 +47,7 @@ def test_sql_is_never_put_together_from_text() -> None:
         ("an answer of a gateway", [connection.MAX_HEAD, connection.MAX_BODY]),
         ("`Retry-After` of a gateway", [int(classify.MAX_RETRY_AFTER_S)]),
         ("a secret file", [secret_files.LARGEST]),
-        ("a file of orders", [json_documents.GIVE_UP]),
+        ("a file of orders", [json_documents.MAX_LINE_BYTES]),
         ("a line of a table", [text_files.LONGEST_LINE]),
     ],
 )

@@ -67,7 +67,7 @@ def make_channel(root: Path, version: str) -> str:
 def machine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
     """Simulate a machine without PostgreSQL and return its system installation directory."""
     monkeypatch.setattr(binaries, "WHEELS", ())
-    monkeypatch.setattr(binaries, "MACHINE_FOLDERS", (str(tmp_path / "machine"),))
+    monkeypatch.setattr(binaries, "SYSTEM_DIRECTORIES", (str(tmp_path / "machine"),))
     monkeypatch.setattr(shutil, "which", lambda _: None)
     monkeypatch.setattr(conda_forge, "install_directories", lambda: iter([tmp_path / "environment" / "postgresql-18"]))
     monkeypatch.setattr(conda_forge, "CHANNEL", (tmp_path / "nothing").as_uri())

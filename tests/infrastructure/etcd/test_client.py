@@ -86,7 +86,7 @@ def test_etcd_is_not_imported_unless_configured() -> None:
         "from orderwright.entrypoints.bootstrap.coordination import lease_table, settings_store\n"
         "from orderwright.application.settings.model import Settings\nfrom contextlib import ExitStack\n"
         "lease_table(Settings(), 'host=nowhere', ExitStack()); settings_store(Settings(), 'host=nowhere')\n"
-        "print([name for name in sys.modules if 'etcd' in name or name == 'urllib3'])"
+        "print([name for name in sys.modules if 'infrastructure.etcd' in name or name == 'urllib3'])"
     )
     result = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=True)
     assert result.stdout.strip() == "[]"

@@ -13,7 +13,7 @@ from orderwright.infrastructure.embedded import EmbeddedPostgres, binaries
 from orderwright.infrastructure.postgres import migrate
 
 OTHER_SERVERS = [
-    found for root in binaries.MACHINE_FOLDERS for found in map(binaries.inspect, Path(root).glob("*/bin")) if found
+    found for root in binaries.SYSTEM_DIRECTORIES for found in map(binaries.inspect, Path(root).glob("*/bin")) if found
 ]
 
 
