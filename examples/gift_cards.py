@@ -1,9 +1,9 @@
-"""Customers pay with the shop's gift cards: a payment gateway of your own, in Python.
+"""Example of a custom payment gateway in Python: customers pay with the shop's gift cards.
 
     export PYTHONPATH=. ORDERWRIGHT_PAYMENT_SERVICE=gift_cards:gateway GIFT_CARDS=live.db
-    python gift_cards.py CARD-4711 5000 EUR        # a new card with 50.00 EUR
+    python gift_cards.py CARD-4711 5000 EUR        # issue a card worth 50.00 EUR
 
-An order names its card as the payment's token. Books that are called `test...` hold no real cards.
+An order uses the card code as its payment token. A database file whose name starts with `test` selects test mode.
 """
 
 import os
@@ -27,104 +27,106 @@ CREATE TABLE IF NOT EXISTS taken (reference TEXT PRIMARY KEY, held TEXT NOT NULL
 CREATE TABLE IF NOT EXISTS answers (key TEXT PRIMARY KEY, request BLOB NOT NULL, kind TEXT NOT NULL, answer BLOB NOT NULL)
 """
 
-Answer = outside.PaymentAnswer
+Response = outside.PaymentAnswer
 
 
 class GiftCards:
-    """Safe for use by many threads and processes: every request is one transaction on one file."""
+    """Gift card gateway. Each request is one SQLite transaction, so threads and processes can share the file."""
 
     def __init__(self, file: Path) -> None:
         self._file = file
-        with self._books() as books:
+        with self._transaction() as db:
             for table in TABLES.split(";"):
-                books.execute(table)
+                db.execute(table)
 
     def mode(self) -> str:
         return "test" if self._file.name.startswith("test") else "live"
 
     def issue(self, card: str, balance: int, currency: str) -> None:
-        with self._books() as books:
-            books.execute("INSERT INTO cards VALUES (?, ?, ?)", [card, balance, currency])
+        with self._transaction() as db:
+            db.execute("INSERT INTO cards VALUES (?, ?, ?)", [card, balance, currency])
 
-    def authorize(self, request: outside.AuthorizePayment) -> Answer:
-        return self._once(request, self._hold)
+    def authorize(self, request: outside.AuthorizePayment) -> Response:
+        return self._run_once(request, self._authorize)
 
-    def capture(self, request: outside.CapturePayment) -> Answer:
-        return self._once(msgspec.structs.replace(request, last=False), self._take)
+    def capture(self, request: outside.CapturePayment) -> Response:
+        return self._run_once(msgspec.structs.replace(request, last=False), self._capture)
 
-    def void(self, request: outside.VoidPayment) -> Answer:
-        return self._once(request, self._free)
+    def void(self, request: outside.VoidPayment) -> Response:
+        return self._run_once(request, self._void)
 
-    def refund(self, request: outside.RefundPayment) -> Answer:
-        return self._once(request, self._give_back)
+    def refund(self, request: outside.RefundPayment) -> Response:
+        return self._run_once(request, self._refund)
 
-    def inquire(self, request: outside.PaymentRequest) -> Answer | None:
-        with self._books() as books:
-            return self._known(books, request.key)[1]
+    def inquire(self, request: outside.PaymentRequest) -> Response | None:
+        with self._transaction() as db:
+            return self._look_up(db, request.key)[1]
 
-    def _hold(self, books: sqlite3.Connection, request: outside.AuthorizePayment) -> Answer:
+    def _authorize(self, db: sqlite3.Connection, request: outside.AuthorizePayment) -> Response:
         price = request.amount
-        found = books.execute("SELECT balance, currency FROM cards WHERE card = ?", [request.token]).fetchone()
-        if not found or found[1] != price.currency:
+        row = db.execute("SELECT balance, currency FROM cards WHERE card = ?", [request.token]).fetchone()
+        if not row or row[1] != price.currency:
             return outside.PaymentDeclined(code="no_such_card", hard=True)
-        if found[0] < price.amount:
+        if row[0] < price.amount:
             return outside.PaymentDeclined(code="insufficient_funds", hard=False)
-        books.execute("UPDATE cards SET balance = balance - ? WHERE card = ?", [price.amount, request.token])
-        books.execute("INSERT INTO held VALUES (?, ?, ?)", [request.key, request.token, price.amount])
-        until = datetime.now(UTC) + timedelta(days=365)
-        return outside.PaymentAuthorized(reference=request.key, amount=price, expires_at=until)
+        db.execute("UPDATE cards SET balance = balance - ? WHERE card = ?", [price.amount, request.token])
+        db.execute("INSERT INTO held VALUES (?, ?, ?)", [request.key, request.token, price.amount])
+        expires_at = datetime.now(UTC) + timedelta(days=365)
+        return outside.PaymentAuthorized(reference=request.key, amount=price, expires_at=expires_at)
 
-    def _take(self, books: sqlite3.Connection, request: outside.CapturePayment) -> Answer:
+    def _capture(self, db: sqlite3.Connection, request: outside.CapturePayment) -> Response:
         price = request.amount
-        enough = "UPDATE held SET amount = amount - :a WHERE reference = :r AND amount >= :a"
-        if not books.execute(enough, {"a": price.amount, "r": request.authorization}).rowcount:
+        debit = "UPDATE held SET amount = amount - :a WHERE reference = :r AND amount >= :a"
+        if not db.execute(debit, {"a": price.amount, "r": request.authorization}).rowcount:
             return outside.Refused(code="not_so_much_held")
-        books.execute("INSERT INTO taken VALUES (?, ?, ?)", [request.key, request.authorization, price.amount])
+        db.execute("INSERT INTO taken VALUES (?, ?, ?)", [request.key, request.authorization, price.amount])
         return outside.PaymentCaptured(reference=request.key, amount=price)
 
-    def _free(self, books: sqlite3.Connection, request: outside.VoidPayment) -> Answer:
-        found = books.execute("SELECT card, amount FROM held WHERE reference = ?", [request.authorization]).fetchone()
-        if not found or not found[1]:
+    def _void(self, db: sqlite3.Connection, request: outside.VoidPayment) -> Response:
+        row = db.execute("SELECT card, amount FROM held WHERE reference = ?", [request.authorization]).fetchone()
+        if not row or not row[1]:
             return outside.Refused(code="nothing_held")
-        books.execute("UPDATE held SET amount = 0 WHERE reference = ?", [request.authorization])
-        books.execute("UPDATE cards SET balance = balance + ? WHERE card = ?", [found[1], found[0]])
+        db.execute("UPDATE held SET amount = 0 WHERE reference = ?", [request.authorization])
+        db.execute("UPDATE cards SET balance = balance + ? WHERE card = ?", [row[1], row[0]])
         return outside.PaymentVoided(reference=request.key)
 
-    def _give_back(self, books: sqlite3.Connection, request: outside.RefundPayment) -> Answer:
-        said = {"a": request.amount.amount, "c": request.capture, "h": request.authorization}
-        enough = "UPDATE taken SET amount = amount - :a WHERE reference = :c AND held = :h AND amount >= :a"
-        if not books.execute(enough, said).rowcount:
+    def _refund(self, db: sqlite3.Connection, request: outside.RefundPayment) -> Response:
+        params = {"a": request.amount.amount, "c": request.capture, "h": request.authorization}
+        debit = "UPDATE taken SET amount = amount - :a WHERE reference = :c AND held = :h AND amount >= :a"
+        if not db.execute(debit, params).rowcount:
             return outside.Refused(code="not_so_much_taken")
-        back = "UPDATE cards SET balance = balance + :a WHERE card = (SELECT card FROM held WHERE reference = :h)"
-        books.execute(back, said)
+        credit = "UPDATE cards SET balance = balance + :a WHERE card = (SELECT card FROM held WHERE reference = :h)"
+        db.execute(credit, params)
         return outside.PaymentRefunded(reference=request.key, amount=request.amount)
 
-    def _once(self, request: outside.PaymentRequest, act: Callable[[sqlite3.Connection, Any], Answer]) -> Answer:
-        """The same key is the same request, and gets the same answer."""
-        said = msgspec.json.encode(request)
-        with self._books() as books:
-            asked, answer = self._known(books, request.key)
-            if answer is None:
-                answer = act(books, request)
-                row = [request.key, said, type(answer).__name__, msgspec.json.encode(answer)]
-                books.execute("INSERT INTO answers VALUES (?, ?, ?, ?)", row)
-            elif asked != said:
+    def _run_once(
+        self, request: outside.PaymentRequest, operation: Callable[[sqlite3.Connection, Any], Response]
+    ) -> Response:
+        """Run the operation once per idempotency key, and return the stored response to retries."""
+        encoded = msgspec.json.encode(request)
+        with self._transaction() as db:
+            original, response = self._look_up(db, request.key)
+            if response is None:
+                response = operation(db, request)
+                row = [request.key, encoded, type(response).__name__, msgspec.json.encode(response)]
+                db.execute("INSERT INTO answers VALUES (?, ?, ?, ?)", row)
+            elif original != encoded:
                 raise Incident(f"key {request.key} was used for another request")
-            return answer
+            return response
 
-    def _known(self, books: sqlite3.Connection, key: str) -> tuple[bytes, Answer | None]:
-        row = books.execute("SELECT request, kind, answer FROM answers WHERE key = ?", [key]).fetchone()
+    def _look_up(self, db: sqlite3.Connection, key: str) -> tuple[bytes, Response | None]:
+        row = db.execute("SELECT request, kind, answer FROM answers WHERE key = ?", [key]).fetchone()
         return (row[0], msgspec.json.decode(row[2], type=getattr(outside, row[1]))) if row else (b"", None)
 
     @contextmanager
-    def _books(self) -> Iterator[sqlite3.Connection]:
-        """What is done and what is answered are on disk together, or neither is."""
+    def _transaction(self) -> Iterator[sqlite3.Connection]:
+        """Open a transaction, so that an operation and its response are stored atomically."""
         try:
-            with closing(sqlite3.connect(self._file, timeout=4, isolation_level=None)) as books:
-                books.execute("BEGIN IMMEDIATE")
-                yield books
-                books.execute("COMMIT")
-        except sqlite3.OperationalError as error:  # a full disk, or somebody who writes for too long
+            with closing(sqlite3.connect(self._file, timeout=4, isolation_level=None)) as db:
+                db.execute("BEGIN IMMEDIATE")
+                yield db
+                db.execute("COMMIT")
+        except sqlite3.OperationalError as error:  # for example, a full disk or a lock timeout
             raise OutcomeUnknown(f"gift cards: {error}") from error
 
 

@@ -1,4 +1,7 @@
-"""What every service promises, whoever made it: asked as the pipeline asks, told in words. `orderwright services check` and the tests run the same."""
+"""Conformance checks that every external service and its adapter must pass.
+
+The checks call a service the way the pipeline does. Both `orderwright services check` and the test suite run them.
+"""
 
 from collections.abc import Mapping, Sequence
 
@@ -17,6 +20,6 @@ PROMISES: Mapping[str, Sequence[Check]] = {
     "mail": MAIL,
     "risk": RISK,
 }
-"""By the names that services have in the settings."""
+"""The checks for each service, keyed by its name in the settings."""
 
 __all__ = ["PROMISES", "Check", "CheckFailed", "CheckResult", "CheckRunner", "Outside", "examine"]

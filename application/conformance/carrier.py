@@ -1,9 +1,9 @@
-"""What a carrier promises."""
+"""Conformance checks for shipping carriers."""
 
 from msgspec.structs import replace
 
 from orderwright.application.conformance.check import Check
-from orderwright.application.conformance.common import guard, inquiry, once
+from orderwright.application.conformance.common import authentication_check, idempotency_check, status_lookup_check
 from orderwright.application.conformance.runner import CheckFailed, CheckRunner, CheckSkipped
 from orderwright.domain.errors import Poison, Transient, Unavailable
 from orderwright.domain.outside import (
@@ -18,91 +18,91 @@ from orderwright.domain.outside import (
 )
 
 
-def _buy(trial: CheckRunner) -> BuyLabel:
-    parcel = f"{trial.order()}+1"
-    return BuyLabel(key=f"{parcel}:label:1", fulfillment_id=parcel, warehouse="MAIN", person=trial.person(), units=3)
+def _label_request(runner: CheckRunner) -> BuyLabel:
+    parcel = f"{runner.order()}+1"
+    return BuyLabel(key=f"{parcel}:label:1", fulfillment_id=parcel, warehouse="MAIN", person=runner.person(), units=3)
 
 
-def _tracking(trial: CheckRunner) -> str:
-    return trial.expect(_buy(trial), LabelBought).tracking
+def _buy_label(runner: CheckRunner) -> str:
+    return runner.expect(_label_request(runner), LabelBought).tracking
 
 
-def _take_back(trial: CheckRunner, tracking: str) -> RefundLabel:
-    return RefundLabel(key=f"{trial.order()}+1:label-refund:1", tracking=tracking)
+def _refund_request(runner: CheckRunner, tracking: str) -> RefundLabel:
+    return RefundLabel(key=f"{runner.order()}+1:label-refund:1", tracking=tracking)
 
 
-def _hand_over(trial: CheckRunner, tracking: str) -> HandOverParcel:
-    if not trial.hands_over:
-        raise CheckSkipped("warehouse_service is set, so nobody asks the carrier to take parcels")
-    return HandOverParcel(key=f"{trial.order()}+1:scan:1", tracking=tracking)
+def _handover_request(runner: CheckRunner, tracking: str) -> HandOverParcel:
+    if not runner.hands_over:
+        raise CheckSkipped("warehouse_service is set, so Orderwright does not hand parcels over to the carrier")
+    return HandOverParcel(key=f"{runner.order()}+1:scan:1", tracking=tracking)
 
 
-def _sells(trial: CheckRunner) -> None:
-    _tracking(trial)
+def _check_purchase(runner: CheckRunner) -> None:
+    _buy_label(runner)
 
 
-def _one_label_a_parcel(trial: CheckRunner) -> None:
-    one, other = _tracking(trial), _tracking(trial)
-    if one == other:
-        raise CheckFailed("a label of its own for the second parcel", f"{other} again")
+def _check_unique_tracking(runner: CheckRunner) -> None:
+    first, second = _buy_label(runner), _buy_label(runner)
+    if first == second:
+        raise CheckFailed("a different tracking number for the second parcel", f"{second} again")
 
 
-def _tells_mix_ups(trial: CheckRunner) -> None:
-    request = _buy(trial)
-    trial.expect(request, LabelBought)
-    trial.expect_mix_up(replace(request, units=4))
+def _check_key_reuse(runner: CheckRunner) -> None:
+    request = _label_request(runner)
+    runner.expect(request, LabelBought)
+    runner.expect_key_conflict(replace(request, units=4))
 
 
-def _takes_labels_back(trial: CheckRunner) -> None:
-    request = _take_back(trial, _tracking(trial))
-    trial.expect_same(request, trial.expect(request, LabelRefunded))
+def _check_refund(runner: CheckRunner) -> None:
+    request = _refund_request(runner, _buy_label(runner))
+    runner.expect_same(request, runner.expect(request, LabelRefunded))
 
 
-def _carries(trial: CheckRunner) -> None:
-    tracking = _tracking(trial)
-    trial.expect(_hand_over(trial, tracking), ParcelAccepted)
-    trial.expect(TrackParcel(tracking=tracking), ParcelStatus)
+def _check_tracking(runner: CheckRunner) -> None:
+    tracking = _buy_label(runner)
+    runner.expect(_handover_request(runner, tracking), ParcelAccepted)
+    runner.expect(TrackParcel(tracking=tracking), ParcelStatus)
 
 
-def _scans_once(trial: CheckRunner) -> None:
-    tracking = _tracking(trial)
-    first = trial.expect(_hand_over(trial, tracking), ParcelAccepted)
-    trial.expect_same(_hand_over(trial, tracking), first)
+def _check_duplicate_handover(runner: CheckRunner) -> None:
+    tracking = _buy_label(runner)
+    first = runner.expect(_handover_request(runner, tracking), ParcelAccepted)
+    runner.expect_same(_handover_request(runner, tracking), first)
 
 
-def _ships_nothing_without_label(trial: CheckRunner) -> None:
-    tracking = _tracking(trial)
-    trial.expect(_take_back(trial, tracking), LabelRefunded)
-    trial.expect_refused(_hand_over(trial, tracking), "the label was taken back")
+def _check_handover_after_refund(runner: CheckRunner) -> None:
+    tracking = _buy_label(runner)
+    runner.expect(_refund_request(runner, tracking), LabelRefunded)
+    runner.expect_refused(_handover_request(runner, tracking), "the label was refunded")
 
 
-def _keeps_the_label_of_what_left(trial: CheckRunner) -> None:
-    tracking = _tracking(trial)
-    trial.expect(_hand_over(trial, tracking), ParcelAccepted)
-    trial.expect_refused(_take_back(trial, tracking), "the parcel has left")
+def _check_refund_after_handover(runner: CheckRunner) -> None:
+    tracking = _buy_label(runner)
+    runner.expect(_handover_request(runner, tracking), ParcelAccepted)
+    runner.expect_refused(_refund_request(runner, tracking), "the parcel has shipped")
 
 
-def _knows_its_parcels(trial: CheckRunner) -> None:
+def _check_unknown_parcel(runner: CheckRunner) -> None:
     try:
-        status = trial.outside.call(TrackParcel(tracking=trial.order()), inquire_first=False)
+        status = runner.outside.call(TrackParcel(tracking=runner.order()), inquire_first=False)
     except Unavailable:
         raise
     except (Poison, Transient):
         return
-    raise CheckFailed("an error, since nobody has such a parcel", status)
+    raise CheckFailed("an error, because the tracking number does not exist", status)
 
 
 CARRIER = (
-    Check("A label is sold", _sells),
-    once("It is bought once, however often the same key asks", _buy),
-    Check("Every parcel has a label of its own", _one_label_a_parcel),
-    Check("A key that comes with another parcel is an error", _tells_mix_ups),
-    inquiry(_buy),
-    Check("A label that is not needed is taken back, once", _takes_labels_back),
-    Check("A parcel that was handed over can be followed", _carries),
-    Check("A parcel is accepted once, also under two keys", _scans_once),
-    Check("A label that was taken back ships nothing", _ships_nothing_without_label),
-    Check("The label of a parcel that has left is not taken back", _keeps_the_label_of_what_left),
-    Check("Where nobody's parcel is, is an error", _knows_its_parcels),
-    guard(_buy),
+    Check("A label can be purchased", _check_purchase),
+    idempotency_check("Label purchases are idempotent", _label_request),
+    Check("Each parcel gets a unique tracking number", _check_unique_tracking),
+    Check("Reusing an idempotency key for a different parcel is an error", _check_key_reuse),
+    status_lookup_check(_label_request),
+    Check("An unused label can be refunded, and the refund is idempotent", _check_refund),
+    Check("A parcel can be tracked after handover", _check_tracking),
+    Check("A parcel is accepted only once, even with two idempotency keys", _check_duplicate_handover),
+    Check("A parcel with a refunded label is rejected", _check_handover_after_refund),
+    Check("The label of a shipped parcel cannot be refunded", _check_refund_after_handover),
+    Check("Tracking an unknown parcel is an error", _check_unknown_parcel),
+    authentication_check(_label_request),
 )

@@ -1,17 +1,17 @@
-"""A promise in words, with the trial that shows whether it is kept."""
+"""Define a conformance check and its result, and run a list of checks."""
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from orderwright.application.conformance.formatting import told
+from orderwright.application.conformance.formatting import describe
 from orderwright.application.conformance.runner import CheckFailed, CheckRunner, CheckSkipped
 from orderwright.domain.errors import Misconfigured, Unavailable
 
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """`keep` returns if it is kept; if not, it raises `CheckFailed`, or whatever the adapter raises."""
+    """A conformance check. `run` returns on success and raises `CheckFailed` or an adapter error on failure."""
 
     words: str
     keep: Callable[[CheckRunner], None]
@@ -19,7 +19,7 @@ class Check:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CheckResult:
-    """What became of a promise. `expected` and `came` say why it is broken; `came` alone why it was not tried."""
+    """The result of a check: the expected and actual outcome if it failed, or the reason if it was skipped."""
 
     state: Literal["ok", "fail", "skip"]
     promise: str
@@ -27,30 +27,30 @@ class CheckResult:
     came: str = ""
 
 
-def examine(promises: Sequence[Check], trial: CheckRunner) -> Iterator[CheckResult]:
-    """One after the other; without the first one none of the others can be tried.
+def examine(checks: Sequence[Check], runner: CheckRunner) -> Iterator[CheckResult]:
+    """Run the checks in order. If the first fails, skip the rest, because they depend on it.
 
-    Raises `Unavailable` and `Misconfigured`: who cannot be asked has broken nothing.
+    `Unavailable` and `Misconfigured` propagate: an unreachable service has not failed a check.
     """
-    first, *others = promises
-    found = _tried(first, trial)
-    yield found
-    for promise in others:
-        if found.state == "fail":
-            yield CheckResult(state="skip", promise=promise.words, came="it needs the first one")
+    first, *others = checks
+    first_result = _run_check(first, runner)
+    yield first_result
+    for check in others:
+        if first_result.state == "fail":
+            yield CheckResult(state="skip", promise=check.words, came="the first check failed")
         else:
-            yield _tried(promise, trial)
+            yield _run_check(check, runner)
 
 
-def _tried(promise: Check, trial: CheckRunner) -> CheckResult:
+def _run_check(check: Check, runner: CheckRunner) -> CheckResult:
     try:
-        promise.keep(trial)
-    except CheckFailed as broken:
-        return CheckResult(state="fail", promise=promise.words, expected=broken.expected, came=broken.came)
-    except CheckSkipped as why:
-        return CheckResult(state="skip", promise=promise.words, came=str(why))
+        check.keep(runner)
+    except CheckFailed as failure:
+        return CheckResult(state="fail", promise=check.words, expected=failure.expected, came=failure.came)
+    except CheckSkipped as skipped:
+        return CheckResult(state="skip", promise=check.words, came=str(skipped))
     except (Unavailable, Misconfigured):
         raise
-    except Exception as error:  # noqa: BLE001 - an adapter may fail in any way, and that is what is looked for
-        return CheckResult(state="fail", promise=promise.words, expected="an answer", came=told(error))
-    return CheckResult(state="ok", promise=promise.words)
+    except Exception as error:  # noqa: BLE001 - any adapter error is a check failure
+        return CheckResult(state="fail", promise=check.words, expected="a valid response", came=describe(error))
+    return CheckResult(state="ok", promise=check.words)

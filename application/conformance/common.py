@@ -1,4 +1,4 @@
-"""What services promise whatever they do."""
+"""Conformance checks shared by all service types: idempotency, status lookup and authentication."""
 
 from collections.abc import Callable
 
@@ -7,45 +7,45 @@ from orderwright.application.conformance.runner import CheckFailed, CheckRunner,
 from orderwright.domain.errors import OutcomeUnknown, Transient, Unavailable
 from orderwright.domain.outside import Request
 
-Asked = Callable[[CheckRunner], Request]
-"""A new request each time."""
+RequestFactory = Callable[[CheckRunner], Request]
+"""Builds a request with a new idempotency key on every call."""
 
 
-def once(words: str, new: Asked) -> Check:
-    """The first answer counts."""
+def idempotency_check(description: str, make_request: RequestFactory) -> Check:
+    """Build a check that repeating a request returns the original response."""
 
-    def keep(trial: CheckRunner) -> None:
-        request = new(trial)
-        first = trial.ask(request)
+    def run(runner: CheckRunner) -> None:
+        request = make_request(runner)
+        first = runner.send(request)
         for _ in range(2):
-            trial.expect_same(request, first)
+            runner.expect_same(request, first)
 
-    return Check(words, keep)
-
-
-def inquiry(new: Asked) -> Check:
-    """Who lost an answer must be able to find it."""
-
-    def keep(trial: CheckRunner) -> None:
-        request = new(trial)
-        trial.expect_unknown(request)
-        trial.expect_known(request, trial.ask(request))
-
-    return Check("An inquiry tells what became of a key, and that a key never came", keep)
+    return Check(description, run)
 
 
-def guard(new: Asked) -> Check:
-    """How a service knows us."""
+def status_lookup_check(make_request: RequestFactory) -> Check:
+    """Build a check that a lost response can be recovered by its idempotency key."""
 
-    def keep(trial: CheckRunner) -> None:
-        if trial.stranger is None:
-            raise CheckSkipped("only a service over HTTP is told a token, and only if service_token is set")
+    def run(runner: CheckRunner) -> None:
+        request = make_request(runner)
+        runner.expect_unknown(request)
+        runner.expect_known(request, runner.send(request))
+
+    return Check("A status lookup returns the original response, or reports an unknown key", run)
+
+
+def authentication_check(make_request: RequestFactory) -> Check:
+    """Build a check that the service verifies the bearer token."""
+
+    def run(runner: CheckRunner) -> None:
+        if runner.stranger is None:
+            raise CheckSkipped("applies only to HTTP services, and only if service_token is set")
         try:
-            answer = trial.stranger.call(new(trial), inquire_first=False)
+            response = runner.stranger.call(make_request(runner), inquire_first=False)
         except (Unavailable, OutcomeUnknown):
             raise
         except Transient:
             return
-        raise CheckFailed("an error (401), since the token was wrong", answer)
+        raise CheckFailed("an error (401), because the token was invalid", response)
 
-    return Check("Whoever has a wrong token is refused", keep)
+    return Check("Requests with an invalid token are rejected", run)

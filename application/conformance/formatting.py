@@ -1,4 +1,4 @@
-"""Answers and errors in the words of whoever has made the service: the `result` of our protocol, and its fields."""
+"""Format responses and errors for conformance reports, using the `result` names of the HTTP protocol."""
 
 from datetime import datetime, timedelta
 
@@ -26,20 +26,20 @@ RESULTS: dict[type[Struct], str] = {
 }
 
 
-def told(what: object) -> str:
-    """One line, whatever came."""
-    if what is None:
-        return "nothing is known of the key"
-    if isinstance(what, BaseException):
-        return f"{type(what).__name__}: {what}"
-    if isinstance(what, str) or not isinstance(what, Struct):
-        return str(what)
-    fields = {name: value for name, value in structs.asdict(what).items() if value not in ("", (), False)}
-    result = RESULTS.get(type(what)) or fields.pop("status", type(what).__name__)
-    return f"{result} ({', '.join(f'{name} {_value(value)}' for name, value in fields.items())})"
+def describe(outcome: object) -> str:
+    """Describe a response, an exception or any other value in one line."""
+    if outcome is None:
+        return "unknown idempotency key"
+    if isinstance(outcome, BaseException):
+        return f"{type(outcome).__name__}: {outcome}"
+    if isinstance(outcome, str) or not isinstance(outcome, Struct):
+        return str(outcome)
+    fields = {name: value for name, value in structs.asdict(outcome).items() if value not in ("", (), False)}
+    result = RESULTS.get(type(outcome)) or fields.pop("status", type(outcome).__name__)
+    return f"{result} ({', '.join(f'{name} {_format_value(value)}' for name, value in fields.items())})"
 
 
-def _value(value: object) -> str:
+def _format_value(value: object) -> str:
     match value:
         case Money():
             return f"{value.amount} {value.currency}"
@@ -48,7 +48,7 @@ def _value(value: object) -> str:
         case timedelta():
             return f"{value.total_seconds():g} s"
         case tuple():
-            return " and ".join(map(_value, value))
+            return " and ".join(map(_format_value, value))
         case Units():
             return f"{value.quantity} x {value.sku}"
         case _:

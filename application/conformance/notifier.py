@@ -1,28 +1,28 @@
-"""What a service that writes to customers promises."""
+"""Conformance checks for customer notification (email) services."""
 
 from orderwright.application.conformance.check import Check
-from orderwright.application.conformance.common import guard, once
+from orderwright.application.conformance.common import authentication_check, idempotency_check
 from orderwright.application.conformance.runner import CheckRunner
 from orderwright.domain.outside import CustomerNotified, NotifyCustomer
 
 
-def _letter(trial: CheckRunner) -> NotifyCustomer:
-    order = trial.order()
+def _email_request(runner: CheckRunner) -> NotifyCustomer:
+    order = runner.order()
     return NotifyCustomer(
         key=f"{order}:notify:1:1",
         order_id=order,
-        person=trial.person(),
+        person=runner.person(),
         template="parcel_shipped",
         facts=(("tracking", "1Z999"),),
     )
 
 
-def _writes(trial: CheckRunner) -> None:
-    trial.expect(_letter(trial), CustomerNotified)
+def _check_send(runner: CheckRunner) -> None:
+    runner.expect(_email_request(runner), CustomerNotified)
 
 
 MAIL = (
-    Check("A letter is sent", _writes),
-    once("It is one letter, however often the same key asks", _letter),
-    guard(_letter),
+    Check("An email can be sent", _check_send),
+    idempotency_check("Sending an email is idempotent", _email_request),
+    authentication_check(_email_request),
 )

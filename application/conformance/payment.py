@@ -1,4 +1,4 @@
-"""What a payment gateway promises."""
+"""Conformance checks for payment gateways."""
 
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 from msgspec.structs import replace
 
 from orderwright.application.conformance.check import Check
-from orderwright.application.conformance.common import guard, inquiry, once
-from orderwright.application.conformance.formatting import told
+from orderwright.application.conformance.common import authentication_check, idempotency_check, status_lookup_check
+from orderwright.application.conformance.formatting import describe
 from orderwright.application.conformance.runner import CheckFailed, CheckRunner, CheckSkipped
 from orderwright.domain.errors import Transient, Unavailable
 from orderwright.domain.outside import (
@@ -24,177 +24,187 @@ from orderwright.domain.outside import (
     VoidPayment,
 )
 
-AT_ONCE = 8
+CONCURRENT_REQUESTS = 8
 
 
-def _authorize(trial: CheckRunner, amount: int = 1000) -> AuthorizePayment:
-    order = trial.order()
-    return AuthorizePayment(key=f"{order}:auth:1", order_id=order, amount=trial.money(amount), token=trial.token)
+def _authorize_request(runner: CheckRunner, amount: int = 1000) -> AuthorizePayment:
+    order = runner.order()
+    return AuthorizePayment(key=f"{order}:auth:1", order_id=order, amount=runner.money(amount), token=runner.token)
 
 
-def _held(trial: CheckRunner, amount: int = 1000) -> PaymentAuthorized:
-    return trial.expect(_authorize(trial, amount), PaymentAuthorized)
+def _authorize(runner: CheckRunner, amount: int = 1000) -> PaymentAuthorized:
+    return runner.expect(_authorize_request(runner, amount), PaymentAuthorized)
 
 
-def _capture(trial: CheckRunner, held: PaymentAuthorized, amount: int) -> CapturePayment:
-    return CapturePayment(key=f"{trial.order()}+1:capture:1", authorization=held.reference, amount=trial.money(amount))
-
-
-def _void(trial: CheckRunner, held: PaymentAuthorized) -> VoidPayment:
-    return VoidPayment(key=f"{trial.order()}:void:1", authorization=held.reference)
-
-
-def _frees_the_rest(trial: CheckRunner, held: PaymentAuthorized) -> bool:
-    """With its first capture."""
-    return trial.one_capture or held.one_capture
-
-
-def _taken(trial: CheckRunner) -> tuple[str, str]:
-    """The references of an authorization and of its capture."""
-    held = _held(trial)
-    return held.reference, trial.expect(_capture(trial, held, 1000), PaymentCaptured).reference
-
-
-def _refund(trial: CheckRunner, taken: tuple[str, str], amount: int) -> RefundPayment:
-    held, capture = taken
-    return RefundPayment(
-        key=f"{trial.order()}+1:refund:1:1", authorization=held, capture=capture, amount=trial.money(amount)
+def _capture_request(runner: CheckRunner, authorization: PaymentAuthorized, amount: int) -> CapturePayment:
+    return CapturePayment(
+        key=f"{runner.order()}+1:capture:1", authorization=authorization.reference, amount=runner.money(amount)
     )
 
 
-def _holds(trial: CheckRunner) -> None:
-    _held(trial)
+def _void_request(runner: CheckRunner, authorization: PaymentAuthorized) -> VoidPayment:
+    return VoidPayment(key=f"{runner.order()}:void:1", authorization=authorization.reference)
 
 
-def _holds_enough(trial: CheckRunner) -> None:
-    held = _held(trial, 1234)
-    if held.amount != trial.money(1234):
-        raise CheckFailed("the amount that was asked for, 1234", held)
-    if held.expires_at <= datetime.now(UTC):
-        raise CheckFailed("money that is held for a while", held)
+def _is_single_capture(runner: CheckRunner, authorization: PaymentAuthorized) -> bool:
+    """Return whether the first capture releases the rest of the authorization."""
+    return runner.one_capture or authorization.one_capture
 
 
-def _declines(trial: CheckRunner) -> None:
-    if not trial.declined:
-        raise CheckSkipped("name a payment that is declined: --declined TOKEN")
-    order = trial.order()
-    request = AuthorizePayment(key=f"{order}:auth:1", order_id=order, amount=trial.money(1000), token=trial.declined)
-    trial.expect_same(request, trial.expect(request, PaymentDeclined))
+def _authorize_and_capture(runner: CheckRunner) -> tuple[str, str]:
+    """Authorize and capture a payment, and return both references."""
+    authorization = _authorize(runner)
+    return authorization.reference, runner.expect(
+        _capture_request(runner, authorization, 1000), PaymentCaptured
+    ).reference
 
 
-def _takes_once(trial: CheckRunner) -> None:
-    """Twice would be more than is held, so it cannot pass unseen."""
-    request = _capture(trial, _held(trial, 1000), 600)
-    taken = trial.expect(request, PaymentCaptured)
-    if taken.amount != request.amount:
-        raise CheckFailed("the amount that was asked for, 600", taken)
+def _refund_request(runner: CheckRunner, captured: tuple[str, str], amount: int) -> RefundPayment:
+    authorization, capture = captured
+    return RefundPayment(
+        key=f"{runner.order()}+1:refund:1:1", authorization=authorization, capture=capture, amount=runner.money(amount)
+    )
+
+
+def _check_authorization(runner: CheckRunner) -> None:
+    _authorize(runner)
+
+
+def _check_amount_and_expiry(runner: CheckRunner) -> None:
+    authorization = _authorize(runner, 1234)
+    if authorization.amount != runner.money(1234):
+        raise CheckFailed(f"the requested amount, 1234 {runner.currency} (minor units)", authorization)
+    if authorization.expires_at <= datetime.now(UTC):
+        raise CheckFailed("an authorization that expires in the future", authorization)
+
+
+def _check_decline(runner: CheckRunner) -> None:
+    if not runner.declined:
+        raise CheckSkipped("pass --declined TOKEN with a payment token that the gateway declines")
+    order = runner.order()
+    request = AuthorizePayment(key=f"{order}:auth:1", order_id=order, amount=runner.money(1000), token=runner.declined)
+    runner.expect_same(request, runner.expect(request, PaymentDeclined))
+
+
+def _check_idempotent_capture(runner: CheckRunner) -> None:
+    """Repeat a capture of over half the authorization, so that a duplicate cannot succeed unnoticed."""
+    request = _capture_request(runner, _authorize(runner, 1000), 600)
+    captured = runner.expect(request, PaymentCaptured)
+    if captured.amount != request.amount:
+        raise CheckFailed(f"the requested amount, 600 {runner.currency} (minor units)", captured)
     for _ in range(2):
-        trial.expect_same(request, taken)
+        runner.expect_same(request, captured)
 
 
-def _takes_once_at_once(trial: CheckRunner) -> None:
-    """Who is told to come later, as some gateways do, does so."""
-    request = _capture(trial, _held(trial, 1000), 600)
+def _check_concurrent_captures(runner: CheckRunner) -> None:
+    """Send one capture concurrently. Transient errors are allowed: some gateways ask duplicates to retry later."""
+    request = _capture_request(runner, _authorize(runner, 1000), 600)
 
-    def ask(_: int) -> Answer | None:
+    def send(_: int) -> Answer | None:
         try:
-            return trial.outside.call(request, inquire_first=False)
+            return runner.outside.call(request, inquire_first=False)
         except Unavailable:
             raise
         except Transient:
             return None
 
-    with ThreadPoolExecutor(AT_ONCE) as pool:
-        heard = list(pool.map(ask, range(AT_ONCE)))
-    taken = trial.expect(request, PaymentCaptured)
-    for answer in heard:
-        if answer is not None and not isinstance(answer, Pending) and answer != taken:
-            raise CheckFailed(f"one answer for all of them, {told(taken)}", answer)
+    with ThreadPoolExecutor(CONCURRENT_REQUESTS) as pool:
+        responses = list(pool.map(send, range(CONCURRENT_REQUESTS)))
+    captured = runner.expect(request, PaymentCaptured)
+    for response in responses:
+        if response is not None and not isinstance(response, Pending) and response != captured:
+            raise CheckFailed(f"the same response to every request, {describe(captured)}", response)
 
 
-def _parcel_by_parcel(trial: CheckRunner) -> None:
-    held = _held(trial, 1000)
-    trial.expect(_capture(trial, held, 600), PaymentCaptured)
-    trial.expect_refused(_capture(trial, held, 401), "only 400 of 1000 are left")
-    rest = _capture(trial, held, 400)
-    if _frees_the_rest(trial, held):
-        trial.expect_refused(rest, "the first capture frees the rest (one_capture)")
+def _check_partial_captures(runner: CheckRunner) -> None:
+    authorization = _authorize(runner, 1000)
+    runner.expect(_capture_request(runner, authorization, 600), PaymentCaptured)
+    runner.expect_refused(_capture_request(runner, authorization, 401), "the amount exceeds the uncaptured balance")
+    remainder = _capture_request(runner, authorization, 400)
+    if _is_single_capture(runner, authorization):
+        runner.expect_refused(remainder, "the first capture releases the remainder (one_capture)")
     else:
-        trial.expect(rest, PaymentCaptured)
+        runner.expect(remainder, PaymentCaptured)
 
 
-def _sets_free(trial: CheckRunner) -> None:
-    held = _held(trial, 1000)
-    if not _frees_the_rest(trial, held):
-        trial.expect(_capture(trial, held, 300), PaymentCaptured)
-    request = _void(trial, held)
-    trial.expect_same(request, trial.expect(request, PaymentVoided))
-    trial.expect_refused(_capture(trial, held, 100), "the money was set free")
+def _check_void(runner: CheckRunner) -> None:
+    authorization = _authorize(runner, 1000)
+    if not _is_single_capture(runner, authorization):
+        runner.expect(_capture_request(runner, authorization, 300), PaymentCaptured)
+    request = _void_request(runner, authorization)
+    runner.expect_same(request, runner.expect(request, PaymentVoided))
+    runner.expect_refused(_capture_request(runner, authorization, 100), "the authorization was voided")
 
 
-def _has_nothing_to_free(trial: CheckRunner) -> None:
-    held = _held(trial, 1000)
-    trial.expect(_capture(trial, held, 1000), PaymentCaptured)
-    trial.expect_refused(_void(trial, held), "all of it was taken")
+def _check_void_after_full_capture(runner: CheckRunner) -> None:
+    authorization = _authorize(runner, 1000)
+    runner.expect(_capture_request(runner, authorization, 1000), PaymentCaptured)
+    runner.expect_refused(_void_request(runner, authorization), "the authorization was fully captured")
 
 
-def _gives_back_once(trial: CheckRunner) -> None:
-    request = _refund(trial, _taken(trial), 600)
-    back = trial.expect(request, PaymentRefunded)
-    if back.amount != request.amount:
-        raise CheckFailed("the amount that was asked for, 600", back)
+def _check_idempotent_refund(runner: CheckRunner) -> None:
+    request = _refund_request(runner, _authorize_and_capture(runner), 600)
+    refunded = runner.expect(request, PaymentRefunded)
+    if refunded.amount != request.amount:
+        raise CheckFailed(f"the requested amount, 600 {runner.currency} (minor units)", refunded)
     for _ in range(2):
-        trial.expect_same(request, back)
+        runner.expect_same(request, refunded)
 
 
-def _gives_back_what_was_taken(trial: CheckRunner) -> None:
-    taken = _taken(trial)
-    trial.expect(_refund(trial, taken, 600), PaymentRefunded)
-    trial.expect_refused(_refund(trial, taken, 401), "only 400 of 1000 are left")
-    trial.expect(_refund(trial, taken, 400), PaymentRefunded)
+def _check_refund_limit(runner: CheckRunner) -> None:
+    captured = _authorize_and_capture(runner)
+    runner.expect(_refund_request(runner, captured, 600), PaymentRefunded)
+    runner.expect_refused(_refund_request(runner, captured, 401), "the amount exceeds the unrefunded balance")
+    runner.expect(_refund_request(runner, captured, 400), PaymentRefunded)
 
 
-def _tells_mix_ups(trial: CheckRunner) -> None:
-    """There must be money for the second request: a refusal would hide the mix-up, and moves nothing."""
-    refund = _refund(trial, _taken(trial), 500)
-    trial.expect(refund, PaymentRefunded)
-    trial.expect_mix_up(replace(refund, amount=trial.money(400)))
-    held = _held(trial)
-    if not _frees_the_rest(trial, held):
-        capture = _capture(trial, held, 500)
-        trial.expect(capture, PaymentCaptured)
-        trial.expect_mix_up(replace(capture, amount=trial.money(400)))
+def _check_key_reuse(runner: CheckRunner) -> None:
+    """Reuse a key with an amount that the balance covers; a rejection for lack of funds would hide the conflict."""
+    refund = _refund_request(runner, _authorize_and_capture(runner), 500)
+    runner.expect(refund, PaymentRefunded)
+    runner.expect_key_conflict(replace(refund, amount=runner.money(400)))
+    authorization = _authorize(runner)
+    if not _is_single_capture(runner, authorization):
+        capture = _capture_request(runner, authorization, 500)
+        runner.expect(capture, PaymentCaptured)
+        runner.expect_key_conflict(replace(capture, amount=runner.money(400)))
 
 
-def _remembers_all(trial: CheckRunner) -> None:
-    held = _held(trial)
-    taken = _taken(trial)
-    for request in (_capture(trial, held, 1000), _refund(trial, taken, 500), _void(trial, _held(trial))):
-        trial.expect_known(request, trial.ask(request))
+def _check_status_lookups(runner: CheckRunner) -> None:
+    authorization = _authorize(runner)
+    captured = _authorize_and_capture(runner)
+    for request in (
+        _capture_request(runner, authorization, 1000),
+        _refund_request(runner, captured, 500),
+        _void_request(runner, _authorize(runner)),
+    ):
+        runner.expect_known(request, runner.send(request))
 
 
-def _knows_its_payers(trial: CheckRunner) -> None:
-    request = _capture(trial, _held(trial), 500)
-    trial.expect_not_done(replace(request, authorization="nobody"), "nobody has such an authorization")
-    (_, taken), another = _taken(trial), _held(trial).reference
-    trial.expect_not_done(_refund(trial, (another, taken), 500), "somebody else has paid that")
+def _check_invalid_references(runner: CheckRunner) -> None:
+    request = _capture_request(runner, _authorize(runner), 500)
+    runner.expect_failure(replace(request, authorization="nobody"), "the authorization does not exist")
+    (_, captured), other_authorization = _authorize_and_capture(runner), _authorize(runner).reference
+    runner.expect_failure(
+        _refund_request(runner, (other_authorization, captured), 500), "the capture belongs to another authorization"
+    )
 
 
 PAYMENT = (
-    Check("Money is held", _holds),
-    Check("It is all that was asked for, and held for a while", _holds_enough),
-    once("It is held once, however often the same key asks", _authorize),
-    Check("A declined payment is an answer, and stays one", _declines),
-    Check("Money is taken once, however often the same key asks", _takes_once),
-    Check("Who ask at the same moment under one key hear one answer", _takes_once_at_once),
-    Check("Parcels are paid one by one, and no more is taken than is held", _parcel_by_parcel),
-    Check("What is set free cannot be taken any more", _sets_free),
-    Check("What was taken whole has nothing to set free", _has_nothing_to_free),
-    Check("Money goes back once, however often the same key asks", _gives_back_once),
-    Check("No more goes back than was taken", _gives_back_what_was_taken),
-    Check("A key that comes with another amount is an error", _tells_mix_ups),
-    Check("Nothing is taken from nobody, nor given back to somebody else", _knows_its_payers),
-    inquiry(_authorize),
-    Check("An inquiry tells what became of captures, refunds and voids", _remembers_all),
-    guard(_authorize),
+    Check("A payment can be authorized", _check_authorization),
+    Check("An authorization covers the requested amount and expires in the future", _check_amount_and_expiry),
+    idempotency_check("Authorizations are idempotent", _authorize_request),
+    Check("A decline is a regular response and is returned again on retry", _check_decline),
+    Check("Captures are idempotent", _check_idempotent_capture),
+    Check("Concurrent requests with one idempotency key get the same response", _check_concurrent_captures),
+    Check("Partial captures cannot exceed the authorized amount", _check_partial_captures),
+    Check("A voided authorization cannot be captured", _check_void),
+    Check("A fully captured authorization cannot be voided", _check_void_after_full_capture),
+    Check("Refunds are idempotent", _check_idempotent_refund),
+    Check("Refunds cannot exceed the captured amount", _check_refund_limit),
+    Check("Reusing an idempotency key with a different amount is an error", _check_key_reuse),
+    Check("Captures and refunds with an unknown or mismatched authorization are rejected", _check_invalid_references),
+    status_lookup_check(_authorize_request),
+    Check("Status lookups work for captures, refunds and voids", _check_status_lookups),
+    authentication_check(_authorize_request),
 )

@@ -1,22 +1,22 @@
-"""What a risk service promises."""
+"""Conformance checks for fraud risk services."""
 
 from orderwright.application.conformance.check import Check
-from orderwright.application.conformance.common import guard, once
+from orderwright.application.conformance.common import authentication_check, idempotency_check
 from orderwright.application.conformance.runner import CheckRunner
 from orderwright.domain.outside import AssessRisk, RiskVerdict
 
 
-def _order(trial: CheckRunner) -> AssessRisk:
-    order = trial.order()
-    return AssessRisk(key=order, order_id=order, person=trial.person(), total=trial.money(1000), country="GB")
+def _assessment_request(runner: CheckRunner) -> AssessRisk:
+    order = runner.order()
+    return AssessRisk(key=order, order_id=order, person=runner.person(), total=runner.money(1000), country="GB")
 
 
-def _judges(trial: CheckRunner) -> None:
-    trial.expect(_order(trial), RiskVerdict)
+def _check_assessment(runner: CheckRunner) -> None:
+    runner.expect(_assessment_request(runner), RiskVerdict)
 
 
 RISK = (
-    Check("An order is judged", _judges),
-    once("The judgment stands, however often it is asked for", _order),
-    guard(_order),
+    Check("An order can be assessed", _check_assessment),
+    idempotency_check("Risk assessments are idempotent", _assessment_request),
+    authentication_check(_assessment_request),
 )

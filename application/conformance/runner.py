@@ -1,4 +1,4 @@
-"""Asks a service as the pipeline does, for orders that nobody has placed, and compares what comes with what was promised."""
+"""Send test requests to an external service and assert on its responses, for use in conformance checks."""
 
 import time
 from collections.abc import Callable
@@ -9,7 +9,7 @@ from uuid import uuid4
 
 from msgspec import Struct
 
-from orderwright.application.conformance.formatting import RESULTS, told
+from orderwright.application.conformance.formatting import RESULTS, describe
 from orderwright.domain.errors import Poison, RateLimited, Transient, Unavailable
 from orderwright.domain.outside import Answer, Pending, Refused, Request
 from orderwright.domain.personal import Person
@@ -17,14 +17,14 @@ from orderwright.domain.values import Address, Money
 
 A = TypeVar("A", bound=Struct)
 
-SHORTEST_PAUSE_S, LONGEST_PAUSE_S = 0.01, 5.0
-SOMEBODY = Address(
+MIN_DELAY_S, MAX_DELAY_S = 0.01, 5.0
+TEST_ADDRESS = Address(
     name="Ada Lovelace", street="12 St James's Square", city="London", country="GB", postal_code="SW1Y 4LB"
 )
 
 
 class Outside(Protocol):
-    """The service, behind whatever adapter."""
+    """The service under test, accessed through its adapter."""
 
     def call(self, request: Request, *, inquire_first: bool) -> Answer: ...
 
@@ -32,29 +32,35 @@ class Outside(Protocol):
 
 
 class CheckFailed(Exception):
-    """What was promised, and what came instead."""
+    """Raised when the actual outcome differs from the expected one."""
 
     def __init__(self, expected: str, came: object) -> None:
         self.expected = expected
-        self.came = told(came)
-        super().__init__(f"expected {self.expected}, came {self.came}")
+        self.came = describe(came)
+        super().__init__(f"expected {self.expected}, got {self.came}")
 
 
 class CheckSkipped(Exception):
-    """Why a promise cannot be tried here."""
+    """Raised when a check does not apply to this configuration. The message gives the reason."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CheckRunner:
-    """`token` is a payment that the service takes, `declined` one that it declines; `sku` an article that the warehouse has.
+    """Test data and assertion helpers for conformance checks.
 
-    `stranger` is the same service, asked with a wrong token. `one_capture`, `hands_over`: what the pipeline is told by its settings.
-    `patience_s`: how long a service may take for a decision.
+    Attributes:
+        unauthorized_service: The same service, called with an invalid bearer token.
+        token: A payment token that the gateway accepts.
+        declined: A payment token that the gateway declines.
+        sku: A SKU that the warehouse has in stock.
+        one_capture: Whether the settings allow only one capture per authorization.
+        hands_over: Whether the settings make the pipeline hand parcels over to the carrier.
+        timeout_s: The maximum time to wait for a final response.
     """
 
     outside: Outside
     stranger: Outside | None = None
-    token: str = "tok_visa"  # noqa: S105 - the card of nobody
+    token: str = "tok_visa"  # noqa: S105 - a test card token
     declined: str = ""
     currency: str = "EUR"
     sku: str = "CHECK"
@@ -65,87 +71,87 @@ class CheckRunner:
     pause: Callable[[float], object] = field(default=time.sleep)
 
     def order(self) -> str:
-        """One that no service has heard of."""
+        """Return a new, unique order ID."""
         return f"check-{uuid4().hex}"
 
     def money(self, amount: int) -> Money:
         return Money(amount=amount, currency=self.currency)
 
     def person(self) -> Person:
-        return Person(customer_id="check", email=self.email, ship_to=SOMEBODY)
+        return Person(customer_id="check", email=self.email, ship_to=TEST_ADDRESS)
 
-    def ask(self, request: Request) -> Answer:
-        """What is decided in the end. Raises `CheckFailed` if that is no answer."""
+    def send(self, request: Request) -> Answer:
+        """Send a request and return its final response. Raise `CheckFailed` if the service returns an error."""
         try:
-            return self._decided(request)
+            return self._await_final_response(request)
         except Unavailable:
             raise
         except (Poison, Transient) as error:
-            raise CheckFailed("an answer", error) from error
+            raise CheckFailed("a valid response", error) from error
 
-    def expect(self, request: Request, kind: type[A]) -> A:
-        """An answer of this kind."""
-        answer = self.ask(request)
-        if not isinstance(answer, kind):
-            raise CheckFailed(RESULTS.get(kind) or "an answer that fits the request", answer)
-        return answer
+    def expect(self, request: Request, response_type: type[A]) -> A:
+        """Assert that the response has the given type, and return it."""
+        response = self.send(request)
+        if not isinstance(response, response_type):
+            raise CheckFailed(RESULTS.get(response_type) or "a response type that matches the request", response)
+        return response
 
     def expect_same(self, request: Request, first: Answer) -> None:
-        """The same request under the same key hears the same."""
-        if (again := self.ask(request)) != first:
-            raise CheckFailed(f"the same answer again, {told(first)}", again)
+        """Assert that repeating the request returns the first response."""
+        if (repeated := self.send(request)) != first:
+            raise CheckFailed(f"the same response again, {describe(first)}", repeated)
 
     def expect_known(self, request: Request, first: Answer) -> None:
-        """An inquiry tells what became of the request."""
-        if (known := self.outside.inquire(request)) != first:
-            raise CheckFailed(f"what the request was answered, {told(first)}", known)
+        """Assert that a status lookup returns the first response."""
+        if (recorded := self.outside.inquire(request)) != first:
+            raise CheckFailed(f"the original response, {describe(first)}", recorded)
 
     def expect_unknown(self, request: Request) -> None:
-        """Nobody has asked for this."""
-        if (known := self.outside.inquire(request)) is not None:
-            raise CheckFailed("the word that the key is not known (404 unknown_key, or None)", known)
+        """Assert that a status lookup reports the idempotency key as unknown."""
+        if (recorded := self.outside.inquire(request)) is not None:
+            raise CheckFailed("an unknown-key response (404 unknown_key, or None)", recorded)
 
-    def expect_refused(self, request: Request, why: str) -> None:
-        """By an answer: the pipeline goes on from there."""
-        if not isinstance(answer := self.ask(request), Refused):
-            raise CheckFailed(f"refused, since {why}", answer)
+    def expect_refused(self, request: Request, reason: str) -> None:
+        """Assert that the response is `Refused`. The pipeline can continue from that, but not from an error."""
+        if not isinstance(response := self.send(request), Refused):
+            raise CheckFailed(f"refused, because {reason}", response)
 
-    def expect_not_done(self, request: Request, why: str) -> None:
-        """No sane program asks for this, so an error will do as well as a refusal."""
+    def expect_failure(self, request: Request, reason: str) -> None:
+        """Assert that an invalid request fails. The pipeline never sends one, so a permanent error also passes."""
         try:
-            answer = self._decided(request)
+            response = self._await_final_response(request)
         except Poison:
             return
-        if not isinstance(answer, Refused):
-            raise CheckFailed(f"refused or an error, since {why}", answer)
+        if not isinstance(response, Refused):
+            raise CheckFailed(f"refused or an error, because {reason}", response)
 
-    def expect_mix_up(self, request: Request) -> None:
-        """The key was used for something else, which no answer may hide."""
+    def expect_key_conflict(self, request: Request) -> None:
+        """Assert that reusing an idempotency key for a different request raises a permanent error."""
         try:
-            answer = self._decided(request)
+            response = self._await_final_response(request)
         except Poison:
             return
-        raise CheckFailed("an error, since the key was used for another request (409 key_reused, or Incident)", answer)
+        raise CheckFailed("an error, because the idempotency key was reused (409 key_reused, or Incident)", response)
 
-    def _decided(self, request: Request) -> Answer:
-        """Raises what the adapter raises, and `CheckFailed` if it takes too long."""
-        until = time.monotonic() + self.patience_s
-        answer = self._heard(request, until)
-        while isinstance(answer, Pending):
-            self._wait(answer.after / timedelta(seconds=1), until, answer)
-            answer = self.outside.inquire(request) or self._heard(request, until)
-        return answer
+    def _await_final_response(self, request: Request) -> Answer:
+        """Poll until the response is no longer pending. Raise `CheckFailed` on timeout; adapter errors propagate."""
+        deadline = time.monotonic() + self.patience_s
+        response = self._send_with_backoff(request, deadline)
+        while isinstance(response, Pending):
+            self._wait(response.after / timedelta(seconds=1), deadline, response)
+            response = self.outside.inquire(request) or self._send_with_backoff(request, deadline)
+        return response
 
-    def _heard(self, request: Request, until: float) -> Answer:
-        """Who is told to come later does so."""
+    def _send_with_backoff(self, request: Request, deadline: float) -> Answer:
+        """Send the request, retrying while the service is rate limiting."""
         while True:
             try:
                 return self.outside.call(request, inquire_first=False)
             except RateLimited as error:
-                self._wait(error.retry_after_s or 1.0, until, error)
+                self._wait(error.retry_after_s or 1.0, deadline, error)
 
-    def _wait(self, pause_s: float, until: float, came: object) -> None:
-        pause_s = min(max(pause_s, SHORTEST_PAUSE_S), LONGEST_PAUSE_S)
-        if time.monotonic() + pause_s > until:
-            raise CheckFailed(f"a decision within {self.patience_s:g} s", came)
-        self.pause(pause_s)
+    def _wait(self, delay_s: float, deadline: float, last_outcome: object) -> None:
+        delay_s = min(max(delay_s, MIN_DELAY_S), MAX_DELAY_S)
+        if time.monotonic() + delay_s > deadline:
+            raise CheckFailed(f"a final response within {self.patience_s:g} s", last_outcome)
+        self.pause(delay_s)

@@ -1,11 +1,11 @@
-"""What a warehouse promises."""
+"""Conformance checks for warehouse services."""
 
 from datetime import UTC, datetime, timedelta
 
 from msgspec.structs import replace
 
 from orderwright.application.conformance.check import Check
-from orderwright.application.conformance.common import guard, inquiry, once
+from orderwright.application.conformance.common import authentication_check, idempotency_check, status_lookup_check
 from orderwright.application.conformance.runner import CheckFailed, CheckRunner
 from orderwright.domain.outside import (
     FollowPick,
@@ -19,67 +19,67 @@ from orderwright.domain.outside import (
 from orderwright.domain.values import Units
 
 
-def _pick(trial: CheckRunner) -> PickParcel:
-    order = trial.order()
+def _pick_request(runner: CheckRunner) -> PickParcel:
+    order = runner.order()
     return PickParcel(
         key=f"{order}+1:pick:1",
         fulfillment_id=f"{order}+1",
         warehouse="MAIN",
-        person=trial.person(),
-        units=(Units(line=1, sku=trial.sku, quantity=1),),
+        person=runner.person(),
+        units=(Units(line=1, sku=runner.sku, quantity=1),),
         service="standard",
         tracking=f"label-of-{order}",
         due=datetime.now(UTC).replace(microsecond=0) + timedelta(days=2),
     )
 
 
-def _reference(trial: CheckRunner) -> str:
-    return trial.expect(_pick(trial), PickAccepted).reference
+def _create_pick(runner: CheckRunner) -> str:
+    return runner.expect(_pick_request(runner), PickAccepted).reference
 
 
-def _stand_down(trial: CheckRunner, reference: str) -> StandDownPick:
-    return StandDownPick(key=f"{trial.order()}+1:stand-down:1", reference=reference)
+def _cancel_request(runner: CheckRunner, reference: str) -> StandDownPick:
+    return StandDownPick(key=f"{runner.order()}+1:stand-down:1", reference=reference)
 
 
-def _takes_orders(trial: CheckRunner) -> None:
-    _reference(trial)
+def _check_pick(runner: CheckRunner) -> None:
+    _create_pick(runner)
 
 
-def _tells_mix_ups(trial: CheckRunner) -> None:
-    request = _pick(trial)
-    trial.expect(request, PickAccepted)
-    trial.expect_mix_up(replace(request, units=(Units(line=1, sku=trial.sku, quantity=2),)))
+def _check_key_reuse(runner: CheckRunner) -> None:
+    request = _pick_request(runner)
+    runner.expect(request, PickAccepted)
+    runner.expect_key_conflict(replace(request, units=(Units(line=1, sku=runner.sku, quantity=2),)))
 
 
-def _can_be_followed(trial: CheckRunner) -> None:
-    trial.expect(FollowPick(reference=_reference(trial)), PickStatus)
+def _check_status(runner: CheckRunner) -> None:
+    runner.expect(FollowPick(reference=_create_pick(runner)), PickStatus)
 
 
-def _stands_down_or_has_sent(trial: CheckRunner) -> None:
-    reference = _reference(trial)
-    request = _stand_down(trial, reference)
-    answer = trial.ask(request)
-    if isinstance(answer, PickStoodDown):
-        trial.expect_same(request, answer)
+def _check_cancellation(runner: CheckRunner) -> None:
+    reference = _create_pick(runner)
+    request = _cancel_request(runner, reference)
+    response = runner.send(request)
+    if isinstance(response, PickStoodDown):
+        runner.expect_same(request, response)
         return
-    if not isinstance(answer, Refused):
-        raise CheckFailed("stood_down, or refused since it has left", answer)
-    status = trial.expect(FollowPick(reference=reference), PickStatus)
+    if not isinstance(response, Refused):
+        raise CheckFailed("stood_down, or refused if the parcel has shipped", response)
+    status = runner.expect(FollowPick(reference=reference), PickStatus)
     if status.status == "picking":
-        raise CheckFailed("stood_down, since the parcel has not left", answer)
+        raise CheckFailed("stood_down, because the parcel has not shipped", response)
 
 
-def _knows_its_picks(trial: CheckRunner) -> None:
-    trial.expect_not_done(_stand_down(trial, trial.order()), "nobody has asked for such a parcel")
+def _check_unknown_pick(runner: CheckRunner) -> None:
+    runner.expect_failure(_cancel_request(runner, runner.order()), "the pick does not exist")
 
 
 WAREHOUSE = (
-    Check("A parcel is accepted, to be picked and sent", _takes_orders),
-    once("It is picked once, however often the same key asks", _pick),
-    Check("A key that comes with another parcel is an error", _tells_mix_ups),
-    inquiry(_pick),
-    Check("Whether a parcel has left can be asked", _can_be_followed),
-    Check("A parcel is not sent if it has not left, or that is refused", _stands_down_or_has_sent),
-    Check("Nobody's parcel cannot be called back", _knows_its_picks),
-    guard(_pick),
+    Check("A pick request is accepted", _check_pick),
+    idempotency_check("Pick requests are idempotent", _pick_request),
+    Check("Reusing an idempotency key for a different parcel is an error", _check_key_reuse),
+    status_lookup_check(_pick_request),
+    Check("The status of a pick can be queried", _check_status),
+    Check("A pick can be cancelled unless the parcel has shipped", _check_cancellation),
+    Check("An unknown pick cannot be cancelled", _check_unknown_pick),
+    authentication_check(_pick_request),
 )

@@ -1,1 +1,1 @@
-"""Adapters of the outside world: over HTTP to real services or the simulator, and inside the process for benchmarks and tests."""
+"""Adapters for external services: payment gateways, carriers, warehouses, risk assessment and email."""

@@ -1,6 +1,6 @@
-"""Services that a shop does without, and those that it can be itself: nobody is called.
+"""Built-in adapters that call no external service: disabled email, rule-based risk checks and manual labels.
 
-Where people buy the labels, the parcel goes by its own name until somebody says under which number it has left.
+With manual labels, a parcel is identified by its fulfillment ID until an operator enters the tracking number.
 """
 
 from collections.abc import Collection
@@ -28,18 +28,19 @@ from orderwright.domain.values import Money
 
 
 class NoMail:
-    """The shop writes to its customers itself."""
+    """No-op notifier for shops that send their own customer emails."""
 
     def notify(self, request: NotifyCustomer) -> CustomerNotified:
-        """Nothing is sent."""
+        """Report success without sending anything."""
         return CustomerNotified(message_id=f"none:{request.key}")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RiskRules:
-    """A person looks at orders `above` an amount (minor units), to these `countries`, or billed to another country than they go to.
+    """Rule-based risk assessment. With no rules configured, every order is approved.
 
-    Without any rule everything is approved.
+    An order needs manual review if its total exceeds `above` (minor units), if it ships to one of `countries`, or if
+    `other_country` is set and its billing and shipping countries differ.
     """
 
     above: int | None = None
@@ -47,38 +48,38 @@ class RiskRules:
     other_country: bool = False
 
     def assess(self, request: AssessRisk) -> RiskVerdict:
-        """Each rule that strikes is a reason."""
+        """Return a verdict with one reason for each matching rule."""
         person = opened(request.person)
-        billed = person.bill_to.country if person.bill_to else request.country
-        struck = [
+        billing_country = person.bill_to.country if person.bill_to else request.country
+        reasons = [
             reason
-            for reason, strikes in (
+            for reason, matches in (
                 ("amount", self.above is not None and request.total.amount > self.above),
                 ("country", request.country in self.countries),
-                ("billed elsewhere", self.other_country and billed != request.country),
+                ("billed elsewhere", self.other_country and billing_country != request.country),
             )
-            if strikes
+            if matches
         ]
-        return RiskVerdict(decision="review" if struck else "approve", score=len(struck), reasons=tuple(struck))
+        return RiskVerdict(decision="review" if reasons else "approve", score=len(reasons), reasons=tuple(reasons))
 
 
 class ManualWarehouseWithLabels:
-    """Somebody in the warehouse buys labels at a counter or a website."""
+    """Carrier adapter for shops whose warehouse staff buy shipping labels manually."""
 
     def buy_label(self, request: BuyLabel) -> LabelBought:
-        """A name to find the parcel by, which costs nothing yet."""
+        """Return a free placeholder label named after the fulfillment."""
         name = decode_id(request.fulfillment_id).replace("+", "-")
         return LabelBought(tracking=name, carrier="", cost=Money(amount=0, currency="XXX"), followed=False)
 
     def refund_label(self, request: RefundLabel) -> LabelRefunded:
-        """There was none."""
+        """Report success; a placeholder label has no cost to refund."""
         return LabelRefunded(tracking=request.tracking)
 
     def hand_over(self, request: HandOverParcel) -> ParcelAccepted:
-        raise Poison("nobody can ask for a hand-over where people buy the labels: set warehouse_service to manual")
+        raise Poison("carrier handover is not available with manual labels: set warehouse_service to manual")
 
     def track(self, request: TrackParcel) -> ParcelStatus:
-        raise Poison("nobody follows parcels where people buy the labels")
+        raise Poison("parcel tracking is not available with manual labels")
 
     def inquire(self, request: ParcelRequest) -> None:
-        """Nothing was asked of anybody."""
+        """Return None; there is no external service to query."""

@@ -1,8 +1,8 @@
-"""Card numbers in what a service says: they are never kept, neither in an event nor in the words of an error.
+"""Detect and mask card numbers in service responses, so that they never reach events or error messages.
 
-An answer is full of long identifiers, so a number counts only if it stands alone: not within a word of letters and digits (a hexadecimal
-reference), and in one piece or in the small groups in which people write it (no UUID). What is masked may be more than the card, with
-the numbers beside it: words of an error lose nothing by that.
+Responses contain many long identifiers. To avoid false positives, a number must not be part of an alphanumeric word
+(such as a hexadecimal reference), and must be unbroken or written in short groups (unlike a UUID). Masking may also
+cover adjacent numbers, which is harmless in an error message.
 """
 
 import re
@@ -13,27 +13,29 @@ from orderwright.application.submission.card_detection import holds_card_number
 
 CARD_NUMBER = "card_number"
 
-_SIGN = r"[^\W_]"
-_ALONE = re.compile(rf"(?<!{_SIGN})(?:\d{{13,19}}|\d{{2,6}}(?:[\W_]{{1,3}}\d{{2,6}})+)(?!{_SIGN})")
+_ALPHANUMERIC = r"[^\W_]"
+_STANDALONE_NUMBER = re.compile(
+    rf"(?<!{_ALPHANUMERIC})(?:\d{{13,19}}|\d{{2,6}}(?:[\W_]{{1,3}}\d{{2,6}})+)(?!{_ALPHANUMERIC})"
+)
 
 
-def shows_card_number(text: str) -> bool:
-    """Some number in the text has the shape, the issuer and the check digit of a card."""
-    return any(holds_card_number(match.group()) for match in _ALONE.finditer(text))
+def contains_card_number(text: str) -> bool:
+    """Return whether the text contains a number with the length, issuer prefix and check digit of a card."""
+    return any(holds_card_number(match.group()) for match in _STANDALONE_NUMBER.finditer(text))
 
 
-def without_card_numbers(text: str) -> str:
-    """The text with asterisks for the digits of such numbers."""
-    return _ALONE.sub(_masked, text)
+def mask_card_numbers(text: str) -> str:
+    """Replace the digits of card numbers with asterisks."""
+    return _STANDALONE_NUMBER.sub(_mask, text)
 
 
-def no_card_number(text: str) -> str:
-    """For pydantic: refuses a text that cannot be changed, such as a reference, without repeating it."""
-    if shows_card_number(text):
-        raise PydanticCustomError(CARD_NUMBER, "shows a card number")
+def reject_card_number(text: str) -> str:
+    """Validate a field that cannot be masked, such as a reference: reject card numbers without echoing the value."""
+    if contains_card_number(text):
+        raise PydanticCustomError(CARD_NUMBER, "contains a card number")
     return text
 
 
-def _masked(match: re.Match[str]) -> str:
+def _mask(match: re.Match[str]) -> str:
     number = match.group()
     return re.sub(r"\d", "*", number) if holds_card_number(number) else number

@@ -1,14 +1,15 @@
-"""What an HTTP answer means. The one rule: only an answer that we fully understand may count as an answer.
+"""Map HTTP responses to results or errors. Only a fully valid response counts as a result.
 
-200, 402   well-formed JSON of the expected kind     the answer (402 carries refusals)
-           anything else                             OutcomeUnknown
-429                                                  RateLimited, with that pause if it names one
-503        with Retry-After                          RateLimited, with that pause
-401, 403, 407                                        Transient: our credentials, not this order
-400, 422                                             Poison: the request itself is wrong
-409                                                  Incident: the key, or what it is about, is known otherwise there
-other 4xx  with a well-formed problem                Poison, without one OutcomeUnknown (some proxy spoke)
-all else   5xx, redirects, what nobody expects       OutcomeUnknown
+200, 402   valid JSON of the expected type    the result (402 carries rejections)
+           anything else                      OutcomeUnknown
+429                                           RateLimited, honoring Retry-After if present
+503        with Retry-After                   RateLimited
+401, 403, 407                                 Transient: the credentials are at fault, not the order
+400, 422                                      Poison: the request is invalid
+409                                           Incident: conflict on the idempotency key or the resource
+other 4xx  with a valid error body            Poison
+           without one                        OutcomeUnknown: the response may come from a proxy
+others     408, 5xx, redirects, unexpected    OutcomeUnknown
 """
 
 from datetime import UTC, datetime
@@ -18,7 +19,7 @@ from typing import NoReturn, TypeVar
 from pydantic import TypeAdapter, ValidationError
 
 from orderwright.domain.errors import Incident, OutcomeUnknown, Poison, RateLimited, Transient
-from orderwright.infrastructure.gateways.card_numbers import CARD_NUMBER, without_card_numbers
+from orderwright.infrastructure.gateways.card_numbers import CARD_NUMBER, mask_card_numbers
 from orderwright.infrastructure.gateways.connection import HttpAnswer
 from orderwright.infrastructure.gateways.responses import Problem
 
@@ -27,85 +28,93 @@ M = TypeVar("M")
 MAX_RETRY_AFTER_S = 86_400.0
 
 
-def parse(answer: HttpAnswer, expected: TypeAdapter[M]) -> M:
-    """The answer of business, or one of the errors above."""
-    if answer.status not in {200, 402}:
-        _raise(answer)
-    if not is_json(answer):
-        raise OutcomeUnknown(f"status {answer.status} with {_told(answer.headers.get('content-type'))}")
+def parse(response: HttpAnswer, expected: TypeAdapter[M]) -> M:
+    """Return the validated body, or raise the error listed in the module docstring."""
+    if response.status not in {200, 402}:
+        _raise_for_status(response)
+    if not is_json(response):
+        raise OutcomeUnknown(
+            f"status {response.status} with {_describe_content_type(response.headers.get('content-type'))}"
+        )
     try:
-        return expected.validate_json(answer.body)
+        return expected.validate_json(response.body)
     except ValidationError as error:
-        raise _nonsense(answer.status, error) from None  # its text repeats the body
+        raise _invalid_body_error(response.status, error) from None  # the ValidationError would leak the body
 
 
-def parse_inquiry(answer: HttpAnswer, expected: TypeAdapter[M]) -> M | None:
-    """None only if the service itself says that it does not know the key: the 404 of some proxy must not allow a second charge."""
-    if answer.status != 404:
-        return parse(answer, expected)
-    problem = _problem(answer)
+def parse_status_lookup(response: HttpAnswer, expected: TypeAdapter[M]) -> M | None:
+    """Parse the response to a status lookup. Return None if the service reports `unknown_key`.
+
+    Any other 404 raises `OutcomeUnknown`, because a 404 from a proxy must not lead to a second charge.
+    """
+    if response.status != 404:
+        return parse(response, expected)
+    problem = _parse_problem(response)
     if problem is None or problem.error != "unknown_key":
-        raise OutcomeUnknown("status 404 that does not speak of the key")
+        raise OutcomeUnknown("status lookup returned 404 without the error code unknown_key")
     return None
 
 
-def says(answer: HttpAnswer, status: int, error: str) -> bool:
-    """The service itself refuses, with this code."""
-    problem = _problem(answer) if answer.status == status else None
+def has_error_code(response: HttpAnswer, status: int, error: str) -> bool:
+    """Return whether the response has this status and error code."""
+    problem = _parse_problem(response) if response.status == status else None
     return problem is not None and problem.error == error
 
 
-def _raise(answer: HttpAnswer) -> NoReturn:
-    status, pause_s, problem = answer.status, retry_after_s(answer), _problem(answer)
-    said = f"status {status}" + (f": {problem.error}: {problem.message[:200]}" if problem else "")
-    if status == 429 or (status == 503 and pause_s is not None):
-        raise RateLimited(said, retry_after_s=pause_s)
+def _raise_for_status(response: HttpAnswer) -> NoReturn:
+    status, delay_s, problem = response.status, retry_after_s(response), _parse_problem(response)
+    message = f"status {status}" + (f": {problem.error}: {problem.message[:200]}" if problem else "")
+    if status == 429 or (status == 503 and delay_s is not None):
+        raise RateLimited(message, retry_after_s=delay_s)
     if status in {401, 403, 407}:
-        raise Transient(said)
+        raise Transient(message)
     if status == 409:
-        raise Incident(said)
+        raise Incident(message)
     if status in {400, 422} or (400 <= status < 500 and status != 408 and problem is not None):
-        raise Poison(said)
-    raise OutcomeUnknown(said, retry_after_s=pause_s)
+        raise Poison(message)
+    raise OutcomeUnknown(message, retry_after_s=delay_s)
 
 
-def _nonsense(status: int, error: ValidationError) -> OutcomeUnknown | Incident:
-    """It may have acted. A card number will not go away by asking again, and what it stands in cannot be kept."""
-    problems = [each["type"] for each in error.errors(include_url=False, include_input=False)]
+def _invalid_body_error(status: int, error: ValidationError) -> OutcomeUnknown | Incident:
+    """Build the error for an invalid body. The request may have taken effect.
+
+    A card number is an incident, because the response cannot be stored and a retry would return it again.
+    """
+    problems = [detail["type"] for detail in error.errors(include_url=False, include_input=False)]
     if CARD_NUMBER in problems:
-        return Incident(f"status {status} with a card number in the body; nothing of it was kept")
-    return OutcomeUnknown(f"status {status} with a body that makes no sense: {', '.join(problems[:3])}")
+        return Incident(f"status {status} with a card number in the body; the response was discarded")
+    return OutcomeUnknown(f"status {status} with an invalid response body: {', '.join(problems[:3])}")
 
 
-def is_json(answer: HttpAnswer) -> bool:
-    """JSON in UTF-8, as it came: we asked for no compression and accept none."""
-    kind, _, parameters = answer.headers.get("content-type", "").lower().partition(";")
+def is_json(response: HttpAnswer) -> bool:
+    """Return whether the headers declare uncompressed UTF-8 JSON. The client never requests compression."""
+    content_type, _, parameters = response.headers.get("content-type", "").lower().partition(";")
     charset = parameters.replace(" ", "").replace('"', "")
-    plain = answer.headers.get("content-encoding", "identity").lower() == "identity"
-    return plain and kind.strip() == "application/json" and charset in {"", "charset=utf-8"}
+    uncompressed = response.headers.get("content-encoding", "identity").lower() == "identity"
+    return uncompressed and content_type.strip() == "application/json" and charset in {"", "charset=utf-8"}
 
 
-def _told(kind: str | None) -> str:
-    return "no content type" if kind is None else repr(without_card_numbers(kind[:100]))
+def _describe_content_type(content_type: str | None) -> str:
+    return "no content type" if content_type is None else repr(mask_card_numbers(content_type[:100]))
 
 
-def _problem(answer: HttpAnswer) -> Problem | None:
-    if not is_json(answer):
+def _parse_problem(response: HttpAnswer) -> Problem | None:
+    if not is_json(response):
         return None
     try:
-        return Problem.model_validate_json(answer.body)
+        return Problem.model_validate_json(response.body)
     except ValidationError:
         return None
 
 
-def retry_after_s(answer: HttpAnswer) -> float | None:
-    """Seconds or an HTTP date; None if absent or senseless."""
-    text = answer.headers.get("retry-after", "").strip()
+def retry_after_s(response: HttpAnswer) -> float | None:
+    """Parse Retry-After (seconds or an HTTP date) into seconds. Return None if it is missing or invalid."""
+    text = response.headers.get("retry-after", "").strip()
     if text.isascii() and text.isdigit() and len(text) < 12:
         return min(float(text), MAX_RETRY_AFTER_S)
     try:
-        at = parsedate_to_datetime(text)
-        pause_s = (at - datetime.now(UTC)).total_seconds()
+        retry_at = parsedate_to_datetime(text)
+        delay_s = (retry_at - datetime.now(UTC)).total_seconds()
     except (ValueError, TypeError, OverflowError):
         return None
-    return min(max(pause_s, 0.0), MAX_RETRY_AFTER_S)
+    return min(max(delay_s, 0.0), MAX_RETRY_AFTER_S)

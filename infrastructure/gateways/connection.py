@@ -1,11 +1,11 @@
-"""One HTTP/1.1 connection to a service, and one exchange on it, under a total deadline.
+"""Minimal HTTP/1.1 client connection with a total deadline for each request.
 
-Why not an HTTP library: the fate of money hangs on knowing whether a request may have been sent, and libraries blur it (they
-reconnect, follow, unpack, and report one error for both). Here `connect` ends before the first byte of a request leaves, and
-`exchange` begins with it. While it waits, other calls of the same thread may go on (`application.support.greenlets`).
+Retrying a payment safely requires knowing whether the request may have been sent. HTTP libraries obscure this: they
+reconnect, follow redirects, decompress, and raise the same error in both cases. Here `connect` sends no request bytes
+and `exchange` sends all of them. While a call waits, other greenlets can run (`application.support.greenlets`).
 
-The parser is llhttp by way of httptools, as strict as it comes; head and body are bounded; there are no redirects, no proxies, no
-decompression. It also takes about half the processor time of urllib3 for a call.
+Responses are parsed strictly by llhttp (through httptools), with size limits on headers and body. Redirects, proxies
+and compression are not supported. A call uses about half the CPU time of urllib3.
 """
 
 import socket
@@ -25,16 +25,16 @@ from orderwright.application.support.greenlets import READABLE, WRITABLE, until_
 
 MAX_HEAD = 131_072
 MAX_BODY = 1_048_576
-_CHUNK = 65_536
+_CHUNK_BYTES = 65_536
 
 
-class BrokenExchange(Exception):
-    """What came back is no complete HTTP answer that we accept."""
+class InvalidResponse(Exception):
+    """Raised when an HTTP response is incomplete, malformed or too large."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HttpAnswer:
-    """A complete answer; header names in lower case."""
+    """A complete HTTP response. Header names are lowercase."""
 
     status: int
     headers: dict[str, str]
@@ -43,7 +43,7 @@ class HttpAnswer:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Endpoint:
-    """Where to connect, and how to recognize the other side."""
+    """A server address and the TLS context used to verify the server."""
 
     host: str
     port: int
@@ -51,7 +51,7 @@ class Endpoint:
 
 
 class Connection:
-    """Used by one call at a time."""
+    """An HTTP connection that serves one request at a time."""
 
     def __init__(self, sock: socket.socket) -> None:
         sock.settimeout(0)
@@ -61,64 +61,65 @@ class Connection:
         self.used_at = monotonic()
 
     @property
-    def is_quiet(self) -> bool:
-        """Nothing to read: an idle connection with something to read was closed by the peer, or is confused."""
+    def is_reusable(self) -> bool:
+        """Whether nothing is waiting to be read. A readable idle connection is closed or out of sync."""
         return not self._readable.poll(0)
 
-    def exchange(self, request: bytes, until: float) -> tuple[HttpAnswer, bool]:
-        """The answer, and whether the connection may be used again. `TimeoutError` if it is not complete when the monotonic clock shows `until`.
+    def exchange(self, request: bytes, deadline: float) -> tuple[HttpAnswer, bool]:
+        """Send a request. Return the response and whether the connection can be reused.
 
-        What is there by then is read, also if it was we who were late: it is bounded, and nothing more is waited for.
+        Raises `TimeoutError` if the response is incomplete at `deadline` (monotonic time). Data that has already
+        arrived is still read after the deadline, because its size is limited and reading it does not block.
         """
-        self._send(request, until)
-        reader = _Reader()
+        self._send(request, deadline)
+        reader = _ResponseReader()
         while not reader.complete:
-            reader.feed(self._receive(until))
+            reader.feed(self._receive(deadline))
         self.used_at = monotonic()
-        return reader.answer(), reader.keep_alive
+        return reader.response(), reader.keep_alive
 
     def close(self) -> None:
         self._socket.close()
 
-    def _send(self, data: bytes, until: float) -> None:
+    def _send(self, data: bytes, deadline: float) -> None:
         while data:
             try:
                 data = data[self._socket.send(data) :]
             except (BlockingIOError, ssl.SSLWantWriteError):
-                self._wait(WRITABLE, until)
+                self._wait(WRITABLE, deadline)
             except ssl.SSLWantReadError:
-                self._wait(READABLE, until)
+                self._wait(READABLE, deadline)
 
-    def _receive(self, until: float) -> bytes:
-        """Some of the answer. What comes first over TLS may be none of it."""
+    def _receive(self, deadline: float) -> bytes:
+        """Read the next chunk. Retry if the socket was readable only because of TLS control records."""
         event = READABLE
         while True:
-            self._wait(event, until)
+            self._wait(event, deadline)
             try:
-                return _some(self._socket.recv(_CHUNK))
+                return _require_data(self._socket.recv(_CHUNK_BYTES))
             except (BlockingIOError, ssl.SSLWantReadError):
                 event = READABLE
             except ssl.SSLWantWriteError:
                 event = WRITABLE
 
-    def _wait(self, event: int, until: float) -> None:
-        if not until_ready(self._socket, event, until):
+    def _wait(self, event: int, deadline: float) -> None:
+        if not until_ready(self._socket, event, deadline):
             raise TimeoutError
 
 
-def _some(data: bytes) -> bytes:
+def _require_data(data: bytes) -> bytes:
     if not data:
-        raise BrokenExchange("the connection ended before the answer did")
+        raise InvalidResponse("the connection closed before the response was complete")
     return data
 
 
 def connect(endpoint: Endpoint, limit: Limit) -> Connection:
-    """Raises OSError; nothing of a request has been sent then."""
+    """Open a connection. On `OSError`, no part of a request has been sent."""
     return Connection(open_socket(endpoint, limit))
 
 
 def open_socket(endpoint: Endpoint, limit: Limit) -> socket.socket:
-    """A connected socket whose waits are bounded by the limit alone. Raises OSError."""
+    """Open a socket whose only timeout is `limit`. Raise `OSError` on failure."""
     sock = _connect_tcp(endpoint, limit)
     try:
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -126,7 +127,7 @@ def open_socket(endpoint: Endpoint, limit: Limit) -> socket.socket:
             sock = endpoint.tls.wrap_socket(sock, server_hostname=endpoint.host, do_handshake_on_connect=False)
             limit.watch(sock)
             sock.do_handshake()
-        sock.settimeout(None)  # from here on the limit bounds every wait
+        sock.settimeout(None)  # from here on, `limit` enforces the deadline
     except BaseException:
         sock.close()
         raise
@@ -134,7 +135,7 @@ def open_socket(endpoint: Endpoint, limit: Limit) -> socket.socket:
 
 
 def _connect_tcp(endpoint: Endpoint, limit: Limit) -> socket.socket:
-    failure: OSError = OSError(f"{endpoint.host} has no address")
+    failure: OSError = OSError(f"{endpoint.host} did not resolve to any address")
     for family, kind, protocol, _, address in _resolve(endpoint, limit.remaining_s):
         sock = socket.socket(family, kind, protocol)
         try:
@@ -148,15 +149,15 @@ def _connect_tcp(endpoint: Endpoint, limit: Limit) -> socket.socket:
 
 
 def _resolve(endpoint: Endpoint, timeout_s: float) -> list[tuple[Any, ...]]:
-    """The system's resolver knows no deadline, so it is waited for from beside."""
-    if _is_address(endpoint.host):
+    """Resolve the host name in a separate thread, because `getaddrinfo` has no timeout."""
+    if _is_ip_address(endpoint.host):
         return list(socket.getaddrinfo(endpoint.host, endpoint.port, type=socket.SOCK_STREAM))
     results: SimpleQueue[list[tuple[Any, ...]] | OSError] = SimpleQueue()
     Thread(target=_look_up, args=(endpoint, results), daemon=True, name="resolver").start()
     try:
         result = results.get(timeout=timeout_s)
     except Empty:
-        raise TimeoutError(f"no answer from the resolver about {endpoint.host}") from None
+        raise TimeoutError(f"DNS lookup of {endpoint.host} timed out") from None
     if isinstance(result, OSError):
         raise result
     return result
@@ -171,7 +172,7 @@ def _look_up(endpoint: Endpoint, results: "SimpleQueue[list[tuple[Any, ...]] | O
         results.put(OSError(str(error)))
 
 
-def _is_address(host: str) -> bool:
+def _is_ip_address(host: str) -> bool:
     try:
         ip_address(host)
     except ValueError:
@@ -179,8 +180,8 @@ def _is_address(host: str) -> bool:
     return True
 
 
-class _Reader:
-    """Collects one answer from the parser's callbacks, within the limits."""
+class _ResponseReader:
+    """Assemble one response from parser callbacks, enforcing the size limits."""
 
     def __init__(self) -> None:
         self.complete = False
@@ -193,20 +194,20 @@ class _Reader:
 
     def feed(self, data: bytes) -> None:
         if not self._body:
-            self._grow_head(len(data))
+            self._count_header_bytes(len(data))
         try:
             self._parser.feed_data(data)
         except (httptools.HttpParserError, httptools.HttpParserUpgrade) as error:
             self.keep_alive = False
             if not self.complete:
-                raise BrokenExchange(f"not an acceptable HTTP answer: {error.__context__ or error}") from error
+                raise InvalidResponse(f"invalid HTTP response: {error.__context__ or error}") from error
 
-    def answer(self) -> HttpAnswer:
+    def response(self) -> HttpAnswer:
         return HttpAnswer(status=self._status, headers=self._headers, body=bytes(self._body))
 
     def on_message_begin(self) -> None:
         if self.complete:
-            raise BrokenExchange("more than one answer")
+            raise InvalidResponse("received more than one response")
 
     def on_header(self, name: bytes, value: bytes) -> None:
         self._headers[name.decode("latin-1").lower()] = value.decode("latin-1")
@@ -214,10 +215,10 @@ class _Reader:
     def on_body(self, body: bytes) -> None:
         self._body += body
         if len(self._body) > MAX_BODY:
-            raise BrokenExchange(f"more than {MAX_BODY} bytes of body")
+            raise InvalidResponse(f"response body exceeds {MAX_BODY} bytes")
 
     def on_message_complete(self) -> None:
-        """An interim answer, such as 103 Early Hints, only says that the answer is still to come (RFC 9110, 15.2)."""
+        """Finish the response, skipping interim responses such as 103 Early Hints (RFC 9110, 15.2)."""
         self._status = self._parser.get_status_code()
         if self._status < 200:
             self._headers = {}
@@ -225,8 +226,8 @@ class _Reader:
         self.keep_alive = self._parser.should_keep_alive()
         self.complete = True
 
-    def _grow_head(self, size: int) -> None:
-        """Counts raw bytes, because a header without an end never reaches `on_header`."""
+    def _count_header_bytes(self, size: int) -> None:
+        """Count raw bytes, because an unterminated header never reaches `on_header`."""
         self._head_size += size
         if self._head_size > MAX_HEAD:
-            raise BrokenExchange(f"more than {MAX_HEAD} bytes of head")
+            raise InvalidResponse(f"response headers exceed {MAX_HEAD} bytes")

@@ -1,9 +1,9 @@
-"""A bounded pool of connections to one service: every call has a total deadline, and every failure says whether it may have acted.
+"""Bounded HTTP connection pool whose errors show whether a request may have taken effect.
 
-    no free connection, no address, refused, TLS failed, time-out so far      Unavailable     nothing was sent
-    anything that goes wrong from the first byte of the request on            OutcomeUnknown  it may have acted
+    Unavailable      nothing was sent: pool exhausted, or a DNS, connection, TLS or timeout error before sending
+    OutcomeUnknown   the request may have taken effect: any failure once sending has started
 
-One channel a service, so that a slow one cannot use up the connections of another.
+Each service has its own pool, so a slow service cannot exhaust the connections of another.
 """
 
 import re
@@ -17,26 +17,27 @@ from urllib.parse import urlsplit
 from orderwright.application.support.deadline import Watchdog, watchdog
 from orderwright.application.support.greenlets import aside
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, Unavailable
-from orderwright.infrastructure.gateways.connection import BrokenExchange, Connection, Endpoint, HttpAnswer, connect
+from orderwright.infrastructure.gateways.connection import Connection, Endpoint, HttpAnswer, InvalidResponse, connect
 
 KEEP_IDLE_S = 15.0
 
-LONGEST_KEY = 1_000
-"""Of an idempotency key: the inner form of an order's key, which is 768 signs at most, and the operation with its numbers."""
-_KEY = re.compile(rf"[\x21-\x7e]{{1,{LONGEST_KEY}}}")
+MAX_KEY_LENGTH = 1_000
+"""Maximum idempotency key length: an encoded order ID (up to 768 characters) plus the operation and its counters."""
+_KEY = re.compile(rf"[\x21-\x7e]{{1,{MAX_KEY_LENGTH}}}")
 _HEADER = re.compile(r"[A-Za-z-]+: [\x20-\x7e]+")
 
 INSECURE = "http+insecure"
-"""Said by whoever means it: without TLS to another machine, as to a simulator on a private network of containers."""
+"""URL scheme that explicitly allows plain HTTP to a remote host, such as a simulator on a private network."""
 
 
 class ConnectionPool:
-    """Safe for use by many threads; `threads` bounds the connections, `deadline_s` each call from first to last byte.
+    """Thread-safe pool of at most `threads` connections. `deadline_s` limits the total duration of each call.
 
-    `headers` are sent with every request, and shown to nobody: they may hold a secret. `content_type` is that of the bodies.
+    `headers` are sent with every request and never logged, because they may contain secrets. `content_type` applies to
+    request bodies.
     """
 
-    def __init__(  # noqa: PLR0913 - what services differ in has a default
+    def __init__(  # noqa: PLR0913 - the service-specific options have defaults
         self,
         base_url: str,
         *,
@@ -51,7 +52,7 @@ class ConnectionPool:
         self._name = f"{self._endpoint.host}:{self._endpoint.port}"
         self._deadline_s = deadline_s
         self._watchdog = watchdog
-        self._headers = _lines(headers or {})
+        self._headers = _format_headers(headers or {})
         self._content_type = content_type
         self._slots = BoundedSemaphore(threads)
         self._lock = Lock()
@@ -62,70 +63,70 @@ class ConnectionPool:
         if not _KEY.fullmatch(key):
             raise Poison(f"{key!r} cannot be sent as an idempotency key")
         extra = f"idempotency-key: {key}\r\ncontent-type: {self._content_type}\r\ncontent-length: {len(body)}\r\n"
-        return self._exchange(self._head("POST", path, extra) + body)
+        return self._exchange(self._request_head("POST", path, extra) + body)
 
     def get(self, path: str) -> HttpAnswer:
-        return self._exchange(self._head("GET", path, ""))
+        return self._exchange(self._request_head("GET", path, ""))
 
     def close(self) -> None:
-        """Idle connections end now, those in use after their call."""
+        """Close idle connections now, and active connections when their call ends."""
         with self._lock:
             self._closed = True
             idle, self._idle = self._idle, []
         for connection in idle:
             connection.close()
 
-    def _head(self, method: str, path: str, extra: str) -> bytes:
+    def _request_head(self, method: str, path: str, extra: str) -> bytes:
         return (
             f"{method} {self._prefix}{path} HTTP/1.1\r\nhost: {self._name}\r\naccept: application/json\r\n"
             f"accept-encoding: identity\r\nuser-agent: orderwright\r\n{self._headers}{extra}\r\n"
         ).encode("ascii")
 
     def _exchange(self, request: bytes) -> HttpAnswer:
-        until = monotonic() + self._deadline_s
+        deadline = monotonic() + self._deadline_s
         if not (self._slots.acquire(blocking=False) or aside(lambda: self._slots.acquire(timeout=self._deadline_s))):
             raise Unavailable(f"{self._name}: all connections were busy for {self._deadline_s} s")
         try:
-            return self._talk(self._ready(until), request, until)
+            return self._send(self._acquire(deadline), request, deadline)
         finally:
             self._slots.release()
 
-    def _ready(self, until: float) -> Connection:
-        connection = self._take_idle() or aside(lambda: self._connect(until))
-        if monotonic() >= until:
+    def _acquire(self, deadline: float) -> Connection:
+        connection = self._take_idle() or aside(lambda: self._connect(deadline))
+        if monotonic() >= deadline:
             connection.close()
-            raise Unavailable(f"{self._name}: the time was up before anything was sent")
+            raise Unavailable(f"{self._name}: timed out before the request was sent")
         return connection
 
-    def _connect(self, until: float) -> Connection:
-        with self._watchdog.limit(None, until - monotonic()) as limit:
+    def _connect(self, deadline: float) -> Connection:
+        with self._watchdog.limit(None, deadline - monotonic()) as limit:
             try:
                 return connect(self._endpoint, limit)
             except OSError as error:
-                raise Unavailable(f"{self._name} was not reached: {error}") from error
+                raise Unavailable(f"cannot connect to {self._name}: {error}") from error
 
     def _take_idle(self) -> Connection | None:
         while True:
             with self._lock:
                 connection = self._idle.pop() if self._idle else None
-            if connection is None or (connection.is_quiet and monotonic() - connection.used_at < KEEP_IDLE_S):
+            if connection is None or (connection.is_reusable and monotonic() - connection.used_at < KEEP_IDLE_S):
                 return connection
             connection.close()
 
-    def _talk(self, connection: Connection, request: bytes, until: float) -> HttpAnswer:
+    def _send(self, connection: Connection, request: bytes, deadline: float) -> HttpAnswer:
         try:
-            answer, reusable = connection.exchange(request, until)
-        except (OSError, BrokenExchange) as error:
+            response, reusable = connection.exchange(request, deadline)
+        except (OSError, InvalidResponse) as error:
             connection.close()
-            reason = f"no complete answer within {self._deadline_s} s" if monotonic() >= until else str(error)
+            reason = f"no complete response within {self._deadline_s} s" if monotonic() >= deadline else str(error)
             raise OutcomeUnknown(f"{self._name}: {reason}") from error
         except BaseException:
             connection.close()
             raise
-        self._give_back(connection, reusable=reusable)
-        return answer
+        self._release(connection, reusable=reusable)
+        return response
 
-    def _give_back(self, connection: Connection, *, reusable: bool) -> None:
+    def _release(self, connection: Connection, *, reusable: bool) -> None:
         with self._lock:
             if reusable and not self._closed:
                 self._idle.append(connection)
@@ -133,10 +134,10 @@ class ConnectionPool:
         connection.close()
 
 
-def _lines(headers: Mapping[str, str]) -> str:
+def _format_headers(headers: Mapping[str, str]) -> str:
     lines = [f"{name}: {value}" for name, value in headers.items()]
     if not all(map(_HEADER.fullmatch, lines)):
-        raise Misconfigured(f"one of the headers {', '.join(headers)} has signs that cannot be sent")
+        raise Misconfigured(f"the headers {', '.join(headers)} must contain only printable ASCII characters")
     return "".join([f"{line}\r\n" for line in lines])
 
 
@@ -149,19 +150,17 @@ def _endpoint(base_url: str, tls: ssl.SSLContext | None) -> tuple[Endpoint, str]
         or parts.query
         or parts.fragment
     ):
-        raise Misconfigured("a gateway URL is https://host[:port][/path], with nothing else in it")
+        raise Misconfigured("a service URL must be https://host[:port][/path], without credentials, query or fragment")
     if parts.scheme == "https":
         context = tls or ssl.create_default_context()
         return Endpoint(host=parts.hostname, port=parts.port or 443, tls=context), parts.path.rstrip("/")
     if parts.scheme != INSECURE and not is_loopback(parts.hostname):
-        raise Misconfigured(
-            f"{parts.hostname} is not this machine, so its URL must begin with https://, or with {INSECURE}:// for a simulated world"
-        )
+        raise Misconfigured(f"{parts.hostname} is a remote host: use https://, or {INSECURE}:// for a simulator")
     return Endpoint(host=parts.hostname, port=parts.port or 80), parts.path.rstrip("/")
 
 
 def is_loopback(host: str) -> bool:
-    """Whether it is this machine, to which nothing needs TLS."""
+    """Return whether the host is a loopback address, which does not require TLS."""
     try:
         return ip_address(host).is_loopback
     except ValueError:

@@ -1,4 +1,4 @@
-"""Whether a service that speaks our protocol is there, takes us, and is in test mode."""
+"""Health check for HTTP services: reachability, authentication, and test or live mode."""
 
 from collections.abc import Mapping
 from contextlib import closing
@@ -11,21 +11,25 @@ from orderwright.infrastructure.gateways.responses import Health
 
 
 def health(url: str, *, headers: Mapping[str, str] | None = None, timeout_s: float = 3.0) -> Health:
-    """What `GET /healthz` says. Raises `Misconfigured` if we are not taken, `Transient` if it is not answered well."""
-    with closing(ConnectionPool(url, threads=1, deadline_s=timeout_s, headers=headers)) as channel:
-        answer = channel.get("/healthz")
-    if answer.status in {401, 403}:
-        raise Misconfigured("it refuses our token (service_token)" if headers else "it wants a token (service_token)")
-    if answer.status != 200:
-        raise Transient(f"it answers with status {answer.status}")
+    """Call `GET /healthz`. Raise `Misconfigured` if authentication fails, or `Transient` on other failures."""
+    with closing(ConnectionPool(url, threads=1, deadline_s=timeout_s, headers=headers)) as pool:
+        response = pool.get("/healthz")
+    if response.status in {401, 403}:
+        raise Misconfigured(
+            "the service rejected the token: check service_token"
+            if headers
+            else "the service requires a token: set service_token"
+        )
+    if response.status != 200:
+        raise Transient(f"the health check returned status {response.status}")
     try:
-        return Health.model_validate_json(answer.body)
+        return Health.model_validate_json(response.body)
     except ValidationError:
-        return Health()  # it is there, and that is all it says
+        return Health()  # reachable, but the mode is unknown
 
 
 def trouble(url: str, *, headers: Mapping[str, str] | None = None, timeout_s: float = 3.0) -> str | None:
-    """Why it cannot be used; None if it can."""
+    """Return the reason why the service is unusable, or None if it is healthy."""
     try:
         health(url, headers=headers, timeout_s=timeout_s)
     except (Transient, Misconfigured) as error:

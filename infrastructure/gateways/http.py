@@ -1,8 +1,8 @@
-"""The outside world over HTTP: each port as a few lines on a channel of its own.
+"""HTTP adapters for the risk, payment, carrier, warehouse and email services.
 
-A request becomes a path, a key and a JSON body; an answer becomes what `classify` makes of it. People at the other side see the shop's own
-numbers in the body; the idempotency key is sent as it stands in the intent event. Nothing is retried here: there is one
-retry layer, in the database.
+Each adapter has its own connection pool. Request bodies contain decoded IDs, as the shop knows them; the idempotency
+key is sent exactly as stored in the intent event. `classify` interprets the responses. Adapters never retry: the job
+queue is the only retry layer.
 """
 
 from datetime import UTC, datetime
@@ -11,14 +11,14 @@ from orderwright.domain import keys, outside
 from orderwright.domain.personal import opened
 from orderwright.domain.values import Address
 from orderwright.infrastructure.gateways import protocol, requests
-from orderwright.infrastructure.gateways.classify import parse, says
+from orderwright.infrastructure.gateways.classify import has_error_code, parse
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.router import GatewayRouter
 
 
 class HttpRiskAssessor:
-    def __init__(self, channel: ConnectionPool) -> None:
-        self._channel = channel
+    def __init__(self, pool: ConnectionPool) -> None:
+        self._pool = pool
 
     def assess(self, request: outside.AssessRisk) -> outside.RiskVerdict:
         body = requests.Assess(
@@ -28,12 +28,12 @@ class HttpRiskAssessor:
             currency=request.total.currency,
             country=request.country,
         )
-        return protocol.ASSESS.ask(self._channel, request.key, body).meaning()
+        return protocol.ASSESS.call(self._pool, request.key, body).to_domain()
 
 
 class HttpPaymentGateway:
-    def __init__(self, channel: ConnectionPool) -> None:
-        self._channel = channel
+    def __init__(self, pool: ConnectionPool) -> None:
+        self._pool = pool
 
     def authorize(
         self, request: outside.AuthorizePayment
@@ -44,39 +44,39 @@ class HttpPaymentGateway:
             currency=request.amount.currency,
             token=request.token,
         )
-        return protocol.AUTHORIZE.ask(self._channel, request.key, body).meaning()
+        return protocol.AUTHORIZE.call(self._pool, request.key, body).to_domain()
 
     def capture(self, request: outside.CapturePayment) -> outside.PaymentCaptured | outside.Refused | outside.Pending:
         body = requests.Capture(
             authorization=request.authorization, amount=request.amount.amount, currency=request.amount.currency
         )
-        return protocol.CAPTURE.ask(self._channel, request.key, body).meaning()
+        return protocol.CAPTURE.call(self._pool, request.key, body).to_domain()
 
     def void(self, request: outside.VoidPayment) -> outside.PaymentVoided | outside.Refused | outside.Pending:
         body = requests.Void(authorization=request.authorization)
-        return protocol.VOID.ask(self._channel, request.key, body).meaning()
+        return protocol.VOID.call(self._pool, request.key, body).to_domain()
 
     def refund(self, request: outside.RefundPayment) -> outside.PaymentRefunded | outside.Refused | outside.Pending:
-        """Not every gateway can: then people give the money back."""
+        """Refund a capture. If the gateway has no refund endpoint, return `Refused` so that an operator refunds it."""
         body = requests.Refund(
             authorization=request.authorization,
             capture=request.capture,
             amount=request.amount.amount,
             currency=request.amount.currency,
         )
-        answer = protocol.REFUND.send(self._channel, request.key, body)
-        if answer.status in protocol.NOT_OFFERED:
+        response = protocol.REFUND.send(self._pool, request.key, body)
+        if response.status in protocol.NOT_OFFERED:
             return outside.Refused(code=outside.NOT_OFFERED)
-        return parse(answer, protocol.REFUND.answers).meaning()
+        return parse(response, protocol.REFUND.response_type).to_domain()
 
     def inquire(self, request: outside.PaymentRequest) -> outside.PaymentAnswer | None:
-        known = protocol.PAYMENT.find(self._channel, request.key)
-        return None if known is None else known.meaning()
+        result = protocol.PAYMENT.find(self._pool, request.key)
+        return None if result is None else result.to_domain()
 
 
 class HttpCarrier:
-    def __init__(self, channel: ConnectionPool) -> None:
-        self._channel = channel
+    def __init__(self, pool: ConnectionPool) -> None:
+        self._pool = pool
 
     def buy_label(self, request: outside.BuyLabel) -> outside.LabelBought | outside.Refused | outside.Pending:
         body = requests.BuyLabel(
@@ -85,32 +85,32 @@ class HttpCarrier:
             ship_to=_ship_to(opened(request.person).ship_to),
             units=request.units,
         )
-        return protocol.BUY_LABEL.ask(self._channel, request.key, body).meaning()
+        return protocol.BUY_LABEL.call(self._pool, request.key, body).to_domain()
 
     def refund_label(self, request: outside.RefundLabel) -> outside.LabelRefunded | outside.Refused | outside.Pending:
-        return protocol.REFUND_LABEL.ask(
-            self._channel, request.key, requests.RefundLabel(tracking=request.tracking)
-        ).meaning()
+        return protocol.REFUND_LABEL.call(
+            self._pool, request.key, requests.RefundLabel(tracking=request.tracking)
+        ).to_domain()
 
     def hand_over(self, request: outside.HandOverParcel) -> outside.ParcelAccepted | outside.Refused | outside.Pending:
-        return protocol.HAND_OVER.ask(
-            self._channel, request.key, requests.HandOver(tracking=request.tracking)
-        ).meaning()
+        return protocol.HAND_OVER.call(
+            self._pool, request.key, requests.HandOver(tracking=request.tracking)
+        ).to_domain()
 
     def track(self, request: outside.TrackParcel) -> outside.ParcelStatus:
-        answer = protocol.TRACK.get(self._channel, request.tracking)
-        if says(answer, protocol.NOT_SCANNED.status, protocol.NOT_SCANNED.error):
+        response = protocol.TRACK.get(self._pool, request.tracking)
+        if has_error_code(response, protocol.NOT_SCANNED.status, protocol.NOT_SCANNED.error):
             return outside.ParcelStatus(status="in_transit", at=datetime.now(UTC))
-        return parse(answer, protocol.TRACK.answers).meaning()
+        return parse(response, protocol.TRACK.response_type).to_domain()
 
     def inquire(self, request: outside.ParcelRequest) -> outside.ParcelAnswer | None:
-        known = protocol.PARCEL.find(self._channel, request.key)
-        return None if known is None else known.meaning()
+        result = protocol.PARCEL.find(self._pool, request.key)
+        return None if result is None else result.to_domain()
 
 
 class HttpWarehouse:
-    def __init__(self, channel: ConnectionPool) -> None:
-        self._channel = channel
+    def __init__(self, pool: ConnectionPool) -> None:
+        self._pool = pool
 
     def pick(
         self, request: outside.PickParcel
@@ -120,73 +120,73 @@ class HttpWarehouse:
             warehouse=request.warehouse,
             ship_to=_ship_to(opened(request.person).ship_to),
             units=[
-                requests.PickUnits(line=some.line, sku=keys.decode_id(some.sku), quantity=some.quantity)
-                for some in request.units
+                requests.PickUnits(line=item.line, sku=keys.decode_id(item.sku), quantity=item.quantity)
+                for item in request.units
             ],
             service=request.service,
             tracking=request.tracking,
             due=request.due,
         )
-        return protocol.PICK.ask(self._channel, request.key, body).meaning()
+        return protocol.PICK.call(self._pool, request.key, body).to_domain()
 
     def follow(self, request: outside.FollowPick) -> outside.PickStatus:
-        return protocol.FOLLOW.ask(self._channel, request.reference).meaning()
+        return protocol.FOLLOW.call(self._pool, request.reference).to_domain()
 
     def stand_down(self, request: outside.StandDownPick) -> outside.PickStoodDown | outside.Refused | outside.Pending:
-        return protocol.STAND_DOWN.ask(
-            self._channel, request.key, requests.StandDown(reference=request.reference)
-        ).meaning()
+        return protocol.STAND_DOWN.call(
+            self._pool, request.key, requests.StandDown(reference=request.reference)
+        ).to_domain()
 
     def inquire(self, request: outside.PickRequest) -> outside.PickAnswer | None:
-        known = protocol.PICKING.find(self._channel, request.key)
-        return None if known is None else known.meaning()
+        result = protocol.PICKING.find(self._pool, request.key)
+        return None if result is None else result.to_domain()
 
 
 class HttpNotifier:
-    def __init__(self, channel: ConnectionPool) -> None:
-        self._channel = channel
+    def __init__(self, pool: ConnectionPool) -> None:
+        self._pool = pool
 
     def notify(self, request: outside.NotifyCustomer) -> outside.CustomerNotified | outside.Refused:
-        """In the form of the first release, for a letter may be repeated after an upgrade: without the carrier's name."""
+        """Send a notification. Omit `carrier`, as the first release did, so a retry after an upgrade is identical."""
         body = requests.Notify(
             order_id=keys.decode_id(request.order_id),
             customer_id=opened(request.person).customer_id,
             template=request.template,
             facts={name: text for name, text in request.facts if name != "carrier"},
         )
-        return protocol.NOTIFY.ask(self._channel, request.key, body).meaning()
+        return protocol.NOTIFY.call(self._pool, request.key, body).to_domain()
 
 
 def http_world(base_url: str, *, threads: int, deadline_s: float, warehouse_url: str | None = None) -> GatewayRouter:
-    """The services behind one URL, as the simulator plays them, each with its own bounded pool; a warehouse only if it is named.
+    """Create adapters for services that share a base URL, such as the simulator. Each gets its own connection pool.
 
-    0 threads: one caller makes all calls itself, and needs one connection.
+    A warehouse is included only if `warehouse_url` is given. `threads=0` means a single caller and one connection.
     """
     urls = [base_url] * 4 + ([warehouse_url] if warehouse_url else [])
-    channels = [ConnectionPool(url, threads=max(1, threads), deadline_s=deadline_s) for url in urls]
-    risk, payments, carrier, mail, *warehouse = channels
+    pools = [ConnectionPool(url, threads=max(1, threads), deadline_s=deadline_s) for url in urls]
+    risk, payments, carrier, mail, *warehouse = pools
     return GatewayRouter(
         risk=HttpRiskAssessor(risk),
         payments=HttpPaymentGateway(payments),
         carrier=HttpCarrier(carrier),
         mail=HttpNotifier(mail),
         warehouse=HttpWarehouse(*warehouse) if warehouse else None,
-        closing=tuple(channel.close for channel in channels),
+        closing=tuple(pool.close for pool in pools),
         by_channel=frozenset({"risk", "payment", "carrier", "mail", "warehouse"}),
     )
 
 
-def _ship_to(to: Address) -> requests.Address:
+def _ship_to(destination: Address) -> requests.Address:
     address = requests.Address(
-        name=to.name,
-        street=to.street,
-        city=to.city,
-        country=to.country,
-        region=to.region,
-        postal_code=to.postal_code,
+        name=destination.name,
+        street=destination.street,
+        city=destination.city,
+        country=destination.country,
+        region=destination.region,
+        postal_code=destination.postal_code,
     )
-    if to.company:
-        address["company"] = to.company
-    if to.street2:
-        address["street2"] = to.street2
+    if destination.company:
+        address["company"] = destination.company
+    if destination.street2:
+        address["street2"] = destination.street2
     return address

@@ -1,4 +1,4 @@
-"""Our HTTP protocol as an OpenAPI 3.1 document, made of the table by which the client asks and of the models that read the answers."""
+"""Generate the OpenAPI 3.1 document for external services from the client's operation table and models."""
 
 from collections.abc import Mapping, Sequence
 from importlib.metadata import version
@@ -9,48 +9,51 @@ from pydantic.json_schema import GenerateJsonSchema
 
 from orderwright.application.ports.webhooks import KEY_OF_A_REQUEST
 from orderwright.infrastructure.gateways import responses
-from orderwright.infrastructure.gateways.connection_pool import LONGEST_KEY
+from orderwright.infrastructure.gateways.connection_pool import MAX_KEY_LENGTH
 from orderwright.infrastructure.gateways.protocol import OPERATIONS, Mutation, Operation, Query
 
-Part = dict[str, Any]
+JsonObject = dict[str, Any]
 
-ABOUT = """What Orderwright asks of a service of yours, and which answers it believes.
+DESCRIPTION = """The HTTP API that your service implements for Orderwright.
 
-- **Every POST has a key.** The same key with the same body is the same request: act once, and give the same answer again, for a day at least.
-- **A refusal is an answer**: `refused`, with a `code` of yours. An answer that is not in this document leaves open what was done, so Orderwright asks what became
-  of the key before it asks for the same thing again.
-- **Requests may get new fields**: ignore those that you do not know. An answer with a card number in it is refused."""
+- **Every POST has an idempotency key.** A request with the same key and body is a retry. Perform the operation once and
+  return the same response for at least 24 hours.
+- **A rejection is a regular response.** Return `refused` with your own `code`. Any response not described here is an
+  unknown outcome: Orderwright looks up the idempotency key before it retries.
+- **Requests may gain new fields.** Ignore fields that you do not recognize.
+- **Never return card numbers.** Orderwright rejects responses that contain one."""
 
 _ERRORS = {
-    "400": ("WrongRequest", "The request makes no sense (or 422). A person looks at it"),
-    "401": ("WrongToken", "This is not our token, and nothing was done (or 403). We come again later"),
-    "409": ("KeyReused", "The key was used for another request. A person looks at it"),
-    "429": ("ComeLater", "Nothing was done, and all of us are to come later (or 503, with `Retry-After`)"),
-    "default": ("Unknown", "Nobody knows what was done, whatever the body says"),
+    "400": ("WrongRequest", "Invalid request (also 422). An operator must review it"),
+    "401": ("WrongToken", "Invalid token (also 403). The request had no effect and is retried later"),
+    "409": ("KeyReused", "The idempotency key was used for a different request. An operator must review it"),
+    "429": ("ComeLater", "Rate limited (also 503 with `Retry-After`). No effect; all workers back off and retry later"),
+    "default": ("Unknown", "The outcome is treated as unknown, regardless of the body"),
 }
-_KEY: Part = {
+_KEY: JsonObject = {
     "name": "Idempotency-Key",
     "in": "header",
     "required": True,
-    "schema": {"type": "string", "pattern": rf"^[\x21-\x7e]{{1,{LONGEST_KEY}}}$"},
+    "schema": {"type": "string", "pattern": rf"^[\x21-\x7e]{{1,{MAX_KEY_LENGTH}}}$"},
     "example": "WEB-2001+1:pick:1",
 }
-_RETRY_AFTER: Part = {"Retry-After": {"schema": {"type": "string"}, "description": "seconds, or a date"}}
-_PROOFS: Part = {
+_RETRY_AFTER: JsonObject = {"Retry-After": {"schema": {"type": "string"}, "description": "Seconds or an HTTP date"}}
+_SECURITY_SCHEMES: JsonObject = {
     "token": {
         "type": "http",
         "scheme": "bearer",
-        "description": "Our proof: the setting `service_token`. Whoever has another one, or none, is not Orderwright.",
+        "description": "Orderwright sends its `service_token` setting. Reject a missing or different token.",
     },
     "signature": {
         "type": "apiKey",
         "in": "header",
         "name": "Orderwright-Signature",
-        "description": "Your proof: `t=TIME,v1=HEX`. TIME is in seconds since 1970, HEX the HMAC-SHA256 of TIME, a dot and the body, with the token as its key.",
+        "description": "Webhook signature: `t=TIME,v1=HEX`. TIME is Unix time in seconds. "
+        "HEX is the HMAC-SHA256 of TIME, a dot and the body, keyed with the token.",
     },
 }
-_HOOK: Part = {
-    "summary": "Tell us to look again, instead of waiting to be asked: POST to /hooks/services of `orderwright web`",
+_WEBHOOK: JsonObject = {
+    "summary": "Trigger a status lookup before the next poll: POST to /hooks/services of `orderwright web`",
     "security": [{"signature": []}],
     "requestBody": {
         "required": True,
@@ -64,7 +67,7 @@ _HOOK: Part = {
                             "type": "string",
                             "maxLength": 1000,
                             "pattern": KEY_OF_A_REQUEST,
-                            "description": "the `Idempotency-Key` of the request that this is about",
+                            "description": "The `Idempotency-Key` of the request whose status changed",
                         }
                     },
                 }
@@ -72,121 +75,130 @@ _HOOK: Part = {
         },
     },
     "responses": {
-        "200": {"description": "It is kept"},
-        "400": {"description": "The signature or the body is wrong; the answer says what"},
-        "503": {"description": "It could not be kept: send it again later"},
+        "200": {"The webhook was stored": "It is kept"},
+        "400": {"description": "Invalid signature or body; see the response for details"},
+        "503": {"description": "The webhook could not be stored; retry later"},
     },
 }
 
 
-def document(service: str = "") -> Part:
-    """For one service, by its name in the settings, or for all."""
-    chosen = {name: operations for name, operations in OPERATIONS.items() if service in {"", name}}
-    schemas, parts = _schemas([one for operations in chosen.values() for one in operations])
-    paths: dict[str, Part] = {"/healthz": {"get": _health(schemas["health"])}}
-    for name, operations in chosen.items():
-        for one in operations:
-            method = "post" if isinstance(one, Mutation) else "get"
-            paths.setdefault(one.path, {})[method] = {"tags": [name], **_operation(one, schemas)}
+def document(service: str = "") -> JsonObject:
+    """Build the document for one service (by its name in the settings), or for all services by default."""
+    selected = {name: operations for name, operations in OPERATIONS.items() if service in {"", name}}
+    schemas, components = _schemas([operation for operations in selected.values() for operation in operations])
+    paths: dict[str, JsonObject] = {"/healthz": {"get": _health(schemas["health"])}}
+    for name, operations in selected.items():
+        for operation in operations:
+            method = "post" if isinstance(operation, Mutation) else "get"
+            paths.setdefault(operation.path, {})[method] = {"tags": [name], **_operation(operation, schemas)}
     return {
         "openapi": "3.1.0",
         "info": {
             "title": f"A {service} service for Orderwright" if service else "Services for Orderwright",
             "version": version("orderwright"),
-            "description": ABOUT,
+            "description": DESCRIPTION,
         },
         "security": [{"token": []}],
-        "tags": [{"name": name} for name in chosen],
+        "tags": [{"name": name} for name in selected],
         "paths": paths,
-        "webhooks": {"look_again": {"post": _HOOK}},
+        "webhooks": {"look_again": {"post": _WEBHOOK}},
         "components": {
-            "schemas": parts,
+            "schemas": components,
             "responses": {
-                name: _problem(about, schemas["problem"]) if status != "default" else {"description": about}
-                for status, (name, about) in _ERRORS.items()
+                name: _error_response(description, schemas["problem"])
+                if status != "default"
+                else {"description": description}
+                for status, (name, description) in _ERRORS.items()
             },
-            "securitySchemes": _PROOFS,
+            "securitySchemes": _SECURITY_SCHEMES,
         },
     }
 
 
-def _operation(one: Operation, schemas: Mapping[str, Part]) -> Part:
-    answer = _json(schemas[f"answer {one.path}"])
-    answers = {
-        "200": {"description": "The answer", **answer},
-        "402": {"description": "The same, for whoever gives refusals a status of their own", **answer},
+def _operation(operation: Operation, schemas: Mapping[str, JsonObject]) -> JsonObject:
+    response = _json(schemas[f"response {operation.path}"])
+    results = {
+        "200": {"description": "The result of the operation", **response},
+        "402": {"description": "Same as 200, for services that use a separate status for rejections", **response},
     }
-    told = {"summary": one.about, "operationId": one.path.strip("/}").replace("/{", "_by_").replace("/", "_")}
-    if isinstance(one, Mutation):
+    common = {
+        "summary": operation.description,
+        "operationId": operation.path.strip("/}").replace("/{", "_by_").replace("/", "_"),
+    }
+    if isinstance(operation, Mutation):
         return {
-            **told,
+            **common,
             "parameters": [_KEY],
-            "requestBody": {"required": True, **_json(schemas[f"body {one.path}"])},
+            "requestBody": {"required": True, **_json(schemas[f"body {operation.path}"])},
             "responses": {
-                **answers,
+                **results,
                 **_errors("400", "401", "409", "429", "default"),
             },
         }
-    name = one.path[one.path.index("{") + 1 : -1]
+    name = operation.path[operation.path.index("{") + 1 : -1]
     return {
-        **told,
+        **common,
         "parameters": [{"name": name, "in": "path", "required": True, "schema": {"type": "string"}}],
         "responses": {
-            **answers,
+            **results,
             **_errors("401", "429", "default"),
-            **_word(one, schemas["problem"]),
+            **_expected_error_response(operation, schemas["problem"]),
         },
     }
 
 
-def _word(one: Query[Any], problem: Part) -> Part:
-    if one.word is None:
+def _expected_error_response(operation: Query[Any], problem: JsonObject) -> JsonObject:
+    if operation.expected_error is None:
         return {}
-    status, error, about = one.word
+    status, error, description = operation.expected_error
     schema = {"allOf": [problem, {"properties": {"error": {"const": error}}}]}
-    return {str(status): {"description": about, **_json(schema)}}
+    return {str(status): {"description": description, **_json(schema)}}
 
 
-def _health(schema: Part) -> Part:
+def _health(schema: JsonObject) -> JsonObject:
     return {
-        "summary": "Whether you are there, and take our token; `orderwright doctor` asks",
+        "summary": "Check availability and authentication; called by `orderwright doctor`",
         "operationId": "health",
-        "responses": {"200": {"description": "All is well", **_json(schema)}, **_errors("401", "default")},
+        "responses": {"200": {"description": "The service is healthy", **_json(schema)}, **_errors("401", "default")},
     }
 
 
-def _errors(*statuses: str) -> Part:
+def _errors(*statuses: str) -> JsonObject:
     return {status: {"$ref": f"#/components/responses/{_ERRORS[status][0]}"} for status in statuses}
 
 
-def _problem(about: str, schema: Part) -> Part:
-    return {"description": about, **({"headers": _RETRY_AFTER} if "later" in about else {}), **_json(schema)}
+def _error_response(description: str, schema: JsonObject) -> JsonObject:
+    return {
+        "description": description,
+        **({"headers": _RETRY_AFTER} if "later" in description else {}),
+        **_json(schema),
+    }
 
 
-def _json(schema: Part) -> Part:
+def _json(schema: JsonObject) -> JsonObject:
     return {"content": {"application/json": {"schema": schema}}}
 
 
-class _Untitled(GenerateJsonSchema):
-    """The name of a field is title enough."""
+class _SchemaWithoutTitles(GenerateJsonSchema):
+    """Schema generator that omits field titles, which would only repeat the field names."""
 
-    def field_title_should_be_set(self, schema: Any) -> bool:  # noqa: ANN401 - whatever pydantic makes of a type
+    def field_title_should_be_set(self, schema: Any) -> bool:  # noqa: ANN401 - any pydantic core schema
         return False
 
 
-def _schemas(operations: Sequence[Operation]) -> tuple[dict[str, Part], Part]:
-    """Of every body and answer by its place, and the parts that they name."""
-    wanted: dict[str, TypeAdapter[Any]] = {
+def _schemas(operations: Sequence[Operation]) -> tuple[dict[str, JsonObject], JsonObject]:
+    """Return the request and response schemas by lookup key, and the component schemas that they reference."""
+    adapters: dict[str, TypeAdapter[Any]] = {
         "health": TypeAdapter(responses.Health),
         "problem": TypeAdapter(responses.Problem),
     }
-    for one in operations:
-        wanted[f"answer {one.path}"] = one.answers
-        if isinstance(one, Mutation):
-            wanted[f"body {one.path}"] = TypeAdapter(one.body)
-    found, common = TypeAdapter.json_schemas(
-        [(place, "validation", adapter) for place, adapter in wanted.items()],
+    for operation in operations:
+        adapters[f"response {operation.path}"] = operation.response_type
+        if isinstance(operation, Mutation):
+            adapters[f"body {operation.path}"] = TypeAdapter(operation.body)
+    schemas, common = TypeAdapter.json_schemas(
+        [(key, "validation", adapter) for key, adapter in adapters.items()],
         ref_template="#/components/schemas/{model}",
-        schema_generator=_Untitled,
+        schema_generator=_SchemaWithoutTitles,
     )
-    return {str(place): schema for (place, _), schema in found.items()}, common["$defs"]
+    return {str(key): schema for (key, _), schema in schemas.items()}, common["$defs"]

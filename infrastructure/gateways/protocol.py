@@ -1,4 +1,4 @@
-"""Our HTTP protocol, operation by operation. The client asks by this table, and the OpenAPI document is made of it."""
+"""Operations of the HTTP protocol for external services, shared by the client and the OpenAPI generator."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -9,7 +9,7 @@ import orjson
 from pydantic import TypeAdapter
 
 from orderwright.infrastructure.gateways import requests, responses
-from orderwright.infrastructure.gateways.classify import parse, parse_inquiry
+from orderwright.infrastructure.gateways.classify import parse, parse_status_lookup
 from orderwright.infrastructure.gateways.connection import HttpAnswer
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 
@@ -17,100 +17,100 @@ B = TypeVar("B")
 M = TypeVar("M")
 
 
-class Word(NamedTuple):
-    """An error that means something: `error` in the body, under this status."""
+class ExpectedError(NamedTuple):
+    """An error response with a defined meaning, identified by its status and the `error` field of its body."""
 
     status: int
     error: str
-    about: str
+    description: str
 
 
-UNKNOWN_KEY = Word(
-    404, "unknown_key", "You have never seen this key. Only this word allows us to ask for the thing again"
+UNKNOWN_KEY = ExpectedError(
+    404, "unknown_key", "Unknown idempotency key. Only this error code allows Orderwright to resend the request"
 )
 NOT_OFFERED = frozenset({404, 405, 501})
-"""Statuses of services that have no such operation."""
-NOT_SCANNED = Word(409, "not_accepted", "The parcel has left, and nobody at the carrier has scanned it yet")
+"""Statuses which indicate that the service does not implement an operation."""
+NOT_SCANNED = ExpectedError(409, "not_accepted", "The parcel has shipped, but the carrier has not scanned it yet")
 
 
 @dataclass(frozen=True, slots=True)
 class Mutation(Generic[B, M]):
-    """Changes something outside, under an idempotency key."""
+    """A POST operation that changes state and carries an idempotency key."""
 
-    about: str
+    description: str
     path: str
     body: type[B]
-    answers: TypeAdapter[M]
+    response_type: TypeAdapter[M]
 
-    def ask(self, channel: ConnectionPool, key: str, body: B) -> M:
-        """Raises what `classify` makes of an answer that is none."""
-        return parse(self.send(channel, key, body), self.answers)
+    def call(self, pool: ConnectionPool, key: str, body: B) -> M:
+        """Send the request and return the parsed response. See `classify` for the errors raised."""
+        return parse(self.send(pool, key, body), self.response_type)
 
-    def send(self, channel: ConnectionPool, key: str, body: B) -> HttpAnswer:
-        """The answer as it came."""
-        return channel.post(self.path, key=key, body=orjson.dumps(body))
+    def send(self, pool: ConnectionPool, key: str, body: B) -> HttpAnswer:
+        """Send the request and return the raw response."""
+        return pool.post(self.path, key=key, body=orjson.dumps(body))
 
 
 @dataclass(frozen=True, slots=True)
 class Query(Generic[M]):
-    """Reads how things are; the path ends with a name in braces."""
+    """A GET operation whose path ends with one `{parameter}`."""
 
-    about: str
+    description: str
     path: str
-    answers: TypeAdapter[M]
-    word: Word | None = None
+    response_type: TypeAdapter[M]
+    expected_error: ExpectedError | None = None
 
-    def get(self, channel: ConnectionPool, name: str) -> HttpAnswer:
-        """As it came."""
-        return channel.get(self.path[: self.path.index("{")] + quote(name, safe=""))
+    def get(self, pool: ConnectionPool, name: str) -> HttpAnswer:
+        """Send the request and return the raw response."""
+        return pool.get(self.path[: self.path.index("{")] + quote(name, safe=""))
 
-    def ask(self, channel: ConnectionPool, name: str) -> M:
-        """Raises what `classify` makes of an answer that is none."""
-        return parse(self.get(channel, name), self.answers)
+    def call(self, pool: ConnectionPool, name: str) -> M:
+        """Send the request and return the parsed response. See `classify` for the errors raised."""
+        return parse(self.get(pool, name), self.response_type)
 
 
-class Inquiry(Query[M]):
-    """Asks what became of a key."""
+class StatusLookup(Query[M]):
+    """A query for the outcome of an earlier request, by idempotency key."""
 
     __slots__ = ()
 
-    def find(self, channel: ConnectionPool, key: str) -> M | None:
-        """None: the service has never seen it."""
-        return parse_inquiry(self.get(channel, key), self.answers)
+    def find(self, pool: ConnectionPool, key: str) -> M | None:
+        """Return the outcome, or None if the service does not know the key."""
+        return parse_status_lookup(self.get(pool, key), self.response_type)
 
 
-ASSESS = Mutation("Judge an order", "/risk/assessments", requests.Assess, responses.ASSESSED)
+ASSESS = Mutation("Assess the fraud risk of an order", "/risk/assessments", requests.Assess, responses.ASSESSED)
 
-AUTHORIZE = Mutation("Hold money", "/payments/authorizations", requests.Authorize, responses.AUTHORIZED)
-CAPTURE = Mutation("Take held money", "/payments/captures", requests.Capture, responses.CAPTURED)
-VOID = Mutation("Set free what is still held", "/payments/voids", requests.Void, responses.VOIDED)
-REFUND = Mutation("Give back taken money", "/payments/refunds", requests.Refund, responses.MONEY_REFUNDED)
-PAYMENT = Inquiry("What became of a payment request", "/payments/operations/{key}", responses.PAYMENT, UNKNOWN_KEY)
+AUTHORIZE = Mutation("Authorize a payment", "/payments/authorizations", requests.Authorize, responses.AUTHORIZED)
+CAPTURE = Mutation("Capture an authorized payment", "/payments/captures", requests.Capture, responses.CAPTURED)
+VOID = Mutation("Void the uncaptured amount", "/payments/voids", requests.Void, responses.VOIDED)
+REFUND = Mutation("Refund a captured payment", "/payments/refunds", requests.Refund, responses.MONEY_REFUNDED)
+PAYMENT = StatusLookup("Look up a payment request", "/payments/operations/{key}", responses.PAYMENT, UNKNOWN_KEY)
 MOVEMENTS = Query(
-    "The books, page by page, for `orderwright reconcile`; the first cursor is `start`",
+    "List ledger entries for `orderwright reconcile`; the first cursor is `start`",
     "/payments/movements/{cursor}",
     responses.MOVEMENTS,
 )
 
-BUY_LABEL = Mutation("Sell a label", "/carrier/labels", requests.BuyLabel, responses.BOUGHT)
-REFUND_LABEL = Mutation("Take a label back", "/carrier/label-refunds", requests.RefundLabel, responses.REFUNDED)
+BUY_LABEL = Mutation("Buy a shipping label", "/carrier/labels", requests.BuyLabel, responses.BOUGHT)
+REFUND_LABEL = Mutation("Refund an unused label", "/carrier/label-refunds", requests.RefundLabel, responses.REFUNDED)
 HAND_OVER = Mutation(
-    "Accept a parcel; asked only without a `warehouse_service`",
+    "Hand a parcel over to the carrier; called only if `warehouse_service` is not set",
     "/carrier/handovers",
     requests.HandOver,
     responses.ACCEPTED,
 )
-TRACK = Query("Where a parcel is", "/carrier/parcels/{tracking}", responses.TRACKED, NOT_SCANNED)
-PARCEL = Inquiry("What became of a carrier request", "/carrier/operations/{key}", responses.PARCEL, UNKNOWN_KEY)
+TRACK = Query("Track a parcel", "/carrier/parcels/{tracking}", responses.TRACKED, NOT_SCANNED)
+PARCEL = StatusLookup("Look up a carrier request", "/carrier/operations/{key}", responses.PARCEL, UNKNOWN_KEY)
 
-PICK = Mutation("Send a parcel", "/warehouse/picks", requests.Pick, responses.PICK_ASKED)
+PICK = Mutation("Pick, pack and ship a parcel", "/warehouse/picks", requests.Pick, responses.PICK_ASKED)
 STAND_DOWN = Mutation(
-    "Do not send a parcel, if it has not left", "/warehouse/stand-downs", requests.StandDown, responses.STOOD_DOWN
+    "Cancel a pick that has not shipped", "/warehouse/stand-downs", requests.StandDown, responses.STOOD_DOWN
 )
-FOLLOW = Query("Whether a parcel has left", "/warehouse/picks/{reference}", responses.PICK_FOLLOWED)
-PICKING = Inquiry("What became of a warehouse request", "/warehouse/operations/{key}", responses.PICK, UNKNOWN_KEY)
+FOLLOW = Query("Get the status of a pick", "/warehouse/picks/{reference}", responses.PICK_FOLLOWED)
+PICKING = StatusLookup("Look up a warehouse request", "/warehouse/operations/{key}", responses.PICK, UNKNOWN_KEY)
 
-NOTIFY = Mutation("Write to a customer", "/mail/messages", requests.Notify, responses.SENT)
+NOTIFY = Mutation("Send an email to a customer", "/mail/messages", requests.Notify, responses.SENT)
 
 Operation = Mutation[Any, Any] | Query[Any]
 OPERATIONS: Mapping[str, Sequence[Operation]] = {
@@ -120,4 +120,4 @@ OPERATIONS: Mapping[str, Sequence[Operation]] = {
     "mail": (NOTIFY,),
     "risk": (ASSESS,),
 }
-"""By the names that services have in the settings."""
+"""The operations of each service, keyed by its name in the settings."""

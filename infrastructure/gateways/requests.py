@@ -1,6 +1,6 @@
-"""What we send to a service that speaks our protocol: the bodies of requests, field by field, as the OpenAPI document tells them.
+"""Request bodies of the HTTP protocol for external services, as published in the OpenAPI document.
 
-They are dictionaries when they are sent, with their fields in this order: a repeat must have the same bytes as the first request, also after an upgrade.
+Do not reorder fields: a retry must be byte-identical to the original request, even after an upgrade.
 """
 
 from datetime import datetime
@@ -9,65 +9,65 @@ from typing import Annotated, NotRequired
 from pydantic import Field
 from typing_extensions import TypedDict
 
-Amount = Annotated[int, Field(ge=0, description="in minor units: 1999 is 19.99 EUR", examples=[1999])]
-Currency = Annotated[str, Field(pattern=r"^[A-Z]{3}$", description="by ISO 4217", examples=["EUR"])]
-Country = Annotated[str, Field(pattern=r"^[A-Z]{2}$", description="by ISO 3166-1", examples=["DE"])]
-OrderId = Annotated[str, Field(description="the shop's own key of the order", examples=["WEB-2001"])]
+Amount = Annotated[int, Field(ge=0, description="Amount in minor units: 1999 is 19.99 EUR", examples=[1999])]
+Currency = Annotated[str, Field(pattern=r"^[A-Z]{3}$", description="ISO 4217 currency code", examples=["EUR"])]
+Country = Annotated[str, Field(pattern=r"^[A-Z]{2}$", description="ISO 3166-1 country code", examples=["DE"])]
+OrderId = Annotated[str, Field(description="The shop's order ID", examples=["WEB-2001"])]
 CustomerId = Annotated[
-    str, Field(description="the shop's own key of the customer; a guest has a name of ours", examples=["C-4711"])
+    str, Field(description="The shop's customer ID, or a generated ID for a guest", examples=["C-4711"])
 ]
-ParcelId = Annotated[str, Field(description="the order, and which of its parcels", examples=["WEB-2001+1"])]
-Warehouse = Annotated[str, Field(description="as in the setting `warehouses`", examples=["MAIN"])]
-Held = Annotated[str, Field(description="the `reference` of the authorization")]
-Tracking = Annotated[str, Field(description="the label's")]
+ParcelId = Annotated[str, Field(description="Order ID and parcel number", examples=["WEB-2001+1"])]
+Warehouse = Annotated[str, Field(description="Warehouse code from the `warehouses` setting", examples=["MAIN"])]
+AuthorizationReference = Annotated[str, Field(description="The `reference` of the authorization")]
+Tracking = Annotated[str, Field(description="Tracking number of the label")]
 
 
 class Assess(TypedDict):
-    """An order to judge."""
+    """Request to assess the fraud risk of an order."""
 
     order_id: OrderId
     customer_id: CustomerId
     amount: Amount
     currency: Currency
-    country: Annotated[Country, Field(description="where the goods go")]
+    country: Annotated[Country, Field(description="Destination country")]
 
 
 class Authorize(TypedDict):
-    """Money to hold."""
+    """Request to authorize a payment."""
 
     order_id: OrderId
     amount: Amount
     currency: Currency
     token: Annotated[
-        str, Field(description="what your checkout has put into the order's `payment`", examples=["tok_1NvX"])
+        str, Field(description="The token that your checkout set in the order's `payment`", examples=["tok_1NvX"])
     ]
 
 
 class Capture(TypedDict):
-    """Held money to take, for one parcel."""
+    """Request to capture the amount for one parcel."""
 
-    authorization: Held
+    authorization: AuthorizationReference
     amount: Amount
     currency: Currency
 
 
 class Void(TypedDict):
-    """Held money to set free, as far as it was not taken."""
+    """Request to release the uncaptured part of an authorization."""
 
-    authorization: Held
+    authorization: AuthorizationReference
 
 
 class Refund(TypedDict):
-    """Taken money to give back."""
+    """Request to refund a captured amount."""
 
-    authorization: Held
-    capture: Annotated[str, Field(description="the `reference` of the capture")]
+    authorization: AuthorizationReference
+    capture: Annotated[str, Field(description="The `reference` of the capture")]
     amount: Amount
     currency: Currency
 
 
 class Address(TypedDict):
-    """Where a parcel goes."""
+    """Shipping address."""
 
     name: str
     street: str
@@ -80,58 +80,56 @@ class Address(TypedDict):
 
 
 class BuyLabel(TypedDict):
-    """A parcel that needs a label."""
+    """Request to buy a shipping label."""
 
     fulfillment_id: ParcelId
     warehouse: Warehouse
     ship_to: Address
-    units: Annotated[int, Field(ge=1, description="how many articles are in it")]
+    units: Annotated[int, Field(ge=1, description="Number of units in the parcel")]
 
 
 class RefundLabel(TypedDict):
-    """A label that is not needed any more."""
+    """Request to refund an unused label."""
 
     tracking: Tracking
 
 
 class HandOver(TypedDict):
-    """A parcel to accept."""
+    """Request to hand a parcel over to the carrier."""
 
     tracking: Tracking
 
 
 class PickUnits(TypedDict):
-    """So many of one line of the order."""
+    """Quantity to pick for one order line."""
 
     line: Annotated[int, Field(ge=0)]
-    sku: Annotated[str, Field(description="the shop's own key of the article", examples=["TEA-500"])]
+    sku: Annotated[str, Field(description="The shop's SKU", examples=["TEA-500"])]
     quantity: Annotated[int, Field(ge=1)]
 
 
 class Pick(TypedDict):
-    """A parcel to pick, pack and send."""
+    """Request to pick, pack and ship a parcel."""
 
     fulfillment_id: ParcelId
     warehouse: Warehouse
     ship_to: Address
     units: Annotated[list[PickUnits], Field(min_length=1)]
-    service: Annotated[
-        str, Field(description="how the customer wants it to come, as the order says", examples=["express"])
-    ]
-    tracking: Annotated[str, Field(description="of the label that was bought for it")]
-    due: Annotated[datetime, Field(description="when it should have left")]
+    service: Annotated[str, Field(description="Shipping service selected in the order", examples=["express"])]
+    tracking: Annotated[str, Field(description="Tracking number of the purchased label")]
+    due: Annotated[datetime, Field(description="Ship-by deadline")]
 
 
 class StandDown(TypedDict):
-    """A parcel not to send."""
+    """Request to cancel a pick."""
 
-    reference: Annotated[str, Field(description="what the pick was accepted under")]
+    reference: Annotated[str, Field(description="The `reference` returned when the pick was accepted")]
 
 
 class Notify(TypedDict):
-    """A letter to write."""
+    """Request to email a customer."""
 
     order_id: OrderId
     customer_id: CustomerId
-    template: Annotated[str, Field(description="which letter", examples=["parcel_shipped"])]
-    facts: Annotated[dict[str, str], Field(description="what it says", examples=[{"tracking": "1Z999"}])]
+    template: Annotated[str, Field(description="Email template name", examples=["parcel_shipped"])]
+    facts: Annotated[dict[str, str], Field(description="Template variables", examples=[{"tracking": "1Z999"}])]

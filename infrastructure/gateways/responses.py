@@ -1,7 +1,7 @@
-"""The answers of a service that speaks our protocol, as pydantic models: what they must look like to be believed.
+"""Pydantic models for the response bodies of the HTTP protocol for external services.
 
-Answers are parsed from bytes, strictly, unknown fields ignored; a union is told apart by its `result`. An answer that does not parse
-is no answer: it says nothing about what was done.
+Validation is strict, unknown fields are ignored, and unions are discriminated by `result`. A response that fails
+validation leaves the outcome of the request unknown.
 """
 
 from datetime import timedelta
@@ -13,24 +13,27 @@ from orderwright.domain import keys, outside
 from orderwright.domain.payment import Operation
 from orderwright.domain.reconciliation.ledgers import Movement
 from orderwright.domain.values import Money, Units
-from orderwright.infrastructure.gateways.card_numbers import no_card_number, without_card_numbers
-from orderwright.infrastructure.gateways.connection_pool import LONGEST_KEY
+from orderwright.infrastructure.gateways.card_numbers import mask_card_numbers, reject_card_number
+from orderwright.infrastructure.gateways.connection_pool import MAX_KEY_LENGTH
 
-Text = Annotated[str, Field(min_length=1, max_length=200), AfterValidator(no_card_number)]
-Number = Annotated[str, Field(min_length=1, max_length=200)]
-"""What carriers and mail services call a thing. They never see a card, and a label that is paid for is not lost by a check digit."""
-Key = Annotated[str, Field(min_length=1, max_length=LONGEST_KEY)]
-"""An idempotency key of ours, as it comes back."""
+Text = Annotated[str, Field(min_length=1, max_length=200), AfterValidator(reject_card_number)]
+Identifier = Annotated[str, Field(min_length=1, max_length=200)]
+"""An identifier from a carrier, warehouse or email service.
+
+It is not screened for card numbers: these services never see cards, and a false positive would lose a paid label.
+"""
+Key = Annotated[str, Field(min_length=1, max_length=MAX_KEY_LENGTH)]
+"""An idempotency key echoed by the service."""
 Amount = Annotated[int, Field(ge=0, le=10**15)]
 Currency = Annotated[str, Field(pattern=r"^[A-Z]{3}$")]
-LONGEST_PAUSE_S = 366 * 86_400
+MAX_POLL_DELAY_S = 366 * 86_400
 
 
-class _Answer(BaseModel):
+class _Response(BaseModel):
     model_config = ConfigDict(frozen=True, strict=True, extra="ignore")
 
 
-class _WithMoney(_Answer):
+class _WithMoney(_Response):
     amount: Amount
     currency: Currency
 
@@ -39,18 +42,21 @@ class _WithMoney(_Answer):
         return Money(amount=self.amount, currency=self.currency)
 
 
-class Assessed(_Answer):
+class Assessed(_Response):
     result: Literal["assessed"]
     decision: Literal["approve", "review", "reject"]
     score: Annotated[int, Field(ge=0, le=100)]
     reasons: Annotated[list[Text], Field(max_length=50)]
 
-    def meaning(self) -> outside.RiskVerdict:
+    def to_domain(self) -> outside.RiskVerdict:
         return outside.RiskVerdict(decision=self.decision, score=self.score, reasons=tuple(self.reasons))
 
 
 class Authorized(_WithMoney):
-    """`one_capture`, `one_use`: see `PaymentAuthorized`."""
+    """A successful authorization.
+
+    `one_capture`: the first capture releases the remainder. `one_use`: the payment token cannot be authorized again.
+    """
 
     result: Literal["authorized"]
     reference: Text
@@ -58,7 +64,7 @@ class Authorized(_WithMoney):
     one_capture: bool = False
     one_use: bool = False
 
-    def meaning(self) -> outside.PaymentAuthorized:
+    def to_domain(self) -> outside.PaymentAuthorized:
         return outside.PaymentAuthorized(
             reference=self.reference,
             amount=self.money,
@@ -68,12 +74,12 @@ class Authorized(_WithMoney):
         )
 
 
-class Declined(_Answer):
+class Declined(_Response):
     result: Literal["declined"]
     code: Text
     hard: bool
 
-    def meaning(self) -> outside.PaymentDeclined:
+    def to_domain(self) -> outside.PaymentDeclined:
         return outside.PaymentDeclined(code=self.code, hard=self.hard)
 
 
@@ -81,15 +87,15 @@ class Captured(_WithMoney):
     result: Literal["captured"]
     reference: Text
 
-    def meaning(self) -> outside.PaymentCaptured:
+    def to_domain(self) -> outside.PaymentCaptured:
         return outside.PaymentCaptured(reference=self.reference, amount=self.money)
 
 
-class Voided(_Answer):
+class Voided(_Response):
     result: Literal["voided"]
     reference: Text
 
-    def meaning(self) -> outside.PaymentVoided:
+    def to_domain(self) -> outside.PaymentVoided:
         return outside.PaymentVoided(reference=self.reference)
 
 
@@ -97,174 +103,174 @@ class MoneyRefunded(_WithMoney):
     result: Literal["refunded"]
     reference: Text
 
-    def meaning(self) -> outside.PaymentRefunded:
+    def to_domain(self) -> outside.PaymentRefunded:
         return outside.PaymentRefunded(reference=self.reference, amount=self.money)
 
 
-class Bought(_Answer):
+class Bought(_Response):
     result: Literal["bought"]
-    tracking: Number
+    tracking: Identifier
     carrier: Text
     cost: Amount
     currency: Currency
 
-    def meaning(self) -> outside.LabelBought:
+    def to_domain(self) -> outside.LabelBought:
         cost = Money(amount=self.cost, currency=self.currency)
         return outside.LabelBought(tracking=self.tracking, carrier=self.carrier, cost=cost)
 
 
-class Refunded(_Answer):
+class Refunded(_Response):
     result: Literal["refunded"]
-    tracking: Number
+    tracking: Identifier
 
-    def meaning(self) -> outside.LabelRefunded:
+    def to_domain(self) -> outside.LabelRefunded:
         return outside.LabelRefunded(tracking=self.tracking)
 
 
-class Accepted(_Answer):
+class Accepted(_Response):
     result: Literal["accepted"]
-    scan_id: Number
+    scan_id: Identifier
     at: AwareDatetime
 
-    def meaning(self) -> outside.ParcelAccepted:
+    def to_domain(self) -> outside.ParcelAccepted:
         return outside.ParcelAccepted(scan_id=self.scan_id, at=self.at)
 
 
-class MissingUnits(_Answer):
+class MissingUnits(_Response):
     line: Annotated[int, Field(ge=0, le=10**9)]
-    sku: Number
+    sku: Identifier
     quantity: Annotated[int, Field(gt=0, le=10**9)]
 
-    def meaning(self) -> Units:
+    def to_domain(self) -> Units:
         return Units(line=self.line, sku=keys.encode_id(self.sku), quantity=self.quantity)
 
 
-class _Short(_Answer):
+class _Short(_Response):
     result: Literal["short"]
     missing: Annotated[list[MissingUnits], Field(min_length=1, max_length=10_000)]
 
     @property
     def units(self) -> tuple[Units, ...]:
-        return tuple([some.meaning() for some in self.missing])
+        return tuple([item.to_domain() for item in self.missing])
 
 
-class PickAccepted(_Answer):
+class PickAccepted(_Response):
     result: Literal["accepted"]
-    reference: Number
+    reference: Identifier
 
-    def meaning(self) -> outside.PickAccepted:
+    def to_domain(self) -> outside.PickAccepted:
         return outside.PickAccepted(reference=self.reference)
 
 
 class PickShort(_Short):
-    def meaning(self) -> outside.PickShort:
+    def to_domain(self) -> outside.PickShort:
         return outside.PickShort(missing=self.units)
 
 
-class PickStoodDown(_Answer):
+class PickStoodDown(_Response):
     result: Literal["stood_down"]
-    reference: Number
+    reference: Identifier
 
-    def meaning(self) -> outside.PickStoodDown:
+    def to_domain(self) -> outside.PickStoodDown:
         return outside.PickStoodDown(reference=self.reference)
 
 
-class Picking(_Answer):
+class Picking(_Response):
     result: Literal["picking"]
     at: AwareDatetime
 
-    def meaning(self) -> outside.PickStatus:
+    def to_domain(self) -> outside.PickStatus:
         return outside.PickStatus(status="picking", at=self.at)
 
 
-class Shipped(_Answer):
-    """`tracking` and `carrier` are empty if the parcel left with the label that came with the request."""
+class Shipped(_Response):
+    """A shipped parcel. `tracking` and `carrier` are empty if it used the label from the pick request."""
 
     result: Literal["shipped"]
     at: AwareDatetime
     tracking: Annotated[str, Field(max_length=200)] = ""
     carrier: Annotated[str, Field(max_length=200)] = ""
 
-    def meaning(self) -> outside.PickStatus:
+    def to_domain(self) -> outside.PickStatus:
         return outside.PickStatus(status="shipped", at=self.at, tracking=self.tracking, carrier=self.carrier)
 
 
 class FoundShort(_Short):
-    """Somebody went to pick the units, and they were not there."""
+    """A short pick: units were found to be missing during picking."""
 
     at: AwareDatetime
 
-    def meaning(self) -> outside.PickStatus:
+    def to_domain(self) -> outside.PickStatus:
         return outside.PickStatus(status="short", at=self.at, missing=self.units)
 
 
-class Tracked(_Answer):
+class Tracked(_Response):
     result: Literal["in_transit", "delivered", "lost", "returned"]
     at: AwareDatetime
 
-    def meaning(self) -> outside.ParcelStatus:
+    def to_domain(self) -> outside.ParcelStatus:
         return outside.ParcelStatus(status=self.result, at=self.at)
 
 
-class Sent(_Answer):
+class Sent(_Response):
     result: Literal["sent"]
-    message_id: Number
+    message_id: Identifier
 
-    def meaning(self) -> outside.CustomerNotified:
+    def to_domain(self) -> outside.CustomerNotified:
         return outside.CustomerNotified(message_id=self.message_id)
 
 
-class Refused(_Answer):
+class Refused(_Response):
     result: Literal["refused"]
     code: Text
 
-    def meaning(self) -> outside.Refused:
+    def to_domain(self) -> outside.Refused:
         return outside.Refused(code=self.code)
 
 
-class Pending(_Answer):
-    """Asked for, and not decided yet."""
+class Pending(_Response):
+    """The request was received, but its outcome is not final yet."""
 
     result: Literal["pending"]
     reference: Text
-    after_s: Annotated[float, Field(ge=0, le=LONGEST_PAUSE_S)]
+    after_s: Annotated[float, Field(ge=0, le=MAX_POLL_DELAY_S)]
 
-    def meaning(self) -> outside.Pending:
+    def to_domain(self) -> outside.Pending:
         return outside.Pending(reference=self.reference, after=timedelta(seconds=self.after_s))
 
 
 class PendingParcel(Pending):
-    reference: Number
+    reference: Identifier
 
 
 class Moved(_WithMoney):
-    """A line of the payment gateway's books."""
+    """An entry in the payment gateway's ledger."""
 
     key: Key
     operation: Operation
     reference: Text
     at: AwareDatetime
 
-    def meaning(self) -> Movement:
+    def to_domain(self) -> Movement:
         return Movement(key=self.key, operation=self.operation, reference=self.reference, amount=self.money, at=self.at)
 
 
-class Movements(_Answer):
-    """A page of the books; `next` leads to the following one."""
+class Movements(_Response):
+    """A page of ledger entries. `next` is the cursor of the next page."""
 
     movements: Annotated[list[Moved], Field(max_length=10_000)]
     next: Annotated[str, Field(pattern=r"^[\x21-\x7e]{1,200}$")] | None
 
 
-class Problem(_Answer):
-    """The body of an answer with an error status."""
+class Problem(_Response):
+    """The body of an error response."""
 
     error: Text
-    message: Annotated[str, Field(max_length=10_000), AfterValidator(without_card_numbers)] = ""
+    message: Annotated[str, Field(max_length=10_000), AfterValidator(mask_card_numbers)] = ""
 
 
-class Health(_Answer):
-    """That the service is there and takes us. In `test` mode nothing that it does moves money or goods; `orderwright services check` needs that word."""
+class Health(_Response):
+    """Health check response. `orderwright services check` requires `test` mode, in which no money or goods move."""
 
     mode: Literal["test", "live"] | None = None
 

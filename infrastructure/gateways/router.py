@@ -1,7 +1,7 @@
-"""The whole outside world as one object: a request finds its port by its type.
+"""Route each request to the adapter of its external service, based on the request type.
 
-After an unknown outcome the caller asks to inquire first. Only what changes something and can be asked about is inquired; a read is
-simply read again, and a doubled mail is told apart by its key at the receiver.
+After an unknown outcome, the caller requests a status lookup before the retry. Lookups apply only to payment, carrier
+and warehouse mutations. Reads are simply repeated, and the receiver deduplicates emails by key.
 """
 
 from collections.abc import Callable
@@ -51,7 +51,7 @@ from orderwright.domain.outside import (
 )
 
 _REPEATABLE = (AssessRisk, NotifyCustomer, TrackParcel, FollowPick)
-_FITTING: dict[type[Request], tuple[type[Answer], ...]] = {
+_RESPONSE_TYPES: dict[type[Request], tuple[type[Answer], ...]] = {
     AuthorizePayment: (PaymentAuthorized, PaymentCaptured, PaymentDeclined, Pending),
     CapturePayment: (PaymentCaptured, Refused, Pending),
     VoidPayment: (PaymentVoided, Refused, Pending),
@@ -66,9 +66,10 @@ _FITTING: dict[type[Request], tuple[type[Answer], ...]] = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GatewayRouter:
-    """The ports together; `closing` is called by `close`, which may be called again. Not every shop has a warehouse that can be asked.
+    """The adapters of all external services. The warehouse is optional.
 
-    `by_channel`: the services, by their names in the settings, that are asked over a `Channel` and nothing else. One thread can make all their calls.
+    `close` runs `close_callbacks` and may be called more than once. `cooperative_services` lists the services (by their
+    names in the settings) that do all I/O through a `ConnectionPool`, so one thread can run their calls concurrently.
     """
 
     risk: RiskAssessor
@@ -87,29 +88,31 @@ class GatewayRouter:
         act: bool = True,
         before_acting: Callable[[], object] = lambda: None,
     ) -> Answer:
-        """Without `act` it is only asked what became of the request: `KeyExpired` if nothing is known. A failed inquiry never acts.
+        """Send a request, or return its earlier outcome if a status lookup finds one.
 
-        `before_acting` may raise: an inquiry can take long, and what was allowed before it may be so no more.
+        With `act=False`, a mutation is only looked up, and `KeyExpired` is raised if its key is unknown. Nothing is
+        sent after a failed lookup. `before_acting` may raise to abort the call, because permission to send can expire
+        during a slow lookup.
         """
-        known = self.inquire(request) if inquire_first or not act else None
-        if known is not None:
-            return known
+        result = self.inquire(request) if inquire_first or not act else None
+        if result is not None:
+            return result
         before_acting()
         if act or isinstance(request, _REPEATABLE):
             return self._call(request)
         raise KeyExpired(
-            f"nothing is known of key {request.key}: it never happened, or it happened and the key is forgotten"
+            f"the service does not know idempotency key {request.key}: the request never arrived, or the key expired"
         )
 
     def inquire(self, request: Request) -> Answer | None:
-        """What became of the request. None may also mean that its key was forgotten."""
+        """Look up the outcome of a request. None means that it never arrived or that its key has expired."""
         match request:
             case AuthorizePayment() | CapturePayment() | VoidPayment() | RefundPayment():
-                return _fitting(request, self.payments.inquire(_asked(self.payments, request)))
+                return _check_response_type(request, self.payments.inquire(_lookup_argument(self.payments, request)))
             case BuyLabel() | RefundLabel() | HandOverParcel():
-                return _fitting(request, self.carrier.inquire(_asked(self.carrier, request)))
+                return _check_response_type(request, self.carrier.inquire(_lookup_argument(self.carrier, request)))
             case PickParcel() | StandDownPick():
-                return _fitting(request, self._warehouse().inquire(request))
+                return _check_response_type(request, self._warehouse().inquire(request))
             case AssessRisk() | NotifyCustomer() | TrackParcel() | FollowPick():
                 return None
             case _:
@@ -122,11 +125,11 @@ class GatewayRouter:
     def _call(self, request: Request) -> Answer:
         match request:
             case AuthorizePayment() | CapturePayment() | VoidPayment() | RefundPayment():
-                return self._pay(request)
+                return self._call_payments(request)
             case BuyLabel() | RefundLabel() | HandOverParcel() | TrackParcel():
-                return self._ship(request)
+                return self._call_carrier(request)
             case PickParcel() | StandDownPick() | FollowPick():
-                return self._pick(request)
+                return self._call_warehouse(request)
             case AssessRisk():
                 return self.risk.assess(request)
             case NotifyCustomer():
@@ -134,7 +137,7 @@ class GatewayRouter:
             case _:
                 assert_never(request)
 
-    def _pay(self, request: PaymentRequest) -> Answer:
+    def _call_payments(self, request: PaymentRequest) -> Answer:
         match request:
             case AuthorizePayment():
                 return self.payments.authorize(request)
@@ -143,12 +146,14 @@ class GatewayRouter:
             case VoidPayment():
                 return self.payments.void(request)
             case RefundPayment():
-                refund = getattr(self.payments, "refund", None)  # an adapter for the first release has none
+                refund = getattr(
+                    self.payments, "refund", None
+                )  # adapters written for the first release lack this method
                 return refund(request) if refund else Refused(code=NOT_OFFERED)
             case _:
                 assert_never(request)
 
-    def _ship(self, request: ParcelRequest | TrackParcel) -> Answer:
+    def _call_carrier(self, request: ParcelRequest | TrackParcel) -> Answer:
         match request:
             case BuyLabel():
                 return self.carrier.buy_label(request)
@@ -161,7 +166,7 @@ class GatewayRouter:
             case _:
                 assert_never(request)
 
-    def _pick(self, request: PickRequest | FollowPick) -> Answer:
+    def _call_warehouse(self, request: PickRequest | FollowPick) -> Answer:
         match request:
             case PickParcel():
                 return self._warehouse().pick(request)
@@ -174,17 +179,19 @@ class GatewayRouter:
 
     def _warehouse(self) -> Warehouse:
         if self.warehouse is None:
-            raise RuntimeError("a warehouse was asked, and this outside world was made without one")
+            raise RuntimeError("cannot send a warehouse request: no warehouse service is configured")
         return self.warehouse
 
 
-def _asked(port: Any, request: Any) -> Any:  # noqa: ANN401 - any port that can be asked
-    """What it is asked by: the request, or in an adapter that was written for the first release its key."""
+def _lookup_argument(port: Any, request: Any) -> Any:  # noqa: ANN401 - any adapter with `inquire`
+    """Return the argument for `inquire`: the request, or its key for adapters written for the first release."""
     return request.key if "key" in signature(port.inquire).parameters else request
 
 
-def _fitting(request: PaymentRequest | ParcelRequest | PickRequest, known: Answer | None) -> Answer | None:
-    """A key that turns out to belong to another kind of operation is a mix-up that nobody may build on."""
-    if known is None or isinstance(known, _FITTING[type(request)]):
-        return known
-    raise Incident(f"key {request.key} of {type(request).__name__} is known outside as {type(known).__name__}")
+def _check_response_type(request: PaymentRequest | ParcelRequest | PickRequest, result: Answer | None) -> Answer | None:
+    """Return the lookup result. Raise `Incident` if the key belongs to a different type of operation."""
+    if result is None or isinstance(result, _RESPONSE_TYPES[type(request)]):
+        return result
+    raise Incident(
+        f"status lookup for {type(request).__name__} with key {request.key} returned an unexpected {type(result).__name__}"
+    )

@@ -1,11 +1,12 @@
-"""The payment gateway's books, page by page: over HTTP, or from a file that somebody fetched from there.
+"""Read the payment gateway's ledger for reconciliation, over HTTP or from a downloaded file.
 
-Over HTTP it is `GET /payments/movements/{cursor}`, which answers `{"movements": [...], "next": cursor or null}`; the first cursor is
-`start`. A file has such pages, or movements: one a line, in an array, or however else JSON is written. A movement is
+`GET /payments/movements/{cursor}` returns `{"movements": [...], "next": cursor or null}`; the first cursor is `start`.
+A file contains such pages or individual entries, as JSON Lines, an array or concatenated JSON. An example entry:
 
-    {"key": "A-1:auth:1", "operation": "authorize", "reference": "auth_1", "amount": 1999, "currency": "EUR", "at": "2026-11-23T10:00:00Z"}
+    {"key": "A-1:auth:1", "operation": "authorize", "reference": "auth_1",
+     "amount": 1999, "currency": "EUR", "at": "2026-11-23T10:00:00Z"}
 
-with the operation `authorize`, `capture`, `void` or `refund` and the amount in minor units.
+`operation` is `authorize`, `capture`, `void` or `refund`, and `amount` is in minor units.
 """
 
 import re
@@ -24,30 +25,32 @@ from orderwright.infrastructure.gateways import protocol, responses
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 
 PAGE = 1000
-LONGEST = 8 * 1_048_576  # a page of 10,000 movements
-_PAGE = re.compile(rb'\s*\{\s*"(?:movements|next)"')
+MAX_DOCUMENT_BYTES = 8 * 1_048_576  # enough for a page of 10,000 entries
+_PAGE_START = re.compile(rb'\s*\{\s*"(?:movements|next)"')
 
 
 def pages_over_http(
     base_url: str, *, deadline_s: float, headers: Mapping[str, str] | None = None
 ) -> Iterator[Sequence[Movement]]:
-    """All pages. Raises what any call to a gateway raises."""
-    with closing(ConnectionPool(base_url, threads=1, deadline_s=deadline_s, headers=headers)) as channel:
+    """Yield every page of the ledger from the gateway. Gateway errors propagate."""
+    with closing(ConnectionPool(base_url, threads=1, deadline_s=deadline_s, headers=headers)) as pool:
         cursor: str | None = "start"
         while cursor is not None:
-            page = protocol.MOVEMENTS.ask(channel, cursor)
-            yield [moved.meaning() for moved in page.movements]
+            page = protocol.MOVEMENTS.call(pool, cursor)
+            yield [entry.to_domain() for entry in page.movements]
             cursor = page.next
 
 
 def pages_of_file(path: Path) -> Iterator[Sequence[Movement]]:
-    """All pages. Raises `CommandRefused` that names line and field."""
+    """Yield the file's entries in pages. Raise `CommandRefused` with the line and field of an invalid value."""
     with path.open("rb", buffering=0) as file:
-        pieces = as_utf8(iter(lambda: file.read(CHUNK), b""))
+        chunks = as_utf8(iter(lambda: file.read(CHUNK), b""))
         try:
-            documents = chain.from_iterable(read_documents(pieces, limit=LONGEST, key=b'"key"'))
+            documents = chain.from_iterable(read_documents(chunks, limit=MAX_DOCUMENT_BYTES, key=b'"key"'))
             movements = chain.from_iterable(
-                _movements(path, one) for one in documents if one.raw is None or one.raw.strip()
+                _parse_movements(path, document)
+                for document in documents
+                if document.raw is None or document.raw.strip()
             )
             while page := list(islice(movements, PAGE)):
                 yield page
@@ -55,16 +58,16 @@ def pages_of_file(path: Path) -> Iterator[Sequence[Movement]]:
             raise CommandRefused(str(error), field=str(path)) from None
 
 
-def _movements(path: Path, document: NumberedLine) -> Sequence[Movement]:
-    """One, or those of a page that somebody has saved."""
-    place = f"{path} line {document.number}"
+def _parse_movements(path: Path, document: NumberedLine) -> Sequence[Movement]:
+    """Parse a JSON document that contains one entry or a page of entries."""
+    location = f"{path} line {document.number}"
     if document.raw is None:
-        raise CommandRefused(f"longer than {LONGEST} bytes", field=place)
+        raise CommandRefused(f"longer than {MAX_DOCUMENT_BYTES} bytes", field=location)
     try:
-        if _PAGE.match(document.raw):
-            return [moved.meaning() for moved in responses.MOVEMENTS.validate_json(document.raw).movements]
-        return [responses.MOVED.validate_json(document.raw).meaning()]
+        if _PAGE_START.match(document.raw):
+            return [entry.to_domain() for entry in responses.MOVEMENTS.validate_json(document.raw).movements]
+        return [responses.MOVED.validate_json(document.raw).to_domain()]
     except ValidationError as error:
         first = error.errors(include_url=False, include_input=False)[0]
-        where = ".".join(map(str, first["loc"]))
-        raise CommandRefused(f"{where}: {first['msg']}" if where else first["msg"], field=place) from None
+        field_path = ".".join(map(str, first["loc"]))
+        raise CommandRefused(f"{field_path}: {first['msg']}" if field_path else first["msg"], field=location) from None

@@ -206,7 +206,10 @@ def keep(promise: Check, harness: Harness, **trial: Any) -> set[Answer]:
     return listener.heard
 
 
-UNTRIED = {"A declined payment is an answer, and stays one", "Whoever has a wrong token is refused"}
+UNTRIED = {
+    "A decline is a regular response and is returned again on retry",
+    "Requests with an invalid token are rejected",
+}
 """What needs more than a service that says yes."""
 
 

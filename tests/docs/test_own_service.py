@@ -37,7 +37,7 @@ def test_a_reader_gets_the_protocol_and_sees_that_both_examples_keep_their_promi
     )
     assert "/warehouse/picks" in json.loads((tmp_path / "warehouse.json").read_text(encoding="utf-8"))["paths"]
     assert "fail" not in said.stdout
-    assert said.stdout.count("Whoever has a wrong token is refused") == 2
+    assert said.stdout.count("Requests with an invalid token are rejected") == 2
     before, after = (
         json.loads((tmp_path / f"{name}.json").read_text("utf-8"))["to_pick"] for name in ("before", "after")
     )

@@ -109,7 +109,7 @@ def test_the_warehouse_keeps_its_promises_and_knows_who_asks(program: Program) -
             ask(f"{url}/slips", token="somebody else's")
         stranger = program.call("services", "check", "warehouse", url, ORDERWRIGHT_SERVICE_TOKEN="another one")
         assert (stranger.code, stranger.out) == (3, "")
-        assert "refuses our token" in stranger.err
+        assert "rejected the token" in stranger.err
         doctor = program.call("doctor", "--json", ORDERWRIGHT_WAREHOUSE_SERVICE=url, ORDERWRIGHT_SERVICE_TOKEN=TOKEN)
         [service] = [one for one in doctor.json() if one["check"] == "warehouse service"]
         assert (service["state"], "test mode" in service["why"]) == ("ok", True)
@@ -139,7 +139,7 @@ def test_gift_cards_keep_their_promises(program: Program, tmp_path: Path) -> Non
     issue(program, "CARD-1", 100_000, **books)
     cards = ("payment", "gift_cards:gateway", "--token", "CARD-1")
     assert broken(program, *cards, "--declined", "nobody's", **books) == {
-        "skip": ["Whoever has a wrong token is refused"]
+        "skip": ["Requests with an invalid token are rejected"]
     }
 
 
@@ -152,7 +152,7 @@ def test_letters_are_sent_to_whom_the_check_names_and_only_if_that_is_meant(prog
         assert "say --sandbox" in program.call("services", "check", "mail", **ours).err
         assert not box.taken
         found = broken(program, "mail", "--sandbox", "--email", "me@shop.example", **ours)
-        assert found == {"skip": ["Whoever has a wrong token is refused"]}
+        assert found == {"skip": ["Requests with an invalid token are rejected"]}
         assert set(box.recipients) == {"me@shop.example"}
 
 

@@ -1,1 +1,1 @@
-"""Letters to customers by SMTP. `letters` writes them and knows no server; `sessions` hands them over and knows no template."""
+"""Customer emails and staff alerts over SMTP. Template rendering and delivery are independent of each other."""

@@ -1,7 +1,7 @@
-"""Addresses of mail. Who writes one wrong must not reach somebody else, so what is no plain address is none.
+"""Parse email addresses strictly, so that a malformed address never reaches the wrong recipient.
 
-A domain that is not ASCII goes by its name in the DNS, under the rules of today: by the former ones, which Python's own codec follows,
-`straße.example` and `strasse.example` are the same.
+Non-ASCII domains are encoded with IDNA 2008. Python's built-in codec implements IDNA 2003, which treats
+`straße.example` and `strasse.example` as the same domain.
 """
 
 import re
@@ -13,12 +13,12 @@ from orderwright.domain.errors import Misconfigured
 
 _LOCAL_PART = re.compile(r"""[^\s@<>()\[\]\\,;:"\x00-\x1f\x7f]{1,64}""")
 _DOMAIN = re.compile(r"[A-Za-z0-9_-]+(\.[A-Za-z0-9_-]+)*")
-_NAMED = re.compile(r"(.*)<([^<>]*)>", re.DOTALL)
+_NAME_AND_ADDRESS = re.compile(r"(.*)<([^<>]*)>", re.DOTALL)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Mailbox:
-    """`domain` is ASCII; `local_part` may be anything that a server allows."""
+    """An email address. `domain` is ASCII; `local_part` may contain non-ASCII characters."""
 
     local_part: str
     domain: str
@@ -29,33 +29,36 @@ class Mailbox:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sender:
-    """Who writes: the name that people see, and where their answers go."""
+    """The display name and address in the From header."""
 
     name: str
     mailbox: Mailbox
 
 
 def mailbox(text: str) -> Mailbox | None:
-    """None if it is no address."""
+    """Parse a bare email address. Return None if it is invalid."""
     local_part, _, domain = text.strip().rpartition("@")
-    domain = _in_dns(domain)
+    domain = _encode_domain(domain)
     if not _LOCAL_PART.fullmatch(local_part) or not _DOMAIN.fullmatch(domain):
         return None
     return Mailbox(local_part=local_part, domain=domain)
 
 
 def sender(text: str) -> Sender:
-    """`Shop <orders@shop.example>`, or the address alone, which makes its domain the name. Raises `Misconfigured`."""
-    named = _NAMED.fullmatch(text.strip())
-    name, address = (named[1].strip().strip('"').strip(), named[2]) if named else ("", text)
-    found = mailbox(address)
-    if found is None or not found.local_part.isascii() or not name.isprintable():
-        raise Misconfigured(f"letters come from somebody like `Shop <orders@shop.example>`, not from {text!r}")
-    return Sender(name=name or address.rpartition("@")[2].strip(), mailbox=found)
+    """Parse `Shop <orders@shop.example>`, or a bare address whose domain becomes the display name.
+
+    Raises `Misconfigured` if the value is invalid.
+    """
+    match = _NAME_AND_ADDRESS.fullmatch(text.strip())
+    name, address = (match[1].strip().strip('"').strip(), match[2]) if match else ("", text)
+    parsed = mailbox(address)
+    if parsed is None or not parsed.local_part.isascii() or not name.isprintable():
+        raise Misconfigured(f"invalid email sender {text!r}: use the form `Shop <orders@shop.example>`")
+    return Sender(name=name or address.rpartition("@")[2].strip(), mailbox=parsed)
 
 
-def _in_dns(domain: str) -> str:
-    """As it is if it has no name there, which no pattern lets pass then."""
+def _encode_domain(domain: str) -> str:
+    """Encode a domain with IDNA. An invalid domain is returned unchanged and fails validation later."""
     if domain.isascii():
         return domain
     try:

@@ -1,37 +1,40 @@
-"""Letters to the staff of the shop, by the same server and in the same name as those to customers; the text is theirs who write it."""
+"""Send plain-text alerts to staff, using the same SMTP server and sender as customer emails."""
 
 from orderwright.domain.errors import Misconfigured, Transient
 from orderwright.infrastructure.gateways.mail.addresses import Mailbox, Sender, mailbox
-from orderwright.infrastructure.gateways.mail.addresses import sender as read_sender
+from orderwright.infrastructure.gateways.mail.addresses import sender as parse_sender
 from orderwright.infrastructure.gateways.mail.message import compose
 from orderwright.infrastructure.gateways.mail.rendering import ENGLISH, RenderedEmail
 from orderwright.infrastructure.gateways.mail.smtp_config import mail_server
-from orderwright.infrastructure.gateways.mail.smtp_pool import Sessions
+from orderwright.infrastructure.gateways.mail.smtp_pool import SmtpPool
 
 
 class StaffMail:
-    """Writes to one address."""
+    """Sends alert emails to a single address."""
 
-    def __init__(self, sessions: Sessions, sender: Sender, to: Mailbox) -> None:
-        self._sessions = sessions
+    def __init__(self, pool: SmtpPool, sender: Sender, to: Mailbox) -> None:
+        self._pool = pool
         self._sender = sender
         self._to = to
 
     def send(self, subject: str, text: str, *, key: str) -> None:
-        """The same key makes the same Message-ID, by which a repeat is known. Raises `Transient` unless the server has taken it."""
-        letter = RenderedEmail(subject=subject, text=text, html=None, language=ENGLISH)
-        refused = self._sessions.hand_over(compose(letter, key=key, sender=self._sender, to=self._to))
+        """Send an alert. Raise `Transient` unless the server accepts it.
+
+        The Message-ID is derived from `key`, so that receivers can detect duplicates.
+        """
+        email = RenderedEmail(subject=subject, text=text, html=None, language=ENGLISH)
+        refused = self._pool.send(compose(email, key=key, sender=self._sender, to=self._to))
         if refused is not None:
-            raise Transient(f"the mail server does not take letters to {self._to} ({refused.code})")
+            raise Transient(f"the mail server rejected the email to {self._to} ({refused.code})")
 
     def close(self) -> None:
-        self._sessions.close()
+        self._pool.close()
 
 
 def staff_mail(url: str, *, password: str = "", sender: str, to: str, deadline_s: float) -> StaffMail:
-    """Raises `Misconfigured`."""
-    who, address = read_sender(sender), mailbox(to)
+    """Create the alert mailer. Raise `Misconfigured` for invalid server settings or addresses."""
+    from_address, address = parse_sender(sender), mailbox(to)
     if address is None:
-        raise Misconfigured(f"alert_mail is an address such as staff@shop.example, not {to!r}")
-    server = mail_server(url, password=password, client=who.mailbox.domain)
-    return StaffMail(Sessions(server, threads=1, deadline_s=deadline_s), who, address)
+        raise Misconfigured(f"alert_mail must be an email address such as staff@shop.example, got {to!r}")
+    server = mail_server(url, password=password, client=from_address.mailbox.domain)
+    return StaffMail(SmtpPool(server, threads=1, deadline_s=deadline_s), from_address, address)

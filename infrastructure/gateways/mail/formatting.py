@@ -1,4 +1,4 @@
-"""Amounts and dates as the people of a language write them."""
+"""Locale-aware formatting of amounts and dates for emails."""
 
 from contextlib import suppress
 from datetime import date, datetime
@@ -11,29 +11,31 @@ from babel.numbers import get_currency_precision, parse_pattern
 from orderwright.domain.currencies import EXPONENTS
 
 
-def wider(tag: str) -> list[str]:
-    """A language and what it is a kind of, in small letters: `zh-hant-tw`, `zh-hant`, `zh`."""
+def language_fallbacks(tag: str) -> list[str]:
+    """Return a language tag and its fallbacks in lowercase: `zh-hant-tw`, `zh-hant`, `zh`."""
     parts = tag.lower().replace("_", "-").split("-")
     return ["-".join(parts[:length]) for length in range(len(parts), 0, -1)]
 
 
 def locale(tag: str) -> Locale | None:
-    """The nearest that is known; None for no language."""
-    for each in wider(tag):
+    """Return the closest known locale, or None if the language is unknown."""
+    for candidate in language_fallbacks(tag):
         with suppress(UnknownLocaleError, ValueError):
-            return Locale.parse(each, sep="-")
+            return Locale.parse(candidate, sep="-")
     return None
 
 
-def amount(minor_units: int, currency: str, how: Locale) -> str:
-    """No decimals where people use none, unless there are some."""
+def amount(minor_units: int, currency: str, locale_: Locale) -> str:
+    """Format an amount. Whole amounts omit the decimals if that is customary for the currency."""
     value = Decimal(minor_units).scaleb(-EXPONENTS[currency])
     decimals = get_currency_precision(currency) if value == value.to_integral() else EXPONENTS[currency]
-    pattern = parse_pattern(how.currency_formats["standard"].pattern)
+    pattern = parse_pattern(locale_.currency_formats["standard"].pattern)
     pattern.frac_prec = (decimals, decimals)
-    return str(pattern.apply(value, how, currency=currency, currency_digits=False))
+    return str(pattern.apply(value, locale_, currency=currency, currency_digits=False))
 
 
-def day(moment: str | date, how: Locale) -> str:
-    """Of a moment in ISO 8601."""
-    return format_date(datetime.fromisoformat(moment) if isinstance(moment, str) else moment, "long", locale=how)
+def format_long_date(timestamp: str | date, locale_: Locale) -> str:
+    """Format a date or an ISO 8601 timestamp as a long date."""
+    return format_date(
+        datetime.fromisoformat(timestamp) if isinstance(timestamp, str) else timestamp, "long", locale=locale_
+    )

@@ -1,7 +1,7 @@
-"""A letter as mail: the same key makes the same Message-ID, by which servers and mail programs know a repeat.
+"""Build MIME messages with a deterministic Message-ID, so that mail servers and clients can detect duplicates.
 
-The key itself would not do: an id ends at the first colon, so all letters of an order would share one. Some relays write an id of their
-own, so the hash is in a header of ours too.
+The Message-ID contains a hash of the idempotency key. The raw key would be cut at its first colon, giving all emails of
+an order the same ID. Some relays replace the Message-ID, so the hash is also sent as `X-Order-Key`.
 """
 
 from dataclasses import dataclass
@@ -17,7 +17,7 @@ from orderwright.infrastructure.gateways.mail.rendering import RenderedEmail
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Message:
-    """`data` ends with a line end. `needs_utf8`: only a server with SMTPUTF8 can take it."""
+    """A serialized email and its envelope. `data` ends with CRLF; `needs_utf8` means that SMTPUTF8 is required."""
 
     message_id: str
     sender: str
@@ -26,21 +26,21 @@ class Message:
     needs_utf8: bool
 
 
-def compose(letter: RenderedEmail, *, key: str, sender: Sender, to: Mailbox) -> Message:
-    mark = sha256(key.encode()).hexdigest()[:40]
+def compose(email: RenderedEmail, *, key: str, sender: Sender, to: Mailbox) -> Message:
+    key_hash = sha256(key.encode()).hexdigest()[:40]
     needs_utf8 = not to.local_part.isascii()
     mail = EmailMessage(policy=SMTPUTF8 if needs_utf8 else SMTP)
     mail["From"] = Address(sender.name, sender.mailbox.local_part, sender.mailbox.domain)
     mail["To"] = Address("", to.local_part, to.domain)
-    mail["Subject"] = letter.subject
+    mail["Subject"] = email.subject
     mail["Date"] = datetime.now(UTC)
-    mail["Message-ID"] = message_id = f"<{mark}@{sender.mailbox.domain}>"
-    mail["X-Order-Key"] = mark
-    mail["Auto-Submitted"] = "auto-generated"  # so that no absent customer answers
-    mail["Content-Language"] = letter.language
-    mail.set_content(letter.text, cte="quoted-printable")
-    if letter.html is not None:
-        mail.add_alternative(letter.html, subtype="html", cte="quoted-printable")
+    mail["Message-ID"] = message_id = f"<{key_hash}@{sender.mailbox.domain}>"
+    mail["X-Order-Key"] = key_hash
+    mail["Auto-Submitted"] = "auto-generated"  # suppresses out-of-office replies
+    mail["Content-Language"] = email.language
+    mail.set_content(email.text, cte="quoted-printable")
+    if email.html is not None:
+        mail.add_alternative(email.html, subtype="html", cte="quoted-printable")
     return Message(
         message_id=message_id,
         sender=str(sender.mailbox),

@@ -1,7 +1,7 @@
-"""The port `Notifier` on a mail server.
+"""SMTP implementation of the `Notifier` port, which sends customer emails.
 
-250 means that the server has the letter, not that the customer has: what comes back later goes to the sender's address. If nobody knows
-whether a letter was taken, it is sent again with the same Message-ID, for SMTP cannot be asked: at worst it is there twice.
+A 250 reply means that the server accepted the email, not that it was delivered; bounces go to the sender address. SMTP
+has no status lookup, so after an unknown outcome the email is resent with the same Message-ID and may arrive twice.
 """
 
 import ssl
@@ -13,22 +13,22 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.domain.outside import CustomerNotified, NotifyCustomer, Refused
 from orderwright.domain.personal import opened
 from orderwright.infrastructure.gateways.mail.addresses import Sender, mailbox
-from orderwright.infrastructure.gateways.mail.addresses import sender as read_sender
+from orderwright.infrastructure.gateways.mail.addresses import sender as parse_sender
 from orderwright.infrastructure.gateways.mail.message import compose
 from orderwright.infrastructure.gateways.mail.rendering import ENGLISH, EmailRenderer
 from orderwright.infrastructure.gateways.mail.smtp_config import mail_server
-from orderwright.infrastructure.gateways.mail.smtp_pool import Sessions
+from orderwright.infrastructure.gateways.mail.smtp_pool import SmtpPool
 from orderwright.infrastructure.gateways.mail.template_files import template_files
-from orderwright.infrastructure.gateways.mail.template_validation import flaws
+from orderwright.infrastructure.gateways.mail.template_validation import find_problems
 from orderwright.infrastructure.gateways.mail.tracking_links import TrackingLinks
 
 
 class SmtpNotifier:
-    """Safe for use by many threads."""
+    """Renders and sends customer emails. Thread-safe."""
 
-    def __init__(self, sessions: Sessions, letters: EmailRenderer, sender: Sender) -> None:
-        self._sessions = sessions
-        self._letters = letters
+    def __init__(self, pool: SmtpPool, renderer: EmailRenderer, sender: Sender) -> None:
+        self._pool = pool
+        self._renderer = renderer
         self._sender = sender
 
     def notify(self, request: NotifyCustomer) -> CustomerNotified | Refused:
@@ -38,22 +38,22 @@ class SmtpNotifier:
         to = mailbox(person.email)
         if to is None:
             return Refused(code="bad_address")
-        customer = (person.bill_to or person.ship_to).name  # a present goes to somebody else
-        letter = self._letters.write(
+        customer = (person.bill_to or person.ship_to).name  # greet the buyer, since the order may be a gift
+        email = self._renderer.render(
             request.template, dict(request.facts), order=keys.decode_id(request.order_id), to=customer
         )
-        message = compose(letter, key=request.key, sender=self._sender, to=to)
-        return self._sessions.hand_over(message) or CustomerNotified(message_id=message.message_id)
+        message = compose(email, key=request.key, sender=self._sender, to=to)
+        return self._pool.send(message) or CustomerNotified(message_id=message.message_id)
 
     def check(self) -> str | None:
-        """Why the server is not reached or does not take the login; None if all is well. Sends nothing."""
-        return self._sessions.trouble()
+        """Test the connection and login without sending. Return the error message, or None on success."""
+        return self._pool.check()
 
     def close(self) -> None:
-        self._sessions.close()
+        self._pool.close()
 
 
-def smtp_notifier(  # noqa: PLR0913 - one parameter a setting
+def smtp_notifier(  # noqa: PLR0913 - one parameter per setting
     url: str,
     *,
     password: str = "",
@@ -66,20 +66,22 @@ def smtp_notifier(  # noqa: PLR0913 - one parameter a setting
     deadline_s: float,
     tls: ssl.SSLContext | None = None,
 ) -> SmtpNotifier:
-    """Raises `Misconfigured`, also for a template that cannot be filled in. 0 threads: one caller makes all calls itself."""
-    who = read_sender(sender)
-    server = mail_server(url, password=password, client=who.mailbox.domain, tls=tls)
+    """Create a notifier. `threads=0` means a single caller. Raise `Misconfigured` for invalid settings or templates."""
+    from_address = parse_sender(sender)
+    server = mail_server(url, password=password, client=from_address.mailbox.domain, tls=tls)
     return SmtpNotifier(
-        Sessions(server, threads=max(1, threads), deadline_s=deadline_s),
-        _letters(templates, shop=who.name, language=language, links=TrackingLinks(tracking_url, tracking_urls)),
-        who,
+        SmtpPool(server, threads=max(1, threads), deadline_s=deadline_s),
+        _create_renderer(
+            templates, shop=from_address.name, language=language, links=TrackingLinks(tracking_url, tracking_urls)
+        ),
+        from_address,
     )
 
 
-def _letters(folder: Path | None, *, shop: str, language: str, links: TrackingLinks) -> EmailRenderer:
-    templates = template_files(folder)
-    letters = EmailRenderer(templates, shop=shop, language=language, links=links)
-    found = (*templates.flaws, *flaws(letters))
-    if found:
-        raise Misconfigured("letters cannot be written:\n" + "\n".join(map(str, found)))
-    return letters
+def _create_renderer(directory: Path | None, *, shop: str, language: str, links: TrackingLinks) -> EmailRenderer:
+    templates = template_files(directory)
+    renderer = EmailRenderer(templates, shop=shop, language=language, links=links)
+    problems = (*templates.problems, *find_problems(renderer))
+    if problems:
+        raise Misconfigured("invalid email templates:\n" + "\n".join(map(str, problems)))
+    return renderer

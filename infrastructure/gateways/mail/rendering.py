@@ -1,7 +1,7 @@
-"""Writes letters from templates and facts. It sends nothing, so whoever wants to show or print a letter can use it too.
+"""Render emails from Jinja templates. Nothing is sent, so this module also serves previews.
 
-A letter is written in the customer's language, else in the shop's, else in English: in the first that has its text. The HTML comes from
-the same language, and not from us if the text is the shop's own, for they would say different things.
+The renderer uses the first language that has a text template: the customer's, the shop's, then English. The HTML part
+uses the same language. Built-in HTML is never combined with a custom text template, because their content would differ.
 """
 
 import re
@@ -17,21 +17,27 @@ from jinja2.runtime import Context
 from jinja2.sandbox import ImmutableSandboxedEnvironment
 
 from orderwright.domain.errors import Misconfigured, Poison
-from orderwright.infrastructure.gateways.mail.formatting import day, locale, wider
-from orderwright.infrastructure.gateways.mail.template_context import LETTERS, ON_DEMAND, Facts, one_line, told
+from orderwright.infrastructure.gateways.mail.formatting import format_long_date, language_fallbacks, locale
+from orderwright.infrastructure.gateways.mail.template_context import (
+    EMAIL_SAMPLES,
+    OPTIONAL_EMAILS,
+    Variables,
+    build_context,
+    one_line,
+)
 from orderwright.infrastructure.gateways.mail.template_files import TemplateFiles, TemplateProblem
 from orderwright.infrastructure.gateways.mail.tracking_links import TrackingLinks
 
 ENGLISH = "en"
-LONGEST_SUBJECT = 200
+MAX_SUBJECT_LENGTH = 200
 
-_HOW = "_locale"
+_LOCALE_KEY = "_locale"
 _BLANK_LINES = re.compile(r"\n{3,}")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RenderedEmail:
-    """Ready to be sent, shown or printed. `language` is that of its template."""
+    """A rendered email. `language` is the language of the template that was used."""
 
     subject: str
     text: str
@@ -39,16 +45,16 @@ class RenderedEmail:
     language: str
 
 
-class UnwritableError(Poison):
-    """A template cannot be filled in; the flaw says where."""
+class RenderError(Poison):
+    """Raised when a template cannot be rendered. `problem` gives the file and line."""
 
-    def __init__(self, flaw: TemplateProblem) -> None:
-        self.flaw = flaw
-        super().__init__(str(flaw))
+    def __init__(self, problem: TemplateProblem) -> None:
+        self.problem = problem
+        super().__init__(str(problem))
 
 
 class EmailRenderer:
-    """Safe for use by many threads. `shop` is the name under which the shop writes."""
+    """Thread-safe email renderer. `shop` is the shop name shown in emails."""
 
     def __init__(
         self, templates: TemplateFiles, *, shop: str, language: str = ENGLISH, links: TrackingLinks | None = None
@@ -56,92 +62,103 @@ class EmailRenderer:
         self.files = templates.files
         self.environment = _environment(templates)
         self._shop = shop
-        self._language = self._checked(language)
+        self._language = self._validate_language(language)
         self._links = links or TrackingLinks()
 
-    def write(self, name: str, facts: Facts, *, order: str, to: str) -> RenderedEmail:
-        """`order` and `to` are the shop's own number and the customer's name. Raises `UnwritableError`."""
-        wanted = one_line(facts.get("language", "")) or self._language
-        language = self._language_of(name, wanted)
-        how = _locale(wanted, language)
+    def render(self, name: str, facts: Variables, *, order: str, to: str) -> RenderedEmail:
+        """Render the template `name` for a decoded order ID and a customer name (`to`), or raise `RenderError`."""
+        preferred = one_line(facts.get("language", "")) or self._language
+        language = self._select_language(name, preferred)
+        locale_ = _select_locale(preferred, language)
         values = {
-            **told(facts, how, self._links),
+            **build_context(facts, locale_, self._links),
             "order": one_line(order),
             "name": one_line(to),
             "shop": self._shop,
             "language": language,
-            "direction": "rtl" if how.character_order == "right-to-left" else "ltr",
-            _HOW: how,
+            "direction": "rtl" if locale_.character_order == "right-to-left" else "ltr",
+            _LOCALE_KEY: locale_,
         }
         text, html = f"{language}/{name}.txt", f"{language}/{name}.html"
-        subject, body = self._with_subject(text, self._fill_in(text, values))
-        has_html = html in self.files and self.files[html].is_own >= self.files[text].is_own
+        subject, body = self._split_subject(text, self._render_template(text, values))
+        has_html = html in self.files and self.files[html].is_custom >= self.files[text].is_custom
         return RenderedEmail(
-            subject=subject, text=body, html=self._fill_in(html, values) if has_html else None, language=language
+            subject=subject,
+            text=body,
+            html=self._render_template(html, values) if has_html else None,
+            language=language,
         )
 
-    def _checked(self, language: str) -> str:
-        """Whoever writes in a language of his own wants to know that a letter is missing, not to see it in English."""
-        needed = [name for name in LETTERS if name not in ON_DEMAND]
-        missing = [name for name in needed if not any(f"{tag}/{name}.txt" in self.files for tag in wider(language))]
+    def _validate_language(self, language: str) -> str:
+        """Require all mandatory templates in the shop's language, instead of silently falling back to English."""
+        required = [name for name in EMAIL_SAMPLES if name not in OPTIONAL_EMAILS]
+        missing = [
+            name
+            for name in required
+            if not any(f"{tag}/{name}.txt" in self.files for tag in language_fallbacks(language))
+        ]
         if missing:
-            raise Misconfigured(f"in the language {language!r} there is no text for {', '.join(missing)}")
+            raise Misconfigured(f"missing .txt email templates for language {language!r}: {', '.join(missing)}")
         return language
 
-    def _language_of(self, name: str, wanted: str) -> str:
-        for language in (*wider(wanted), *wider(self._language), ENGLISH):
+    def _select_language(self, name: str, preferred: str) -> str:
+        for language in (*language_fallbacks(preferred), *language_fallbacks(self._language), ENGLISH):
             if f"{language}/{name}.txt" in self.files:
                 return language
-        raise UnwritableError(TemplateProblem(file=f"{name}.txt", what="there is no template for this letter"))
+        raise RenderError(TemplateProblem(file=f"{name}.txt", message="email template not found"))
 
-    def _fill_in(self, template: str, values: Mapping[str, object]) -> str:
+    def _render_template(self, template: str, values: Mapping[str, object]) -> str:
         try:
             return self.environment.get_template(template).render(values)
         except TemplateSyntaxError as error:
-            flaw = TemplateProblem(
-                file=error.filename or template, line=error.lineno, what=error.message or "it makes no sense"
+            problem = TemplateProblem(
+                file=error.filename or template, line=error.lineno, message=error.message or "invalid template syntax"
             )
-            raise UnwritableError(flaw) from None
-        except Exception as error:  # noqa: BLE001 - a template may do anything
-            self._blame(template, error)
+            raise RenderError(problem) from None
+        except Exception as error:  # noqa: BLE001 - a template can raise any exception
+            self._raise_render_error(template, error)
 
-    def _blame(self, template: str, error: Exception) -> NoReturn:
-        """On the innermost line of a template."""
-        places = {file.place for file in self.files.values()}
-        lines = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename in places]
-        place, line = (lines[-1].filename, lines[-1].lineno or 0) if lines else (self.files[template].place, 0)
-        raise UnwritableError(TemplateProblem(file=place, line=line, what=str(error) or type(error).__name__)) from None
+    def _raise_render_error(self, template: str, error: Exception) -> NoReturn:
+        """Raise `RenderError` for the innermost template line in the traceback."""
+        paths = {file.path for file in self.files.values()}
+        frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename in paths]
+        path, line = (frames[-1].filename, frames[-1].lineno or 0) if frames else (self.files[template].path, 0)
+        raise RenderError(TemplateProblem(file=path, line=line, message=str(error) or type(error).__name__)) from None
 
-    def _with_subject(self, template: str, text: str) -> tuple[str, str]:
-        """A subject is one line, whatever is in it."""
+    def _split_subject(self, template: str, text: str) -> tuple[str, str]:
+        """Split rendered text into a single-line subject and a body."""
         head, _, body = text.lstrip().partition("\n")
         subject = " ".join(head.removeprefix("Subject:").split())
         if not head.startswith("Subject:") or not subject:
-            flaw = TemplateProblem(
-                file=self.files[template].place, line=1, what="a letter begins with a line `Subject: ...`"
+            problem = TemplateProblem(
+                file=self.files[template].path, line=1, message="the template must start with a `Subject: ...` line"
             )
-            raise UnwritableError(flaw)
-        return subject[:LONGEST_SUBJECT], _BLANK_LINES.sub("\n\n", body.strip()) + "\n"
+            raise RenderError(problem)
+        return subject[:MAX_SUBJECT_LENGTH], _BLANK_LINES.sub("\n\n", body.strip()) + "\n"
 
 
 class _Environment(ImmutableSandboxedEnvironment):
-    """What customers wrote is escaped in each template but a `.txt`, so HTML must not take in one of those."""
+    """Sandbox that stops HTML templates from including `.txt` templates, which do not escape customer input."""
 
     def join_path(self, template: str, parent: str) -> str:
         if template.endswith(".txt") and not parent.endswith(".txt"):
-            raise TemplateRuntimeError(f"{template} is plain text, which HTML cannot include: name the piece .html")
+            raise TemplateRuntimeError(f"HTML cannot include the plain text template {template}: rename it to .html")
         return template
 
 
-def _locale(wanted: str, language: str) -> Locale:
-    """An Austrian who reads the German letter finds amounts as he writes them."""
-    return (locale(wanted) if language in wider(wanted) else None) or locale(language) or Locale(ENGLISH)
+def _select_locale(preferred: str, language: str) -> Locale:
+    """Choose the formatting locale, keeping the customer's region: `de-AT` formats apply to the `de` template."""
+    return (
+        (locale(preferred) if language in language_fallbacks(preferred) else None)
+        or locale(language)
+        or Locale(ENGLISH)
+    )
 
 
 def _environment(templates: TemplateFiles) -> _Environment:
     def load(name: str) -> tuple[str, str, None] | None:
         file = templates.files.get(name)
-        return None if file is None else (file.text, file.place, None)
+        return None if file is None else (file.text, file.path, None)
 
     environment = _Environment(
         loader=FunctionLoader(load),
@@ -155,5 +172,5 @@ def _environment(templates: TemplateFiles) -> _Environment:
 
 
 @pass_context
-def _date(context: Context, moment: str) -> str:
-    return day(moment, context[_HOW])
+def _date(context: Context, timestamp: str) -> str:
+    return format_long_date(timestamp, context[_LOCALE_KEY])

@@ -1,9 +1,9 @@
-"""The mail server, as its URL names it.
+"""Parse and validate the SMTP server URL.
 
-smtps://user@host:465       TLS from the first byte
-smtp://user@host:587        TLS by STARTTLS, without which nothing is sent
-smtp://127.0.0.1:25         this machine, without TLS
-smtp+insecure://relay:25    said by whoever means it: a relay on a private network, without TLS, so without a login
+smtps://user@host:465       implicit TLS
+smtp://user@host:587        mandatory STARTTLS
+smtp://127.0.0.1:25         loopback, without TLS
+smtp+insecure://relay:25    explicit opt-out of TLS for a relay on a private network; login is not allowed
 """
 
 import ssl
@@ -16,13 +16,13 @@ from orderwright.infrastructure.gateways.connection_pool import is_loopback
 
 Security = Literal["tls", "starttls", "none"]
 
-_FORMS = "a mail server is smtps://user@host:465 or smtp://user@host:587, with nothing else in it"
+_INVALID_URL_MESSAGE = "the mail server URL must have the form smtps://user@host:465 or smtp://user@host:587"
 _PORTS: dict[Security, int] = {"tls": 465, "starttls": 587, "none": 25}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MailServer:
-    """`client` is how we introduce ourselves."""
+    """SMTP connection settings. `client` is the host name sent with EHLO."""
 
     host: str
     port: int
@@ -37,14 +37,14 @@ class MailServer:
 
 
 def mail_server(url: str, *, password: str, client: str, tls: ssl.SSLContext | None = None) -> MailServer:
-    """Raises `Misconfigured`, which never repeats the URL: somebody may have put the password there."""
+    """Parse the URL or raise `Misconfigured`. Errors omit the URL, because it may contain a password."""
     parts, port = _split(url)
     host, user = parts.hostname or "", unquote(parts.username or "")
     security = _security(parts.scheme, host)
     if user and security == "none" and not is_loopback(host):
-        raise Misconfigured("a mail server without TLS gets no login: use smtps://, or leave the user out")
+        raise Misconfigured("cannot log in to a mail server without TLS: use smtps://, or remove the user from the URL")
     if bool(user) != bool(password):
-        raise Misconfigured("a mail server wants a user in its URL and a password beside it, or neither")
+        raise Misconfigured("set both a user in the mail server URL and mail_password, or neither")
     return MailServer(
         host=host,
         port=port or _PORTS[security],
@@ -61,11 +61,11 @@ def _split(url: str) -> tuple[SplitResult, int | None]:
         parts = urlsplit(url.strip())
         port = parts.port
     except ValueError:
-        raise Misconfigured(_FORMS) from None
+        raise Misconfigured(_INVALID_URL_MESSAGE) from None
     if parts.password is not None:
-        raise Misconfigured("the password of a mail server does not belong in its URL: give it as mail_password")
+        raise Misconfigured("the mail server URL must not contain a password: set mail_password instead")
     if not parts.hostname or parts.path.strip("/") or parts.query or parts.fragment:
-        raise Misconfigured(_FORMS)
+        raise Misconfigured(_INVALID_URL_MESSAGE)
     return parts, port
 
 
@@ -78,4 +78,4 @@ def _security(scheme: str, host: str) -> Security:
         case "smtp+insecure":
             return "none"
         case _:
-            raise Misconfigured(_FORMS)
+            raise Misconfigured(_INVALID_URL_MESSAGE)

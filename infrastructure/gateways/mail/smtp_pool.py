@@ -1,6 +1,6 @@
-"""A bounded number of connections to the mail server, kept while they work, and one total deadline for each letter.
+"""Bounded pool of reusable SMTP connections, with a total deadline for each email.
 
-Nothing is retried here: there is one retry layer, in the database.
+The pool never retries: the job queue is the only retry layer.
 """
 
 from threading import BoundedSemaphore, Lock
@@ -14,12 +14,12 @@ from orderwright.infrastructure.gateways.mail.smtp_config import MailServer
 from orderwright.infrastructure.gateways.mail.smtp_session import Session, open_session
 
 KEEP_IDLE_S = 15.0
-LETTERS = 50
-"""That one connection carries; servers count them too, and close."""
+MAX_EMAILS_PER_CONNECTION = 50
+"""Connections are recycled after this many emails, because servers enforce limits of their own."""
 
 
-class Sessions:
-    """Safe for use by many threads."""
+class SmtpPool:
+    """Thread-safe pool of at most `threads` SMTP sessions."""
 
     def __init__(self, server: MailServer, *, threads: int, deadline_s: float) -> None:
         self._server = server
@@ -29,8 +29,11 @@ class Sessions:
         self._idle: list[Session] = []
         self._closed = False
 
-    def hand_over(self, message: Message) -> Refused | None:
-        """None: the server has taken it. Raises what `replies` says, `Unavailable` and `OutcomeUnknown`."""
+    def send(self, message: Message) -> Refused | None:
+        """Send a message. Return None if the server accepts it, or `Refused` on a permanent rejection.
+
+        Raises `Unavailable`, `OutcomeUnknown` or an error listed in `smtp_replies`.
+        """
         with watchdog.limit(None, self._deadline_s) as limit:
             if not self._slots.acquire(timeout=limit.remaining_s):
                 raise Unavailable(f"{self._server}: all connections were busy for {self._deadline_s} s")
@@ -39,8 +42,8 @@ class Sessions:
             finally:
                 self._slots.release()
 
-    def trouble(self) -> str | None:
-        """Why the server is not reached or does not take the login; None if all is well. Sends nothing."""
+    def check(self) -> str | None:
+        """Test the connection and login without sending. Return the error message, or None on success."""
         try:
             with watchdog.limit(None, self._deadline_s) as limit:
                 open_session(self._server, limit).close()
@@ -49,7 +52,7 @@ class Sessions:
         return None
 
     def close(self) -> None:
-        """Idle connections end now, those in use after their letter."""
+        """Close idle connections now, and active connections after their current email."""
         with self._lock:
             self._closed = True
             idle, self._idle = self._idle, []
@@ -57,25 +60,25 @@ class Sessions:
             session.close()
 
     def _send(self, session: Session, message: Message, limit: Limit) -> Refused | None:
-        works = False
+        reusable = False
         try:
-            refused = session.hand_over(message, limit)
-            works = refused is None and not limit.expired
+            refused = session.send(message, limit)
+            reusable = refused is None and not limit.expired
             return refused
         finally:
-            self._give_back(session, works=works)
+            self._release(session, reusable=reusable)
 
     def _take_idle(self) -> Session | None:
         while True:
             with self._lock:
                 session = self._idle.pop() if self._idle else None
-            if session is None or (session.is_quiet and monotonic() - session.used_at < KEEP_IDLE_S):
+            if session is None or (session.is_reusable and monotonic() - session.used_at < KEEP_IDLE_S):
                 return session
             session.close()
 
-    def _give_back(self, session: Session, *, works: bool) -> None:
+    def _release(self, session: Session, *, reusable: bool) -> None:
         with self._lock:
-            if works and not self._closed and session.letters < LETTERS:
+            if reusable and not self._closed and session.emails_sent < MAX_EMAILS_PER_CONNECTION:
                 self._idle.append(session)
                 return
         session.close()

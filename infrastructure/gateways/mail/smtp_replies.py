@@ -1,10 +1,10 @@
-"""What the reply of a mail server means.
+"""Map SMTP reply codes to results or errors.
 
-421                                        RateLimited: it is closing, for everybody
-other 4xx                                  Transient: later, in minutes, as greylisting wants it
-5xx to the recipient or the letter         Refused: it will be so each time
-5xx to us, our login, our sender           Transient: our settings, not this customer
-no reply of SMTP                           OutcomeUnknown
+421                                    RateLimited: the server is closing connections, so all workers back off
+other 4xx                              Transient: retry after several minutes, as greylisting requires
+5xx for the recipient or message       Refused: a permanent rejection
+5xx for the client, login or sender    Transient: the settings are at fault, not the customer's address
+invalid reply                          OutcomeUnknown
 """
 
 import re
@@ -14,36 +14,36 @@ from orderwright.domain.outside import Refused
 
 Reply = tuple[int, bytes]
 
-LATER_S = 300.0
+RETRY_DELAY_S = 300.0
 _CLOSING = 421
-_LOGIN_WANTED = 530
-_RELAY = re.compile(rb"(?<![\w@.-])relay(ing)?(?![\w@-]|\.\w)", re.IGNORECASE)  # as a word, not as the name of a host
+_AUTH_REQUIRED = 530
+_RELAY = re.compile(rb"(?<![\w@.-])relay(ing)?(?![\w@-]|\.\w)", re.IGNORECASE)  # whole word, not part of a host name
 
 
-def agreed(reply: Reply) -> None:
-    """Returns if the server goes along with what we are and want."""
+def raise_for_reply(reply: Reply) -> None:
+    """Raise the corresponding error unless the reply is 2xx or 3xx."""
     code, text = reply
     if 200 <= code < 400:
         return
-    said = f"the mail server says {code} {text.decode(errors='replace')[:200]}"
+    message = f"the mail server replied {code} {text.decode(errors='replace')[:200]}"
     if code == _CLOSING:
-        raise RateLimited(said, retry_after_s=LATER_S)
+        raise RateLimited(message, retry_after_s=RETRY_DELAY_S)
     if 400 <= code < 500:
-        raise Transient(said, retry_after_s=LATER_S)
+        raise Transient(message, retry_after_s=RETRY_DELAY_S)
     if 500 <= code < 600:
-        raise Transient(said)
-    raise OutcomeUnknown("the mail server says what is no SMTP")
+        raise Transient(message)
+    raise OutcomeUnknown("the mail server sent an invalid SMTP reply")
 
 
-def refusal(reply: Reply) -> Refused | None:
-    """Of a recipient or a letter; None if it was taken."""
+def check_rejection(reply: Reply) -> Refused | None:
+    """Return `Refused` if the recipient or message was permanently rejected, or None if it was accepted."""
     code, text = reply
-    if 500 <= code < 600 and not _means_us(code, text):
+    if 500 <= code < 600 and not _is_configuration_error(code, text):
         return Refused(code=f"smtp_{code}")
-    agreed(reply)
+    raise_for_reply(reply)
     return None
 
 
-def _means_us(code: int, text: bytes) -> bool:
-    """Servers also refuse the recipient if it is us for whom they do not relay, which only their words tell."""
-    return code == _LOGIN_WANTED or _RELAY.search(text) is not None
+def _is_configuration_error(code: int, text: bytes) -> bool:
+    """Detect a missing login or denied relaying. Only the reply text distinguishes the latter from a bad recipient."""
+    return code == _AUTH_REQUIRED or _RELAY.search(text) is not None

@@ -1,7 +1,8 @@
-"""One connection to the mail server, from the greeting to the letters that it takes.
+"""A single SMTP session: connect, negotiate TLS, authenticate and send emails.
 
-`smtplib` speaks the protocol. Its own ways to connect, log in and send are not used: they have no total deadline, check no certificate
-unless told to, take no password that is not ASCII, and report the same error for a letter that was never sent and one that was accepted.
+Only the low-level commands of `smtplib` are used. Its connect, login and send methods have no total deadline, skip
+certificate verification by default, reject non-ASCII passwords, and raise the same error whether or not the server may
+have accepted the email.
 """
 
 import re
@@ -17,38 +18,38 @@ from orderwright.domain.outside import Refused
 from orderwright.infrastructure.gateways.connection import Endpoint, open_socket
 from orderwright.infrastructure.gateways.mail.message import Message
 from orderwright.infrastructure.gateways.mail.smtp_config import MailServer
-from orderwright.infrastructure.gateways.mail.smtp_replies import Reply, agreed, refusal
+from orderwright.infrastructure.gateways.mail.smtp_replies import Reply, check_rejection, raise_for_reply
 
 _LEADING_DOT = re.compile(rb"^\.", re.MULTILINE)
 
 
 class Session:
-    """Used by one thread at a time."""
+    """An open SMTP connection. Not thread-safe."""
 
     def __init__(self, client: smtplib.SMTP, sock: socket.socket) -> None:
         self._client = client
         self._socket = sock
         self._readable = poll()
         self._readable.register(sock, POLLIN)
-        self.letters = 0
+        self.emails_sent = 0
         self.used_at = monotonic()
 
     @property
-    def is_quiet(self) -> bool:
-        """Nothing to read: who says something unasked is saying goodbye."""
+    def is_reusable(self) -> bool:
+        """Whether nothing is waiting to be read. Unsolicited data means that the server is closing the connection."""
         return not self._readable.poll(0)
 
-    def hand_over(self, message: Message, limit: Limit) -> Refused | None:
-        """None: the server has taken it. A letter counts from the dot behind it on; what breaks before was never sent."""
+    def send(self, message: Message, limit: Limit) -> Refused | None:
+        """Send a message and return None if it is accepted. A failure before the final dot means it was not sent."""
         limit.watch(self._socket)
         try:
-            refused = self._offer(message)
+            refused = self._send_envelope_and_data(message)
         except OSError as error:
-            raise Unavailable(f"the letter was not sent: {_why(error, limit)}") from error
-        return refused or self._finish(limit)
+            raise Unavailable(f"the email was not sent: {_describe_error(error, limit)}") from error
+        return refused or self._end_data(limit)
 
     def close(self) -> None:
-        """The reply to a goodbye changes nothing, so nobody waits for it."""
+        """Send QUIT and close the connection without waiting for the reply."""
         try:
             self._socket.settimeout(0)
             self._socket.send(b"QUIT\r\n")
@@ -57,37 +58,37 @@ class Session:
         finally:
             self._client.close()
 
-    def _offer(self, message: Message) -> Refused | None:
+    def _send_envelope_and_data(self, message: Message) -> Refused | None:
         if message.needs_utf8 and not self._client.has_extn("smtputf8"):
             return Refused(code="address_not_supported")
-        agreed(self._client.mail(message.sender, ["SMTPUTF8"] if message.needs_utf8 else []))
-        refused = refusal(self._client.rcpt(message.recipient))
+        raise_for_reply(self._client.mail(message.sender, ["SMTPUTF8"] if message.needs_utf8 else []))
+        refused = check_rejection(self._client.rcpt(message.recipient))
         if refused is None:
-            agreed(self._client.docmd("DATA"))
+            raise_for_reply(self._client.docmd("DATA"))
             self._socket.sendall(_LEADING_DOT.sub(b"..", message.data))
         return refused
 
-    def _finish(self, limit: Limit) -> Refused | None:
+    def _end_data(self, limit: Limit) -> Refused | None:
         try:
             self._socket.sendall(b".\r\n")
             reply = self._client.getreply()
         except OSError as error:
-            raise OutcomeUnknown(f"the letter may have been accepted: {_why(error, limit)}") from error
-        self.letters += 1
+            raise OutcomeUnknown(f"the email may have been accepted: {_describe_error(error, limit)}") from error
+        self.emails_sent += 1
         self.used_at = monotonic()
-        return refusal(reply)
+        return check_rejection(reply)
 
 
 def open_session(server: MailServer, limit: Limit) -> Session:
-    """Connected, secured and logged in."""
+    """Connect, then negotiate TLS and log in as configured."""
     client = smtplib.SMTP(local_hostname=server.client)
     try:
         sock = _connect(client, server, limit)
         if server.user:
-            agreed(_in_private(_log_in(client, server), server))
+            raise_for_reply(_redact_password(_log_in(client, server), server))
     except OSError as error:
         client.close()
-        raise Unavailable(f"{server} was not reached: {_why(error, limit)}") from error
+        raise Unavailable(f"cannot connect to {server}: {_describe_error(error, limit)}") from error
     except BaseException:
         client.close()
         raise
@@ -97,25 +98,25 @@ def open_session(server: MailServer, limit: Limit) -> Session:
 def _connect(client: smtplib.SMTP, server: MailServer, limit: Limit) -> socket.socket:
     tls = server.tls if server.security == "tls" else None
     sock = open_socket(Endpoint(host=server.host, port=server.port, tls=tls), limit)
-    _speak_over(client, sock, limit)
-    agreed(client.getreply())
-    agreed(client.ehlo())
-    return _secure(client, sock, server, limit) if server.security == "starttls" else sock
+    _attach_socket(client, sock, limit)
+    raise_for_reply(client.getreply())
+    raise_for_reply(client.ehlo())
+    return _start_tls(client, sock, server, limit) if server.security == "starttls" else sock
 
 
-def _secure(client: smtplib.SMTP, plain: socket.socket, server: MailServer, limit: Limit) -> socket.socket:
-    """What the server said in clear text is forgotten: somebody else may have said it."""
+def _start_tls(client: smtplib.SMTP, plain: socket.socket, server: MailServer, limit: Limit) -> socket.socket:
+    """Upgrade to TLS. Discard everything received in plain text, because an attacker could have injected it."""
     if not client.has_extn("starttls"):
-        raise Transient(f"{server} offers no TLS, so it gets no letters")
-    agreed(client.docmd("STARTTLS"))
+        raise Transient(f"{server} does not support STARTTLS, which is required to send email")
+    raise_for_reply(client.docmd("STARTTLS"))
     sock = server.tls.wrap_socket(plain, server_hostname=server.host, do_handshake_on_connect=False)
-    _speak_over(client, sock, limit)
+    _attach_socket(client, sock, limit)
     sock.do_handshake()
-    agreed(client.ehlo())
+    raise_for_reply(client.ehlo())
     return sock
 
 
-def _speak_over(client: smtplib.SMTP, sock: socket.socket, limit: Limit) -> None:
+def _attach_socket(client: smtplib.SMTP, sock: socket.socket, limit: Limit) -> None:
     client.sock = sock
     client.file = None
     limit.watch(sock)
@@ -126,18 +127,18 @@ def _log_in(client: smtplib.SMTP, server: MailServer) -> Reply:
     if "PLAIN" in offered:
         return client.docmd("AUTH", "PLAIN " + _base64(f"\0{server.user}\0{server.password}"))
     if "LOGIN" in offered:
-        agreed(client.docmd("AUTH", "LOGIN"))
-        agreed(client.docmd(_base64(server.user)))
+        raise_for_reply(client.docmd("AUTH", "LOGIN"))
+        raise_for_reply(client.docmd(_base64(server.user)))
         return client.docmd(_base64(server.password))
-    raise Transient(f"{server} offers no login by PLAIN or LOGIN, only: {' '.join(offered) or 'none'}")
+    raise Transient(f"{server} does not support AUTH PLAIN or LOGIN; it offers: {' '.join(offered) or 'none'}")
 
 
-def _in_private(reply: Reply, server: MailServer) -> Reply:
-    """Servers may repeat what they have heard, and their words are written down."""
+def _redact_password(reply: Reply, server: MailServer) -> Reply:
+    """Redact the password from a reply, because servers may echo it and replies are logged."""
     code, text = reply
     for secret in (f"\0{server.user}\0{server.password}", server.password):
-        for word in (_base64(secret), secret):
-            text = text.replace(word.encode(), b"(the password)")
+        for variant in (_base64(secret), secret):
+            text = text.replace(variant.encode(), b"(the password)")
     return code, text
 
 
@@ -145,5 +146,5 @@ def _base64(text: str) -> str:
     return b64encode(text.encode()).decode()
 
 
-def _why(error: OSError, limit: Limit) -> str:
-    return "no reply in time" if limit.expired else str(error)
+def _describe_error(error: OSError, limit: Limit) -> str:
+    return "timed out waiting for a reply" if limit.expired else str(error)

@@ -1,8 +1,8 @@
-"""The templates of letters: ours, and before them those of the shop's own folder, all read once.
+"""Load email templates once. Files in the shop's template directory override the built-in ones.
 
-de/refunded.txt     a letter in a language: its first line is `Subject: ...`, then comes an empty one, then the text
-de/refunded.html    the same for people who see HTML
-_layout.html        what begins with `_` is a piece that others include or extend, here or in the folder of a language
+de/refunded.txt     plain-text email: a `Subject: ...` line, a blank line, then the body
+de/refunded.html    HTML version of the same email
+_layout.html        partial (leading `_`) to include or extend, at the top level or in a language directory
 """
 
 from collections.abc import Iterator, Mapping
@@ -13,92 +13,100 @@ from pathlib import Path
 
 from orderwright.application.support.text_files import UnreadableTextError, decoded
 from orderwright.infrastructure.gateways.mail.formatting import locale
-from orderwright.infrastructure.gateways.mail.template_context import LETTERS
+from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMPLES
 
-_KINDS = (".txt", ".html")
+_EXTENSIONS = (".txt", ".html")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TemplateProblem:
-    """Something in a folder of templates that would spoil a letter; line 0 is the file as a whole."""
+    """An error in a template file or directory. Line 0 refers to the whole file."""
 
     file: str
     line: int = 0
-    what: str
+    message: str
 
     def __str__(self) -> str:
-        return f"{self.file}:{self.line}: {self.what}" if self.line else f"{self.file}: {self.what}"
+        return f"{self.file}:{self.line}: {self.message}" if self.line else f"{self.file}: {self.message}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TemplateFile:
-    """`place` is where people find it."""
+    """The source of a template. `path` is shown in error messages."""
 
-    place: str
+    path: str
     text: str
-    is_own: bool
+    is_custom: bool
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TemplateFiles:
-    """By their names, such as `de/refunded.txt`, with languages in small letters; and what could not be read."""
+    """Loaded templates by name (such as `de/refunded.txt`, with a lowercase language), and any loading errors."""
 
     files: Mapping[str, TemplateFile]
-    flaws: tuple[TemplateProblem, ...] = ()
+    problems: tuple[TemplateProblem, ...] = ()
 
 
-def template_files(own: Path | None) -> TemplateFiles:
-    found = dict(_read(files(__package__) / "templates", is_own=False))
-    if own is None:
-        return TemplateFiles(files=_texts(found))
-    if not own.is_dir():
+def template_files(custom_directory: Path | None) -> TemplateFiles:
+    builtin = dict(_read_directory(files(__package__) / "templates", is_custom=False))
+    if custom_directory is None:
+        return TemplateFiles(files=_valid_files(builtin))
+    if not custom_directory.is_dir():
         return TemplateFiles(
-            files=_texts(found), flaws=(TemplateProblem(file=str(own), what="there is no such folder"),)
+            files=_valid_files(builtin),
+            problems=(TemplateProblem(file=str(custom_directory), message="directory not found"),),
         )
-    theirs = dict(_read(own, is_own=True))
-    flaws = tuple(file for file in theirs.values() if isinstance(file, TemplateProblem))
-    return TemplateFiles(files=_texts({**found, **theirs}), flaws=flaws)
+    custom = dict(_read_directory(custom_directory, is_custom=True))
+    problems = tuple(file for file in custom.values() if isinstance(file, TemplateProblem))
+    return TemplateFiles(files=_valid_files({**builtin, **custom}), problems=problems)
 
 
-def _texts(found: Mapping[str, TemplateFile | TemplateProblem]) -> dict[str, TemplateFile]:
-    return {name: file for name, file in found.items() if isinstance(file, TemplateFile)}
+def _valid_files(entries: Mapping[str, TemplateFile | TemplateProblem]) -> dict[str, TemplateFile]:
+    return {name: file for name, file in entries.items() if isinstance(file, TemplateFile)}
 
 
-def _read(folder: Traversable, *, is_own: bool) -> Iterator[tuple[str, TemplateFile | TemplateProblem]]:
-    for entry in _visible(folder):
+def _read_directory(directory: Traversable, *, is_custom: bool) -> Iterator[tuple[str, TemplateFile | TemplateProblem]]:
+    for entry in _visible_entries(directory):
         if not entry.is_dir():
-            if entry.name.endswith(_KINDS):
-                yield entry.name, _file(entry, is_own=is_own)
+            if entry.name.endswith(_EXTENSIONS):
+                yield entry.name, _read_file(entry, is_custom=is_custom)
         elif locale(entry.name) is None:
             yield (
                 entry.name,
-                TemplateProblem(file=str(entry), what="the name of this folder is no language, such as de or pt-BR"),
+                TemplateProblem(
+                    file=str(entry), message="the directory name must be a language tag such as de or pt-BR"
+                ),
             )
         else:
-            for file in _visible(entry):
+            for file in _visible_entries(entry):
                 name = f"{entry.name.lower().replace('_', '-')}/{file.name}"
-                yield name, _file(file, is_own=is_own) if _is_known(file.name) else _stray(file)
+                yield (
+                    name,
+                    _read_file(file, is_custom=is_custom) if _is_valid_name(file.name) else _unknown_template(file),
+                )
 
 
-def _visible(folder: Traversable) -> list[Traversable]:
-    """Without what editors and systems leave behind."""
+def _visible_entries(directory: Traversable) -> list[Traversable]:
+    """List a directory, skipping hidden, system and editor backup files."""
     return [
-        entry for entry in folder.iterdir() if not entry.name.startswith((".", "__")) and not entry.name.endswith("~")
+        entry
+        for entry in directory.iterdir()
+        if not entry.name.startswith((".", "__")) and not entry.name.endswith("~")
     ]
 
 
-def _is_known(name: str) -> bool:
-    letter, dot, kind = name.rpartition(".")
-    return dot + kind in _KINDS and (letter in LETTERS or letter.startswith("_"))
+def _is_valid_name(name: str) -> bool:
+    stem, dot, extension = name.rpartition(".")
+    return dot + extension in _EXTENSIONS and (stem in EMAIL_SAMPLES or stem.startswith("_"))
 
 
-def _stray(file: Traversable) -> TemplateProblem:
-    what = f"nothing uses this file: a letter is {', '.join(LETTERS)}, with .txt or .html; a piece begins with _"
-    return TemplateProblem(file=str(file), what=what)
+def _unknown_template(file: Traversable) -> TemplateProblem:
+    message = f"unknown template: use {', '.join(EMAIL_SAMPLES)} with .txt or .html, or prefix a partial with _"
+    return TemplateProblem(file=str(file), message=message)
 
 
-def _file(file: Traversable, *, is_own: bool) -> TemplateFile | TemplateProblem:
+def _read_file(file: Traversable, *, is_custom: bool) -> TemplateFile | TemplateProblem:
     try:
-        return TemplateFile(place=str(file), text=decoded(file.read_bytes()), is_own=is_own)
+        return TemplateFile(path=str(file), text=decoded(file.read_bytes()), is_custom=is_custom)
     except (OSError, UnreadableTextError) as error:
-        return TemplateProblem(file=str(file), what=str(error))
+        return TemplateProblem(file=str(file), message=str(error))

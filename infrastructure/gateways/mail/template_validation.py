@@ -1,6 +1,6 @@
-"""Finds what is wrong with templates before a customer does: every letter is written with examples of its facts, in every language.
+"""Validate email templates by rendering each one with sample data in every language.
 
-A branch that no example takes is read too: for facts, filters and tests that do not exist.
+A static pass also finds unknown variables, filters and tests in branches that the samples do not reach.
 """
 
 from collections.abc import Iterator
@@ -9,70 +9,80 @@ from pathlib import Path
 from babel import Locale
 from jinja2 import Environment, TemplateSyntaxError, meta, nodes
 
-from orderwright.infrastructure.gateways.mail.rendering import ENGLISH, EmailRenderer, UnwritableError
-from orderwright.infrastructure.gateways.mail.template_context import LETTERS, Facts, told
+from orderwright.infrastructure.gateways.mail.rendering import ENGLISH, EmailRenderer, RenderError
+from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMPLES, Variables, build_context
 from orderwright.infrastructure.gateways.mail.template_files import TemplateFile, TemplateProblem, template_files
 from orderwright.infrastructure.gateways.mail.tracking_links import TrackingLinks
 
-ALWAYS = frozenset({"order", "name", "shop", "language", "direction"})
-"""Facts that every letter has."""
+COMMON_VARIABLES = frozenset({"order", "name", "shop", "language", "direction"})
+"""Variables available in every template."""
 
 
-def check_templates(folder: Path | None) -> tuple[TemplateProblem, ...]:
-    """What is wrong in a shop's own folder, file by file; nothing if all letters can be written."""
-    templates = template_files(folder)
-    return (*templates.flaws, *flaws(EmailRenderer(templates, shop="Shop")))
+def check_templates(directory: Path | None) -> tuple[TemplateProblem, ...]:
+    """Return the problems in a custom template directory, or an empty tuple if every email renders."""
+    templates = template_files(directory)
+    return (*templates.problems, *find_problems(EmailRenderer(templates, shop="Shop")))
 
 
-def flaws(letters: EmailRenderer) -> tuple[TemplateProblem, ...]:
-    found = [flaw for name, file in letters.files.items() for flaw in _read(letters, name, file)]
-    if not found:
-        found = [flaw for name in letters.files if name.endswith(".txt") for flaw in _tried(letters, name)]
-    return tuple(sorted(set(found), key=lambda flaw: (flaw.file, flaw.line, flaw.what)))
+def find_problems(renderer: EmailRenderer) -> tuple[TemplateProblem, ...]:
+    problems = [problem for name, file in renderer.files.items() for problem in _check_source(renderer, name, file)]
+    if not problems:
+        problems = [
+            problem for name in renderer.files if name.endswith(".txt") for problem in _render_samples(renderer, name)
+        ]
+    return tuple(sorted(set(problems), key=lambda problem: (problem.file, problem.line, problem.message)))
 
 
-def _read(letters: EmailRenderer, name: str, file: TemplateFile) -> Iterator[TemplateProblem]:
+def _check_source(renderer: EmailRenderer, name: str, file: TemplateFile) -> Iterator[TemplateProblem]:
     try:
-        tree = letters.environment.parse(file.text, name, file.place)
+        tree = renderer.environment.parse(file.text, name, file.path)
     except TemplateSyntaxError as error:
-        yield TemplateProblem(file=file.place, line=error.lineno, what=error.message or "it makes no sense")
+        yield TemplateProblem(file=file.path, line=error.lineno, message=error.message or "invalid template syntax")
         return
-    strangers = [*_strangers(tree, letters.environment, file)]
-    yield from strangers
-    letter = _letter(name)
-    if letter in LETTERS and not strangers:
-        yield from _unknown_facts(tree, letter, file)
-    if letter in LETTERS and name.endswith(".html") and name.removesuffix(".html") + ".txt" not in letters.files:
-        yield TemplateProblem(
-            file=file.place, what="nobody sees it: this language has no text of the letter, so add the .txt"
+    unknown = [*_unknown_filters_and_tests(tree, renderer.environment, file)]
+    yield from unknown
+    email_name = _email_name(name)
+    if email_name in EMAIL_SAMPLES and not unknown:
+        yield from _unknown_variables(tree, email_name, file)
+    if (
+        email_name in EMAIL_SAMPLES
+        and name.endswith(".html")
+        and name.removesuffix(".html") + ".txt" not in renderer.files
+    ):
+        yield TemplateProblem(file=file.path, message="this HTML template is unused: add the matching .txt template")
+
+
+def _unknown_filters_and_tests(
+    tree: nodes.Template, environment: Environment, file: TemplateFile
+) -> Iterator[TemplateProblem]:
+    for node in tree.find_all((nodes.Filter, nodes.Test)):
+        kind, available = (
+            ("filter", environment.filters) if isinstance(node, nodes.Filter) else ("test", environment.tests)
         )
+        if node.name not in available:
+            yield TemplateProblem(file=file.path, line=node.lineno, message=f"unknown {kind} {node.name!r}")
 
 
-def _strangers(tree: nodes.Template, environment: Environment, file: TemplateFile) -> Iterator[TemplateProblem]:
-    for used in tree.find_all((nodes.Filter, nodes.Test)):
-        kind, known = ("filter", environment.filters) if isinstance(used, nodes.Filter) else ("test", environment.tests)
-        if used.name not in known:
-            yield TemplateProblem(file=file.place, line=used.lineno, what=f"there is no {kind} {used.name!r}")
+def _unknown_variables(tree: nodes.Template, email_name: str, file: TemplateFile) -> Iterator[TemplateProblem]:
+    variables = sorted(
+        COMMON_VARIABLES | build_context(EMAIL_SAMPLES[email_name][0], Locale(ENGLISH), TrackingLinks()).keys()
+    )
+    unknown = meta.find_undeclared_variables(tree) - {*variables}
+    for node in tree.find_all(nodes.Name):
+        if node.name in unknown:
+            message = f"unknown variable {node.name!r} in {email_name}; available: {', '.join(variables)}"
+            yield TemplateProblem(file=file.path, line=node.lineno, message=message)
 
 
-def _unknown_facts(tree: nodes.Template, letter: str, file: TemplateFile) -> Iterator[TemplateProblem]:
-    facts = sorted(ALWAYS | told(LETTERS[letter][0], Locale(ENGLISH), TrackingLinks()).keys())
-    unknown = meta.find_undeclared_variables(tree) - {*facts}
-    for used in tree.find_all(nodes.Name):
-        if used.name in unknown:
-            what = f"the letter {letter} has no fact {used.name!r}, only {', '.join(facts)}"
-            yield TemplateProblem(file=file.place, line=used.lineno, what=what)
-
-
-def _tried(letters: EmailRenderer, name: str) -> Iterator[TemplateProblem]:
-    language, letter = name.rpartition("/")[0], _letter(name)
-    for example in LETTERS.get(letter, ()):
-        facts: Facts = {**example, "language": language}
+def _render_samples(renderer: EmailRenderer, name: str) -> Iterator[TemplateProblem]:
+    language, email_name = name.rpartition("/")[0], _email_name(name)
+    for example in EMAIL_SAMPLES.get(email_name, ()):
+        variables: Variables = {**example, "language": language}
         try:
-            letters.write(letter, facts, order="1001", to="Ada Lovelace")
-        except UnwritableError as error:
-            yield error.flaw
+            renderer.render(email_name, variables, order="1001", to="Ada Lovelace")
+        except RenderError as error:
+            yield error.problem
 
 
-def _letter(name: str) -> str:
+def _email_name(name: str) -> str:
     return name.rpartition("/")[2].rpartition(".")[0]

@@ -1,6 +1,6 @@
-"""Links to the page on which a carrier shows where a parcel is.
+"""Build links to carriers' parcel tracking pages.
 
-The shop's own come first: the one for this carrier, then the one for all parcels. Else it is the carrier's own page, if it is known here.
+Precedence: the URL configured for the carrier, the URL configured for all parcels, then the built-in carrier URL.
 """
 
 import re
@@ -9,8 +9,8 @@ from urllib.parse import quote
 
 from orderwright.domain.errors import Misconfigured
 
-PLACE = "{tracking}"
-KNOWN = {
+PLACEHOLDER = "{tracking}"
+CARRIER_URLS = {
     "dhl": "https://www.dhl.com/global-en/home/tracking.html?tracking-id={tracking}",
     "fedex": "https://www.fedex.com/fedextrack/?trknbr={tracking}",
     "royalmail": "https://www.royalmail.com/track-your-item#/tracking-results/{tracking}",
@@ -18,29 +18,32 @@ KNOWN = {
     "usps": "https://tools.usps.com/go/TrackConfirmAction?tLabels={tracking}",
 }
 
-_BETWEEN = re.compile(r"[\W_]+")
+_SEPARATORS = re.compile(r"[\W_]+")
 
 
 class TrackingLinks:
-    """`url` is for all parcels, `urls` for those of single carriers, by their names. Raises `Misconfigured`."""
+    """Tracking URL patterns: `url` for all parcels, `urls` by carrier. An invalid pattern raises `Misconfigured`."""
 
     def __init__(self, url: str = "", urls: Mapping[str, str] | None = None) -> None:
-        self._url = _checked("tracking_url", url) if url else ""
-        self._urls = {_plain(name): _checked(f"tracking_urls: {name}", own) for name, own in (urls or {}).items()}
+        self._url = _validate_pattern("tracking_url", url) if url else ""
+        self._urls = {
+            _normalize(name): _validate_pattern(f"tracking_urls: {name}", pattern)
+            for name, pattern in (urls or {}).items()
+        }
 
-    def of(self, carrier: str, tracking: str) -> str:
-        """Empty if there is no number, or nobody knows a page."""
-        name = _plain(carrier)
-        pattern = self._urls.get(name) or self._url or KNOWN.get(name, "")
-        return pattern.replace(PLACE, quote(tracking, safe="")) if tracking else ""
-
-
-def _plain(carrier: str) -> str:
-    """`Royal Mail`, `ROYAL_MAIL` and `royal-mail` are one."""
-    return _BETWEEN.sub("", carrier).casefold()
+    def url_for(self, carrier: str, tracking: str) -> str:
+        """Return the tracking URL, or an empty string if there is no tracking number or URL pattern."""
+        name = _normalize(carrier)
+        pattern = self._urls.get(name) or self._url or CARRIER_URLS.get(name, "")
+        return pattern.replace(PLACEHOLDER, quote(tracking, safe="")) if tracking else ""
 
 
-def _checked(setting: str, pattern: str) -> str:
-    if not (pattern.startswith(("https://", "http://")) and PLACE in pattern):
-        raise Misconfigured(f"{setting} is a web address with {PLACE} in it")
+def _normalize(carrier: str) -> str:
+    """Normalize a carrier name, so that `Royal Mail`, `ROYAL_MAIL` and `royal-mail` are equal."""
+    return _SEPARATORS.sub("", carrier).casefold()
+
+
+def _validate_pattern(setting: str, pattern: str) -> str:
+    if not (pattern.startswith(("https://", "http://")) and PLACEHOLDER in pattern):
+        raise Misconfigured(f"{setting} must be an http:// or https:// URL that contains {PLACEHOLDER}")
     return pattern

@@ -1,14 +1,15 @@
-"""Stripe as the payment gateway, over our own channel.
+"""Stripe payment gateway adapter.
 
-    authorize   a payment that the shop's checkout hands over is read, checked and marked (`handed_over`); a stored means of payment is
-                charged without the customer (`stored`)
-    capture, void, refund         one call each (`capture`, `void`, `refund`); a capture that is not the last one reads first
-    inquire     by the marks that each operation leaves on Stripe's objects (`marks`)
+    authorize               verify and tag a payment made at checkout (`checkout_payments`), or authorize a saved
+                            payment method off-session (`saved_payment_methods`)
+    capture, void, refund   one API call each; a non-final capture first retrieves the PaymentIntent
+    inquire                 find an operation by the metadata that it left on Stripe objects (`metadata`)
 
-Stripe remembers an idempotency key for 24 hours, with its first answer, be that an error. So a body is made of the request alone, and is
-the same for ever. Why no SDK: it repeats calls by itself, and does not tell whether a call that failed may have reached Stripe.
+Stripe stores the first response to an idempotency key for 24 hours, even an error. A request body must therefore depend
+only on the request and never change. The Stripe SDK is not used, because it retries automatically and does not report
+whether a failed call may have reached Stripe.
 
-What is said here of Stripe is from its public documentation; the pages are named where it matters, without `https://docs.stripe.com`.
+Paths such as /currencies in this package refer to pages on https://docs.stripe.com.
 """
 
 from orderwright.infrastructure.gateways.stripe.gateway import StripeGateway, stripe_gateway

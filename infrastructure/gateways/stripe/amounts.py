@@ -1,40 +1,39 @@
-"""Money as Stripe counts it (/currencies).
+"""Convert amounts between ISO 4217 minor units and Stripe's units (docs.stripe.com/currencies).
 
-Both sides have integers of minor units, but Stripe's units are its own: of the Icelandic krona and the Ugandan shilling it has hundredths, of the
-ariary none, and amounts with three decimals end in 0.
+Stripe uses two decimals for ISK and UGX and none for MGA, and requires three-decimal amounts to end in 0.
 """
 
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import Poison
 from orderwright.domain.values import Money
 
-_OTHER_EXPONENTS = {"ISK": 2, "UGX": 2, "MGA": 0}
+_STRIPE_EXPONENTS = {"ISK": 2, "UGX": 2, "MGA": 0}
 
 
 def to_stripe(money: Money) -> int:
-    """Raises `Poison` for an amount that Stripe cannot take."""
-    ours, theirs = _units(money.currency)
-    if money.amount % step_of(money.currency):
-        raise Poison(f"Stripe takes no amount of {money.amount} {money.currency} (minor units): it must end in 0")
-    return money.amount * theirs // ours
+    """Convert to Stripe's units. Raise `Poison` if Stripe cannot represent the amount."""
+    iso_scale, stripe_scale = _scales(money.currency)
+    if money.amount % amount_increment(money.currency):
+        raise Poison(f"Stripe does not accept {money.amount} {money.currency} (minor units): the amount must end in 0")
+    return money.amount * stripe_scale // iso_scale
 
 
-def step_of(currency: str) -> int:
-    """Of our minor units Stripe takes only multiples of this."""
-    ours, theirs = _units(currency)
-    return 10 if EXPONENTS[currency] == 3 else max(1, ours // theirs)
+def amount_increment(currency: str) -> int:
+    """Return the smallest increment that Stripe accepts, in ISO minor units."""
+    iso_scale, stripe_scale = _scales(currency)
+    return 10 if EXPONENTS[currency] == 3 else max(1, iso_scale // stripe_scale)
 
 
 def from_stripe(amount: int, currency: str) -> Money:
-    """What an object of Stripe's says. A part of our unit, which no amount of ours has, makes it another amount than ours."""
-    ours, theirs = _units(currency.upper())
-    whole, rest = divmod(amount * ours, theirs)
-    return Money(amount=whole + bool(rest), currency=currency.upper())
+    """Convert from Stripe's units. A fraction of a minor unit rounds up, so that it shows as a mismatch."""
+    iso_scale, stripe_scale = _scales(currency.upper())
+    whole, remainder = divmod(amount * iso_scale, stripe_scale)
+    return Money(amount=whole + bool(remainder), currency=currency.upper())
 
 
-def _units(currency: str) -> tuple[int, int]:
-    """How many of our minor units, and of Stripe's, one whole of the currency has."""
+def _scales(currency: str) -> tuple[int, int]:
+    """Return the number of ISO minor units and of Stripe units in one major unit."""
     if currency not in EXPONENTS:
-        raise Poison(f"{currency} is no currency that an order may be in")
-    ours = EXPONENTS[currency]
-    return int(10**ours), int(10 ** _OTHER_EXPONENTS.get(currency, ours))
+        raise Poison(f"unsupported currency: {currency}")
+    exponent = EXPONENTS[currency]
+    return int(10**exponent), int(10 ** _STRIPE_EXPONENTS.get(currency, exponent))

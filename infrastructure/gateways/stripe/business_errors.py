@@ -1,25 +1,33 @@
-"""Problems that are answers of business to a capture or a refund (/error-codes). Whatever else Stripe says no to is a mistake of ours."""
+"""Map expected Stripe errors on captures and refunds to rejections (docs.stripe.com/error-codes).
+
+Any other error indicates an invalid request from Orderwright.
+"""
 
 from orderwright.domain.outside import Refused
-from orderwright.infrastructure.gateways.stripe.client import insist
+from orderwright.infrastructure.gateways.stripe.client import require_success
 from orderwright.infrastructure.gateways.stripe.objects import Problem
 
 WRONG_STATE = frozenset({"payment_intent_unexpected_state", "charge_already_captured"})
-"""Something has happened to the payment before; by our own call, perhaps."""
-_BUSINESS = WRONG_STATE | {"amount_too_small", "balance_insufficient", "charge_already_refunded", "charge_disputed"}
-_IN_OUR_WORDS = {
+"""Codes which mean that the payment has already changed state, possibly through an earlier attempt."""
+_BUSINESS_CODES = WRONG_STATE | {
+    "amount_too_small",
+    "balance_insufficient",
+    "charge_already_refunded",
+    "charge_disputed",
+}
+_TRANSLATED_CODES = {
     "amount_too_large": "amount_exceeds_authorized",
     "capture_charge_authorization_expired": "authorization_expired",
     "charge_expired_for_capture": "authorization_expired",
 }
 
 
-def refused(problem: Problem) -> Refused:
-    """Raises `Poison` for what is none."""
-    if problem.code in _IN_OUR_WORDS:
-        return Refused(code=_IN_OUR_WORDS[problem.code])
-    if problem.type == "card_error" or problem.code in _BUSINESS:
+def to_rejection(problem: Problem) -> Refused:
+    """Convert a business error to `Refused`. Raise `Poison` for any other error."""
+    if problem.code in _TRANSLATED_CODES:
+        return Refused(code=_TRANSLATED_CODES[problem.code])
+    if problem.type == "card_error" or problem.code in _BUSINESS_CODES:
         return Refused(code=problem.reason)
-    if problem.param == "amount":  # a refund of more than is left has no code
+    if problem.param == "amount":  # Stripe has no error code for a refund that exceeds the balance
         return Refused(code="amount_exceeds_captured")
-    return insist(problem)
+    return require_success(problem)

@@ -1,31 +1,32 @@
-"""Captures. Unless the payment allows several, the first one frees the rest (/payments/place-a-hold-on-a-payment-method).
+"""Capture Stripe payments (docs.stripe.com/payments/place-a-hold-on-a-payment-method).
 
-`final_capture=false` is an error where several are not allowed, so before a capture that is not the last one the payment is looked at.
+Without multicapture, the first capture releases the remainder and `final_capture=false` is an error. A non-final
+capture therefore retrieves the PaymentIntent first.
 """
 
 from orderwright.domain.outside import CapturePayment, PaymentCaptured, Refused
 from orderwright.infrastructure.gateways.stripe import metadata
 from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_stripe
-from orderwright.infrastructure.gateways.stripe.business_errors import WRONG_STATE, refused
-from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path, key_of
-from orderwright.infrastructure.gateways.stripe.intent_status import ended
+from orderwright.infrastructure.gateways.stripe.business_errors import WRONG_STATE, to_rejection
+from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path, to_stripe_key
+from orderwright.infrastructure.gateways.stripe.intent_status import cancellation_code
 from orderwright.infrastructure.gateways.stripe.objects import Intent, Problem
 
 
 def capture(client: Client, request: CapturePayment) -> PaymentCaptured | Refused:
     path, fields = intent_path(request.authorization), {"amount_to_capture": to_stripe(request.amount)}
-    more: dict[str, str | int] = {f"metadata[{metadata.CAPTURE}]": _mark(request), **WITH_CHARGE}
+    extra_fields: dict[str, str | int] = {f"metadata[{metadata.CAPTURE}]": _capture_tag(request), **WITH_CHARGE}
     if not request.last:
-        held = client.find(path, Intent, WITH_CHARGE)
-        if (known := outcome(held, request)) is not None:
-            return known
-        if _allows_several(held):
-            more["final_capture"] = "false"
-    intent = client.send(f"{path}/capture", key_of(request.key), {**fields, **more}, Intent)
+        current = client.find(path, Intent, WITH_CHARGE)
+        if (result := outcome(current, request)) is not None:
+            return result
+        if _supports_multicapture(current):
+            extra_fields["final_capture"] = "false"
+    intent = client.send(f"{path}/capture", to_stripe_key(request.key), {**fields, **extra_fields}, Intent)
     if not isinstance(intent, Problem):
         return _captured(intent, request)
-    known = outcome(client.find(path, Intent, WITH_CHARGE), request) if intent.code in WRONG_STATE else None
-    return known or refused(intent)
+    result = outcome(client.find(path, Intent, WITH_CHARGE), request) if intent.code in WRONG_STATE else None
+    return result or to_rejection(intent)
 
 
 def find(client: Client, request: CapturePayment) -> PaymentCaptured | Refused | None:
@@ -33,32 +34,35 @@ def find(client: Client, request: CapturePayment) -> PaymentCaptured | Refused |
 
 
 def outcome(intent: Intent, request: CapturePayment) -> PaymentCaptured | Refused | None:
-    """What became of the capture; None: it was not made, or that cannot be told."""
-    if intent.metadata.get(metadata.CAPTURE) != _mark(request) or not intent.amount_received:
-        return _over(intent)  # a mark alone proves nothing, for a capture that is refused may leave one
+    """Return the outcome of the capture, or None if it was not made or cannot be determined."""
+    if intent.metadata.get(metadata.CAPTURE) != _capture_tag(request) or not intent.amount_received:
+        return _rejection_if_closed(intent)  # metadata alone is no proof: a rejected capture may also set it
     if intent.status == "canceled" or intent.amount_received < to_stripe(request.amount):
         return None
     return _captured(intent, request)
 
 
-def _over(intent: Intent) -> Refused | None:
-    """Why there is nothing to capture any more."""
+def _rejection_if_closed(intent: Intent) -> Refused | None:
+    """Return a rejection if the PaymentIntent can no longer be captured, otherwise None."""
     if intent.status == "succeeded" and metadata.CAPTURE not in intent.metadata:
         return Refused(code="captured_elsewhere")
-    return Refused(code=ended(intent)) if intent.status in {"canceled", "succeeded"} else None
+    return Refused(code=cancellation_code(intent)) if intent.status in {"canceled", "succeeded"} else None
 
 
-def _mark(request: CapturePayment) -> str:
-    return f"{key_of(request.key)} {request.amount.amount} {request.amount.currency}"
+def _capture_tag(request: CapturePayment) -> str:
+    return f"{to_stripe_key(request.key)} {request.amount.amount} {request.amount.currency}"
 
 
 def _captured(intent: Intent, request: CapturePayment) -> PaymentCaptured:
-    """Stripe tells the sum of all captures. Where there is but one, that is its amount; whether it is the right one is for the domain to say."""
+    """Build the capture result. Stripe reports only the total of all captures.
+
+    With a single capture, that total is returned and the domain checks it against the requested amount.
+    """
     amount = request.amount
-    if not _allows_several(intent) or intent.amount_received < to_stripe(amount):
+    if not _supports_multicapture(intent) or intent.amount_received < to_stripe(amount):
         amount = from_stripe(intent.amount_received, intent.currency)
     return PaymentCaptured(reference=intent.latest_charge.id if intent.latest_charge else intent.id, amount=amount)
 
 
-def _allows_several(intent: Intent) -> bool:
-    return intent.latest_charge is not None and intent.latest_charge.several_captures
+def _supports_multicapture(intent: Intent) -> bool:
+    return intent.latest_charge is not None and intent.latest_charge.supports_multicapture

@@ -1,7 +1,7 @@
-"""Payments that the shop's checkout hands over: the money is held or taken already, so it is looked at and marked, never moved.
+"""Verify and tag Stripe payments that were already authorized or captured in the shop's checkout.
 
-An authorization is good for one time only. Is there need of another one, for what the first did not cover or held no longer, the means of
-payment behind it is charged again, if the checkout has stored it.
+A checkout payment serves as one authorization only. If the order needs another, because the first expired or did not
+cover the amount, the payment method is authorized again, provided that the checkout saved it.
 """
 
 from collections.abc import Callable, Mapping
@@ -21,11 +21,15 @@ from orderwright.domain.outside import (
     PaymentDeclined,
     Pending,
 )
-from orderwright.infrastructure.gateways.stripe import metadata as marks
-from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path, key_of
-from orderwright.infrastructure.gateways.stripe.intent_status import Authorization, judge, unfinished
-from orderwright.infrastructure.gateways.stripe.objects import Intent, Named, Session
-from orderwright.infrastructure.gateways.stripe.payment_token import Stored
+from orderwright.infrastructure.gateways.stripe import metadata as tags
+from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path, to_stripe_key
+from orderwright.infrastructure.gateways.stripe.intent_status import (
+    Authorization,
+    incomplete_payment_result,
+    to_authorization,
+)
+from orderwright.infrastructure.gateways.stripe.objects import Intent, Resource, Session
+from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod
 
 A = TypeVar("A")
 
@@ -36,56 +40,68 @@ class CheckoutPayments:
         self._now = now
 
     def accept(
-        self, request: AuthorizePayment, identity: str, again: Callable[[AuthorizePayment, Stored], A]
+        self, request: AuthorizePayment, object_id: str, reauthorize: Callable[[AuthorizePayment, SavedMethod], A]
     ) -> Authorization | A:
-        """Safe to repeat. `again` is given the stored means of payment if this payment has been used up."""
-        intent = self._paid_in(identity, request) if identity.startswith("cs_") else self._intent(identity)
+        """Use a checkout payment as the order's authorization. Idempotent.
+
+        If the payment was already used, call `reauthorize` with its saved payment method.
+        """
+        intent = (
+            self._resolve_session(object_id, request) if object_id.startswith("cs_") else self._get_intent(object_id)
+        )
         if not isinstance(intent, Intent):
             return intent
-        if intent.metadata.get(marks.ORDER, keys.decode_id(request.order_id)) != keys.decode_id(request.order_id):
+        if intent.metadata.get(tags.ORDER, keys.decode_id(request.order_id)) != keys.decode_id(request.order_id):
             return PaymentDeclined(code="payment_of_another_order", hard=False)
-        if intent.metadata.get(marks.KEY, key_of(request.key)) != key_of(request.key):
-            stored = _stored(intent)
-            return again(request, stored) if stored else PaymentDeclined(code="no_stored_payment_method", hard=False)
-        answer = judge(intent, request, self._now())
-        if isinstance(answer, PaymentAuthorized) and _stored(intent) is None:
-            answer = replace(answer, one_use=True)
-        if isinstance(answer, PaymentAuthorized | PaymentCaptured) and marks.KEY not in intent.metadata:
-            self._mark(intent, request)
-        elif _waits_for_customer(answer):
-            self._expect(intent_path(intent.id), intent.metadata, request)
-        return answer
+        if intent.metadata.get(tags.KEY, to_stripe_key(request.key)) != to_stripe_key(request.key):
+            saved_method = _saved_method(intent)
+            return (
+                reauthorize(request, saved_method)
+                if saved_method
+                else PaymentDeclined(code="no_stored_payment_method", hard=False)
+            )
+        response = to_authorization(intent, request, self._now())
+        if isinstance(response, PaymentAuthorized) and _saved_method(intent) is None:
+            response = replace(response, one_use=True)
+        if isinstance(response, PaymentAuthorized | PaymentCaptured) and tags.KEY not in intent.metadata:
+            self._tag_authorization(intent, request)
+        elif _waits_for_customer(response):
+            self._tag_waiting_order(intent_path(intent.id), intent.metadata, request)
+        return response
 
-    def _intent(self, identity: str) -> Intent:
-        return self._client.find(intent_path(identity), Intent, WITH_CHARGE)
+    def _get_intent(self, object_id: str) -> Intent:
+        return self._client.find(intent_path(object_id), Intent, WITH_CHARGE)
 
-    def _paid_in(self, identity: str, request: AuthorizePayment) -> Intent | Pending | PaymentDeclined:
-        """With manual capture a session stays `unpaid`, so that says nothing (/api/checkout/sessions/object)."""
-        session = self._client.find(f"checkout/sessions/{identity}", Session)
+    def _resolve_session(self, object_id: str, request: AuthorizePayment) -> Intent | Pending | PaymentDeclined:
+        """Return the PaymentIntent of a Checkout Session, or the pending or declined result if it has none.
+
+        `payment_status` is ignored, because it stays `unpaid` with manual capture (/api/checkout/sessions/object).
+        """
+        session = self._client.find(f"checkout/sessions/{object_id}", Session)
         if session.payment_intent is not None:
-            return self._intent(session.payment_intent)
+            return self._get_intent(session.payment_intent)
         if session.status == "open":
-            self._expect(f"checkout/sessions/{session.id}", session.metadata, request)
-            return unfinished(session.id, session.created, self._now())
+            self._tag_waiting_order(f"checkout/sessions/{session.id}", session.metadata, request)
+            return incomplete_payment_result(session.id, session.created, self._now())
         return PaymentDeclined(code="checkout_expired", hard=False)
 
-    def _mark(self, intent: Intent, request: AuthorizePayment) -> None:
-        fields = {**marks.of_order(request.order_id, request.key), **WITH_CHARGE}
-        self._client.note(intent_path(intent.id), fields, Intent)
+    def _tag_authorization(self, intent: Intent, request: AuthorizePayment) -> None:
+        fields = {**tags.authorization_fields(request.order_id, request.key), **WITH_CHARGE}
+        self._client.update(intent_path(intent.id), fields, Intent)
 
-    def _expect(self, path: str, metadata: Mapping[str, str], request: AuthorizePayment) -> None:
-        """Let Stripe's events find the order. Without that it is asked from time to time, so a refusal matters little."""
+    def _tag_waiting_order(self, path: str, metadata: Mapping[str, str], request: AuthorizePayment) -> None:
+        """Tag the object so that webhooks can be matched to the order. Ignore errors: polling is the fallback."""
         order = keys.decode_id(request.order_id)
-        if metadata.get(marks.EXPECTED) != order:
+        if metadata.get(tags.EXPECTED) != order:
             with suppress(OrderwrightError):
-                self._client.note(path, {f"metadata[{marks.EXPECTED}]": order}, Named)
+                self._client.update(path, {f"metadata[{tags.EXPECTED}]": order}, Resource)
 
 
-def _waits_for_customer(answer: Authorization) -> bool:
-    return isinstance(answer, Pending) or (isinstance(answer, PaymentDeclined) and answer.code == MUST_ACT)
+def _waits_for_customer(response: Authorization) -> bool:
+    return isinstance(response, Pending) or (isinstance(response, PaymentDeclined) and response.code == MUST_ACT)
 
 
-def _stored(intent: Intent) -> Stored | None:
+def _saved_method(intent: Intent) -> SavedMethod | None:
     if intent.customer and intent.payment_method and intent.setup_future_usage == "off_session":
-        return Stored(intent.customer, intent.payment_method)
+        return SavedMethod(intent.customer, intent.payment_method)
     return None

@@ -1,6 +1,6 @@
-"""Calls of Stripe's API: forms out, objects in, one call each and never a repeat.
+"""Low-level Stripe API client. It sends form-encoded requests, parses the responses and never retries.
 
-The secret key is in the headers of the channel and nowhere else.
+The secret key is kept only in the connection pool's headers.
 """
 
 from collections.abc import Iterator, Mapping
@@ -21,19 +21,19 @@ from orderwright.infrastructure.gateways.stripe.secret_key import is_live
 M = TypeVar("M", bound=BaseModel)
 
 VERSION = "2026-11-18.endive"
-"""Of the API. Only a version of another name may break what works (/api/versioning)."""
-LONGEST_KEY = 255
+"""The pinned API version. Only a version with a different release name has breaking changes (/api/versioning)."""
+MAX_KEY_LENGTH = 255
 
 Fields = Mapping[str, str | int]
 WITH_CHARGE: Fields = {"expand[]": "latest_charge"}
 
 
 class Client:
-    """Safe for use by many threads."""
+    """Thread-safe Stripe API client."""
 
     def __init__(self, secret_key: str, *, base_url: str, threads: int, deadline_s: float) -> None:
         self.is_live = is_live(secret_key)
-        self._channel = ConnectionPool(
+        self._pool = ConnectionPool(
             base_url,
             threads=threads,
             deadline_s=deadline_s,
@@ -42,55 +42,55 @@ class Client:
         )
 
     def send(self, path: str, key: str, fields: Fields, expected: type[M]) -> M | Problem:
-        """Do something, once for this key."""
+        """Send a POST request with an idempotency key."""
         body = urlencode(fields).encode()
-        return parse(self._channel.post(f"/v1/{path}", key=key, body=body), expected)
+        return parse(self._pool.post(f"/v1/{path}", key=key, body=body), expected)
 
-    def note(self, path: str, fields: Fields, expected: type[M]) -> M:
-        """Write something down that may as well be written twice. So each try has a new key, for which no error is remembered."""
-        with _moving_nothing():
-            return insist(self.send(path, f"note-{uuid4()}", fields, expected))
+    def update(self, path: str, fields: Fields, expected: type[M]) -> M:
+        """Send an update that is safe to repeat. Each attempt uses a new key, so Stripe does not replay an error."""
+        with _safe_to_retry():
+            return require_success(self.send(path, f"note-{uuid4()}", fields, expected))
 
     def find(self, path: str, expected: type[M], fields: Fields | None = None) -> M:
-        """Look at something that must be there: our key is of another account if it is not, or of the other mode."""
+        """Retrieve an object that must exist. If it is missing, the secret key is for another account or mode."""
         query = f"?{urlencode(fields)}" if fields else ""
-        with _moving_nothing():
-            return insist(parse(self._channel.get(f"/v1/{path}{query}"), expected))
+        with _safe_to_retry():
+            return require_success(parse(self._pool.get(f"/v1/{path}{query}"), expected))
 
     def list(self, path: str, expected: type[Page[T]], fields: Fields) -> Iterator[T]:
-        """All of a list, the newest first. Unlike the search, lists know at once what was done (/search)."""
-        wanted = {**fields, "limit": 100}
+        """Iterate over all pages of a list, newest first. Unlike search, lists are immediately consistent (/search)."""
+        params = {**fields, "limit": 100}
         while True:
-            page = self.find(path, expected, wanted)
+            page = self.find(path, expected, params)
             yield from page.data
             if not page.has_more or not page.data:
                 return
-            wanted["starting_after"] = page.data[-1].id
+            params["starting_after"] = page.data[-1].id
 
     def close(self) -> None:
-        self._channel.close()
+        self._pool.close()
 
 
 @contextmanager
-def _moving_nothing() -> Iterator[None]:
-    """Whatever goes wrong, no money has moved, so there is no doubt to be recorded."""
+def _safe_to_retry() -> Iterator[None]:
+    """Convert `OutcomeUnknown` to `Transient` for calls that cannot move money."""
     try:
         yield
     except OutcomeUnknown as error:
         raise Transient(error.reason, retry_after_s=error.retry_after_s) from error
 
 
-def insist(answer: M | Problem) -> M:
-    """No problem is an answer here."""
-    if isinstance(answer, Problem):
-        raise Poison(f"Stripe refuses the request: {answer.reason}: {answer.message[:300]}")
-    return answer
+def require_success(response: M | Problem) -> M:
+    """Return the object, or raise `Poison` if Stripe returned an error."""
+    if isinstance(response, Problem):
+        raise Poison(f"Stripe rejected the request: {response.reason}: {response.message[:300]}")
+    return response
 
 
-def key_of(key: str) -> str:
-    """An idempotency key as Stripe takes it: the keys of orders in other scripts than Latin may be too long."""
-    return key if len(key) <= LONGEST_KEY else f"sha256:{sha256(key.encode()).hexdigest()}"
+def to_stripe_key(key: str) -> str:
+    """Hash an idempotency key that exceeds Stripe's length limit, as keys of non-Latin order IDs can."""
+    return key if len(key) <= MAX_KEY_LENGTH else f"sha256:{sha256(key.encode()).hexdigest()}"
 
 
-def intent_path(identity: str) -> str:
-    return f"payment_intents/{quote(identity, safe='')}"
+def intent_path(object_id: str) -> str:
+    return f"payment_intents/{quote(object_id, safe='')}"

@@ -1,13 +1,13 @@
-"""Whether a card that was declined may ever be tried again (/declines/codes, /declines/card).
+"""Classify Stripe card declines as hard (never retry) or soft (docs.stripe.com/declines/codes, /declines/card).
 
-Stripe's advice decides. Where there is none, these codes are for good; an unknown one is not.
+Stripe's advice code takes precedence. Without one, the codes listed here are hard and all others are soft.
 """
 
 from orderwright.domain.outside import MUST_ACT, PaymentDeclined
 from orderwright.infrastructure.gateways.stripe.objects import Problem
 
-_ADVISED = {"do_not_try_again": True, "confirm_card_data": True, "try_again_later": False}
-_FOR_GOOD = frozenset(
+_IS_HARD_BY_ADVICE = {"do_not_try_again": True, "confirm_card_data": True, "try_again_later": False}
+_HARD_DECLINE_CODES = frozenset(
     {
         "card_not_supported",
         "currency_not_supported",
@@ -26,8 +26,8 @@ _FOR_GOOD = frozenset(
 )
 
 
-def declined(problem: Problem) -> PaymentDeclined:
+def to_decline(problem: Problem) -> PaymentDeclined:
     if "authentication_required" in {problem.code, problem.decline_code}:
         return PaymentDeclined(code=MUST_ACT, hard=False)
-    hard = _ADVISED.get(problem.advice_code or "", problem.reason in _FOR_GOOD)
+    hard = _IS_HARD_BY_ADVICE.get(problem.advice_code or "", problem.reason in _HARD_DECLINE_CODES)
     return PaymentDeclined(code=problem.reason, hard=hard)

@@ -1,4 +1,4 @@
-"""The port `PaymentGateway` on Stripe."""
+"""Stripe implementation of the `PaymentGateway` port."""
 
 from collections.abc import Callable
 from datetime import UTC, datetime
@@ -24,8 +24,8 @@ from orderwright.infrastructure.gateways.stripe.checkout_payments import Checkou
 from orderwright.infrastructure.gateways.stripe.classify import KeyRefused
 from orderwright.infrastructure.gateways.stripe.client import Client
 from orderwright.infrastructure.gateways.stripe.intent_status import Authorization
-from orderwright.infrastructure.gateways.stripe.objects import Mention, Page
-from orderwright.infrastructure.gateways.stripe.payment_token import Stored, means_of
+from orderwright.infrastructure.gateways.stripe.objects import IntentSummary, Page
+from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod, parse_token
 from orderwright.infrastructure.gateways.stripe.saved_payment_methods import SavedPaymentMethods
 
 API = "https://api.stripe.com"
@@ -36,18 +36,18 @@ def _now() -> datetime:
 
 
 class StripeGateway:
-    """Safe for use by many threads."""
+    """Thread-safe payment gateway backed by Stripe."""
 
     def __init__(self, client: Client, *, now: Callable[[], datetime] = _now) -> None:
         self._client = client
-        self._handed_over = CheckoutPayments(client, now)
-        self._stored = SavedPaymentMethods(client, now)
+        self._checkout_payments = CheckoutPayments(client, now)
+        self._saved_methods = SavedPaymentMethods(client, now)
 
     def authorize(self, request: AuthorizePayment) -> Authorization:
-        means = means_of(request.token)
-        if isinstance(means, Stored):
-            return self._stored.charge(request, means)
-        return self._handed_over.accept(request, means, self._stored.charge)
+        payment_method = parse_token(request.token)
+        if isinstance(payment_method, SavedMethod):
+            return self._saved_methods.charge(request, payment_method)
+        return self._checkout_payments.accept(request, payment_method, self._saved_methods.charge)
 
     def capture(self, request: CapturePayment) -> PaymentCaptured | Refused | Pending:
         return capture.capture(self._client, request)
@@ -59,10 +59,13 @@ class StripeGateway:
         return refund.refund(self._client, request)
 
     def inquire(self, request: PaymentRequest) -> PaymentAnswer | None:
-        """By what the request has left at Stripe, which knows no look-up by key. It may be asked for as long as Stripe keeps the payment."""
+        """Look up the outcome of a request from object state and metadata; Stripe has no lookup by idempotency key.
+
+        This works for as long as Stripe retains the payment.
+        """
         match request:
             case AuthorizePayment():
-                return self._inquire_authorization(request)
+                return self._find_authorization(request)
             case CapturePayment():
                 return capture.find(self._client, request)
             case VoidPayment():
@@ -73,31 +76,32 @@ class StripeGateway:
                 assert_never(request)
 
     def look_again(self, hint: WebhookEvent) -> PaymentStatus:
-        """What a hint of Stripe's was about, as it is now."""
+        """Fetch the current status of the payment that a webhook refers to."""
         return webhook_events.look_again(self._client, hint)
 
     def check(self) -> Literal["live", "test"]:
-        """The mode of the secret key. Raises `Misconfigured` if Stripe refuses it, `Transient` if Stripe cannot be asked."""
+        """Return the secret key's mode. Raise `Misconfigured` if it is rejected, `Transient` if Stripe is down."""
         try:
-            self._client.find("payment_intents", Page[Mention], {"limit": 1})
+            self._client.find("payment_intents", Page[IntentSummary], {"limit": 1})
         except KeyRefused as error:
-            raise Misconfigured(f"Stripe refuses the secret key: {error.reason}") from None
+            raise Misconfigured(f"Stripe rejected the secret key: {error.reason}") from None
         return "live" if self._client.is_live else "test"
 
     def close(self) -> None:
         self._client.close()
 
-    def _inquire_authorization(self, request: AuthorizePayment) -> Authorization | None:
-        """To look at what was handed over changes nothing, so it is looked at again."""
-        means = means_of(request.token)
-        if isinstance(means, Stored):
-            return self._stored.find(request, means)
-        return self._handed_over.accept(request, means, self._stored.find)
+    def _find_authorization(self, request: AuthorizePayment) -> Authorization | None:
+        """Look up an authorization. Verifying a checkout payment moves no money, so it is simply repeated."""
+        payment_method = parse_token(request.token)
+        if isinstance(payment_method, SavedMethod):
+            return self._saved_methods.find(request, payment_method)
+        return self._checkout_payments.accept(request, payment_method, self._saved_methods.find)
 
 
 def stripe_gateway(secret_key: str, *, base_url: str = API, threads: int, deadline_s: float) -> StripeGateway:
-    """`deadline_s` bounds each call of Stripe; an operation makes up to three, an inquiry up to four. 0 threads: one caller makes them all.
+    """Create a Stripe gateway. Raise `Misconfigured` if the secret key is malformed.
 
-    Raises `Misconfigured` for what is no secret key.
+    `deadline_s` applies to each API call; an operation makes up to three and a status lookup up to four. `threads=0`
+    means a single caller.
     """
     return StripeGateway(Client(secret_key, base_url=base_url, threads=max(1, threads), deadline_s=deadline_s))

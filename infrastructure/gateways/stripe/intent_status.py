@@ -1,4 +1,4 @@
-"""What a payment intent means for an authorization that was asked for (/payments/paymentintents/lifecycle)."""
+"""Map the status of a PaymentIntent to an authorization result (docs.stripe.com/payments/paymentintents/lifecycle)."""
 
 from datetime import UTC, datetime, timedelta
 
@@ -12,60 +12,62 @@ from orderwright.domain.outside import (
     Pending,
 )
 from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_stripe
-from orderwright.infrastructure.gateways.stripe.declines import declined
+from orderwright.infrastructure.gateways.stripe.declines import to_decline
 from orderwright.infrastructure.gateways.stripe.objects import Intent
 
 Authorization = PaymentAuthorized | PaymentCaptured | PaymentDeclined | Pending
 
-FRESH = timedelta(hours=1)
-"""So long a customer is given to finish what he has begun in the checkout."""
-_SOON, _LATER = timedelta(minutes=1), timedelta(hours=1)
-OTHER_METHODS_HOLD = timedelta(days=7)
-"""Only cards say until when the money is held. No other method is known to hold it for less."""
+CHECKOUT_TIMEOUT = timedelta(hours=1)
+"""How long a customer has to complete a payment started at checkout."""
+_CHECKOUT_POLL_INTERVAL, _PROCESSING_POLL_INTERVAL = timedelta(minutes=1), timedelta(hours=1)
+DEFAULT_AUTHORIZATION_LIFETIME = timedelta(days=7)
+"""Assumed authorization lifetime for non-card methods, which report no expiry. None is known to be shorter."""
 
 
-def judge(intent: Intent, request: AuthorizePayment, now: datetime) -> Authorization:
+def to_authorization(intent: Intent, request: AuthorizePayment, now: datetime) -> Authorization:
     match intent.status:
         case "requires_capture":
-            return _held(intent, request)
-        case "succeeded":  # another amount than was asked for is for the domain to refuse: the money has been taken
+            return _verify_authorization(intent, request)
+        case "succeeded":  # already captured; the domain handles an amount mismatch
             amount = from_stripe(intent.amount_received, intent.currency)
             return PaymentCaptured(reference=intent.id, amount=amount)
         case "processing":
-            return Pending(reference=intent.id, after=_LATER)
+            return Pending(reference=intent.id, after=_PROCESSING_POLL_INTERVAL)
         case "canceled":
-            return PaymentDeclined(code=ended(intent), hard=False)
+            return PaymentDeclined(code=cancellation_code(intent), hard=False)
         case _ if intent.last_payment_error is not None and intent.status == "requires_payment_method":
-            return declined(intent.last_payment_error)
+            return to_decline(intent.last_payment_error)
         case _:
-            return unfinished(intent.id, intent.created, now)
+            return incomplete_payment_result(intent.id, intent.created, now)
 
 
-def unfinished(reference: str, since: int, now: datetime) -> Pending | PaymentDeclined:
-    """The customer has not paid yet, or not shown his bank that it is he."""
-    if now < datetime.fromtimestamp(since, UTC) + FRESH:
-        return Pending(reference=reference, after=_SOON)
+def incomplete_payment_result(reference: str, created: int, now: datetime) -> Pending | PaymentDeclined:
+    """Return the result for a customer who has not paid or authenticated yet: pending at first, then declined."""
+    if now < datetime.fromtimestamp(created, UTC) + CHECKOUT_TIMEOUT:
+        return Pending(reference=reference, after=_CHECKOUT_POLL_INTERVAL)
     return PaymentDeclined(code=MUST_ACT, hard=False)
 
 
-def ended(intent: Intent) -> str:
-    """Why nothing is held any more."""
+def cancellation_code(intent: Intent) -> str:
+    """Return the code that explains why the authorization ended."""
     return "authorization_expired" if intent.cancellation_reason in {"expired", "automatic"} else "authorization_voided"
 
 
-def _held(intent: Intent, request: AuthorizePayment) -> PaymentAuthorized | PaymentDeclined:
+def _verify_authorization(intent: Intent, request: AuthorizePayment) -> PaymentAuthorized | PaymentDeclined:
     if intent.currency.upper() != request.amount.currency:
         return PaymentDeclined(code="currency_mismatch", hard=False)
     if intent.amount_capturable < to_stripe(request.amount):
         return PaymentDeclined(code="less_held_than_ordered", hard=False)
     charge = intent.latest_charge
     if charge is None:
-        raise Poison(f"{intent.id} is held by Stripe, without a charge")
-    until = charge.card.capture_before
-    made = datetime.fromtimestamp(charge.created, UTC)
+        raise Poison(f"Stripe reports {intent.id} as authorized, but it has no charge")
+    capture_before = charge.card.capture_before
+    created_at = datetime.fromtimestamp(charge.created, UTC)
     return PaymentAuthorized(
         reference=intent.id,
         amount=request.amount,
-        expires_at=datetime.fromtimestamp(until, UTC) if until else made + OTHER_METHODS_HOLD,
-        one_capture=not charge.several_captures,
+        expires_at=datetime.fromtimestamp(capture_before, UTC)
+        if capture_before
+        else created_at + DEFAULT_AUTHORIZATION_LIFETIME,
+        one_capture=not charge.supports_multicapture,
     )

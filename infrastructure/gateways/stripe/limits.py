@@ -1,17 +1,18 @@
-"""What Stripe takes at all, so that an order which can never be paid is refused at the door (/currencies#minimum-and-maximum-charge-amounts).
+"""Check Stripe's amount limits, so that an order that can never be paid is rejected on submission.
 
-The smallest amount is that of accounts which are paid out in the order's currency. It only matters for a stored card: any other payment was made
-before the order came. In which currencies an account may charge depends on its country, and Stripe alone can say it.
+The minimums assume that the account settles in the order's currency. They apply only to saved cards, because other
+payments are made before the order is submitted. Supported currencies depend on the account's country and are not
+checked. See docs.stripe.com/currencies#minimum-and-maximum-charge-amounts.
 """
 
 from orderwright.domain.errors import CommandRefused, Poison
 from orderwright.domain.values import Money
-from orderwright.infrastructure.gateways.stripe.amounts import step_of, to_stripe
-from orderwright.infrastructure.gateways.stripe.payment_token import Stored, means_of
+from orderwright.infrastructure.gateways.stripe.amounts import amount_increment, to_stripe
+from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod, parse_token
 
-DIGITS = 8
-_MORE_DIGITS = {"COP": 12, "HUF": 12, "IDR": 12, "INR": 9, "JPY": 10, "LBP": 14}
-_SMALLEST = {
+DEFAULT_MAX_DIGITS = 8
+_MAX_DIGITS = {"COP": 12, "HUF": 12, "IDR": 12, "INR": 9, "JPY": 10, "LBP": 14}
+_MIN_AMOUNTS = {
     **dict.fromkeys(("AUD", "BRL", "CAD", "CHF", "EUR", "INR", "JPY", "NZD", "SGD", "USD"), 50),
     **dict.fromkeys(("AED", "MYR", "PLN", "RON"), 200),
     "CZK": 1500,
@@ -27,19 +28,19 @@ _SMALLEST = {
 
 
 def insist_on_payable(amount: Money, token: str) -> None:
-    """Raises `CommandRefused` for what could only become a dead letter."""
-    means, currency = _means(token), amount.currency
-    if amount.amount % (step := step_of(currency)):
-        raise CommandRefused(f"Stripe takes {currency} only in steps of {step} (minor units)", field="total")
+    """Raise `CommandRefused` for an amount or token that Stripe would always reject."""
+    payment_method, currency = _validate_token(token), amount.currency
+    if amount.amount % (step := amount_increment(currency)):
+        raise CommandRefused(f"Stripe accepts {currency} only in multiples of {step} (minor units)", field="total")
     units = to_stripe(amount)
-    if units >= 10 ** _MORE_DIGITS.get(currency, DIGITS):
-        raise CommandRefused(f"is more {currency} than Stripe takes in one payment", field="total")
-    if isinstance(means, Stored) and units < _SMALLEST.get(currency, 1):
-        raise CommandRefused(f"is less {currency} than Stripe charges a card for", field="total")
+    if units >= 10 ** _MAX_DIGITS.get(currency, DEFAULT_MAX_DIGITS):
+        raise CommandRefused(f"exceeds Stripe's maximum charge amount for {currency}", field="total")
+    if isinstance(payment_method, SavedMethod) and units < _MIN_AMOUNTS.get(currency, 1):
+        raise CommandRefused(f"is below Stripe's minimum charge amount for {currency}", field="total")
 
 
-def _means(token: str) -> Stored | str:
+def _validate_token(token: str) -> SavedMethod | str:
     try:
-        return means_of(token)
+        return parse_token(token)
     except Poison as error:
         raise CommandRefused(str(error), field="payment.token") from None

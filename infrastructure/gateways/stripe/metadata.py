@@ -1,18 +1,19 @@
-"""What we write into the metadata of Stripe's objects, so that people see the order, and an inquiry finds what was done.
+"""Metadata keys that link Stripe objects to orders, for status lookups and for users of the Stripe Dashboard.
 
-One operation of an order is open at a time, so of the captures the last one is enough (an object has room for 50 marks, /api/metadata).
+Only the latest capture is recorded: an order has one open operation at a time, and an object is limited to 50 keys
+(docs.stripe.com/api/metadata).
 """
 
 from orderwright.domain import keys
-from orderwright.infrastructure.gateways.stripe.client import key_of
+from orderwright.infrastructure.gateways.stripe.client import to_stripe_key
 
 ORDER = "orderwright_order"
 KEY = "orderwright_key"
 CAPTURE = "orderwright_capture"
 EXPECTED = "orderwright_expected_by"
-"""The order that waits for this payment. It binds nobody: it only lets Stripe's events find the order."""
+"""The order that is waiting for this payment. It only routes webhooks and does not reserve the payment."""
 
 
-def of_order(order_id: str, key: str) -> dict[str, str]:
-    """Parameters that mark an authorization."""
-    return {f"metadata[{ORDER}]": keys.decode_id(order_id), f"metadata[{KEY}]": key_of(key)}
+def authorization_fields(order_id: str, key: str) -> dict[str, str]:
+    """Return the form fields that tag an authorization with its order ID and idempotency key."""
+    return {f"metadata[{ORDER}]": keys.decode_id(order_id), f"metadata[{KEY}]": to_stripe_key(key)}

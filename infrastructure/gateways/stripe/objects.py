@@ -1,51 +1,51 @@
-"""Stripe's objects, with the fields that we read. Unknown fields are ignored; what does not parse is no answer."""
+"""Pydantic models for the Stripe objects that the adapter reads. Validation is strict; unknown fields are ignored."""
 
 from typing import Annotated, Generic, Literal, TypeVar
 
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field
 
-from orderwright.infrastructure.gateways.card_numbers import no_card_number, without_card_numbers
-from orderwright.infrastructure.gateways.stripe.secret_key import without_keys
+from orderwright.infrastructure.gateways.card_numbers import mask_card_numbers, reject_card_number
+from orderwright.infrastructure.gateways.stripe.secret_key import redact_keys
 
-Id = Annotated[str, Field(min_length=1, max_length=255), AfterValidator(no_card_number)]
-Code = Annotated[str, Field(max_length=200), AfterValidator(without_card_numbers), AfterValidator(without_keys)]
-Words = Annotated[str, Field(max_length=10_000), AfterValidator(without_card_numbers), AfterValidator(without_keys)]
+Id = Annotated[str, Field(min_length=1, max_length=255), AfterValidator(reject_card_number)]
+Code = Annotated[str, Field(max_length=200), AfterValidator(mask_card_numbers), AfterValidator(redact_keys)]
+Message = Annotated[str, Field(max_length=10_000), AfterValidator(mask_card_numbers), AfterValidator(redact_keys)]
 Amount = Annotated[int, Field(ge=0, le=10**15)]
-Seconds = Annotated[int, Field(ge=0, le=10**11)]
-"""Since 1970."""
+Timestamp = Annotated[int, Field(ge=0, le=10**11)]
+"""Unix time in seconds."""
 
 
 class _Object(BaseModel):
     model_config = ConfigDict(frozen=True, strict=True, extra="ignore")
 
 
-class Named(_Object):
-    """Whatever Stripe has given an id."""
+class Resource(_Object):
+    """A Stripe object with an ID."""
 
     id: Id
 
 
-T = TypeVar("T", bound=Named)
+T = TypeVar("T", bound=Resource)
 
 
 class Problem(_Object):
-    """Why something was not done (/api/errors). `param`: the parameter that is to blame."""
+    """Stripe's error object (/api/errors). `param` names the invalid parameter."""
 
     type: Code
     code: Code | None = None
     decline_code: Code | None = None
     advice_code: Code | None = None
     param: Code | None = None
-    message: Words = ""
+    message: Message = ""
 
     @property
     def reason(self) -> str:
-        """The most exact code that there is."""
+        """The most specific error code available."""
         return self.decline_code or self.code or self.type
 
 
-class Failure(_Object):
-    """The body of an answer with an error status."""
+class ErrorResponse(_Object):
+    """The body of an error response."""
 
     error: Problem
 
@@ -55,32 +55,32 @@ class Feature(_Object):
 
 
 class Card(_Object):
-    capture_before: Seconds | None = None
+    capture_before: Timestamp | None = None
     multicapture: Feature | None = None
 
 
-class Details(_Object):
+class PaymentMethodDetails(_Object):
     card: Card | None = None
 
 
-class Charge(Named):
-    created: Seconds
-    payment_method_details: Details | None = None
+class Charge(Resource):
+    created: Timestamp
+    payment_method_details: PaymentMethodDetails | None = None
 
     @property
     def card(self) -> Card:
-        """Of another means of payment it knows nothing."""
+        """The card details, which are empty for other payment methods."""
         return (self.payment_method_details and self.payment_method_details.card) or Card()
 
     @property
-    def several_captures(self) -> bool:
-        """Told for each payment; no setting of the account says it (/payments/multicapture)."""
-        several = self.card.multicapture
-        return several is not None and several.status == "available"
+    def supports_multicapture(self) -> bool:
+        """Whether multicapture is available. Stripe reports it per charge, not per account (/payments/multicapture)."""
+        multicapture = self.card.multicapture
+        return multicapture is not None and multicapture.status == "available"
 
 
-class Intent(Named):
-    """A payment intent, asked for with `expand[]=latest_charge`."""
+class Intent(Resource):
+    """A PaymentIntent retrieved with `expand[]=latest_charge`."""
 
     status: Literal[
         "requires_payment_method",
@@ -91,7 +91,7 @@ class Intent(Named):
         "canceled",
         "succeeded",
     ]
-    created: Seconds
+    created: Timestamp
     currency: Code
     amount: Amount
     amount_capturable: Amount = 0
@@ -105,22 +105,22 @@ class Intent(Named):
     latest_charge: Charge | None = None
 
 
-class Mention(Named):
-    """Of an intent in a list: enough to find the one that is meant."""
+class IntentSummary(Resource):
+    """A PaymentIntent in a list, with only the fields needed to identify it."""
 
     metadata: dict[str, str] = {}
 
 
-class Session(Named):
+class Session(Resource):
     """A checkout session."""
 
     status: Code | None = None
     payment_intent: Id | None = None
-    created: Seconds
+    created: Timestamp
     metadata: dict[str, str] = {}
 
 
-class Refund(Named):
+class Refund(Resource):
     status: Literal["pending", "requires_action", "succeeded", "failed", "canceled"]
     amount: Amount
     currency: Code
@@ -128,7 +128,7 @@ class Refund(Named):
     metadata: dict[str, str] = {}
 
 
-class Dispute(Named):
+class Dispute(Resource):
     status: Code
     reason: Code
     amount: Amount

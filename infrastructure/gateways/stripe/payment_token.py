@@ -1,8 +1,8 @@
-"""What the shop hands over as its payment token.
+"""Parse an order's Stripe payment token.
 
-pi_...              a payment intent that the customer has confirmed in the shop's checkout
-cs_...              the checkout session in which he has paid
-cus_.../pm_...      a customer and a means of payment that was stored for him: he is charged without being there
+pi_...              a PaymentIntent that the customer confirmed at checkout
+cs_...              the Checkout Session in which the customer paid
+cus_.../pm_...      a customer and a saved payment method, to be charged off-session
 """
 
 import re
@@ -10,20 +10,23 @@ from dataclasses import dataclass
 
 from orderwright.domain.errors import Poison
 
-_HANDED_OVER = re.compile(r"pi_[A-Za-z0-9]+|cs_(?:test_|live_)?[A-Za-z0-9]+")
-_STORED = re.compile(r"(cus_\w+)/((?:pm|card|src)_\w+)", re.ASCII)
+_CHECKOUT_TOKEN = re.compile(r"pi_[A-Za-z0-9]+|cs_(?:test_|live_)?[A-Za-z0-9]+")
+_SAVED_METHOD_TOKEN = re.compile(r"(cus_\w+)/((?:pm|card|src)_\w+)", re.ASCII)
 
 
 @dataclass(frozen=True, slots=True)
-class Stored:
+class SavedMethod:
     customer: str
     method: str
 
 
-def means_of(token: str) -> Stored | str:
-    """Of what was handed over the id. Raises `Poison`, without the token: it may be a secret of some other kind."""
-    if stored := _STORED.fullmatch(token):
-        return Stored(*stored.groups())
-    if _HANDED_OVER.fullmatch(token):
+def parse_token(token: str) -> SavedMethod | str:
+    """Return the saved payment method, or the ID of the PaymentIntent or Checkout Session.
+
+    Raises `Poison` for an invalid token. The message omits the token, because it may be a secret.
+    """
+    if match := _SAVED_METHOD_TOKEN.fullmatch(token):
+        return SavedMethod(*match.groups())
+    if _CHECKOUT_TOKEN.fullmatch(token):
         return token
-    raise Poison("the payment token is none that Stripe can be asked about: pi_..., cs_... or cus_.../pm_...")
+    raise Poison("invalid Stripe payment token: expected pi_..., cs_... or cus_.../pm_...")

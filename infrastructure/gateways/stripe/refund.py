@@ -1,40 +1,45 @@
-"""Refunds. One that has succeeded may still fail days later, which Stripe tells as an event, `refund.failed` (/refunds)."""
+"""Create and look up Stripe refunds (docs.stripe.com/refunds).
+
+A successful refund can still fail days later. Stripe reports that with a `refund.failed` webhook.
+"""
 
 from datetime import timedelta
 
 from orderwright.domain.outside import PaymentRefunded, Pending, RefundPayment, Refused
 from orderwright.infrastructure.gateways.stripe import metadata
 from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_stripe
-from orderwright.infrastructure.gateways.stripe.business_errors import refused
-from orderwright.infrastructure.gateways.stripe.client import Client, Fields, key_of
+from orderwright.infrastructure.gateways.stripe.business_errors import to_rejection
+from orderwright.infrastructure.gateways.stripe.client import Client, Fields, to_stripe_key
 from orderwright.infrastructure.gateways.stripe.objects import Page, Problem, Refund
 
-_LATER = timedelta(hours=6)
+_POLL_INTERVAL = timedelta(hours=6)
 
 
 def refund(client: Client, request: RefundPayment) -> PaymentRefunded | Refused | Pending:
     fields: Fields = {
         "payment_intent": request.authorization,
         "amount": to_stripe(request.amount),
-        f"metadata[{metadata.KEY}]": key_of(request.key),
+        f"metadata[{metadata.KEY}]": to_stripe_key(request.key),
     }
-    answer = client.send("refunds", key_of(request.key), fields, Refund)
-    return refused(answer) if isinstance(answer, Problem) else _outcome(answer)
+    response = client.send("refunds", to_stripe_key(request.key), fields, Refund)
+    return to_rejection(response) if isinstance(response, Problem) else _outcome(response)
 
 
 def find(client: Client, request: RefundPayment) -> PaymentRefunded | Refused | Pending | None:
-    """Refunds that people made in the dashboard have no mark of ours."""
-    for made in client.list("refunds", Page[Refund], {"payment_intent": request.authorization}):
-        if made.metadata.get(metadata.KEY) == key_of(request.key):
-            return _outcome(made)
+    """Find the refund by its metadata. Refunds made in the Stripe Dashboard have none and are ignored."""
+    for stripe_refund in client.list("refunds", Page[Refund], {"payment_intent": request.authorization}):
+        if stripe_refund.metadata.get(metadata.KEY) == to_stripe_key(request.key):
+            return _outcome(stripe_refund)
     return None
 
 
-def _outcome(made: Refund) -> PaymentRefunded | Refused | Pending:
-    match made.status:
+def _outcome(stripe_refund: Refund) -> PaymentRefunded | Refused | Pending:
+    match stripe_refund.status:
         case "succeeded":
-            return PaymentRefunded(reference=made.id, amount=from_stripe(made.amount, made.currency))
+            return PaymentRefunded(
+                reference=stripe_refund.id, amount=from_stripe(stripe_refund.amount, stripe_refund.currency)
+            )
         case "pending" | "requires_action":
-            return Pending(reference=made.id, after=_LATER)
+            return Pending(reference=stripe_refund.id, after=_POLL_INTERVAL)
         case "failed" | "canceled":
-            return Refused(code=made.failure_reason or made.status)
+            return Refused(code=stripe_refund.failure_reason or stripe_refund.status)

@@ -1,21 +1,27 @@
-"""Voids: what is held and not captured is free again (/api/payment_intents/cancel)."""
+"""Void Stripe authorizations, releasing the uncaptured amount (docs.stripe.com/api/payment_intents/cancel)."""
 
 from orderwright.domain.errors import Transient
 from orderwright.domain.outside import PaymentVoided, Refused, VoidPayment
 from orderwright.infrastructure.gateways.stripe.business_errors import WRONG_STATE
-from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, insist, intent_path, key_of
+from orderwright.infrastructure.gateways.stripe.client import (
+    WITH_CHARGE,
+    Client,
+    intent_path,
+    require_success,
+    to_stripe_key,
+)
 from orderwright.infrastructure.gateways.stripe.objects import Intent, Problem
 
 
 def void(client: Client, request: VoidPayment) -> PaymentVoided | Refused:
     path = intent_path(request.authorization)
-    intent = client.send(f"{path}/cancel", key_of(request.key), WITH_CHARGE, Intent)
+    intent = client.send(f"{path}/cancel", to_stripe_key(request.key), WITH_CHARGE, Intent)
     if isinstance(intent, Problem) and intent.code in WRONG_STATE:
         intent = client.find(path, Intent, WITH_CHARGE)
-    answer = outcome(insist(intent))
-    if answer is None:
+    response = outcome(require_success(intent))
+    if response is None:
         raise Transient(f"{request.authorization} cannot be voided now")
-    return answer
+    return response
 
 
 def find(client: Client, request: VoidPayment) -> PaymentVoided | Refused | None:
@@ -23,7 +29,7 @@ def find(client: Client, request: VoidPayment) -> PaymentVoided | Refused | None
 
 
 def outcome(intent: Intent) -> PaymentVoided | Refused | None:
-    """Whoever freed the money, be it time or the last capture, it is free. None: it is still held."""
+    """Return the outcome, or None if funds are still held. Release by expiry or a final capture counts as a void."""
     if intent.status == "succeeded" and intent.amount_received >= intent.amount:
         return Refused(code="nothing_to_void")
     return PaymentVoided(reference=intent.id) if intent.status in {"canceled", "succeeded"} else None

@@ -1,4 +1,4 @@
-"""What becomes of a payment with each of Stripe's test payment methods (docs.stripe.com/testing)."""
+"""Stripe's test payment methods and their simulated outcomes (docs.stripe.com/testing)."""
 
 from dataclasses import dataclass
 from typing import Literal
@@ -6,31 +6,31 @@ from typing import Literal
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Card:
-    """What to expect of it.
+    """The simulated behavior of a payment method.
 
-    `asks`: the bank wants the customer himself. `debit`: no card, and decided days later. `refund`: what a refund comes to in the end.
-    `disputed`: the customer denies the payment as soon as it is captured.
+    `debit` marks a bank debit, which settles days later. `refund` is the final outcome of refunds. `disputed` opens a
+    dispute as soon as the payment is captured.
     """
 
     decline: str = ""
     advice: str = "try_again_later"
-    asks: bool = False
+    requires_authentication: bool = False
     debit: bool = False
     refund: Literal["succeeds", "takes_time", "fails_later"] = "succeeds"
     disputed: bool = False
 
 
-FOR_GOOD = "do_not_try_again"
+DO_NOT_RETRY = "do_not_try_again"
 
 CARDS = {
     "pm_card_visa": Card(),
     "pm_card_mastercard": Card(),
-    "pm_card_authenticationRequired": Card(asks=True),
+    "pm_card_authenticationRequired": Card(requires_authentication=True),
     "pm_card_chargeCustomerFail": Card(decline="generic_decline"),
     "pm_card_visa_chargeDeclined": Card(decline="generic_decline"),
     "pm_card_visa_chargeDeclinedInsufficientFunds": Card(decline="insufficient_funds"),
-    "pm_card_visa_chargeDeclinedLostCard": Card(decline="lost_card", advice=FOR_GOOD),
-    "pm_card_visa_chargeDeclinedStolenCard": Card(decline="stolen_card", advice=FOR_GOOD),
+    "pm_card_visa_chargeDeclinedLostCard": Card(decline="lost_card", advice=DO_NOT_RETRY),
+    "pm_card_visa_chargeDeclinedStolenCard": Card(decline="stolen_card", advice=DO_NOT_RETRY),
     "pm_card_createDispute": Card(disputed=True),
     "pm_card_pendingRefund": Card(refund="takes_time"),
     "pm_card_refundFail": Card(refund="fails_later"),

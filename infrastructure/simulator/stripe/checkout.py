@@ -1,22 +1,22 @@
-"""Checkout sessions: a page of Stripe's on which the customer pays."""
+"""Fake Checkout Sessions (Stripe's hosted payment page)."""
 
 from orderwright.infrastructure.simulator.stripe import intents
-from orderwright.infrastructure.simulator.stripe.behaviour import DAY_S, Behaviour
-from orderwright.infrastructure.simulator.stripe.errors import invalid
+from orderwright.infrastructure.simulator.stripe.behavior import DAY_S, Behavior
+from orderwright.infrastructure.simulator.stripe.errors import invalid_request
 from orderwright.infrastructure.simulator.stripe.request_bodies import CreateIntent, CreateSession, UpdateSession
-from orderwright.infrastructure.simulator.stripe.store import ObjectStore, Thing
+from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
 
-def create(books: ObjectStore, body: CreateSession) -> Thing:
-    """The intent is made when the customer pays, not before."""
-    return books.add(
+def create(store: ObjectStore, body: CreateSession) -> StripeObject:
+    """Create a session. Its PaymentIntent is not created until the customer pays."""
+    return store.add(
         "cs_test",
         "checkout.session",
         amount_total=sum(item.price_data.unit_amount * item.quantity for item in body.line_items),
         client_reference_id=body.client_reference_id,
         currency=body.line_items[0].price_data.currency,
         customer=body.customer,
-        expires_at=books.now() + int(DAY_S),
+        expires_at=store.now() + int(DAY_S),
         metadata=dict(body.metadata),
         mode=body.mode,
         payment_intent=None,
@@ -28,17 +28,17 @@ def create(books: ObjectStore, body: CreateSession) -> Thing:
     )
 
 
-def update(books: ObjectStore, identity: str, body: UpdateSession) -> Thing:
-    session = books.get("checkout.session", identity)
+def update(store: ObjectStore, object_id: str, body: UpdateSession) -> StripeObject:
+    session = store.get("checkout.session", object_id)
     session["metadata"].update(body.metadata)
     return session
 
 
-def pay(books: ObjectStore, behaviour: Behaviour, identity: str, method: str) -> Thing:
-    """The customer pays. With manual capture the session stays `unpaid`, although the money is held."""
-    session = books.get("checkout.session", identity)
+def pay(store: ObjectStore, behavior: Behavior, object_id: str, method: str) -> StripeObject:
+    """Pay as the customer. With manual capture, the session stays `unpaid` although the funds are authorized."""
+    session = store.get("checkout.session", object_id)
     if session["status"] != "open":
-        raise invalid(f"This session is {session['status']}.")
+        raise invalid_request(f"This session is {session['status']}.")
     body = CreateIntent(
         amount=session["amount_total"],
         currency=session["currency"],
@@ -47,15 +47,15 @@ def pay(books: ObjectStore, behaviour: Behaviour, identity: str, method: str) ->
         payment_method_options=session["payment_method_options"],
         **session["payment_intent_data"],
     )
-    intent = intents.create(books, behaviour, body.model_copy(update={"confirm": True}))
+    intent = intents.create(store, behavior, body.model_copy(update={"confirm": True}))
     paid = "paid" if intent["status"] == "succeeded" else "unpaid"
     session.update(status="complete", payment_intent=intent["id"], payment_status=paid)
-    books.tell("checkout.session.completed", session)
+    store.emit_event("checkout.session.completed", session)
     return session
 
 
-def expire(books: ObjectStore, session: Thing) -> None:
-    """If nobody has paid in time."""
-    if session["status"] == "open" and books.now() >= session["expires_at"]:
+def expire(store: ObjectStore, session: StripeObject) -> None:
+    """Expire the session if it is still open at its deadline."""
+    if session["status"] == "open" and store.now() >= session["expires_at"]:
         session["status"] = "expired"
-        books.tell("checkout.session.expired", session)
+        store.emit_event("checkout.session.expired", session)

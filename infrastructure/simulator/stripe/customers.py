@@ -1,42 +1,42 @@
-"""Customers, and the means of payment that were stored for them."""
+"""Fake Stripe customers and their saved payment methods."""
 
 from orderwright.infrastructure.simulator.stripe.cards import CARDS, Card
-from orderwright.infrastructure.simulator.stripe.errors import invalid, missing
+from orderwright.infrastructure.simulator.stripe.errors import invalid_request, not_found
 from orderwright.infrastructure.simulator.stripe.request_bodies import Attach, CreateCustomer
-from orderwright.infrastructure.simulator.stripe.store import ObjectStore, Thing
+from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
 
-def create(books: ObjectStore, body: CreateCustomer) -> Thing:
-    return books.add("cus", "customer", email=body.email, name=body.name, metadata=dict(body.metadata))
+def create(store: ObjectStore, body: CreateCustomer) -> StripeObject:
+    return store.add("cus", "customer", email=body.email, name=body.name, metadata=dict(body.metadata))
 
 
-def attach(books: ObjectStore, method: str, body: Attach) -> Thing:
-    """Of a test payment method the customer gets a copy of his own."""
-    books.get("customer", body.customer)
+def attach(store: ObjectStore, method: str, body: Attach) -> StripeObject:
+    """Attach a payment method to a customer. A test payment method is copied first."""
+    store.get("customer", body.customer)
     if method in CARDS:
-        return _copy(books, method, body.customer)
-    stored = books.get("payment_method", method)
+        return _copy(store, method, body.customer)
+    stored = store.get("payment_method", method)
     stored["customer"] = body.customer
     return stored
 
 
-def saved(books: ObjectStore, method: str, intent: Thing) -> str:
-    """The id under which the intent knows its means of payment; kept for the customer if the shop has asked for that."""
+def resolve_payment_method(store: ObjectStore, method: str, intent: StripeObject) -> str:
+    """Return the payment method ID for an intent, saving it for the customer if `setup_future_usage` is set."""
     if method in CARDS:
-        return str(_copy(books, method, intent["customer"] if intent["setup_future_usage"] else None)["id"])
-    if books.get("payment_method", method)["customer"] != intent["customer"]:
-        raise invalid("The payment method does not belong to the customer.", param="payment_method")
+        return str(_copy(store, method, intent["customer"] if intent["setup_future_usage"] else None)["id"])
+    if store.get("payment_method", method)["customer"] != intent["customer"]:
+        raise invalid_request("The payment method does not belong to the customer.", param="payment_method")
     return method
 
 
-def card_of(books: ObjectStore, method: str | None) -> Card:
-    card = CARDS.get(method or "") or books.cards.get(method or "")
+def get_card(store: ObjectStore, method: str | None) -> Card:
+    card = CARDS.get(method or "") or store.cards.get(method or "")
     if card is None:
-        raise missing("payment_method", method or "")
+        raise not_found("payment_method", method or "")
     return card
 
 
-def _copy(books: ObjectStore, method: str, customer: str | None) -> Thing:
-    copy = books.add("pm", "payment_method", type="card", customer=customer, metadata={})
-    books.cards[copy["id"]] = CARDS[method]
+def _copy(store: ObjectStore, method: str, customer: str | None) -> StripeObject:
+    copy = store.add("pm", "payment_method", type="card", customer=customer, metadata={})
+    store.cards[copy["id"]] = CARDS[method]
     return copy

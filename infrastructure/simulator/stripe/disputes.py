@@ -1,11 +1,11 @@
-"""Payments that a customer denies before his bank. It decides by the words that the shop sends as its evidence (docs.stripe.com/testing)."""
+"""Fake Stripe disputes (chargebacks). The evidence text determines the outcome (docs.stripe.com/testing)."""
 
-from orderwright.infrastructure.simulator.stripe.request_bodies import Answer
-from orderwright.infrastructure.simulator.stripe.store import ObjectStore, Thing
+from orderwright.infrastructure.simulator.stripe.request_bodies import UpdateDispute
+from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
 
-def create(books: ObjectStore, charge: Thing) -> None:
-    dispute = books.add(
+def create(store: ObjectStore, charge: StripeObject) -> None:
+    dispute = store.add(
         "dp",
         "dispute",
         amount=charge["amount_captured"],
@@ -16,13 +16,13 @@ def create(books: ObjectStore, charge: Thing) -> None:
         reason="fraudulent",
         status="needs_response",
     )
-    books.tell("charge.dispute.created", dispute)
+    store.emit_event("charge.dispute.created", dispute)
 
 
-def answer(books: ObjectStore, identity: str, body: Answer) -> Thing:
-    dispute = books.get("dispute", identity)
+def submit_evidence(store: ObjectStore, object_id: str, body: UpdateDispute) -> StripeObject:
+    dispute = store.get("dispute", object_id)
     verdict = {"winning_evidence": "won", "losing_evidence": "lost"}.get(body.evidence.uncategorized_text)
     if verdict and dispute["status"] == "needs_response":
         dispute["status"] = verdict
-        books.tell("charge.dispute.closed", dispute)
+        store.emit_event("charge.dispute.closed", dispute)
     return dispute

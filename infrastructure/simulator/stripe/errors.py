@@ -1,22 +1,22 @@
-"""A request that is refused, in the words of Stripe's error object."""
+"""API errors of the fake Stripe server, in the format of Stripe's error object."""
 
 from typing import Any
 
 
-class Refusal(Exception):
-    """`remembered`: the request had begun, so a repeat with the same key is answered the same."""
+class ApiError(Exception):
+    """An error response. `replayable` means that execution had started, so retries with the key get the same error."""
 
-    def __init__(self, status: int, kind: str, message: str, *, remembered: bool = True, **more: Any) -> None:  # noqa: ANN401 - fields of JSON
+    def __init__(self, status: int, kind: str, message: str, *, replayable: bool = True, **extra: Any) -> None:  # noqa: ANN401 - JSON values
         self.status = status
-        self.error = {"type": kind, "message": message, **more}
-        self.remembered = remembered
+        self.error = {"type": kind, "message": message, **extra}
+        self.replayable = replayable
         super().__init__(message)
 
 
-def invalid(message: str, **more: Any) -> Refusal:  # noqa: ANN401 - fields of JSON
-    return Refusal(400, "invalid_request_error", message, **more)
+def invalid_request(message: str, **extra: Any) -> ApiError:  # noqa: ANN401 - JSON values
+    return ApiError(400, "invalid_request_error", message, **extra)
 
 
-def missing(kind: str, identity: str) -> Refusal:
-    message = f"No such {kind}: '{identity}'"
-    return Refusal(404, "invalid_request_error", message, code="resource_missing", param=kind)
+def not_found(kind: str, object_id: str) -> ApiError:
+    message = f"No such {kind}: '{object_id}'"
+    return ApiError(404, "invalid_request_error", message, code="resource_missing", param=kind)

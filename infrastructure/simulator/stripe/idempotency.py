@@ -1,14 +1,17 @@
-"""Idempotency keys as Stripe remembers them: for 24 hours, with the first answer, be it an error (docs.stripe.com/api/idempotent_requests)."""
+"""Idempotency keys for the fake Stripe server (docs.stripe.com/api/idempotent_requests).
+
+The first response for a key is stored for 24 hours, even if it is an error.
+"""
 
 from dataclasses import dataclass, replace
 
-from orderwright.infrastructure.simulator.stripe.behaviour import DAY_S
-from orderwright.infrastructure.simulator.stripe.errors import Refusal
+from orderwright.infrastructure.simulator.stripe.behavior import DAY_S
+from orderwright.infrastructure.simulator.stripe.errors import ApiError
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reply:
-    """`lost`: the connection ends instead."""
+    """An HTTP response. If `lost` is set, the server closes the connection instead of sending it."""
 
     status: int
     body: bytes
@@ -18,10 +21,10 @@ class Reply:
 
 @dataclass(slots=True)
 class _Entry:
-    """`reply` is None while the first request still runs."""
+    """A stored request. `reply` is None while the request is in progress."""
 
-    asked: str
-    since: float
+    fingerprint: str
+    created_at: float
     reply: Reply | None = None
 
 
@@ -29,22 +32,22 @@ class IdempotencyStore:
     def __init__(self) -> None:
         self._entries: dict[str, _Entry] = {}
 
-    def begin(self, key: str, asked: str, now: float) -> Reply | None:
-        """The answer of the first request with this key; None if this is the first."""
+    def begin(self, key: str, fingerprint: str, now: float) -> Reply | None:
+        """Return the stored response for this key, or reserve the key and return None if it is new."""
         entry = self._entries.get(key)
-        if entry is None or now >= entry.since + DAY_S:
-            self._entries[key] = _Entry(asked, now)
+        if entry is None or now >= entry.created_at + DAY_S:
+            self._entries[key] = _Entry(fingerprint, now)
             return None
-        if entry.asked != asked:
-            message = f"Keys are for repeats with the same parameters; try another key than '{key}'."
-            raise Refusal(400, "idempotency_error", message)
+        if entry.fingerprint != fingerprint:
+            message = f"Idempotency key '{key}' was already used with different parameters. Use a new key."
+            raise ApiError(400, "idempotency_error", message)
         if entry.reply is None:
             message = "Another request with this idempotency key is in progress."
-            raise Refusal(409, "invalid_request_error", message, code="idempotency_key_in_use")
+            raise ApiError(409, "invalid_request_error", message, code="idempotency_key_in_use")
         return replace(entry.reply, headers=(*entry.reply.headers, ("Idempotent-Replayed", "true")))
 
     def end(self, key: str, reply: Reply | None) -> None:
-        """None: nothing had begun, so the key is free."""
+        """Store the response. None releases the key, because execution never started."""
         if reply is None:
             del self._entries[key]
         else:

@@ -1,10 +1,10 @@
-"""Payment intents: made, confirmed, captured once or several times, cancelled."""
+"""Fake Stripe PaymentIntents: create, confirm, capture (including multicapture) and cancel."""
 
 from orderwright.infrastructure.simulator.stripe import disputes
-from orderwright.infrastructure.simulator.stripe.behaviour import Behaviour
+from orderwright.infrastructure.simulator.stripe.behavior import Behavior
 from orderwright.infrastructure.simulator.stripe.cards import Card
-from orderwright.infrastructure.simulator.stripe.customers import card_of, saved
-from orderwright.infrastructure.simulator.stripe.errors import Refusal, invalid
+from orderwright.infrastructure.simulator.stripe.customers import get_card, resolve_payment_method
+from orderwright.infrastructure.simulator.stripe.errors import ApiError, invalid_request
 from orderwright.infrastructure.simulator.stripe.request_bodies import (
     CancelIntent,
     CaptureIntent,
@@ -12,15 +12,15 @@ from orderwright.infrastructure.simulator.stripe.request_bodies import (
     CreateIntent,
     UpdateIntent,
 )
-from orderwright.infrastructure.simulator.stripe.store import ObjectStore, Thing
+from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
-OPEN = {"requires_payment_method", "requires_confirmation", "requires_action", "requires_capture"}
+CANCELLABLE_STATUSES = {"requires_payment_method", "requires_confirmation", "requires_action", "requires_capture"}
 
 
-def create(books: ObjectStore, behaviour: Behaviour, body: CreateIntent) -> Thing:
+def create(store: ObjectStore, behavior: Behavior, body: CreateIntent) -> StripeObject:
     if body.customer is not None:
-        books.get("customer", body.customer)
-    intent = books.add(
+        store.get("customer", body.customer)
+    intent = store.add(
         "pi",
         "payment_intent",
         amount=body.amount,
@@ -42,92 +42,96 @@ def create(books: ObjectStore, behaviour: Behaviour, body: CreateIntent) -> Thin
         status="requires_confirmation" if body.payment_method else "requires_payment_method",
     )
     intent["client_secret"] = f"{intent['id']}_secret_of_nobody"
-    books.tell("payment_intent.created", intent)
+    store.emit_event("payment_intent.created", intent)
     if body.confirm:
-        _confirm(books, behaviour, intent, alone=body.off_session or body.error_on_requires_action)
+        _confirm(store, behavior, intent, off_session=body.off_session or body.error_on_requires_action)
     return intent
 
 
-def update(books: ObjectStore, identity: str, body: UpdateIntent) -> Thing:
-    intent = books.get("payment_intent", identity)
+def update(store: ObjectStore, object_id: str, body: UpdateIntent) -> StripeObject:
+    intent = store.get("payment_intent", object_id)
     intent["metadata"].update(body.metadata)
     return intent
 
 
-def confirm(books: ObjectStore, behaviour: Behaviour, identity: str, body: ConfirmIntent) -> Thing:
-    intent = books.get("payment_intent", identity)
-    _insist(intent, {"requires_payment_method", "requires_confirmation"}, "confirmed")
+def confirm(store: ObjectStore, behavior: Behavior, object_id: str, body: ConfirmIntent) -> StripeObject:
+    intent = store.get("payment_intent", object_id)
+    _require_status(intent, {"requires_payment_method", "requires_confirmation"}, "confirmed")
     intent["payment_method"] = body.payment_method or intent["payment_method"]
-    _confirm(books, behaviour, intent, alone=False)
+    _confirm(store, behavior, intent, off_session=False)
     return intent
 
 
-def authenticate(books: ObjectStore, behaviour: Behaviour, identity: str) -> Thing:
-    """The customer has shown his bank that it is he."""
-    intent = books.get("payment_intent", identity)
-    _insist(intent, {"requires_action"}, "authenticated")
+def authenticate(store: ObjectStore, behavior: Behavior, object_id: str) -> StripeObject:
+    """Complete 3D Secure authentication as the customer."""
+    intent = store.get("payment_intent", object_id)
+    _require_status(intent, {"requires_action"}, "authenticated")
     intent["next_action"] = None
-    _charge(books, behaviour, intent, card_of(books, intent["payment_method"]))
+    _charge(store, behavior, intent, get_card(store, intent["payment_method"]))
     return intent
 
 
-def capture(books: ObjectStore, identity: str, body: CaptureIntent) -> Thing:
-    intent = books.get("payment_intent", identity)
-    _insist(intent, {"requires_capture"}, "captured")
-    charge = books.get("charge", intent["latest_charge"])
+def capture(store: ObjectStore, object_id: str, body: CaptureIntent) -> StripeObject:
+    intent = store.get("payment_intent", object_id)
+    _require_status(intent, {"requires_capture"}, "captured")
+    charge = store.get("charge", intent["latest_charge"])
     amount = body.amount_to_capture or intent["amount_capturable"]
     if amount > intent["amount_capturable"]:
-        raise invalid("More than can be captured", code="amount_too_large", param="amount_to_capture")
+        raise invalid_request(
+            "The amount exceeds the capturable amount", code="amount_too_large", param="amount_to_capture"
+        )
     if not body.final_capture and not _has_multicapture(charge):
-        raise invalid("final_capture=false needs multicapture, which this payment does not have", param="final_capture")
+        raise invalid_request(
+            "final_capture=false needs multicapture, which this payment does not have", param="final_capture"
+        )
     intent["metadata"].update(body.metadata)
     charge["amount_captured"] += amount
     intent["amount_received"] += amount
     if body.final_capture or amount == intent["amount_capturable"]:
-        _finish(books, intent, charge)
+        _finish(store, intent, charge)
     else:
         intent["amount_capturable"] -= amount
-        books.tell("charge.updated", charge)
+        store.emit_event("charge.updated", charge)
     return intent
 
 
-def cancel(books: ObjectStore, identity: str, body: CancelIntent) -> Thing:
-    intent = books.get("payment_intent", identity)
-    _insist(intent, OPEN, "canceled")
-    end(books, intent, body.cancellation_reason)
+def cancel(store: ObjectStore, object_id: str, body: CancelIntent) -> StripeObject:
+    intent = store.get("payment_intent", object_id)
+    _require_status(intent, CANCELLABLE_STATUSES, "canceled")
+    mark_cancelled(store, intent, body.cancellation_reason)
     return intent
 
 
-def end(books: ObjectStore, intent: Thing, reason: str | None) -> None:
-    """What was held and not captured is free."""
-    intent.update(status="canceled", canceled_at=books.now(), cancellation_reason=reason, amount_capturable=0)
-    books.tell("payment_intent.canceled", intent)
+def mark_cancelled(store: ObjectStore, intent: StripeObject, reason: str | None) -> None:
+    """Cancel the intent and release the uncaptured amount."""
+    intent.update(status="canceled", canceled_at=store.now(), cancellation_reason=reason, amount_capturable=0)
+    store.emit_event("payment_intent.canceled", intent)
 
 
-def succeed(books: ObjectStore, intent: Thing) -> None:
-    """Money that a bank took its time for."""
-    charge = books.get("charge", intent["latest_charge"])
+def succeed(store: ObjectStore, intent: StripeObject) -> None:
+    """Capture the full amount, for automatic capture or a settled bank debit."""
+    charge = store.get("charge", intent["latest_charge"])
     charge["amount_captured"] = intent["amount_received"] = intent["amount"]
-    _finish(books, intent, charge)
+    _finish(store, intent, charge)
 
 
-def _confirm(books: ObjectStore, behaviour: Behaviour, intent: Thing, *, alone: bool) -> None:
-    """`alone`: nobody is there who could answer his bank."""
-    card = card_of(books, intent["payment_method"])
-    intent["payment_method"] = saved(books, intent["payment_method"], intent)
-    if card.asks and alone:
-        raise _decline(books, intent, code="authentication_required", decline="authentication_required", advice=None)
-    if card.asks:
+def _confirm(store: ObjectStore, behavior: Behavior, intent: StripeObject, *, off_session: bool) -> None:
+    """Confirm the intent. With `off_session`, the customer is not available to authenticate."""
+    card = get_card(store, intent["payment_method"])
+    intent["payment_method"] = resolve_payment_method(store, intent["payment_method"], intent)
+    if card.requires_authentication and off_session:
+        raise _decline(store, intent, code="authentication_required", decline="authentication_required", advice=None)
+    if card.requires_authentication:
         intent.update(status="requires_action", next_action={"type": "use_stripe_sdk", "use_stripe_sdk": {}})
-        books.tell("payment_intent.requires_action", intent)
+        store.emit_event("payment_intent.requires_action", intent)
         return
-    _charge(books, behaviour, intent, card)
+    _charge(store, behavior, intent, card)
 
 
-def _charge(books: ObjectStore, behaviour: Behaviour, intent: Thing, card: Card) -> None:
+def _charge(store: ObjectStore, behavior: Behavior, intent: StripeObject, card: Card) -> None:
     if card.decline:
-        raise _decline(books, intent, code="card_declined", decline=card.decline, advice=card.advice)
-    charge = books.add(
+        raise _decline(store, intent, code="card_declined", decline=card.decline, advice=card.advice)
+    charge = store.add(
         "ch",
         "charge",
         amount=intent["amount"],
@@ -139,59 +143,59 @@ def _charge(books: ObjectStore, behaviour: Behaviour, intent: Thing, card: Card)
         metadata=dict(intent["metadata"]),
         payment_intent=intent["id"],
         payment_method=intent["payment_method"],
-        payment_method_details=_details(books, behaviour, intent, card),
+        payment_method_details=_details(store, behavior, intent, card),
         status="pending" if card.debit else "succeeded",
     )
     intent.update(latest_charge=charge["id"], last_payment_error=None)
     if card.debit:
         intent["status"] = "processing"
-        books.tell("payment_intent.processing", intent)
+        store.emit_event("payment_intent.processing", intent)
     elif intent["capture_method"] == "manual":
         intent.update(status="requires_capture", amount_capturable=intent["amount"])
-        books.tell("payment_intent.amount_capturable_updated", intent)
+        store.emit_event("payment_intent.amount_capturable_updated", intent)
     else:
-        succeed(books, intent)
+        succeed(store, intent)
 
 
-def _details(books: ObjectStore, behaviour: Behaviour, intent: Thing, card: Card) -> Thing:
+def _details(store: ObjectStore, behavior: Behavior, intent: StripeObject, card: Card) -> StripeObject:
     if card.debit:
         return {"type": "us_bank_account", "us_bank_account": {"last4": "6789"}}
-    asked = intent["payment_method_options"].get("card", {}).get("request_multicapture") == "if_available"
+    requested = intent["payment_method_options"].get("card", {}).get("request_multicapture") == "if_available"
     details = {"brand": "visa", "last4": "4242"}
     if intent["capture_method"] != "manual":
         return {"type": "card", "card": details}
-    several = {"status": "available" if asked and behaviour.multicapture else "unavailable"}
-    until = books.now() + int(behaviour.hold_s)
-    return {"type": "card", "card": {**details, "capture_before": until, "multicapture": several}}
+    multicapture = {"status": "available" if requested and behavior.multicapture else "unavailable"}
+    expires_at = store.now() + int(behavior.hold_s)
+    return {"type": "card", "card": {**details, "capture_before": expires_at, "multicapture": multicapture}}
 
 
-def _decline(books: ObjectStore, intent: Thing, *, code: str, decline: str, advice: str | None) -> Refusal:
-    codes: Thing = {"code": code, "decline_code": decline, **({"advice_code": advice} if advice else {})}
+def _decline(store: ObjectStore, intent: StripeObject, *, code: str, decline: str, advice: str | None) -> ApiError:
+    codes: StripeObject = {"code": code, "decline_code": decline, **({"advice_code": advice} if advice else {})}
     message = "Your card was declined."
     error = {"type": "card_error", "message": message, **codes}
     intent.update(status="requires_payment_method", last_payment_error=error)
-    books.tell("payment_intent.payment_failed", intent)
-    return Refusal(402, "card_error", message, **codes, payment_intent=dict(intent))
+    store.emit_event("payment_intent.payment_failed", intent)
+    return ApiError(402, "card_error", message, **codes, payment_intent=dict(intent))
 
 
-def _finish(books: ObjectStore, intent: Thing, charge: Thing) -> None:
+def _finish(store: ObjectStore, intent: StripeObject, charge: StripeObject) -> None:
     charge.update(captured=True, status="succeeded")
     intent.update(status="succeeded", amount_capturable=0)
-    books.tell("charge.captured", charge)
-    books.tell("payment_intent.succeeded", intent)
-    if card_of(books, intent["payment_method"]).disputed:
-        disputes.create(books, charge)
+    store.emit_event("charge.captured", charge)
+    store.emit_event("payment_intent.succeeded", intent)
+    if get_card(store, intent["payment_method"]).disputed:
+        disputes.create(store, charge)
 
 
-def _insist(intent: Thing, states: set[str], what: str) -> None:
+def _require_status(intent: StripeObject, states: set[str], action: str) -> None:
     if intent["status"] not in states:
-        raise invalid(
-            f"This PaymentIntent could not be {what} because it has a status of {intent['status']}.",
+        raise invalid_request(
+            f"This PaymentIntent could not be {action} because it has a status of {intent['status']}.",
             code="payment_intent_unexpected_state",
             payment_intent=dict(intent),
         )
 
 
-def _has_multicapture(charge: Thing) -> bool:
+def _has_multicapture(charge: StripeObject) -> bool:
     card = charge["payment_method_details"].get("card", {})
     return bool(card.get("multicapture", {}).get("status") == "available")

@@ -1,10 +1,10 @@
-"""The parameters that each operation takes. Another name is refused, as Stripe refuses it."""
+"""Request parameter models of the fake Stripe server. Like Stripe, it rejects unknown parameters."""
 
 from typing import Annotated, Any, Literal
 
 from pydantic import BaseModel, ConfigDict, Field, StringConstraints, ValidationError
 
-from orderwright.infrastructure.simulator.stripe.errors import Refusal, invalid
+from orderwright.infrastructure.simulator.stripe.errors import ApiError, invalid_request
 
 Metadata = dict[
     Annotated[str, StringConstraints(max_length=40)],
@@ -21,7 +21,7 @@ class Body(BaseModel):
 
 
 class Created(BaseModel):
-    """A filter of lists by the second in which something was made."""
+    """A list filter on the creation time (Unix seconds)."""
 
     gte: int = 0
 
@@ -98,8 +98,8 @@ class Evidence(BaseModel):
     uncategorized_text: str = ""
 
 
-class Answer(Body):
-    """What the shop says to a dispute."""
+class UpdateDispute(Body):
+    """Evidence that the shop submits for a dispute."""
 
     evidence: Evidence = Evidence()
 
@@ -146,20 +146,20 @@ class Attach(Body):
     customer: str
 
 
-class Nothing(Body):
-    """Only what may be expanded."""
+class NoParameters(Body):
+    """A request with no parameters other than `expand`."""
 
 
-def refused(error: ValidationError, form: dict[str, Any]) -> Refusal:
-    """The first mistake, with the code that Stripe has for its kind. Nothing had begun, so nothing is remembered."""
+def to_api_error(error: ValidationError, form: dict[str, Any]) -> ApiError:
+    """Convert the first validation error to a Stripe error. It is not replayed, because execution never started."""
     first = error.errors(include_url=False, include_input=False, include_context=False)[0]
     param = "".join([f"[{part}]" if number else str(part) for number, part in enumerate(first["loc"])])
     if "payment_method_types" in form:
-        return invalid(
+        return invalid_request(
             "payment_method_types is no longer supported; use allowed_payment_method_types",
             code="payment_method_types_no_longer_supported",
             param="payment_method_types",
-            remembered=False,
+            replayable=False,
         )
     code = {"extra_forbidden": "parameter_unknown", "missing": "parameter_missing"}.get(first["type"])
-    return invalid(f"{param}: {first['msg']}", code=code or "parameter_invalid", param=param, remembered=False)
+    return invalid_request(f"{param}: {first['msg']}", code=code or "parameter_invalid", param=param, replayable=False)

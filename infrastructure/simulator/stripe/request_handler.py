@@ -1,4 +1,4 @@
-"""From a request to its reply: the secret key, the idempotency key, the faults, and one operation at a time on the books."""
+"""Handle requests to the fake Stripe server: authentication, idempotency, fault injection and dispatch."""
 
 import json
 import re
@@ -13,12 +13,12 @@ from typing import Any
 from pydantic import ValidationError
 
 from orderwright.infrastructure.simulator.stripe import checkout, intents, routes
-from orderwright.infrastructure.simulator.stripe.behaviour import Behaviour
-from orderwright.infrastructure.simulator.stripe.errors import Refusal, invalid, missing
+from orderwright.infrastructure.simulator.stripe.behavior import Behavior
+from orderwright.infrastructure.simulator.stripe.errors import ApiError, invalid_request, not_found
 from orderwright.infrastructure.simulator.stripe.form_encoding import decode
 from orderwright.infrastructure.simulator.stripe.idempotency import IdempotencyStore, Reply
-from orderwright.infrastructure.simulator.stripe.request_bodies import refused
-from orderwright.infrastructure.simulator.stripe.store import ObjectStore, Thing
+from orderwright.infrastructure.simulator.stripe.request_bodies import to_api_error
+from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 from orderwright.infrastructure.simulator.stripe.timers import catch_up
 
 _KEY = re.compile(r"Bearer [sr]k_test_\w+")
@@ -26,7 +26,7 @@ _KEY = re.compile(r"Bearer [sr]k_test_\w+")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Request:
-    """Header names in lower case. `form`: the query of a GET, the body of a POST."""
+    """An HTTP request with lowercase header names. `form` is the query string of a GET or the body of a POST."""
 
     method: str
     path: str
@@ -35,133 +35,133 @@ class Request:
 
 
 class RequestHandler:
-    """Safe for use by many threads."""
+    """Thread-safe request handler. A lock serializes operations on the object store."""
 
     def __init__(self, clock: Callable[[], float] = time.time) -> None:
-        self._behaviour = Behaviour()
-        self._books = ObjectStore(lambda: clock() + self._behaviour.ahead_s)
-        self._memory = IdempotencyStore()
+        self._behavior = Behavior()
+        self._store = ObjectStore(lambda: clock() + self._behavior.ahead_s)
+        self._idempotency = IdempotencyStore()
         self._lock = Lock()
 
     def answer(self, request: Request) -> Reply:
         try:
             if not request.path.startswith("/v1/"):
-                return self._aside(request)
-            _insist_on_key(request)
-            return self._perform(request, "") if request.method == "GET" else self._act(request)
-        except Refusal as refusal:
-            return _said_no(refusal)
+                return self._handle_control(request)
+            _authenticate(request)
+            return self._perform(request, "") if request.method == "GET" else self._handle_post(request)
+        except ApiError as error:
+            return _error_reply(error)
 
-    def all(self, kind: str) -> list[Thing]:
-        """All objects of a kind as they are now, the oldest first."""
+    def all(self, kind: str) -> list[StripeObject]:
+        """Return the current state of all objects of a type, oldest first."""
         with self._lock:
-            catch_up(self._books, self._behaviour)
-            return [dict(thing) for thing in self._books.all(kind)]
+            catch_up(self._store, self._behavior)
+            return [dict(obj) for obj in self._store.all(kind)]
 
-    def _act(self, request: Request) -> Reply:
-        key, behaviour = request.headers.get("idempotency-key") or token_hex(16), _befalling(self._behaviour)
-        _put_off(behaviour)
+    def _handle_post(self, request: Request) -> Reply:
+        key, behavior = request.headers.get("idempotency-key") or token_hex(16), _sample_faults(self._behavior)
+        _inject_throttling(behavior)
         with self._lock:
-            reply = self._memory.begin(key, f"{request.path} {request.form}", self._books.now())
+            reply = self._idempotency.begin(key, f"{request.path} {request.form}", self._store.now())
         if reply is None:
-            reply = self._first(request, key, behaviour)
-        return replace(reply, lost=behaviour.fault == "lose_answer")
+            reply = self._handle_first_attempt(request, key, behavior)
+        return replace(reply, lost=behavior.fault == "lose_answer")
 
-    def _first(self, request: Request, key: str, behaviour: Behaviour) -> Reply:
+    def _handle_first_attempt(self, request: Request, key: str, behavior: Behavior) -> Reply:
         reply = None
         try:
-            time.sleep(behaviour.slow_s)
-            reply = _FAILED if behaviour.fault == "error_before" else self._perform(request, key)
-            time.sleep(behaviour.late_s)
-            reply = _FAILED if behaviour.fault == "error_after" else reply
-        except Refusal as refusal:
-            reply = _said_no(refusal) if refusal.remembered else None
+            time.sleep(behavior.slow_s)
+            reply = _SERVER_ERROR if behavior.fault == "error_before" else self._perform(request, key)
+            time.sleep(behavior.late_s)
+            reply = _SERVER_ERROR if behavior.fault == "error_after" else reply
+        except ApiError as error:
+            reply = _error_reply(error) if error.replayable else None
             if reply is None:
                 raise
         finally:
             with self._lock:
-                self._memory.end(key, reply)
+                self._idempotency.end(key, reply)
         return reply
 
     def _perform(self, request: Request, key: str) -> Reply:
-        found = routes.find(request.method, request.path.removeprefix("/v1/"))
-        if found is None:
-            raise Refusal(404, "invalid_request_error", f"Unrecognized request URL ({request.method}: {request.path})")
-        (route, identity), form = found, decode(request.form)
+        match = routes.find(request.method, request.path.removeprefix("/v1/"))
+        if match is None:
+            raise ApiError(404, "invalid_request_error", f"Unrecognized request URL ({request.method}: {request.path})")
+        (route, object_id), form = match, decode(request.form)
         try:
             body = route.body.model_validate(form)
         except ValidationError as error:
-            raise refused(error, form) from None
+            raise to_api_error(error, form) from None
         with self._lock:
-            catch_up(self._books, self._behaviour)
-            self._books.request = {"id": f"req_{token_hex(7)}", "idempotency_key": key or None}
-            thing = route.perform(self._books, self._behaviour, identity, body)
-            return _json(self._books.shown(thing, body.expand))
+            catch_up(self._store, self._behavior)
+            self._store.request = {"id": f"req_{token_hex(7)}", "idempotency_key": key or None}
+            obj = route.perform(self._store, self._behavior, object_id, body)
+            return _json(self._store.expand(obj, body.expand))
 
-    def _aside(self, request: Request) -> Reply:
-        """What is no part of Stripe's API."""
-        told = _told(request)
+    def _handle_control(self, request: Request) -> Reply:
+        """Handle the control endpoints, which are not part of the Stripe API."""
+        params = _parse_json_body(request)
         with self._lock:
             if request.path == "/control":
-                self._behaviour = _changed(self._behaviour, told)
-                return _json(self._behaviour.model_dump())
+                self._behavior = _apply_changes(self._behavior, params)
+                return _json(self._behavior.model_dump())
             if request.path.startswith("/customers/"):
-                return _json(self._customer(request.path.removeprefix("/customers/"), told))
-        raise missing("page", request.path)
+                return _json(self._act_as_customer(request.path.removeprefix("/customers/"), params))
+        raise not_found("page", request.path)
 
-    def _customer(self, identity: str, told: dict[str, Any]) -> Thing:
-        catch_up(self._books, self._behaviour)
-        if identity.startswith("cs_"):
-            return checkout.pay(self._books, self._behaviour, identity, told.get("payment_method", "pm_card_visa"))
-        return intents.authenticate(self._books, self._behaviour, identity)
+    def _act_as_customer(self, object_id: str, params: dict[str, Any]) -> StripeObject:
+        catch_up(self._store, self._behavior)
+        if object_id.startswith("cs_"):
+            return checkout.pay(self._store, self._behavior, object_id, params.get("payment_method", "pm_card_visa"))
+        return intents.authenticate(self._store, self._behavior, object_id)
 
 
-def _insist_on_key(request: Request) -> None:
+def _authenticate(request: Request) -> None:
     if not _KEY.fullmatch(request.headers.get("authorization", "")):
-        message = "Invalid API Key provided: this stand-in takes sk_test_..."
-        raise Refusal(401, "invalid_request_error", message, remembered=False)
+        message = "Invalid API Key provided: this simulator accepts only sk_test_... and rk_test_... keys"
+        raise ApiError(401, "invalid_request_error", message, replayable=False)
 
 
-def _told(request: Request) -> dict[str, Any]:
+def _parse_json_body(request: Request) -> dict[str, Any]:
     try:
-        told = json.loads(request.form or "{}") if request.method != "GET" else {}
+        params = json.loads(request.form or "{}") if request.method != "GET" else {}
     except ValueError:
-        told = None
-    if not isinstance(told, dict):
-        raise invalid("send a JSON object")
-    return told
+        params = None
+    if not isinstance(params, dict):
+        raise invalid_request("the request body must be a JSON object")
+    return params
 
 
-def _changed(behaviour: Behaviour, told: dict[str, Any]) -> Behaviour:
+def _apply_changes(behavior: Behavior, params: dict[str, Any]) -> Behavior:
     try:
-        return Behaviour.model_validate({**behaviour.model_dump(), **told})
+        return Behavior.model_validate({**behavior.model_dump(), **params})
     except ValidationError as error:
-        raise refused(error, told) from None
+        raise to_api_error(error, params) from None
 
 
-def _befalling(behaviour: Behaviour) -> Behaviour:
-    """What befalls one POST."""
-    if behaviour.share == 1 or random() < behaviour.share:
-        return behaviour
-    return behaviour.model_copy(update={"fault": "none", "slow_s": 0.0, "late_s": 0.0})
+def _sample_faults(behavior: Behavior) -> Behavior:
+    """Return the settings for one POST, with faults and delays enabled with probability `share`."""
+    if behavior.share == 1 or random() < behavior.share:
+        return behavior
+    return behavior.model_copy(update={"fault": "none", "slow_s": 0.0, "late_s": 0.0})
 
 
-def _put_off(behaviour: Behaviour) -> None:
-    if behaviour.fault == "too_many":
-        raise Refusal(429, "invalid_request_error", "Too many requests", code="rate_limit")
-    if behaviour.fault == "lock_timeout":
-        raise Refusal(429, "invalid_request_error", "Another request has this object", code="lock_timeout")
+def _inject_throttling(behavior: Behavior) -> None:
+    if behavior.fault == "too_many":
+        raise ApiError(429, "invalid_request_error", "Too many requests", code="rate_limit")
+    if behavior.fault == "lock_timeout":
+        raise ApiError(429, "invalid_request_error", "The object is locked by another request", code="lock_timeout")
 
 
-def _json(thing: Thing) -> Reply:
-    return Reply(status=200, body=json.dumps(thing).encode())
+def _json(obj: StripeObject) -> Reply:
+    return Reply(status=200, body=json.dumps(obj).encode())
 
 
-def _said_no(refusal: Refusal) -> Reply:
-    return Reply(status=refusal.status, body=json.dumps({"error": refusal.error}).encode())
+def _error_reply(error: ApiError) -> Reply:
+    return Reply(status=error.status, body=json.dumps({"error": error.error}).encode())
 
 
-_FAILED = replace(
-    _said_no(Refusal(500, "api_error", "Something went wrong on our side.")),
+_SERVER_ERROR = replace(
+    _error_reply(ApiError(500, "api_error", "Something went wrong on our side.")),
     headers=(("Stripe-Should-Retry", "false"),),
 )

@@ -1,4 +1,4 @@
-"""The stand-in as a server: a thread a connection, on the loopback interface only."""
+"""HTTP server for the fake Stripe API. It listens on loopback only and uses one thread per connection."""
 
 import sys
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -12,7 +12,7 @@ HOST = "127.0.0.1"
 
 
 class StripeServer(ThreadingHTTPServer):
-    """Port 0 takes any free port. It answers while `serve_forever` runs."""
+    """The fake Stripe server. Port 0 selects a free port. Call `serve_forever` to handle requests."""
 
     daemon_threads = True
 
@@ -21,7 +21,7 @@ class StripeServer(ThreadingHTTPServer):
         super().__init__((HOST, port), _Handler)
 
     def handle_error(self, request: object, client_address: object) -> None:
-        """Who has gone away needs no answer."""
+        """Ignore client disconnects and report all other errors."""
         if not isinstance(sys.exception(), ConnectionError):
             super().handle_error(request, client_address)  # type: ignore[arg-type]
 
@@ -46,8 +46,8 @@ class _Handler(BaseHTTPRequestHandler):
     def do_PUT(self) -> None:
         self.do_POST()
 
-    def log_message(self, format: str, *args: object) -> None:  # noqa: A002 - the name of the standard library
-        """Nothing: requests are no news."""
+    def log_message(self, format: str, *args: object) -> None:  # noqa: A002 - matches the base class
+        """Disable request logging."""
 
     def _serve(self, form: str) -> None:
         request = Request(

@@ -1,27 +1,27 @@
-"""What happens at Stripe by itself while time passes. It is caught up with before each request."""
+"""Apply time-based changes (expiry and settlement) to the fake Stripe objects before each request."""
 
 from orderwright.infrastructure.simulator.stripe import checkout, intents, refunds
-from orderwright.infrastructure.simulator.stripe.behaviour import Behaviour
-from orderwright.infrastructure.simulator.stripe.store import ObjectStore, Thing
+from orderwright.infrastructure.simulator.stripe.behavior import Behavior
+from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
 
-def catch_up(books: ObjectStore, behaviour: Behaviour) -> None:
-    now = books.now()
-    books.request = {"id": None, "idempotency_key": None}
-    for intent in books.all("payment_intent"):
-        if intent["status"] == "processing" and now >= intent["created"] + behaviour.bank_s:
-            intents.succeed(books, intent)
+def catch_up(store: ObjectStore, behavior: Behavior) -> None:
+    now = store.now()
+    store.request = {"id": None, "idempotency_key": None}
+    for intent in store.all("payment_intent"):
+        if intent["status"] == "processing" and now >= intent["created"] + behavior.bank_s:
+            intents.succeed(store, intent)
         if intent["status"] == "requires_capture":
-            _expire(books, intent)
-    for refund in books.all("refund"):
-        if now >= refund["created"] + behaviour.bank_s:
-            refunds.ripen(books, refund)
-    for session in books.all("checkout.session"):
-        checkout.expire(books, session)
+            _expire(store, intent)
+    for refund in store.all("refund"):
+        if now >= refund["created"] + behavior.bank_s:
+            refunds.settle(store, refund)
+    for session in store.all("checkout.session"):
+        checkout.expire(store, session)
 
 
-def _expire(books: ObjectStore, intent: Thing) -> None:
-    charge = books.get("charge", intent["latest_charge"])
-    if books.now() >= charge["payment_method_details"]["card"]["capture_before"]:
-        books.tell("charge.expired", charge)
-        intents.end(books, intent, "expired")
+def _expire(store: ObjectStore, intent: StripeObject) -> None:
+    charge = store.get("charge", intent["latest_charge"])
+    if store.now() >= charge["payment_method_details"]["card"]["capture_before"]:
+        store.emit_event("charge.expired", charge)
+        intents.mark_cancelled(store, intent, "expired")

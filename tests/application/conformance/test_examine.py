@@ -1,4 +1,4 @@
-"""A check finds what is broken and says it in words; it is patient with services that take their time."""
+"""Conformance checks detect and describe faulty services, and tolerate slow ones."""
 
 from dataclasses import replace
 from typing import Any
@@ -13,13 +13,13 @@ from orderwright.infrastructure.gateways.inprocess import InProcessBehaviour, In
 from orderwright.infrastructure.gateways.inprocess.stateless import StatelessWorld
 
 
-def broken(name: str, outside: Any, **trial: Any) -> dict[str, CheckResult]:
-    found = examine(PROMISES[name], CheckRunner(outside=outside, **trial))
-    return {one.promise: one for one in found if one.state == "fail"}
+def failed_checks(name: str, outside: Any, **options: Any) -> dict[str, CheckResult]:
+    results = examine(PROMISES[name], CheckRunner(outside=outside, **options))
+    return {result.promise: result for result in results if result.state == "fail"}
 
 
-class Changed:
-    """A good world, of which one thing is different."""
+class ServiceWrapper:
+    """A conforming service. Each subclass introduces one fault."""
 
     def __init__(self) -> None:
         self.world = InProcessWorld().outside()
@@ -31,8 +31,8 @@ class Changed:
         return self.world.inquire(request)
 
 
-class TakesAgain(Changed):
-    """Without a memory of keys every repeat takes money again."""
+class CapturesTwice(ServiceWrapper):
+    """Ignores idempotency keys, so every retry captures again."""
 
     number = 0
 
@@ -43,7 +43,7 @@ class TakesAgain(Changed):
         return super().call(request, inquire_first=inquire_first)
 
 
-class HoldsLess(Changed):
+class AuthorizesLess(ServiceWrapper):
     def call(self, request: Request, *, inquire_first: bool) -> Any:
         if isinstance(request, AuthorizePayment):
             less = msgspec.structs.replace(request.amount, amount=request.amount.amount - 1)
@@ -51,80 +51,90 @@ class HoldsLess(Changed):
         return super().call(request, inquire_first=inquire_first)
 
 
-class IsSilent(Changed):
+class NoStatusLookup(ServiceWrapper):
     def inquire(self, request: Request) -> Any:
         return None
 
 
-class HasMistakes(Changed):
+class RaisesKeyError(ServiceWrapper):
     def call(self, request: Request, *, inquire_first: bool) -> Any:
         raise KeyError("amount")
 
 
 @pytest.mark.parametrize(
-    ("world", "promise", "expected", "came"),
+    ("service_type", "description", "expected", "actual"),
     [
-        (TakesAgain, "Money is taken once, however often the same key asks", "the same answer again", "refused (code"),
-        (HoldsLess, "It is all that was asked for, and held for a while", "asked for, 1234", "amount 1233 EUR"),
-        (IsSilent, "An inquiry tells what became of captures, refunds and voids", "captured (", "nothing is known"),
-        (HasMistakes, "Money is held", "an answer", "KeyError: 'amount'"),
+        (CapturesTwice, "Captures are idempotent", "the same response again", "refused (code"),
+        (
+            AuthorizesLess,
+            "An authorization covers the requested amount and expires in the future",
+            "requested amount, 1234",
+            "amount 1233 EUR",
+        ),
+        (
+            NoStatusLookup,
+            "Status lookups work for captures, refunds and voids",
+            "captured (",
+            "unknown idempotency key",
+        ),
+        (RaisesKeyError, "A payment can be authorized", "a valid response", "KeyError: 'amount'"),
     ],
 )
-def test_what_is_broken_is_told_with_what_was_expected_and_what_came(
-    world: type[Changed], promise: str, expected: str, came: str
+def test_failure_reports_expected_and_actual_outcome(
+    service_type: type[ServiceWrapper], description: str, expected: str, actual: str
 ) -> None:
-    found = broken("payment", world())[promise]
-    assert expected in found.expected
-    assert came in found.came
+    result = failed_checks("payment", service_type())[description]
+    assert expected in result.expected
+    assert actual in result.came
 
 
-def test_a_service_that_remembers_nothing_breaks_promises_of_every_kind() -> None:
+def test_stateless_service_fails_payment_carrier_and_warehouse_checks() -> None:
     outside = StatelessWorld().outside()
-    assert {name for name in PROMISES if broken(name, outside)} == {"payment", "carrier", "warehouse"}
+    assert {name for name in PROMISES if failed_checks(name, outside)} == {"payment", "carrier", "warehouse"}
 
 
 @pytest.mark.parametrize("name", PROMISES)
-def test_who_takes_his_time_keeps_his_promises_as_well(name: str) -> None:
+def test_service_with_pending_responses_passes(name: str) -> None:
     world = InProcessWorld(InProcessBehaviour(pending_share=1.0, pending_ms=5))
-    assert broken(name, world.outside()) == {}
+    assert failed_checks(name, world.outside()) == {}
 
 
-def test_what_cannot_be_tried_is_not_called_broken() -> None:
-    first, *others = examine(PROMISES["payment"], CheckRunner(outside=HasMistakes()))
+def test_remaining_checks_are_skipped_when_the_first_fails() -> None:
+    first, *others = examine(PROMISES["payment"], CheckRunner(outside=RaisesKeyError()))
     assert first.state == "fail"
-    assert {one.state for one in others} == {"skip"}
+    assert {result.state for result in others} == {"skip"}
 
 
-def test_patience_has_an_end() -> None:
+def test_pending_response_times_out() -> None:
     world = InProcessWorld(InProcessBehaviour(pending_share=1.0, pending_ms=3_600_000))
-    found = broken("carrier", world.outside(), patience_s=0.01)
-    assert {one.expected for one in found.values()} == {"a decision within 0.01 s"}
-    assert all(one.came.startswith("pending (") for one in found.values())
+    results = failed_checks("carrier", world.outside(), patience_s=0.01)
+    assert {result.expected for result in results.values()} == {"a final response within 0.01 s"}
+    assert all(result.came.startswith("pending (") for result in results.values())
 
 
-def test_who_is_asked_too_often_is_asked_again_when_he_wants_it() -> None:
-    class Busy(Changed):
-        refused = 0
+def test_rate_limited_request_is_retried_after_the_given_delay() -> None:
+    class Busy(ServiceWrapper):
+        calls = 0
 
         def call(self, request: Request, *, inquire_first: bool) -> Any:
-            self.refused += 1
-            if self.refused % 2:
+            self.calls += 1
+            if self.calls % 2:
                 raise RateLimited("status 429", retry_after_s=3)
             return super().call(request, inquire_first=inquire_first)
 
     pauses: list[float] = []
-    assert broken("mail", Busy(), pause=pauses.append) == {}
+    assert failed_checks("mail", Busy(), pause=pauses.append) == {}
     assert set(pauses) == {3}
 
 
-def test_who_is_not_there_has_broken_nothing() -> None:
+def test_unreachable_service_raises_instead_of_failing_a_check() -> None:
     world = InProcessWorld()
     world.behaviour = replace(world.behaviour, unavailable=1.0)
     with pytest.raises(Unavailable):
         list(examine(PROMISES["payment"], CheckRunner(outside=world.outside())))
 
 
-def test_a_gateway_that_frees_the_rest_has_to_be_known_as_one() -> None:
+def test_single_capture_gateway_passes_only_when_configured_as_such() -> None:
     world = InProcessWorld(InProcessBehaviour(one_capture=True))
-    assert broken("payment", world.outside(), one_capture=True) == {}
-    assert "Parcels are paid one by one, and no more is taken than is held" in broken("payment", world.outside())
+    assert failed_checks("payment", world.outside(), one_capture=True) == {}
+    assert "Partial captures cannot exceed the authorized amount" in failed_checks("payment", world.outside())

@@ -33,7 +33,7 @@ def test_a_broken_promise_is_told_in_words_and_by_the_exit_code() -> None:
     done = check("payment", FORGETFUL, "--sandbox")
     assert done.exit_code == FAILED
     lines = done.stdout.splitlines()
-    place = lines.index("fail  A key that comes with another amount is an error")
+    place = lines.index("fail  Reusing an idempotency key with a different amount is an error")
     assert lines[place + 1].startswith("      expected: an error, since the key was used for another request")
     assert lines[place + 2].startswith("      came:     refunded (reference ref_check-")
 
@@ -54,7 +54,7 @@ def test_who_says_that_he_is_in_test_mode_is_asked() -> None:
         (["carrier", "manual"], REFUSED, "there is no service to ask"),
         (["warehouse"], REFUSED, "the carrier is asked to take the parcels"),
         (["risk", f"{HERE}:nobody"], REFUSED, "cannot be loaded: AttributeError"),
-        (["mail", "http://127.0.0.1:1"], UNREACHABLE, "was not reached"),
+        (["mail", "http://127.0.0.1:1"], UNREACHABLE, "cannot connect to"),
     ],
 )
 def test_nobody_is_asked_who_must_not_or_cannot_be(arguments: list[str], code: int, why: str) -> None:

@@ -1,4 +1,4 @@
-"""A small server on the loopback interface that answers every connection by a script of bytes and nothing else."""
+"""A scripted TCP server on loopback for testing HTTP clients against malformed or slow responses."""
 
 import socket
 import ssl
@@ -11,7 +11,7 @@ Script = Callable[["Peer"], None]
 
 
 class Peer:
-    """One accepted connection, as the script sees it."""
+    """The server side of one connection, passed to the script."""
 
     def __init__(self, sock: socket.socket, closing: threading.Event) -> None:
         self._socket = sock
@@ -30,14 +30,14 @@ class Peer:
         self._socket.sendall(data)
 
     def drip(self, data: bytes) -> None:
-        """A byte at a time, for ever, until the caller has gone away or the test has ended."""
+        """Send one byte at a time until the client disconnects or the test ends."""
         position = 0
         while not self._closing.wait(0.01):
             self.send(data[position : position + 1] or b"x")
             position += 1
 
     def freeze(self) -> None:
-        """Neither reads nor writes until the test has ended."""
+        """Stop reading and writing until the test ends."""
         self._closing.wait(60)
 
     def reset(self) -> None:
@@ -47,7 +47,7 @@ class Peer:
     def _read(self) -> bytes:
         data = self._socket.recv(65_536)
         if not data:
-            raise ConnectionError("the caller went away")
+            raise ConnectionError("the client disconnected")
         return data
 
 
@@ -75,9 +75,9 @@ class HostileServer:
                 sock, _ = self._listener.accept()
             except OSError:
                 return
-            threading.Thread(target=self._play, args=(sock,), daemon=True).start()
+            threading.Thread(target=self._run_script, args=(sock,), daemon=True).start()
 
-    def _play(self, sock: socket.socket) -> None:
+    def _run_script(self, sock: socket.socket) -> None:
         self._count(+1)
         try:
             sock.settimeout(60)
@@ -85,7 +85,7 @@ class HostileServer:
                 self._script(Peer(peer, self.closing))
         except OSError:
             pass
-        finally:  # only now: who waits for `open` to fall wants to find the connection closed
+        finally:  # decrement last: tests that wait on `open` expect the connection to be closed
             self._count(-1)
 
     def _count(self, change: int) -> None:
@@ -105,19 +105,19 @@ def hostile(script: Script, tls: ssl.SSLContext | None = None) -> Iterator[Hosti
 
 
 def answer(body: bytes = b"", *, status: str = "200 OK", kind: str = "application/json", more: str = "") -> bytes:
-    """A well-formed HTTP answer around any body."""
+    """Build a well-formed HTTP response with the given body."""
     head = f"HTTP/1.1 {status}\r\ncontent-type: {kind}\r\ncontent-length: {len(body)}\r\n{more}\r\n"
     return head.encode() + body
 
 
-def playing(*acts: Script) -> Script:
+def playing(*steps: Script) -> Script:
     def script(peer: Peer) -> None:
-        for act in acts:
-            act(peer)
+        for step in steps:
+            step(peer)
 
     return script
 
 
 def answering(*data: bytes, then: Script | None = None) -> Script:
-    """Reads a request, sends these bytes, and closes after what comes `then`."""
-    return playing(Peer.read_request, *[partial(Peer.send, data=piece) for piece in data], *([then] if then else []))
+    """Build a script that reads a request, sends `data`, runs `then` and closes the connection."""
+    return playing(Peer.read_request, *[partial(Peer.send, data=chunk) for chunk in data], *([then] if then else []))

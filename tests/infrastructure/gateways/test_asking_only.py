@@ -1,4 +1,4 @@
-"""Past the window of a key the world is asked and nothing else; and an inquiry that fails is no permission to act."""
+"""`GatewayRouter` never resends a request after its idempotency key expires or its status lookup fails."""
 
 import pytest
 from msgspec.structs import replace
@@ -30,62 +30,62 @@ REQUESTS: list[Request] = [
 
 
 @pytest.mark.parametrize("request_", REQUESTS)
-def test_what_is_not_known_is_not_done_once_the_key_may_be_forgotten(request_: Request) -> None:
-    inside = InProcessWorld()
-    with pytest.raises(KeyExpired, match="never happened, or it happened and"):
-        inside.outside().call(request_, inquire_first=True, act=False)
-    assert inside.outside().inquire(request_) is None
-    assert not any(inside.summary()["counts"].values())
+def test_unknown_request_is_not_sent_after_key_expiry(request_: Request) -> None:
+    fake = InProcessWorld()
+    with pytest.raises(KeyExpired, match="never arrived, or the key expired"):
+        fake.outside().call(request_, inquire_first=True, act=False)
+    assert fake.outside().inquire(request_) is None
+    assert not any(fake.summary()["counts"].values())
 
 
-def test_what_is_known_is_told_however_old_the_operation_is() -> None:
-    world = InProcessWorld().outside()
-    done = world.call(REQUESTS[0], inquire_first=False)
-    assert world.call(REQUESTS[0], inquire_first=True, act=False) == done
+def test_known_outcome_is_returned_after_key_expiry() -> None:
+    router = InProcessWorld().outside()
+    response = router.call(REQUESTS[0], inquire_first=False)
+    assert router.call(REQUESTS[0], inquire_first=True, act=False) == response
 
 
-def test_nobody_acts_without_asking_if_only_asking_is_allowed() -> None:
-    inside = InProcessWorld()
+def test_lookup_only_mode_applies_without_inquire_first() -> None:
+    fake = InProcessWorld()
     with pytest.raises(KeyExpired):
-        inside.outside().call(REQUESTS[0], inquire_first=False, act=False)
-    assert not inside.payments.authorizations
+        fake.outside().call(REQUESTS[0], inquire_first=False, act=False)
+    assert not fake.payments.authorizations
 
 
-def test_a_read_or_a_letter_has_no_key_that_could_be_too_old() -> None:
-    world = InProcessWorld().outside()
-    letter = outside.NotifyCustomer(
+def test_email_is_sent_regardless_of_key_expiry() -> None:
+    router = InProcessWorld().outside()
+    email = outside.NotifyCustomer(
         key="o-1:notify:1:1", order_id="o-1", person=Person(ship_to=OSLO), template="parcel_shipped"
     )
-    assert isinstance(world.call(letter, inquire_first=True, act=False), outside.CustomerNotified)
+    assert isinstance(router.call(email, inquire_first=True, act=False), outside.CustomerNotified)
 
 
 @pytest.mark.parametrize(
     ("fault", "error"), [("unavailable", Unavailable), ("too_many", RateLimited), ("lost_answer", OutcomeUnknown)]
 )
 @pytest.mark.parametrize("act", [True, False])
-def test_an_inquiry_that_fails_never_turns_into_acting(fault: str, error: type[OrderwrightError], *, act: bool) -> None:
-    inside = InProcessWorld(InProcessBehaviour(**{fault: 1.0}))  # type: ignore[arg-type]
+def test_failed_status_lookup_never_sends_the_request(fault: str, error: type[OrderwrightError], *, act: bool) -> None:
+    fake = InProcessWorld(InProcessBehaviour(**{fault: 1.0}))  # type: ignore[arg-type]
     with pytest.raises(error):
-        inside.outside().call(REQUESTS[0], inquire_first=True, act=act)
-    inside.behaviour = InProcessBehaviour()
-    assert not inside.payments.authorizations
+        fake.outside().call(REQUESTS[0], inquire_first=True, act=act)
+    fake.behaviour = InProcessBehaviour()
+    assert not fake.payments.authorizations
 
 
-def test_a_key_that_is_known_for_something_else_is_an_incident() -> None:
-    world = InProcessWorld().outside()
-    world.call(REQUESTS[0], inquire_first=False)
+def test_key_used_for_a_different_request_raises_incident() -> None:
+    router = InProcessWorld().outside()
+    router.call(REQUESTS[0], inquire_first=False)
     with pytest.raises(Incident):
-        world.call(replace(AUTHORIZATION, token="another"), inquire_first=False)
-    with pytest.raises(Incident, match="is known outside as"):
-        world.call(capture("a", "o-1:auth:1", 500), inquire_first=True)
+        router.call(replace(AUTHORIZATION, token="another"), inquire_first=False)
+    with pytest.raises(Incident, match="returned an unexpected PaymentAuthorized"):
+        router.call(capture("a", "o-1:auth:1", 500), inquire_first=True)
 
 
-def test_what_was_allowed_before_a_long_inquiry_is_not_done_when_it_is_so_no_more() -> None:
-    inside = InProcessWorld()
+def test_before_acting_callback_can_abort_the_call() -> None:
+    fake = InProcessWorld()
 
-    def lost() -> None:
+    def lose_lease() -> None:
         raise Unavailable("the lease was lost")
 
     with pytest.raises(Unavailable):
-        inside.outside().call(REQUESTS[0], inquire_first=True, before_acting=lost)
-    assert inside.outside().inquire(REQUESTS[0]) is None
+        fake.outside().call(REQUESTS[0], inquire_first=True, before_acting=lose_lease)
+    assert fake.outside().inquire(REQUESTS[0]) is None

@@ -1,4 +1,4 @@
-"""A service that shows a card number: nothing of it is kept."""
+"""Card numbers in service responses never reach results or error messages."""
 
 import json
 from typing import Any
@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from orderwright.domain.errors import Incident, OrderwrightError
-from orderwright.infrastructure.gateways.card_numbers import shows_card_number, without_card_numbers
+from orderwright.infrastructure.gateways.card_numbers import contains_card_number, mask_card_numbers
 from orderwright.infrastructure.gateways.classify import parse
 from orderwright.infrastructure.gateways.connection import HttpAnswer
 from orderwright.infrastructure.gateways.responses import (
@@ -19,7 +19,7 @@ from orderwright.infrastructure.gateways.responses import (
 )
 
 CARD = "4111111111111111"
-HIDDEN = [
+WITH_CARD_NUMBER = [
     CARD,
     "4111 1111 1111 1111",
     "3782-822463-10005",
@@ -38,21 +38,21 @@ HARMLESS = [
 ]
 
 
-@pytest.mark.parametrize("text", HIDDEN)
-def test_a_card_number_that_stands_alone_is_seen_and_masked(text: str) -> None:
-    assert shows_card_number(text)
-    masked = without_card_numbers(text)
-    assert not any(sign.isdigit() for sign in masked)
+@pytest.mark.parametrize("text", WITH_CARD_NUMBER)
+def test_standalone_card_number_is_detected_and_masked(text: str) -> None:
+    assert contains_card_number(text)
+    masked = mask_card_numbers(text)
+    assert not any(char.isdigit() for char in masked)
     assert len(masked) == len(text)
 
 
 @pytest.mark.parametrize("text", HARMLESS)
-def test_an_identifier_is_no_card_number(text: str) -> None:
-    assert not shows_card_number(text)
-    assert without_card_numbers(text) == text
+def test_identifier_is_not_mistaken_for_a_card_number(text: str) -> None:
+    assert not contains_card_number(text)
+    assert mask_card_numbers(text) == text
 
 
-def answer(status: int, *, kind: str = "application/json", **fields: Any) -> HttpAnswer:
+def json_response(status: int, *, kind: str = "application/json", **fields: Any) -> HttpAnswer:
     return HttpAnswer(status=status, headers={"content-type": kind}, body=json.dumps(fields).encode())
 
 
@@ -61,50 +61,48 @@ EXPIRY = "2026-05-08T12:00:00Z"
 
 
 @pytest.mark.parametrize(
-    ("said", "expected"),
+    ("response", "expected"),
     [
-        (answer(200, result="authorized", reference=CARD, expires_at=EXPIRY, **MONEY), AUTHORIZED),
-        (answer(402, result="declined", code=f"card {CARD} is stolen", hard=True), AUTHORIZED),
-        (answer(200, result="captured", reference=f"cap_{CARD}", **MONEY), CAPTURED),
-        (answer(200, result="refunded", reference=f"ref_{CARD}", **MONEY), MONEY_REFUNDED),
-        (answer(200, result="pending", reference=CARD, after_s=60), CAPTURED),
-        (answer(402, result="refused", code="4111 1111 1111 1111"), CAPTURED),
-        (answer(200, result="bought", tracking="1Z1", carrier=CARD, cost=1, currency="EUR"), BOUGHT),
-        (answer(200, result="assessed", decision="review", score=50, reasons=["velocity", CARD]), ASSESSED),
+        (json_response(200, result="authorized", reference=CARD, expires_at=EXPIRY, **MONEY), AUTHORIZED),
+        (json_response(402, result="declined", code=f"card {CARD} is stolen", hard=True), AUTHORIZED),
+        (json_response(200, result="captured", reference=f"cap_{CARD}", **MONEY), CAPTURED),
+        (json_response(200, result="refunded", reference=f"ref_{CARD}", **MONEY), MONEY_REFUNDED),
+        (json_response(200, result="pending", reference=CARD, after_s=60), CAPTURED),
+        (json_response(402, result="refused", code="4111 1111 1111 1111"), CAPTURED),
+        (json_response(200, result="bought", tracking="1Z1", carrier=CARD, cost=1, currency="EUR"), BOUGHT),
+        (json_response(200, result="assessed", decision="review", score=50, reasons=["velocity", CARD]), ASSESSED),
     ],
 )
-def test_an_answer_with_a_card_number_is_an_incident_that_does_not_repeat_it(
-    said: HttpAnswer, expected: object
-) -> None:
-    with pytest.raises(Incident, match="card number") as refused:
-        parse(said, expected)  # type: ignore[arg-type]
-    assert_nothing_kept(refused.value)
+def test_card_number_in_a_response_raises_incident_without_leaking_it(response: HttpAnswer, expected: object) -> None:
+    with pytest.raises(Incident, match="card number") as caught:
+        parse(response, expected)  # type: ignore[arg-type]
+    assert_no_card_number(caught.value)
 
 
-def test_a_parcel_may_have_a_number_with_the_check_digit_of_a_card() -> None:
-    bought = parse(answer(200, result="bought", tracking=CARD, carrier="swift", cost=1, currency="EUR"), BOUGHT)
-    assert bought.meaning().tracking == CARD
-    waits = parse(answer(200, result="pending", reference=CARD, after_s=60), BOUGHT)
-    assert waits.meaning().reference == CARD
+def test_tracking_number_may_look_like_a_card_number() -> None:
+    bought = parse(json_response(200, result="bought", tracking=CARD, carrier="swift", cost=1, currency="EUR"), BOUGHT)
+    assert bought.to_domain().tracking == CARD
+    pending = parse(json_response(200, result="pending", reference=CARD, after_s=60), BOUGHT)
+    assert pending.to_domain().reference == CARD
 
 
 @pytest.mark.parametrize(
-    "said",
+    "response",
     [
-        answer(400, error="invalid", message=f"no such card: {CARD}"),
-        answer(400, error=CARD, message="no"),
-        answer(500, error="internal", message=f"charging {CARD} failed"),
-        answer(200, kind=f"text/{CARD}"),
-        answer(200, result=CARD),
+        json_response(400, error="invalid", message=f"no such card: {CARD}"),
+        json_response(400, error=CARD, message="no"),
+        json_response(500, error="internal", message=f"charging {CARD} failed"),
+        json_response(200, kind=f"text/{CARD}"),
+        json_response(200, result=CARD),
     ],
 )
-def test_an_error_with_a_card_number_does_not_repeat_it(said: HttpAnswer) -> None:
+def test_error_message_omits_card_numbers(response: HttpAnswer) -> None:
     with pytest.raises(OrderwrightError) as failed:
-        parse(said, TRACKED)
-    assert_nothing_kept(failed.value)
+        parse(response, TRACKED)
+    assert_no_card_number(failed.value)
 
 
-def assert_nothing_kept(error: BaseException | None) -> None:
+def assert_no_card_number(error: BaseException | None) -> None:
     while error is not None:
         assert CARD[-8:] not in str(error)
         assert "1111 1111" not in str(error)

@@ -1,4 +1,4 @@
-"""Gateways that were written for the first release are asked in its form, to the byte."""
+"""Backward compatibility with services and adapters written for the first release: requests are byte-identical."""
 
 from typing import Any
 
@@ -21,7 +21,7 @@ SHIP_TO = '{"name":"Ada","street":"1 Road","city":"Bath","country":"GB","region"
 EUR = Money(amount=500, currency="EUR")
 CAPTURE = outside.CapturePayment(key="o+1:capture:1", authorization="a", amount=EUR, last=True)
 
-FORMS: list[tuple[Request, str, str]] = [
+EXPECTED_REQUESTS: list[tuple[Request, str, str]] = [
     (
         outside.AssessRisk(key="k", order_id="o", person=ADA, total=EUR, country="GB"),
         "/risk/assessments",
@@ -51,7 +51,7 @@ FORMS: list[tuple[Request, str, str]] = [
 
 
 class Sent(Exception):
-    """What would have been sent."""
+    """Carries the path and body that would have been sent."""
 
 
 class Recorder:
@@ -63,56 +63,56 @@ class Recorder:
 
 
 @pytest.fixture
-def world() -> GatewayRouter:
-    channel: Any = Recorder()
+def router() -> GatewayRouter:
+    pool: Any = Recorder()
     return GatewayRouter(
-        risk=HttpRiskAssessor(channel),
-        payments=HttpPaymentGateway(channel),
-        carrier=HttpCarrier(channel),
-        mail=HttpNotifier(channel),
+        risk=HttpRiskAssessor(pool),
+        payments=HttpPaymentGateway(pool),
+        carrier=HttpCarrier(pool),
+        mail=HttpNotifier(pool),
     )
 
 
-def test_a_label_names_the_company_and_the_floor(world: GatewayRouter) -> None:
+def test_label_request_includes_company_and_second_address_line(router: GatewayRouter) -> None:
     to = replace(ADA.ship_to, company="Bath Ltd", street2="Flat 2")
     label = outside.BuyLabel(key="k", fulfillment_id="o+1", warehouse="w", person=replace(ADA, ship_to=to), units=3)
     with pytest.raises(Sent, match='"company":"Bath Ltd","street2":"Flat 2"'):
-        world.call(label, inquire_first=False)
+        router.call(label, inquire_first=False)
 
 
-@pytest.mark.parametrize(("request_", "path", "body"), FORMS)
-def test_a_request_has_the_form_of_the_first_release(
-    world: GatewayRouter, request_: Request, path: str, body: str
+@pytest.mark.parametrize(("request_", "path", "body"), EXPECTED_REQUESTS)
+def test_request_matches_the_first_release_format(
+    router: GatewayRouter, request_: Request, path: str, body: str
 ) -> None:
     with pytest.raises(Sent) as sent:
-        world.call(request_, inquire_first=False)
+        router.call(request_, inquire_first=False)
     assert sent.value.args == (path, body)
 
 
-def test_an_inquiry_names_the_key_alone(world: GatewayRouter) -> None:
+def test_status_lookup_sends_only_the_key(router: GatewayRouter) -> None:
     with pytest.raises(Sent) as sent:
-        world.inquire(CAPTURE)
+        router.inquire(CAPTURE)
     assert sent.value.args == ("/payments/operations/o%2B1%3Acapture%3A1", "")
 
 
-def test_an_adapter_of_the_first_release_is_still_asked_by_the_key() -> None:
-    class Former:
+def test_legacy_adapter_receives_the_key_for_status_lookups() -> None:
+    class Legacy:
         def inquire(self, key: str) -> Any:
             return outside.Refused(code=key)
 
-    former: Any = Former()
-    world = GatewayRouter(risk=former, payments=former, carrier=former, mail=former)
+    legacy: Any = Legacy()
+    router = GatewayRouter(risk=legacy, payments=legacy, carrier=legacy, mail=legacy)
     for request in (CAPTURE, outside.RefundLabel(key="k", tracking="t")):
-        assert world.inquire(request) == outside.Refused(code=request.key)
+        assert router.inquire(request) == outside.Refused(code=request.key)
 
 
-def test_a_gateway_that_cannot_refund_refuses_to() -> None:
-    class Former:
+def test_gateway_without_refund_support_returns_not_offered() -> None:
+    class Legacy:
         def post(self, path: str, *, key: str, body: bytes) -> HttpAnswer:
             return HttpAnswer(status=404, headers={}, body=b"no such page")
 
-    former: Any = Former()
+    legacy: Any = Legacy()
     refund = outside.RefundPayment(key="o+1:refund:1:1", authorization="a", capture="c", amount=EUR)
-    for payments in (former, HttpPaymentGateway(former)):
-        world = GatewayRouter(risk=former, payments=payments, carrier=former, mail=former)
-        assert world.call(refund, inquire_first=False) == outside.Refused(code=outside.NOT_OFFERED)
+    for payments in (legacy, HttpPaymentGateway(legacy)):
+        router = GatewayRouter(risk=legacy, payments=payments, carrier=legacy, mail=legacy)
+        assert router.call(refund, inquire_first=False) == outside.Refused(code=outside.NOT_OFFERED)

@@ -1,4 +1,4 @@
-"""The contract, over HTTP against a really started simulator process."""
+"""Run the gateway contract against the HTTP adapters and a simulator process."""
 
 from collections.abc import Iterator
 from contextlib import closing
@@ -34,18 +34,18 @@ def harness(shared_simulator: Simulator) -> Iterator[HttpHarness]:
     harness.outside.close()
 
 
-def test_who_makes_all_calls_without_threads_is_connected_too(shared_simulator: Simulator) -> None:
-    with closing(http_world(shared_simulator.url, threads=0, deadline_s=10)) as world:
+def test_zero_threads_still_provides_a_connection(shared_simulator: Simulator) -> None:
+    with closing(http_world(shared_simulator.url, threads=0, deadline_s=10)) as router:
         request = mail("order-without-threads")
-        assert isinstance(world.call(request, inquire_first=False), CustomerNotified)
+        assert isinstance(router.call(request, inquire_first=False), CustomerNotified)
 
 
-def test_a_warehouse_that_was_not_named_cannot_be_asked(shared_simulator: Simulator) -> None:
-    with closing(http_world(shared_simulator.url, threads=0, deadline_s=10)) as world:
+def test_warehouse_request_fails_without_a_warehouse_url(shared_simulator: Simulator) -> None:
+    with closing(http_world(shared_simulator.url, threads=0, deadline_s=10)) as router:
         for inquire_first in (False, True):
-            with pytest.raises(RuntimeError, match="made without one"):
-                world.call(pick("order-without-warehouse"), inquire_first=inquire_first)
+            with pytest.raises(RuntimeError, match="no warehouse service is configured"):
+                router.call(pick("order-without-warehouse"), inquire_first=inquire_first)
 
 
 class TestHttpGateways(GatewayContract):
-    """The contract, over HTTP."""
+    """The gateway contract over HTTP."""

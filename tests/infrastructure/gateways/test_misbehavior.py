@@ -1,6 +1,6 @@
-"""Every way in which a service may misbehave, played by a real socket, and what we make of it.
+"""HTTP client error handling, tested against a misbehaving server on a real socket.
 
-The question behind each test: may the service have acted? Only a complete, well-formed answer of the expected kind counts as one.
+Each error must show whether the request may have taken effect. Only a complete, valid response counts as a result.
 """
 
 import json
@@ -39,47 +39,47 @@ ENDLESS = answer(b"").replace(b"length: 0", b"length: 1000000000")
 REQUEST = capture("auth_1", "o-1:cap:1", 500)
 
 MAY_HAVE_ACTED = {
-    "closes without an answer": answering(),
-    "answers 500": answering(answer(PROBLEM, status="500 Internal Server Error")),
-    "answers 502 in HTML": answering(answer(b"<html>", status="502 Bad Gateway", kind="text/html")),
-    "answers 503 without Retry-After": answering(answer(PROBLEM, status="503 Service Unavailable")),
-    "answers 503 with a senseless Retry-After": answering(
+    "closes without a response": answering(),
+    "returns 500": answering(answer(PROBLEM, status="500 Internal Server Error")),
+    "returns 502 in HTML": answering(answer(b"<html>", status="502 Bad Gateway", kind="text/html")),
+    "returns 503 without Retry-After": answering(answer(PROBLEM, status="503 Service Unavailable")),
+    "returns 503 with an invalid Retry-After": answering(
         answer(PROBLEM, status="503 Service Unavailable", more="retry-after: soon\r\n")
     ),
-    "answers 200 in HTML": answering(answer(b"<html>Success!</html>", kind="text/html")),
-    "answers JSON called HTML": answering(answer(CAPTURED, kind="text/html")),
-    "answers in UTF-16": answering(answer(CAPTURED.decode().encode("utf-16"), kind="application/json; charset=utf-16")),
-    "answers bytes that are no UTF-8": answering(answer(b'{"result": "captured", "reference": "\xff\xfe"}')),
-    "answers compressed": answering(answer(CAPTURED, more="content-encoding: gzip\r\n")),
-    "answers half a JSON": answering(answer(CAPTURED[:20])),
-    "answers no body": answering(answer(b"")),
-    "answers null": answering(answer(b"null")),
-    "answers deeply nested JSON": answering(answer(b"[" * 100_000)),
-    "answers success without an amount": answering(answer(b'{"result": "captured", "reference": "cap_1"}')),
-    "answers an amount in text": answering(answer(CAPTURED.replace(b"500", b'"500"'))),
-    "answers an amount with a fraction": answering(answer(CAPTURED.replace(b"500", b"500.0"))),
-    "answers a result of another operation": answering(answer(b'{"result": "voided", "reference": "v"}')),
-    "answers 201 to a capture": answering(answer(CAPTURED, status="201 Created")),
-    "promises more body than it sends": answering(answer(CAPTURED)[:-1]),
-    "breaks off in the head": answering(b"HTTP/1.1 200 OK\r\ncontent-ty"),
-    "breaks off in a chunk": answering(CHUNKED, b"ff\r\n" + CAPTURED),
+    "returns 200 in HTML": answering(answer(b"<html>Success!</html>", kind="text/html")),
+    "returns JSON labeled as HTML": answering(answer(CAPTURED, kind="text/html")),
+    "returns UTF-16": answering(answer(CAPTURED.decode().encode("utf-16"), kind="application/json; charset=utf-16")),
+    "returns invalid UTF-8": answering(answer(b'{"result": "captured", "reference": "\xff\xfe"}')),
+    "returns a compressed body": answering(answer(CAPTURED, more="content-encoding: gzip\r\n")),
+    "returns truncated JSON": answering(answer(CAPTURED[:20])),
+    "returns no body": answering(answer(b"")),
+    "returns null": answering(answer(b"null")),
+    "returns deeply nested JSON": answering(answer(b"[" * 100_000)),
+    "returns success without an amount": answering(answer(b'{"result": "captured", "reference": "cap_1"}')),
+    "returns an amount in text": answering(answer(CAPTURED.replace(b"500", b'"500"'))),
+    "returns an amount with a fraction": answering(answer(CAPTURED.replace(b"500", b"500.0"))),
+    "returns a result of another operation": answering(answer(b'{"result": "voided", "reference": "v"}')),
+    "returns 201 to a capture": answering(answer(CAPTURED, status="201 Created")),
+    "declares more body than it sends": answering(answer(CAPTURED)[:-1]),
+    "disconnects in the headers": answering(b"HTTP/1.1 200 OK\r\ncontent-ty"),
+    "disconnects in a chunk": answering(CHUNKED, b"ff\r\n" + CAPTURED),
     "sends garbage as chunks": answering(CHUNKED, b"zz\r\n" + CAPTURED),
     "sends garbage instead of HTTP": answering(b"\x15\x03\x01\x00\x02\x02\x16"),
     "sends two different lengths": answering(answer(CAPTURED, more="content-length: 5\r\n")),
     "redirects": answering(answer(b"", status="302 Found", more="location: http://127.0.0.1:9/\r\n")),
-    "answers 408": answering(answer(PROBLEM, status="408 Request Timeout")),
+    "returns 408": answering(answer(PROBLEM, status="408 Request Timeout")),
     "lets a proxy answer 404": answering(answer(b"<html>", status="404 Not Found", kind="text/html")),
-    "promises an interim answer only": answering(b"HTTP/1.1 102 Processing\r\n\r\n"),
+    "sends only an interim response": answering(b"HTTP/1.1 102 Processing\r\n\r\n"),
     "switches protocols": answering(b"HTTP/1.1 101 Switching Protocols\r\nupgrade: x\r\nconnection: upgrade\r\n\r\n"),
-    "promises 1 GB": answering(ENDLESS, b"x" * 2_000_000),
+    "declares 1 GB": answering(ENDLESS, b"x" * 2_000_000),
     "sends chunks without end": answering(CHUNKED, *[b"fa00\r\n" + b" " * 64_000 + b"\r\n"] * 40),
     "sends headers without end": answering(b"HTTP/1.1 200 OK\r\n", *[b"a: " + b"b" * 1000 + b"\r\n"] * 400),
     "sends one header without end": answering(b"HTTP/1.1 200 OK\r\na: ", *[b"b" * 1000] * 400),
     "resets the connection": playing(Peer.read_request, Peer.reset),
 }
 
-NEVER_ENDS = {
-    "says nothing": playing(Peer.read_request, Peer.freeze),
+STALLED_RESPONSES = {
+    "never responds": playing(Peer.read_request, Peer.freeze),
     "does not even read": playing(Peer.freeze),
     "drips its head": playing(Peer.read_request, lambda peer: peer.drip(b"HTTP/1.1 200 OK\r\nx: ")),
     "drips its body": answering(ENDLESS, then=lambda peer: peer.drip(b" ")),
@@ -87,21 +87,21 @@ NEVER_ENDS = {
 }
 
 
-MADE_BY = ["a thread"]
+CALL_MODE = ["thread"]
 
 
-@pytest.fixture(autouse=True, params=["a thread", "a strand"])
-def made_by(request: pytest.FixtureRequest) -> None:
-    """Everything holds for both ways in which workers make calls."""
-    MADE_BY[0] = request.param
+@pytest.fixture(autouse=True, params=["thread", "greenlet"])
+def call_mode(request: pytest.FixtureRequest) -> None:
+    """Run every test in both modes that workers use for calls."""
+    CALL_MODE[0] = request.param
 
 
-def made(call: Callable[[], Any]) -> Any:
-    """What the call comes to, whoever makes it."""
-    if MADE_BY == ["a thread"]:
+def run_call(call: Callable[[], Any]) -> Any:
+    """Run the call in the current mode and return its result."""
+    if CALL_MODE == ["thread"]:
         return call()
-    with closing(GreenletScheduler(pytest.fail)) as strands:
-        return begun(strands, call).result(60)
+    with closing(GreenletScheduler(pytest.fail)) as scheduler:
+        return begun(scheduler, call).result(60)
 
 
 def call(server: HostileServer, deadline_s: float = 20.0) -> Answer:
@@ -109,14 +109,14 @@ def call(server: HostileServer, deadline_s: float = 20.0) -> Answer:
 
 
 def call_url(url: str, deadline_s: float) -> Answer:
-    with closing(http_world(url, threads=2, deadline_s=deadline_s)) as world:
-        return made(lambda: world.call(REQUEST, inquire_first=False))
+    with closing(http_world(url, threads=2, deadline_s=deadline_s)) as router:
+        return run_call(lambda: router.call(REQUEST, inquire_first=False))
 
 
 @contextmanager
 def gateway(url: str) -> Iterator[HttpPaymentGateway]:
-    with closing(ConnectionPool(url, threads=1, deadline_s=20)) as channel:
-        yield HttpPaymentGateway(channel)
+    with closing(ConnectionPool(url, threads=1, deadline_s=20)) as pool:
+        yield HttpPaymentGateway(pool)
 
 
 @pytest.mark.parametrize("how", MAY_HAVE_ACTED)
@@ -125,42 +125,42 @@ def test_the_outcome_is_unknown_when_the_service(how: str) -> None:
         call(server)
 
 
-@pytest.mark.parametrize("how", NEVER_ENDS)
+@pytest.mark.parametrize("how", STALLED_RESPONSES)
 def test_the_deadline_holds_while_the_service(how: str) -> None:
-    with hostile(NEVER_ENDS[how]) as server:
+    with hostile(STALLED_RESPONSES[how]) as server:
         with pytest.raises(OutcomeUnknown, match=r"within 0\.2 s"):
             call(server, deadline_s=0.2)
-        assert not server.closing.is_set()  # nothing but the deadline ended the call
+        assert not server.closing.is_set()  # only the deadline can have ended the call
 
 
-def test_a_well_formed_decline_is_an_answer_under_either_status() -> None:
+def test_decline_is_accepted_with_status_200_or_402() -> None:
     declined = b'{"result": "declined", "code": "insufficient_funds", "hard": false, "new_field": 1}'
     for status in ("402 Payment Required", "200 OK"):
         with hostile(answering(answer(declined, status=status))) as server, gateway(server.url) as payments:
             assert payments.authorize(authorization("o-1")) == PaymentDeclined(code="insufficient_funds", hard=False)
 
 
-def test_a_well_formed_refusal_is_an_answer() -> None:
+def test_valid_rejection_returns_refused() -> None:
     with hostile(answering(answer(b'{"result": "refused", "code": "no"}', status="402 Payment Required"))) as server:
         assert call(server) == Refused(code="no")
 
 
-def test_a_service_may_take_its_time() -> None:
-    waits = {"result": "pending", "reference": "op_1", "after_s": 60, "new_field": 1}
-    with hostile(answering(answer(json.dumps(waits).encode()))) as server:
+def test_pending_response_is_parsed() -> None:
+    pending = {"result": "pending", "reference": "op_1", "after_s": 60, "new_field": 1}
+    with hostile(answering(answer(json.dumps(pending).encode()))) as server:
         assert call(server) == Pending(reference="op_1", after=timedelta(minutes=1))
 
 
-MOMENT = "2026-12-21T10:00:00Z"
+TIMESTAMP = "2026-12-21T10:00:00Z"
 CUP = {"line": 1, "sku": "CUP", "quantity": 1}
 
 
 @pytest.mark.parametrize(
-    "said",
+    "payload",
     [
         {"result": "accepted"},
         {"result": "accepted", "reference": ""},
-        {"result": "shipped", "at": MOMENT},
+        {"result": "shipped", "at": TIMESTAMP},
         {"result": "short"},
         {"result": "short", "missing": []},
         {"result": "short", "missing": CUP},
@@ -169,53 +169,53 @@ CUP = {"line": 1, "sku": "CUP", "quantity": 1}
         {"result": "short", "missing": [{"sku": "CUP", "quantity": 1}]},
     ],
 )
-def test_a_warehouse_that_makes_no_sense_may_have_acted(said: dict[str, object]) -> None:
-    with hostile(answering(answer(json.dumps(said).encode()))) as server, pytest.raises(OutcomeUnknown):
-        ask_warehouse(server, pick("o-1"))
+def test_invalid_pick_response_is_an_unknown_outcome(payload: dict[str, object]) -> None:
+    with hostile(answering(answer(json.dumps(payload).encode()))) as server, pytest.raises(OutcomeUnknown):
+        call_warehouse(server, pick("o-1"))
 
 
 @pytest.mark.parametrize(
-    "said",
+    "payload",
     [
         {"result": "accepted", "reference": "pick_1"},
         {"result": "shipped", "at": "today"},
         {"result": "shipped", "at": "2026-12-21T10:00:00"},
-        {"result": "shipped", "at": MOMENT, "tracking": None},
-        {"result": "short", "at": MOMENT, "missing": []},
+        {"result": "shipped", "at": TIMESTAMP, "tracking": None},
+        {"result": "short", "at": TIMESTAMP, "missing": []},
         {"result": "picking"},
     ],
 )
-def test_a_pick_is_not_where_nonsense_says(said: dict[str, object]) -> None:
-    with hostile(answering(answer(json.dumps(said).encode()))) as server, pytest.raises(OutcomeUnknown):
-        ask_warehouse(server, FollowPick(reference="pick_1"))
+def test_invalid_pick_status_is_an_unknown_outcome(payload: dict[str, object]) -> None:
+    with hostile(answering(answer(json.dumps(payload).encode()))) as server, pytest.raises(OutcomeUnknown):
+        call_warehouse(server, FollowPick(reference="pick_1"))
 
 
-def ask_warehouse(server: HostileServer, request: PickParcel | FollowPick) -> Answer:
-    with closing(http_world(server.url, threads=1, deadline_s=20, warehouse_url=server.url)) as world:
-        return world.call(request, inquire_first=False)
+def call_warehouse(server: HostileServer, request: PickParcel | FollowPick) -> Answer:
+    with closing(http_world(server.url, threads=1, deadline_s=20, warehouse_url=server.url)) as router:
+        return router.call(request, inquire_first=False)
 
 
 @pytest.mark.parametrize("after_s", ["60", -1, 1e99, float("nan"), None])
-def test_a_pause_that_makes_no_sense_is_no_answer(after_s: object) -> None:
-    waits = {"result": "pending", "reference": "op_1", "after_s": after_s}
-    with hostile(answering(answer(json.dumps(waits).encode()))) as server, pytest.raises(OutcomeUnknown):
+def test_invalid_poll_delay_is_an_unknown_outcome(after_s: object) -> None:
+    pending = {"result": "pending", "reference": "op_1", "after_s": after_s}
+    with hostile(answering(answer(json.dumps(pending).encode()))) as server, pytest.raises(OutcomeUnknown):
         call(server)
 
 
 @pytest.mark.parametrize("status", ["400 Bad Request", "409 Conflict", "422 Unprocessable Content", "404 Not Found"])
-def test_a_wrong_request_is_poison(status: str) -> None:
+def test_client_error_raises_poison(status: str) -> None:
     with hostile(answering(answer(PROBLEM, status=status))) as server, pytest.raises(Poison, match="invalid"):
         call(server)
 
 
-def test_refused_credentials_are_not_the_fault_of_the_order() -> None:
+def test_authentication_failure_is_transient() -> None:
     with hostile(answering(answer(PROBLEM, status="401 Unauthorized"))) as server, pytest.raises(Transient) as caught:
         call(server)
     assert type(caught.value) is Transient
 
 
 @pytest.mark.parametrize("status", ["429 Too Many Requests", "503 Service Unavailable"])
-def test_retry_after_is_heard(status: str) -> None:
+def test_retry_after_header_is_honored(status: str) -> None:
     script = answering(answer(PROBLEM, status=status, more="Retry-After: 120\r\n"))
     with hostile(script) as server, pytest.raises(RateLimited) as caught:
         call(server)
@@ -230,7 +230,7 @@ def test_retry_after_may_be_a_date_and_is_bounded() -> None:
     assert caught.value.retry_after_s == 86_400
 
 
-def test_too_many_requests_without_a_pause_is_the_rate_still() -> None:
+def test_429_without_retry_after_is_rate_limited() -> None:
     with hostile(answering(answer(PROBLEM, status="429 Too Many Requests"))) as server:
         with pytest.raises(RateLimited) as caught:
             call(server)
@@ -238,34 +238,37 @@ def test_too_many_requests_without_a_pause_is_the_rate_still() -> None:
 
 
 @pytest.mark.parametrize("status", ["500 Internal Server Error", "502 Bad Gateway", "504 Gateway Timeout"])
-def test_a_gateway_in_between_that_names_a_pause_does_not_say_that_nothing_happened(status: str) -> None:
+def test_server_error_with_retry_after_is_still_an_unknown_outcome(status: str) -> None:
     with hostile(answering(answer(PROBLEM, status=status, more="Retry-After: 5\r\n"))) as server:
         with pytest.raises(OutcomeUnknown) as caught:
             call(server)
         assert caught.value.retry_after_s == 5
 
 
-HINTS = b"HTTP/1.1 103 Early Hints\r\nlink: </style.css>; rel=preload\r\nretry-after: 9\r\n\r\n"
+EARLY_HINTS = b"HTTP/1.1 103 Early Hints\r\nlink: </style.css>; rel=preload\r\nretry-after: 9\r\n\r\n"
 
 
 @pytest.mark.parametrize(
-    "before", [HINTS, b"HTTP/1.1 100 Continue\r\n\r\n", b"HTTP/1.1 102 Processing\r\n\r\n" + 3 * HINTS]
+    "before", [EARLY_HINTS, b"HTTP/1.1 100 Continue\r\n\r\n", b"HTTP/1.1 102 Processing\r\n\r\n" + 3 * EARLY_HINTS]
 )
 @pytest.mark.parametrize("apart", [False, True])
-def test_interim_answers_come_before_the_answer(before: bytes, apart: bool) -> None:
+def test_interim_responses_are_skipped(before: bytes, apart: bool) -> None:
     final = answer(CAPTURED)
     with hostile(answering(before, final) if apart else answering(before + final)) as server:
-        answered = call(server)
-    assert isinstance(answered, PaymentCaptured)
-    assert answered.reference == "cap_1"
+        result = call(server)
+    assert isinstance(result, PaymentCaptured)
+    assert result.reference == "cap_1"
 
 
-def test_interim_answers_without_end_are_given_up() -> None:
-    with hostile(answering(HINTS * 2_000)) as server, pytest.raises(OutcomeUnknown, match="bytes of head"):
+def test_endless_interim_responses_hit_the_header_limit() -> None:
+    with (
+        hostile(answering(EARLY_HINTS * 2_000)) as server,
+        pytest.raises(OutcomeUnknown, match="response headers exceed"),
+    ):
         call(server)
 
 
-def test_nobody_switches_protocols() -> None:
+def test_protocol_upgrade_is_rejected() -> None:
     switch = b"HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: h2c\r\n\r\n"
     with hostile(answering(switch + answer(CAPTURED))) as server, pytest.raises(OutcomeUnknown):
         call(server)
@@ -281,29 +284,29 @@ def test_a_redirect_is_not_followed() -> None:
         assert target.connections == 0
 
 
-def test_only_the_service_itself_can_say_that_a_key_is_unknown() -> None:
+def test_generic_404_does_not_mean_that_the_key_is_unknown() -> None:
     for body, kind in ((b"<html>not found</html>", "text/html"), (PROBLEM, "application/json")):
         script = answering(answer(body, status="404 Not Found", kind=kind))
         with hostile(script) as server, gateway(server.url) as payments, pytest.raises(OutcomeUnknown):
             payments.inquire(REQUEST)
 
 
-def test_nothing_was_sent_when_nobody_listens() -> None:
+def test_refused_connection_raises_unavailable() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = listener.getsockname()[1]
     with pytest.raises(Unavailable):
         call_url(f"http://127.0.0.1:{port}", 20)
 
 
-def test_nothing_was_sent_when_the_host_has_no_address() -> None:
+def test_dns_failure_raises_unavailable() -> None:
     with pytest.raises(Unavailable):
         call_url("https://gateway.invalid", 20)
 
 
-def test_nothing_was_sent_when_the_connection_is_not_accepted_in_time() -> None:
+def test_connect_timeout_raises_unavailable() -> None:
     with ExitStack() as stack:
         listener = stack.enter_context(socket.create_server(("127.0.0.1", 0), backlog=0))
-        for _ in range(4):  # fill the backlog, so that the next one is left without an answer
+        for _ in range(4):  # fill the backlog so that the next connection attempt hangs
             waiting = stack.enter_context(socket.socket())
             waiting.setblocking(False)
             waiting.connect_ex(listener.getsockname())
@@ -312,91 +315,91 @@ def test_nothing_was_sent_when_the_connection_is_not_accepted_in_time() -> None:
 
 
 @pytest.mark.parametrize("script", [lambda peer: peer.freeze(), lambda peer: peer.send(b"HTTP/1.1 400 Bad\r\n\r\n")])
-def test_nothing_was_sent_when_tls_does_not_come_about(script: Callable[[Peer], None]) -> None:
+def test_tls_handshake_failure_raises_unavailable(script: Callable[[Peer], None]) -> None:
     with hostile(script) as server, pytest.raises(Unavailable):
         call_url(server.url.replace("http:", "https:"), 0.5)
 
 
 @pytest.mark.parametrize("url", ["http://gateway.example", "ftp://127.0.0.1", "https://user:pw@gateway.example", "x"])
-def test_a_gateway_url_that_is_not_safe_is_refused_at_the_start(url: str) -> None:
+def test_unsafe_url_is_rejected_at_startup(url: str) -> None:
     with pytest.raises(Misconfigured):
         ConnectionPool(url, threads=1, deadline_s=1)
 
 
-def test_who_does_without_tls_to_another_machine_says_so_in_the_url() -> None:
+def test_insecure_scheme_allows_plain_http_to_a_remote_host() -> None:
     ConnectionPool("http+insecure://simulator:8077", threads=1, deadline_s=1).close()
 
 
-def test_a_key_that_could_smuggle_a_header_is_refused() -> None:
-    channel = ConnectionPool("http://127.0.0.1:9", threads=1, deadline_s=1)
+def test_idempotency_key_cannot_inject_a_header() -> None:
+    pool = ConnectionPool("http://127.0.0.1:9", threads=1, deadline_s=1)
     with pytest.raises(Poison):
-        channel.post("/x", key="a\r\nx: y", body=b"{}")
+        pool.post("/x", key="a\r\nx: y", body=b"{}")
 
 
-def test_connections_are_bounded_and_used_again() -> None:
+def test_connections_are_bounded_and_reused() -> None:
     def script(peer: Peer) -> None:
         while True:
             peer.read_request()
             peer.send(answer(CAPTURED))
 
-    with hostile(script) as server, closing(http_world(server.url, threads=3, deadline_s=20)) as world:
+    with hostile(script) as server, closing(http_world(server.url, threads=3, deadline_s=20)) as router:
         with ThreadPoolExecutor(12) as pool:
-            answers = list(pool.map(lambda _: world.call(REQUEST, inquire_first=False), range(60)))
-        assert len(answers) == 60
+            responses = list(pool.map(lambda _: router.call(REQUEST, inquire_first=False), range(60)))
+        assert len(responses) == 60
         assert server.most_open <= 3
         assert server.connections <= 3
 
 
-def test_strands_share_a_connection() -> None:
+def test_greenlets_share_a_connection() -> None:
     def script(peer: Peer) -> None:
         while True:
             peer.read_request()
             peer.send(answer(CAPTURED))
 
-    with hostile(script) as server, closing(http_world(server.url, threads=1, deadline_s=20)) as world:
-        with closing(GreenletScheduler(pytest.fail)) as strands:
-            calls = [begun(strands, lambda: world.call(REQUEST, inquire_first=False)) for _ in range(9)]
+    with hostile(script) as server, closing(http_world(server.url, threads=1, deadline_s=20)) as router:
+        with closing(GreenletScheduler(pytest.fail)) as scheduler:
+            calls = [begun(scheduler, lambda: router.call(REQUEST, inquire_first=False)) for _ in range(9)]
             assert len({call.result(30) for call in calls}) == 1
         assert server.connections == 1
 
 
-def test_a_caller_that_finds_no_free_connection_in_time_has_sent_nothing() -> None:
+def test_exhausted_pool_raises_unavailable_without_sending() -> None:
     with (
         hostile(answering(answer(CAPTURED))) as server,
-        closing(ConnectionPool(server.url, threads=1, deadline_s=0.1)) as channel,
+        closing(ConnectionPool(server.url, threads=1, deadline_s=0.1)) as pool,
     ):
-        channel._slots.acquire()
+        pool._slots.acquire()
         with pytest.raises(Unavailable):
-            channel.get("/x")
+            pool.get("/x")
         assert server.connections == 0
 
 
-def test_a_connection_that_the_service_closed_while_idle_is_replaced_without_a_trace() -> None:
-    script = answering(answer(CAPTURED))  # as if it kept the connection alive, but closes
-    with hostile(script) as server, closing(http_world(server.url, threads=1, deadline_s=20)) as world:
+def test_closed_idle_connection_is_replaced_transparently() -> None:
+    script = answering(answer(CAPTURED))  # implies keep-alive, then closes
+    with hostile(script) as server, closing(http_world(server.url, threads=1, deadline_s=20)) as router:
         for _ in range(5):
-            world.call(REQUEST, inquire_first=False)
+            router.call(REQUEST, inquire_first=False)
             while server.open:  # until the close has happened
                 server.closing.wait(0.001)
         assert server.connections == 5
 
 
 @pytest.mark.parametrize("over_tls", [False, True])
-def test_large_requests_and_answers_pass_whole(certificates: Certificates, over_tls: bool) -> None:
-    theirs = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
-    theirs.load_cert_chain(*certificates.server())
-    ours = ssl.create_default_context(cafile=str(certificates.ca))
-    sent, said = b"x" * 5_000_000, b"y" * 1_000_000
+def test_large_requests_and_responses_are_transferred_completely(certificates: Certificates, over_tls: bool) -> None:
+    server_tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    server_tls.load_cert_chain(*certificates.server())
+    client_tls = ssl.create_default_context(cafile=str(certificates.ca))
+    sent, payload = b"x" * 5_000_000, b"y" * 1_000_000
 
     def script(peer: Peer) -> None:
         while True:
             peer.read_request()
-            peer.send(answer(said))
+            peer.send(answer(payload))
 
     with (
-        hostile(script, theirs if over_tls else None) as server,
-        closing(ConnectionPool(server.url, threads=1, deadline_s=30, tls=ours)) as channel,
+        hostile(script, server_tls if over_tls else None) as server,
+        closing(ConnectionPool(server.url, threads=1, deadline_s=30, tls=client_tls)) as pool,
     ):
         for _ in range(2):
-            assert made(lambda: channel.post("/x", key="k", body=sent)).body == said
+            assert run_call(lambda: pool.post("/x", key="k", body=sent)).body == payload
         assert server.connections == 1

@@ -1,4 +1,4 @@
-"""An export of payments is read by the names of its columns, with amounts as programs and spreadsheets write them."""
+"""Parsing of Stripe's payments CSV, including amounts reformatted by spreadsheets."""
 
 from datetime import UTC, datetime
 from pathlib import Path
@@ -12,14 +12,14 @@ from orderwright.infrastructure.gateways.payments_export import is_table, paymen
 HEADER = "id,Description,Created (UTC),Amount,Amount Refunded,Currency,Status,Captured,Card Last4,PaymentIntent ID\n"
 
 
-def exported(path: Path, *rows: str, header: str = HEADER) -> Path:
+def write_export(path: Path, *rows: str, header: str = HEADER) -> Path:
     path.write_text(header + "\n".join(rows))
     return path
 
 
-def test_a_payment_is_known_by_both_references(tmp_path: Path) -> None:
+def test_payment_has_both_charge_and_intent_references(tmp_path: Path) -> None:
     row = 'ch_tent,Order N-7,2026-03-02 09:15,"2,049.50",49.50,eur,Paid,true,4242,pi_tent'
-    (payment,) = payments_of(exported(tmp_path / "p.csv", row, "", ",Total,,2049.50,49.50,,,,,"))
+    (payment,) = payments_of(write_export(tmp_path / "p.csv", row, "", ",Total,,2049.50,49.50,,,,,"))
     assert payment.references == ("ch_tent", "pi_tent")
     assert (payment.amount, payment.returned, payment.took) == (Money(amount=204_950, currency="EUR"), 4_950, True)
     assert payment.at == datetime(2026, 3, 2, 9, 15, tzinfo=UTC)
@@ -40,13 +40,13 @@ def test_a_payment_is_known_by_both_references(tmp_path: Path) -> None:
     ],
 )
 def test_amounts_are_minor_units(tmp_path: Path, text: str, currency: str, units: int) -> None:
-    (payment,) = payments_of(exported(tmp_path / "p.csv", f"ch_1,,2026-03-02 09:15,{text},,{currency},Paid,TRUE,,"))
+    (payment,) = payments_of(write_export(tmp_path / "p.csv", f"ch_1,,2026-03-02 09:15,{text},,{currency},Paid,TRUE,,"))
     assert payment.amount.amount == units
 
 
 @pytest.mark.parametrize(("status", "holds"), [("Failed", False), ("Canceled", False), ("Uncaptured", True)])
-def test_what_was_not_captured_may_still_be_held(tmp_path: Path, status: str, holds: bool) -> None:
-    (payment,) = payments_of(exported(tmp_path / "p.csv", f"ch_1,,2026-03-02 09:15,5,,eur,{status},false,,"))
+def test_uncaptured_payment_holds_funds_unless_failed_or_cancelled(tmp_path: Path, status: str, holds: bool) -> None:
+    (payment,) = payments_of(write_export(tmp_path / "p.csv", f"ch_1,,2026-03-02 09:15,5,,eur,{status},false,,"))
     assert (payment.took, payment.holds, payment.has_money()) == (False, holds, holds)
 
 
@@ -58,12 +58,12 @@ def test_what_was_not_captured_may_still_be_held(tmp_path: Path, status: str, ho
         ("ch_1,,2026-03-02 09:15,5,,euro,Paid,true,,", "line 2: currency"),
     ],
 )
-def test_a_broken_row_is_named(tmp_path: Path, row: str, reason: str) -> None:
+def test_invalid_row_is_reported_with_its_line_number(tmp_path: Path, row: str, reason: str) -> None:
     with pytest.raises(CommandRefused, match=reason):
-        list(payments_of(exported(tmp_path / "p.csv", row)))
+        list(payments_of(write_export(tmp_path / "p.csv", row)))
 
 
-def test_a_table_is_told_from_movements(tmp_path: Path) -> None:
-    assert is_table(exported(tmp_path / "p"))
-    assert not is_table(exported(tmp_path / "p", header='\n {"key": 1}'))
-    assert not is_table(exported(tmp_path / "p", header=""))
+def test_csv_is_distinguished_from_json(tmp_path: Path) -> None:
+    assert is_table(write_export(tmp_path / "p"))
+    assert not is_table(write_export(tmp_path / "p", header='\n {"key": 1}'))
+    assert not is_table(write_export(tmp_path / "p", header=""))

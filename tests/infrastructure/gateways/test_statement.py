@@ -1,4 +1,4 @@
-"""The gateway's books are the same from a file, however it was saved."""
+"""Reading the payment gateway's ledger from files in different JSON layouts and encodings."""
 
 import json
 from pathlib import Path
@@ -32,9 +32,11 @@ FORMS = {
 
 @pytest.mark.parametrize("form", sorted(FORMS))
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_movements_are_the_same_in_every_form(tmp_path: Path, form: str, encoding: str) -> None:
-    (tmp_path / "books").write_text(FORMS[form], encoding=encoding)
-    assert [moved.key for page in pages_of_file(tmp_path / "books") for moved in page] == [one["key"] for one in LINES]
+def test_every_layout_and_encoding_yields_the_same_entries(tmp_path: Path, form: str, encoding: str) -> None:
+    (tmp_path / "ledger").write_text(FORMS[form], encoding=encoding)
+    assert [entry.key for page in pages_of_file(tmp_path / "ledger") for entry in page] == [
+        line["key"] for line in LINES
+    ]
 
 
 @pytest.mark.parametrize(
@@ -45,7 +47,7 @@ def test_movements_are_the_same_in_every_form(tmp_path: Path, form: str, encodin
         ("id,Amount\nx,1", "line 1: Invalid JSON"),
     ],
 )
-def test_a_broken_line_is_named(tmp_path: Path, content: str, reason: str) -> None:
-    (tmp_path / "books").write_text(content)
+def test_invalid_entry_is_reported_with_its_line_number(tmp_path: Path, content: str, reason: str) -> None:
+    (tmp_path / "ledger").write_text(content)
     with pytest.raises(CommandRefused, match=reason):
-        list(pages_of_file(tmp_path / "books"))
+        list(pages_of_file(tmp_path / "ledger"))

@@ -23,7 +23,7 @@ def test_unknown_capture_after_key_expiry_is_dead_lettered(
     shop.wake(shop.worker(), "o1", "o2")
     drive(shop, lambda: bool(shop.store.dead_letters()) and (shop.closed("o1") or shop.closed("o2")))
     [dead_letter] = shop.store.dead_letters()
-    assert "never happened, or it happened and the key is forgotten" in dead_letter.reason
+    assert "never arrived, or the key expired" in dead_letter.reason
     assert dead_letter.order_id
     failed = [
         recorded.event

@@ -1,4 +1,4 @@
-"""What a shop may write for its mail server and its sender."""
+"""Validation of the mail server URL, sender address and related settings."""
 
 from pathlib import Path
 
@@ -24,14 +24,14 @@ def server(url: str, password: str = "") -> MailServer:
         ("smtp+insecure://relay", "none", 25),
     ],
 )
-def test_a_url_says_how_the_connection_is_secured(url: str, security: str, port: int) -> None:
+def test_url_determines_tls_mode_and_port(url: str, security: str, port: int) -> None:
     assert (server(url).security, server(url).port) == (security, port)
 
 
 @pytest.mark.parametrize(
     "url", ["smtps://orders@shop.example@smtp.example", "smtps://orders%40shop.example@smtp.example"]
 )
-def test_a_user_may_be_an_address(url: str) -> None:
+def test_user_name_may_be_an_email_address(url: str) -> None:
     assert server(url, "secret").user == "orders@shop.example"
     assert "secret" not in repr(server(url, "secret"))
 
@@ -50,7 +50,7 @@ def test_a_user_may_be_an_address(url: str) -> None:
         ("", ""),
     ],
 )
-def test_what_cannot_be_meant_is_refused_without_a_word_of_it(url: str, password: str) -> None:
+def test_invalid_settings_are_rejected_without_leaking_the_password(url: str, password: str) -> None:
     with pytest.raises(Misconfigured) as raised:
         server(url, password)
     assert "hunter2" not in str(raised.value)
@@ -64,24 +64,24 @@ def test_what_cannot_be_meant_is_refused_without_a_word_of_it(url: str, password
         ("orders@shop.example", "shop.example"),
     ],
 )
-def test_the_sender_has_a_name(text: str, name: str) -> None:
+def test_sender_display_name_is_parsed(text: str, name: str) -> None:
     assert (sender(text).name, str(sender(text).mailbox)) == (name, "orders@shop.example")
 
 
 @pytest.mark.parametrize("text", ["", "Shop", "Shop <orders>", "a@b.example, c@d.example", "A\nB <a@b.example>"])
-def test_letters_come_from_one_address(text: str) -> None:
+def test_sender_must_be_a_single_valid_address(text: str) -> None:
     with pytest.raises(Misconfigured):
         sender(text)
 
 
-def test_a_flawed_template_is_found_at_the_start(tmp_path: Path) -> None:
+def test_invalid_template_is_rejected_at_startup(tmp_path: Path) -> None:
     (tmp_path / "en").mkdir()
     (tmp_path / "en" / "refunded.txt").write_text("Subject: x\n\n{{ amout }}")
     with pytest.raises(Misconfigured, match="refunded.txt:3: "):
         smtp_notifier("smtp://127.0.0.1:25", sender="a@b.example", templates=tmp_path, threads=1, deadline_s=1)
 
 
-def test_a_tracking_url_has_a_place_for_the_number() -> None:
+def test_tracking_url_requires_the_placeholder() -> None:
     with pytest.raises(Misconfigured, match="tracking_url"):
         smtp_notifier(
             "smtp://127.0.0.1", sender="a@b.example", tracking_url="https://dhl.example/", threads=1, deadline_s=1

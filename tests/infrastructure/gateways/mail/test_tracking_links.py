@@ -1,29 +1,29 @@
-"""Which page a parcel can be followed on."""
+"""Selection and validation of parcel tracking URLs."""
 
 import pytest
 
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.gateways.mail.tracking_links import TrackingLinks
 
-OURS, ACME = "https://shop.example/parcels/{tracking}", "https://acme.example/?id={tracking}"
+SHOP_URL, ACME_URL = "https://shop.example/parcels/{tracking}", "https://acme.example/?id={tracking}"
 
 
 @pytest.mark.parametrize("name", ["Royal Mail", "ROYAL_MAIL", "royal-mail"])
-def test_a_carrier_is_known_however_its_name_is_written(name: str) -> None:
-    assert TrackingLinks().of(name, "AB 1").endswith("royalmail.com/track-your-item#/tracking-results/AB%201")
+def test_carrier_names_are_normalized(name: str) -> None:
+    assert TrackingLinks().url_for(name, "AB 1").endswith("royalmail.com/track-your-item#/tracking-results/AB%201")
 
 
-def test_the_page_for_one_carrier_comes_before_the_one_for_all_and_that_before_the_carrier_s_own() -> None:
-    links = TrackingLinks(OURS, {"Acme Parcels": ACME})
-    assert links.of("acme parcels", "7") == "https://acme.example/?id=7"
-    assert links.of("UPS", "7") == links.of("", "7") == "https://shop.example/parcels/7"
+def test_carrier_url_overrides_shop_url_which_overrides_builtin_url() -> None:
+    links = TrackingLinks(SHOP_URL, {"Acme Parcels": ACME_URL})
+    assert links.url_for("acme parcels", "7") == "https://acme.example/?id=7"
+    assert links.url_for("UPS", "7") == links.url_for("", "7") == "https://shop.example/parcels/7"
 
 
-def test_of_an_unknown_carrier_and_of_a_parcel_without_a_number_there_is_no_page() -> None:
-    assert TrackingLinks().of("Acme", "7") == ""
-    assert TrackingLinks(OURS).of("UPS", "") == ""
+def test_no_link_for_unknown_carrier_or_missing_tracking_number() -> None:
+    assert TrackingLinks().url_for("Acme", "7") == ""
+    assert TrackingLinks(SHOP_URL).url_for("UPS", "") == ""
 
 
-def test_a_page_has_a_place_for_the_number() -> None:
-    with pytest.raises(Misconfigured, match="acme is a web address with {tracking} in it"):
+def test_url_requires_the_placeholder() -> None:
+    with pytest.raises(Misconfigured, match="acme must be an http:// or https:// URL that contains {tracking}"):
         TrackingLinks(urls={"acme": "https://acme.example/"})

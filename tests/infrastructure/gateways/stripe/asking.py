@@ -1,4 +1,4 @@
-"""Requests of the port, as the domain makes them."""
+"""Builders for the payment requests used in Stripe adapter tests."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""The adapter on a new account of the stand-in, with its clock."""
+"""Fixture for a Stripe adapter that uses a fresh fake Stripe account and its clock."""
 
 from collections.abc import Iterator
 from contextlib import closing

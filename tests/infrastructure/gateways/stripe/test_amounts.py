@@ -1,4 +1,4 @@
-"""Minor units here and at Stripe."""
+"""Conversion between ISO 4217 minor units and Stripe's units."""
 
 import pytest
 from hypothesis import given
@@ -11,7 +11,7 @@ from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_s
 
 
 @pytest.mark.parametrize(
-    ("amount", "currency", "there"),
+    ("amount", "currency", "expected"),
     [
         (1050, "EUR", 1050),
         (500, "JPY", 500),
@@ -22,21 +22,21 @@ from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_s
         (1050, "HUF", 1050),
     ],
 )
-def test_an_amount_is_told_in_the_units_of_stripe(amount: int, currency: str, there: int) -> None:
-    assert to_stripe(Money(amount=amount, currency=currency)) == there
+def test_amount_is_converted_to_stripe_units(amount: int, currency: str, expected: int) -> None:
+    assert to_stripe(Money(amount=amount, currency=currency)) == expected
 
 
 @pytest.mark.parametrize(("amount", "currency"), [(1234, "KWD"), (50050, "MGA"), (1, "XAU")])
-def test_what_stripe_cannot_take_is_poison(amount: int, currency: str) -> None:
+def test_unsupported_amount_raises_poison(amount: int, currency: str) -> None:
     with pytest.raises(Poison, match=currency):
         to_stripe(Money(amount=amount, currency=currency))
 
 
 @given(amount=st.integers(0, 10**9), currency=st.sampled_from(sorted(EXPONENTS)))
-def test_it_comes_back_as_it_went(amount: int, currency: str) -> None:
+def test_conversion_round_trips(amount: int, currency: str) -> None:
     money = Money(amount=amount * 100, currency=currency)
     assert from_stripe(to_stripe(money), currency.lower()) == money
 
 
-def test_a_part_of_our_unit_makes_another_amount() -> None:
+def test_fraction_of_a_minor_unit_rounds_up() -> None:
     assert from_stripe(50001, "isk") == Money(amount=501, currency="ISK")

@@ -1,10 +1,10 @@
-"""The port's contract, as far as Stripe can hold it, against the stand-in over HTTP.
+"""Run the payment gateway contract against the Stripe adapter and the fake Stripe server.
 
-Left out is what Stripe does otherwise, and `test_gateway.py` says how: it refuses the second of two calls at once, repeats an error for its key,
-names no pause, and a void of what is free already is done.
+Cases where Stripe differs are covered in `test_capture_void_refund.py`: it rejects a concurrent duplicate, replays
+errors for an idempotency key, sends no Retry-After, and treats voiding a released payment as a success.
 
-Why not against `localstripe` (1.15.10), too: voids and refunds go well there, but nothing can be held or captured. Its payments do not say how much can be
-captured, its captures take no metadata, and it knows only the `payment_method_types` that Stripe has given up.
+`localstripe` (1.15.10) is not used because only voids and refunds work there. It omits the capturable amount, accepts
+no metadata on captures, and supports only the `payment_method_types` parameter that Stripe has removed.
 """
 
 from collections.abc import Iterator
@@ -23,20 +23,20 @@ from tests.contracts.gateways import UNTRIED, GatewayContract, Harness, keep
 from tests.servers.stripe import SECRET_KEY, StripeAccount
 
 
-class _Cards(StripeGateway):
-    """Pays with a stored card that behaves as the test wants, or with what the checkout has handed over."""
+class _TestCardGateway(StripeGateway):
+    """Stripe adapter that substitutes the saved test card or checkout payment that the test needs."""
 
-    customer = handed_over = ""
-    behaviour: dict[str, Any]
+    customer = checkout_payment = ""
+    behavior: dict[str, Any]
 
     def authorize(self, request: AuthorizePayment) -> Any:
-        token = self.handed_over or f"{self.customer}/{self._card(request)}"
+        token = self.checkout_payment or f"{self.customer}/{self._card(request)}"
         return super().authorize(msgspec.structs.replace(request, token=token))
 
     def _card(self, request: AuthorizePayment) -> str:
-        if "hard_decline_share" in self.behaviour:
+        if "hard_decline_share" in self.behavior:
             return "pm_card_visa_chargeDeclinedStolenCard"
-        soft = "soft_decline_share" in self.behaviour and request.key.endswith(":1")
+        soft = "soft_decline_share" in self.behavior and request.key.endswith(":1")
         return "pm_card_visa_chargeDeclinedInsufficientFunds" if soft else "pm_card_visa"
 
 
@@ -45,8 +45,8 @@ class StripeHarness(Harness):
         self._account = account
         account.behave(multicapture=True)
         gateway = stripe_gateway(SECRET_KEY, base_url=account.url, threads=8, deadline_s=10)
-        self._cards = _Cards(gateway._client)
-        self._cards.customer, self._cards.behaviour = account.customer(), {}
+        self._cards = _TestCardGateway(gateway._client)
+        self._cards.customer, self._cards.behavior = account.customer(), {}
         self.outside = replace(InProcessWorld().outside(), payments=self._cards, closing=(gateway.close,))
 
     @property
@@ -54,7 +54,7 @@ class StripeHarness(Harness):
         return f"{self._cards.customer}/pm_card_visa"
 
     def behave(self, **changes: Any) -> None:
-        self._cards.behaviour.update(changes)
+        self._cards.behavior.update(changes)
         if "lost_answer" in changes:
             self._account.behave(fault="lose_answer" if changes["lost_answer"] else "none")
         if "authorization_ttl_s" in changes:
@@ -62,16 +62,18 @@ class StripeHarness(Harness):
         if "one_capture" in changes:
             self._account.behave(multicapture=not changes["one_capture"])
         if "one_use" in changes:
-            self._cards.handed_over = self._account.paid(3000)
+            self._cards.checkout_payment = self._account.paid(3000)
 
     def summary(self) -> dict[str, dict[str, int]]:
         intents, refunds = self._account.all("payment_intent"), self._account.all("refund")
-        captures = [one for one in self._account.all("event") if one["type"] in {"charge.updated", "charge.captured"}]
+        captures = [
+            item for item in self._account.all("event") if item["type"] in {"charge.updated", "charge.captured"}
+        ]
         captured = sum(intent["amount_received"] for intent in intents)
         return {
             "authorized": {"EUR": sum(intent["amount"] for intent in intents)},
             "captured": {"EUR": captured},
-            "voided": {"EUR": sum(one["amount"] - one["amount_received"] for one in intents if one["canceled_at"])},
+            "voided": {"EUR": sum(item["amount"] - item["amount_received"] for item in intents if item["canceled_at"])},
             "refunded": {"EUR": sum(refund["amount"] for refund in refunds)},
             "counts": {"captures": len(captures), "refunds": len(refunds)},
         }
@@ -89,7 +91,7 @@ def order() -> str:
     return f"order-{uuid4()}"
 
 
-_HOLDS = (
+_CONTRACT_CASES = (
     GatewayContract.test_a_hard_decline_is_an_answer_for_every_key,
     GatewayContract.test_a_soft_decline_may_pass_with_a_later_key,
     GatewayContract.test_a_lost_answer_is_found_again_by_inquiry,
@@ -98,12 +100,12 @@ _HOLDS = (
 
 
 @pytest.mark.parametrize(
-    "promise", [one for one in PROMISES["payment"] if one.words not in UNTRIED], ids=lambda promise: promise.words
+    "check", [check for check in PROMISES["payment"] if check.words not in UNTRIED], ids=lambda check: check.words
 )
-def test_stripe_keeps_the_promise(promise: Check, harness: StripeHarness) -> None:
-    keep(promise, harness, token=harness.token)
+def test_stripe_passes_conformance_check(check: Check, harness: StripeHarness) -> None:
+    keep(check, harness, token=harness.token)
 
 
-@pytest.mark.parametrize("promise", _HOLDS, ids=lambda promise: promise.__name__.removeprefix("test_"))
-def test_stripe_promises_that(promise: Any, harness: StripeHarness, order: str) -> None:
-    promise(GatewayContract(), harness, order)
+@pytest.mark.parametrize("case", _CONTRACT_CASES, ids=lambda case: case.__name__.removeprefix("test_"))
+def test_stripe_passes_contract_case(case: Any, harness: StripeHarness, order: str) -> None:
+    case(GatewayContract(), harness, order)

@@ -1,4 +1,4 @@
-"""What is refused at the door because Stripe could never take it."""
+"""Orders outside Stripe's limits are rejected on submission."""
 
 import pytest
 
@@ -6,36 +6,36 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways.stripe.limits import insist_on_payable
 
-PAID, STORED = "pi_1", "cus_1/pm_1"
+CHECKOUT_TOKEN, SAVED_CARD_TOKEN = "pi_1", "cus_1/pm_1"
 
 
 @pytest.mark.parametrize(
-    ("amount", "currency", "token", "why"),
+    ("amount", "currency", "token", "message"),
     [
-        (1234, "KWD", PAID, "total: Stripe takes KWD only in steps of 10 "),
-        (50050, "MGA", PAID, "total: Stripe takes MGA only in steps of 100 "),
-        (100_000_000, "EUR", PAID, "total: is more EUR than Stripe takes"),
-        (1_000_000, "ISK", PAID, "total: is more ISK than Stripe takes"),
-        (49, "EUR", STORED, "total: is less EUR than Stripe charges a card for"),
-        (1000, "EUR", "tok_visa", "payment.token: the payment token is none that Stripe can be asked about"),
+        (1234, "KWD", CHECKOUT_TOKEN, "total: Stripe accepts KWD only in multiples of 10 "),
+        (50050, "MGA", CHECKOUT_TOKEN, "total: Stripe accepts MGA only in multiples of 100 "),
+        (100_000_000, "EUR", CHECKOUT_TOKEN, "total: exceeds Stripe's maximum charge amount for EUR"),
+        (1_000_000, "ISK", CHECKOUT_TOKEN, "total: exceeds Stripe's maximum charge amount for ISK"),
+        (49, "EUR", SAVED_CARD_TOKEN, "total: is below Stripe's minimum charge amount for EUR"),
+        (1000, "EUR", "tok_visa", "payment.token: invalid Stripe payment token"),
     ],
 )
-def test_an_order_is_refused_that_could_never_be_paid(amount: int, currency: str, token: str, why: str) -> None:
-    with pytest.raises(CommandRefused) as refused:
+def test_unpayable_order_is_rejected(amount: int, currency: str, token: str, message: str) -> None:
+    with pytest.raises(CommandRefused) as caught:
         insist_on_payable(Money(amount=amount, currency=currency), token)
-    assert str(refused.value).startswith(why)
+    assert str(caught.value).startswith(message)
 
 
 @pytest.mark.parametrize(
     ("amount", "currency", "token"),
     [
-        (1230, "KWD", PAID),
-        (99_999_999, "EUR", STORED),
-        (100_000_000, "JPY", STORED),
-        (50, "EUR", STORED),
-        (1, "TRY", STORED),
-        (1, "EUR", PAID),
+        (1230, "KWD", CHECKOUT_TOKEN),
+        (99_999_999, "EUR", SAVED_CARD_TOKEN),
+        (100_000_000, "JPY", SAVED_CARD_TOKEN),
+        (50, "EUR", SAVED_CARD_TOKEN),
+        (1, "TRY", SAVED_CARD_TOKEN),
+        (1, "EUR", CHECKOUT_TOKEN),
     ],
 )
-def test_one_that_may_be_paid_is_not(amount: int, currency: str, token: str) -> None:
+def test_payable_order_is_accepted(amount: int, currency: str, token: str) -> None:
     insist_on_payable(Money(amount=amount, currency=currency), token)

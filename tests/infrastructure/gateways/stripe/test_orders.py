@@ -1,4 +1,4 @@
-"""Whole orders that are paid through Stripe, carried by a worker of the pipeline."""
+"""Complete orders processed by a worker, with payments through the Stripe adapter."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -36,64 +36,64 @@ def shop(gateway: StripeGateway) -> Iterator[PaidShop]:
 
 
 def place(shop: PaidShop, token: str) -> None:
-    """Three cups and a pot, for 44.99."""
+    """Place an order for three cups and a pot, totaling 44.99 EUR."""
     placed = msgspec.structs.replace(an_order(CUPS, POT), payment_token=token)
     shop.store.append([_placing(placed, shop.store, shop.policy)])
     shop.wake(shop.workers[0], "o1")
 
 
-def until(shop: PaidShop, condition: Callable[[], bool]) -> None:
+def run_until(shop: PaidShop, condition: Callable[[], bool]) -> None:
     drive(shop, lambda: condition() or bool(shop.store.dead_letters()))
     assert not shop.store.dead_letters()
 
 
 def captures(account: StripeAccount) -> list[tuple[str, int, int]]:
-    """Of each payment the state, what was held, what was taken."""
-    return [(one["status"], one["amount"], one["amount_received"]) for one in account.all("payment_intent")]
+    """Return the status, authorized amount and captured amount of each payment."""
+    return [(intent["status"], intent["amount"], intent["amount_received"]) for intent in account.all("payment_intent")]
 
 
-def parcels(shop: PaidShop) -> int:
+def capture_count(shop: PaidShop) -> int:
     return shop.names("o1").count("Captured")
 
 
-def test_an_order_is_paid_when_it_leaves(shop: PaidShop, stripe_account: StripeAccount) -> None:
+def test_payment_is_captured_when_the_order_ships(shop: PaidShop, stripe_account: StripeAccount) -> None:
     shop.receive("cup")
     shop.receive("pot")
     place(shop, stripe_account.paid(4499))
-    until(shop, lambda: shop.closed("o1"))
+    run_until(shop, lambda: shop.closed("o1"))
     assert captures(stripe_account) == [("succeeded", 4499, 4499)]
 
 
-@pytest.mark.parametrize("several", [False, True])
+@pytest.mark.parametrize("multicapture", [False, True])
 def test_a_second_parcel_is_paid_from_the_same_payment_or_from_the_stored_card(
-    shop: PaidShop, stripe_account: StripeAccount, several: bool
+    shop: PaidShop, stripe_account: StripeAccount, multicapture: bool
 ) -> None:
-    stripe_account.behave(multicapture=several)
+    stripe_account.behave(multicapture=multicapture)
     shop.receive("cup")
     customer = stripe_account.customer()
     place(shop, stripe_account.paid(4499, customer=customer, setup_future_usage="off_session"))
-    until(shop, lambda: parcels(shop) == 1)
+    run_until(shop, lambda: capture_count(shop) == 1)
     shop.receive("pot")
-    until(shop, lambda: shop.closed("o1"))
-    taken = captures(stripe_account)
-    assert sum(amount for _, _, amount in taken) == 4499
-    assert len(taken) == (1 if several else 2)
-    assert {status for status, _, _ in taken} == {"succeeded"}
+    run_until(shop, lambda: shop.closed("o1"))
+    payments = captures(stripe_account)
+    assert sum(amount for _, _, amount in payments) == 4499
+    assert len(payments) == (1 if multicapture else 2)
+    assert {status for status, _, _ in payments} == {"succeeded"}
 
 
-def test_money_that_was_taken_at_once_is_taken_once(shop: PaidShop, stripe_account: StripeAccount) -> None:
+def test_automatically_captured_payment_is_not_captured_again(shop: PaidShop, stripe_account: StripeAccount) -> None:
     shop.receive("cup")
     shop.receive("pot")
     place(shop, stripe_account.paid(4499, capture_method="automatic"))
-    until(shop, lambda: shop.closed("o1"))
+    run_until(shop, lambda: shop.closed("o1"))
     assert captures(stripe_account) == [("succeeded", 4499, 4499)]
 
 
 @pytest.mark.parametrize(
-    ("method", "left"), [("manual", ("canceled", 4499, 0)), ("automatic", ("succeeded", 4499, 4499))]
+    ("method", "expected"), [("manual", ("canceled", 4499, 0)), ("automatic", ("succeeded", 4499, 4499))]
 )
-def test_whoever_cancels_at_once_has_his_money_back(
-    shop: PaidShop, stripe_account: StripeAccount, method: str, left: tuple[str, int, int]
+def test_immediate_cancellation_voids_or_refunds_the_payment(
+    shop: PaidShop, stripe_account: StripeAccount, method: str, expected: tuple[str, int, int]
 ) -> None:
     placed = msgspec.structs.replace(
         an_order(CUPS, POT), payment_token=stripe_account.paid(4499, capture_method=method)
@@ -101,6 +101,6 @@ def test_whoever_cancels_at_once_has_his_money_back(
     shop.store.append([_placing(placed, shop.store, shop.policy)])
     shop.handler.execute(CancelOrder("o1"), key="1", actor="ada")
     shop.wake(shop.workers[0], "o1")
-    until(shop, lambda: shop.closed("o1"))
-    assert captures(stripe_account) == [left]
-    assert sum(refund["amount"] for refund in stripe_account.all("refund")) == left[2]
+    run_until(shop, lambda: shop.closed("o1"))
+    assert captures(stripe_account) == [expected]
+    assert sum(refund["amount"] for refund in stripe_account.all("refund")) == expected[2]

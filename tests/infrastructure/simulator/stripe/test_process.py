@@ -1,4 +1,4 @@
-"""The stand-in as a process, and what it says to nonsense."""
+"""The fake Stripe server's process lifecycle and its handling of invalid requests."""
 
 import json
 import signal
@@ -15,14 +15,14 @@ from tests.servers.stripe import SECRET_KEY, StripeAccount
 from tests.waiting import await_that
 
 
-def test_it_listens_until_it_is_told_to_stop(tmp_path: Path) -> None:
+def test_server_runs_until_sigterm(tmp_path: Path) -> None:
     port_file = tmp_path / "port"
     command = [sys.executable, "-m", "orderwright.infrastructure.simulator.stripe", f"--port-file={port_file}"]
     with subprocess.Popen(command, cwd=ROOT, stderr=subprocess.DEVNULL) as process:
         await_that(lambda: port_file.exists() or process.poll() is not None)
         url = f"http://127.0.0.1:{int(port_file.read_text(encoding='ascii'))}/control"
-        with urlopen(url, timeout=10) as answer:
-            assert json.load(answer)["fault"] == "none"
+        with urlopen(url, timeout=10) as response:
+            assert json.load(response)["fault"] == "none"
         process.send_signal(signal.SIGTERM)
         assert process.wait(20) == 0
 
@@ -41,10 +41,10 @@ def test_it_listens_until_it_is_told_to_stop(tmp_path: Path) -> None:
         ("/customers/cs_nobody", b"", 404),
     ],
 )
-def test_nonsense_is_refused(stripe_account: StripeAccount, path: str, body: bytes, status: int) -> None:
+def test_invalid_request_is_rejected(stripe_account: StripeAccount, path: str, body: bytes, status: int) -> None:
     request = Request(stripe_account.url + path, body, {"authorization": f"Bearer {SECRET_KEY}"})
     with pytest.raises(HTTPError) as caught:
         urlopen(request, timeout=10)
-    with caught.value as refused:
-        assert refused.status == status
-        assert json.load(refused)["error"]["message"]
+    with caught.value as error:
+        assert error.status == status
+        assert json.load(error)["error"]["message"]
