@@ -19,7 +19,10 @@ class Check:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CheckResult:
-    """The result of a check: the expected and actual outcome if it failed, or the reason if it was skipped."""
+    """The result of a check. The field names are JSON output keys.
+
+    `promise` is the check description. `came` is the actual outcome of a failed check, or the reason for a skip.
+    """
 
     state: Literal["ok", "fail", "skip"]
     promise: str
@@ -46,7 +49,7 @@ def _run_check(check: Check, runner: CheckRunner) -> CheckResult:
     try:
         check.keep(runner)
     except CheckFailed as failure:
-        return CheckResult(state="fail", promise=check.words, expected=failure.expected, came=failure.came)
+        return CheckResult(state="fail", promise=check.words, expected=failure.expected, came=failure.actual)
     except CheckSkipped as skipped:
         return CheckResult(state="skip", promise=check.words, came=str(skipped))
     except (Unavailable, Misconfigured):

@@ -34,10 +34,10 @@ class Outside(Protocol):
 class CheckFailed(Exception):
     """Raised when the actual outcome differs from the expected one."""
 
-    def __init__(self, expected: str, came: object) -> None:
+    def __init__(self, expected: str, actual: object) -> None:
         self.expected = expected
-        self.came = describe(came)
-        super().__init__(f"expected {self.expected}, got {self.came}")
+        self.actual = describe(actual)
+        super().__init__(f"expected {self.expected}, got {self.actual}")
 
 
 class CheckSkipped(Exception):

@@ -193,5 +193,5 @@ def _check_response_type(request: PaymentRequest | ParcelRequest | PickRequest, 
     if result is None or isinstance(result, _RESPONSE_TYPES[type(request)]):
         return result
     raise Incident(
-        f"status lookup for {type(request).__name__} with key {request.key} returned an unexpected {type(result).__name__}"
+        f"status lookup for {type(request).__name__} with key {request.key} returned {type(result).__name__}"
     )

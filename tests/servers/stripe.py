@@ -68,7 +68,7 @@ class StripeAccount:
 
     def now(self) -> datetime:
         """By the stand-in's clock."""
-        return datetime.fromtimestamp(self._server.site._books.clock(), UTC)
+        return datetime.fromtimestamp(self._server.site._store.clock(), UTC)
 
     def get(self, path: str, **fields: Any) -> dict[str, Any]:
         return self._ask(f"/v1/{path}?{urlencode(fields)}", "GET")

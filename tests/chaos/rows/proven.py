@@ -54,13 +54,13 @@ proven(
     f"{MISBEHAVIOR}::test_the_outcome_is_unknown_when_the_service",
     f"{MISBEHAVIOR}::test_the_deadline_holds_while_the_service",
     f"{MISBEHAVIOR}::test_a_redirect_is_not_followed",
-    f"{MISBEHAVIOR}::test_a_well_formed_decline_is_an_answer_under_either_status",
+    f"{MISBEHAVIOR}::test_decline_is_accepted_with_status_200_or_402",
 )
 proven(
     "F75",
     "the gateway knows the key with another amount",
     "tests/infrastructure/gateways/test_http_contract.py::test_the_promise_is_kept",
-    "tests/infrastructure/gateways/test_asking_only.py::test_a_key_that_is_known_for_something_else_is_an_incident",
+    "tests/infrastructure/gateways/test_router.py::test_key_used_for_a_different_request_raises_incident",
     level="N",
 )
 proven(

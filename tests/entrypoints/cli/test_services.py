@@ -34,7 +34,7 @@ def test_a_broken_promise_is_told_in_words_and_by_the_exit_code() -> None:
     assert done.exit_code == FAILED
     lines = done.stdout.splitlines()
     place = lines.index("fail  Reusing an idempotency key with a different amount is an error")
-    assert lines[place + 1].startswith("      expected: an error, since the key was used for another request")
+    assert lines[place + 1].startswith("      expected: an error, because the idempotency key was reused")
     assert lines[place + 2].startswith("      came:     refunded (reference ref_check-")
 
 

@@ -8,7 +8,7 @@ import pytest
 from orderwright.domain.errors import OutcomeUnknown, Poison, Transient
 from orderwright.domain.outside import MUST_ACT, PaymentAuthorized, PaymentCaptured, PaymentDeclined, Pending
 from orderwright.infrastructure.gateways.stripe import StripeGateway
-from tests.infrastructure.gateways.stripe.asking import authorization, capture, eur, void
+from tests.infrastructure.gateways.stripe.builders import authorization, capture, eur, void
 from tests.servers.stripe import StripeAccount
 
 LINE_ITEMS = {"line_items[0][price_data][currency]": "eur", "line_items[0][price_data][unit_amount]": 1000}

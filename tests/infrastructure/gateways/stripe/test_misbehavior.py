@@ -11,7 +11,7 @@ from orderwright.domain.errors import Misconfigured, OrderwrightError, OutcomeUn
 from orderwright.domain.outside import PaymentDeclined
 from orderwright.infrastructure.gateways.stripe import StripeGateway, stripe_gateway
 from tests.infrastructure.gateways.hostile import HostileServer, answer, answering, hostile
-from tests.infrastructure.gateways.stripe.asking import authorization, capture, refund, void
+from tests.infrastructure.gateways.stripe.builders import authorization, capture, refund, void
 from tests.infrastructure.gateways.test_misbehavior import MAY_HAVE_ACTED
 from tests.servers.stripe import SECRET_KEY, StripeAccount
 

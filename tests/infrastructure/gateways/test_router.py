@@ -76,7 +76,7 @@ def test_key_used_for_a_different_request_raises_incident() -> None:
     router.call(REQUESTS[0], inquire_first=False)
     with pytest.raises(Incident):
         router.call(replace(AUTHORIZATION, token="another"), inquire_first=False)
-    with pytest.raises(Incident, match="returned an unexpected PaymentAuthorized"):
+    with pytest.raises(Incident, match="returned PaymentAuthorized"):
         router.call(capture("a", "o-1:auth:1", 500), inquire_first=True)
 
 
