@@ -194,7 +194,7 @@ PAYMENT = (
     Check("A payment can be authorized", _check_authorization),
     Check("An authorization covers the requested amount and expires in the future", _check_amount_and_expiry),
     idempotency_check("Authorizations are idempotent", _authorize_request),
-    Check("A decline is a regular response and is returned again on retry", _check_decline),
+    Check("A declined payment is a regular response and is returned again on retry", _check_decline),
     Check("Captures are idempotent", _check_idempotent_capture),
     Check("Concurrent requests with one idempotency key get the same response", _check_concurrent_captures),
     Check("Partial captures cannot exceed the authorized amount", _check_partial_captures),

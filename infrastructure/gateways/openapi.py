@@ -75,7 +75,7 @@ _WEBHOOK: JsonObject = {
         },
     },
     "responses": {
-        "200": {"The webhook was stored": "It is kept"},
+        "200": {"description": "The webhook was stored"},
         "400": {"description": "Invalid signature or body; see the response for details"},
         "503": {"description": "The webhook could not be stored; retry later"},
     },

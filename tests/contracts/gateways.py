@@ -207,7 +207,7 @@ def keep(promise: Check, harness: Harness, **trial: Any) -> set[Answer]:
 
 
 UNTRIED = {
-    "A decline is a regular response and is returned again on retry",
+    "A declined payment is a regular response and is returned again on retry",
     "Requests with an invalid token are rejected",
 }
 """What needs more than a service that says yes."""

@@ -42,7 +42,7 @@ def test_a_reader_gets_the_protocol_and_sees_that_both_examples_keep_their_promi
         json.loads((tmp_path / f"{name}.json").read_text("utf-8"))["to_pick"] for name in ("before", "after")
     )
     assert len(before.keys() - after.keys()) == 1
-    assert "ok    A declined payment is an answer" in said.stdout
+    assert "ok    A declined payment is a regular response" in said.stdout
 
 
 def test_the_settings_that_the_page_names_have_the_values_that_it_tells() -> None:
