@@ -5,6 +5,7 @@ key is sent exactly as stored in the intent event. `classify` interprets the res
 queue is the only retry layer.
 """
 
+from collections.abc import Callable
 from datetime import UTC, datetime
 
 from orderwright.domain import keys, outside
@@ -17,7 +18,7 @@ from orderwright.infrastructure.gateways.router import GatewayRouter
 
 
 class HttpRiskAssessor:
-    def __init__(self, pool: ConnectionPool) -> None:
+    def __init__(self, pool: protocol.Transport) -> None:
         self._pool = pool
 
     def assess(self, request: outside.AssessRisk) -> outside.RiskVerdict:
@@ -32,7 +33,7 @@ class HttpRiskAssessor:
 
 
 class HttpPaymentGateway:
-    def __init__(self, pool: ConnectionPool) -> None:
+    def __init__(self, pool: protocol.Transport) -> None:
         self._pool = pool
 
     def authorize(
@@ -75,7 +76,8 @@ class HttpPaymentGateway:
 
 
 class HttpCarrier:
-    def __init__(self, pool: ConnectionPool) -> None:
+    def __init__(self, pool: protocol.Transport, *, clock: Callable[[], datetime] = lambda: datetime.now(UTC)) -> None:
+        self._clock = clock
         self._pool = pool
 
     def buy_label(self, request: outside.BuyLabel) -> outside.LabelBought | outside.Refused | outside.Pending:
@@ -100,7 +102,7 @@ class HttpCarrier:
     def track(self, request: outside.TrackParcel) -> outside.ParcelStatus:
         response = protocol.TRACK.get(self._pool, request.tracking)
         if has_error_code(response, protocol.NOT_SCANNED.status, protocol.NOT_SCANNED.error):
-            return outside.ParcelStatus(status="in_transit", at=datetime.now(UTC))
+            return outside.ParcelStatus(status="in_transit", at=self._clock())
         return parse(response, protocol.TRACK.response_type).to_domain()
 
     def inquire(self, request: outside.ParcelRequest) -> outside.ParcelAnswer | None:
@@ -109,7 +111,7 @@ class HttpCarrier:
 
 
 class HttpWarehouse:
-    def __init__(self, pool: ConnectionPool) -> None:
+    def __init__(self, pool: protocol.Transport) -> None:
         self._pool = pool
 
     def pick(
@@ -143,7 +145,7 @@ class HttpWarehouse:
 
 
 class HttpNotifier:
-    def __init__(self, pool: ConnectionPool) -> None:
+    def __init__(self, pool: protocol.Transport) -> None:
         self._pool = pool
 
     def notify(self, request: outside.NotifyCustomer) -> outside.CustomerNotified | outside.Refused:

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Generic, NamedTuple, TypeVar
+from typing import Any, Generic, NamedTuple, Protocol, TypeVar
 from urllib.parse import quote
 
 import orjson
@@ -11,10 +11,17 @@ from pydantic import TypeAdapter
 from orderwright.infrastructure.gateways import requests, responses
 from orderwright.infrastructure.gateways.classify import parse, parse_status_lookup
 from orderwright.infrastructure.gateways.connection import HttpAnswer
-from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 
 B = TypeVar("B")
 M = TypeVar("M")
+
+
+class Transport(Protocol):
+    """Carries requests to one service."""
+
+    def post(self, path: str, *, key: str, body: bytes) -> HttpAnswer: ...
+
+    def get(self, path: str) -> HttpAnswer: ...
 
 
 class ExpectedError(NamedTuple):
@@ -42,11 +49,11 @@ class Mutation(Generic[B, M]):
     body: type[B]
     response_type: TypeAdapter[M]
 
-    def call(self, pool: ConnectionPool, key: str, body: B) -> M:
+    def call(self, pool: Transport, key: str, body: B) -> M:
         """Send the request and return the parsed response. See `classify` for the errors raised."""
         return parse(self.send(pool, key, body), self.response_type)
 
-    def send(self, pool: ConnectionPool, key: str, body: B) -> HttpAnswer:
+    def send(self, pool: Transport, key: str, body: B) -> HttpAnswer:
         """Send the request and return the raw response."""
         return pool.post(self.path, key=key, body=orjson.dumps(body))
 
@@ -60,11 +67,11 @@ class Query(Generic[M]):
     response_type: TypeAdapter[M]
     expected_error: ExpectedError | None = None
 
-    def get(self, pool: ConnectionPool, name: str) -> HttpAnswer:
+    def get(self, pool: Transport, name: str) -> HttpAnswer:
         """Send the request and return the raw response."""
         return pool.get(self.path[: self.path.index("{")] + quote(name, safe=""))
 
-    def call(self, pool: ConnectionPool, name: str) -> M:
+    def call(self, pool: Transport, name: str) -> M:
         """Send the request and return the parsed response. See `classify` for the errors raised."""
         return parse(self.get(pool, name), self.response_type)
 
@@ -74,7 +81,7 @@ class StatusLookup(Query[M]):
 
     __slots__ = ()
 
-    def find(self, pool: ConnectionPool, key: str) -> M | None:
+    def find(self, pool: Transport, key: str) -> M | None:
         """Return the outcome, or None if the service does not know the key."""
         return parse_status_lookup(self.get(pool, key), self.response_type)
 

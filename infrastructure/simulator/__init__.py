@@ -1,11 +1,10 @@
-"""The outside world, simulated: payment gateway, carrier, warehouse, mail and risk service as one HTTP server with its own ledger.
+"""Fake payment, carrier, warehouse, email and risk services, over HTTP (`server`) or in-process (`embedded`).
 
-It stands for systems that we do not own, so it shares nothing with the rest of the program: it imports neither `domain` nor
-`infrastructure`, runs as its own process, and keeps its own books in SQLite, which a checker can compare with our events. It is
-honest about the one thing that matters in tests of failure: an answer leaves only after its ledger row is on disk, and the ways in
-which a real service misbehaves (lost answers, errors after acting, forgotten keys) can be switched on, seeded, while it runs.
+They represent third-party systems, so they import neither the domain nor the gateways. They keep their own SQLite
+ledger, which a checker can compare with the event log. The server responds only after the ledger row is on disk.
+Faults (lost responses, errors after acting, expired keys) are seeded and can be switched on at run time.
 
-    requests ─► connection ─► site (routes, checks) ─► desk (idempotency, one transaction a batch) ─► payments, parcels, picks, people
+    request -> router (validation) -> batch_processor (idempotency) -> payments, carrier, warehouse, risk_and_email
 """
 
 from orderwright.infrastructure.simulator.behaviour import Behaviour, Faults, Latency

@@ -42,11 +42,15 @@ class BatchProcessor:
     def serve(self, calls: Sequence[Call]) -> list[Reply]:
         """Answers in the order of the calls, durable when this returns."""
         try:
-            with self._ledger.transaction():
-                return [self._serve(call) for call in calls]
+            return self.execute(calls)
         except Exception:
             log.exception("batch rolled back", calls=len(calls))
             return [problem(500, "ledger_failed", "the ledger could not be written; nothing was done")] * len(calls)
+
+    def execute(self, calls: Sequence[Call]) -> list[Reply]:
+        """Like `serve`, but a failure is raised after the rollback."""
+        with self._ledger.transaction():
+            return [self._serve(call) for call in calls]
 
     def _serve(self, call: Call) -> Reply:
         at = self._clock_ms()

@@ -1,6 +1,6 @@
 """The durable books: SQLite in WAL mode with `synchronous=FULL`, so what a commit has returned for survives any kill.
 
-One connection, used by one thread. A lock file beside the ledger refuses a second simulator on the same books; readers (a checker)
+One connection, used by one thread at a time. A lock file beside the ledger refuses a second simulator on the same books; readers (a checker)
 are welcome at any time.
 """
 
@@ -21,12 +21,13 @@ class LedgerInUse(Exception):
 
 
 class Ledger:
-    """Named statements on the books; callers bundle them in `transaction`."""
+    """Named SQL statements, which callers group in `transaction`. Without a path, the ledger is in memory."""
 
-    def __init__(self, path: Path) -> None:
-        path.parent.mkdir(parents=True, exist_ok=True)
-        self._lock = _lock(path)
-        self._db = sqlite3.connect(path, isolation_level=None, cached_statements=256, timeout=10)
+    def __init__(self, path: Path | None) -> None:
+        self._lock = _lock(path) if path else None
+        self._db = sqlite3.connect(
+            path or ":memory:", isolation_level=None, cached_statements=256, timeout=10, check_same_thread=False
+        )
         self._db.execute("PRAGMA journal_mode = WAL")
         self._db.execute("PRAGMA synchronous = FULL")
         self._db.execute("PRAGMA foreign_keys = ON")
@@ -53,12 +54,18 @@ class Ledger:
     def rows(self, name: str, **values: object) -> list[Row]:
         return self._db.execute(_queries()[name], values).fetchall()
 
+    def sql(self, statement: str, *values: object) -> list[Row]:
+        """Run an ad hoc statement: no second connection can open an in-memory ledger."""
+        return self._db.execute(statement, values).fetchall()
+
     def close(self) -> None:
         self._db.close()
-        self._lock.close()
+        if self._lock:
+            self._lock.close()
 
 
 def _lock(path: Path) -> IO[str]:
+    path.parent.mkdir(parents=True, exist_ok=True)
     lock = path.with_name(path.name + ".lock").open("w")
     try:
         fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)

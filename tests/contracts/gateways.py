@@ -69,7 +69,7 @@ class Harness(ABC):
 
     @abstractmethod
     def behave(self, **changes: Any) -> None:
-        """Fields that both worlds know, and `lost_answer`, `error_before`, `too_many` as shares."""
+        """Fields of `Behaviour`, and `lost_answer`, `error_before`, `too_many` as shares."""
 
     @abstractmethod
     def summary(self) -> dict[str, dict[str, int]]: ...

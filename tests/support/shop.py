@@ -73,8 +73,8 @@ class WatchedWorld:
     def captures(self) -> dict[str, int]:
         """How often each parcel was captured."""
         count: dict[str, int] = defaultdict(int)
-        for capture in self.inside.payments.captures:
-            count[capture.key.partition(":")[0]] += 1
+        for (key,) in self.inside.simulator.ledger.sql("SELECT key FROM captures"):
+            count[key.partition(":")[0]] += 1
         return dict(count)
 
     def requests(self, kind: type[Request]) -> list[tuple[Request, bool]]:

@@ -1,77 +1,48 @@
-"""The in-process services around one behaviour and one clock."""
+"""The simulator's services as domain ports, inside the calling process."""
 
-from collections import Counter
 from collections.abc import Callable
 from datetime import UTC, datetime
 
-from orderwright.infrastructure.gateways.inprocess.behaviour import InProcessBehaviour
-from orderwright.infrastructure.gateways.inprocess.carrier import InProcessCarrier
-from orderwright.infrastructure.gateways.inprocess.memory import World
-from orderwright.infrastructure.gateways.inprocess.payments import InProcessPaymentGateway
-from orderwright.infrastructure.gateways.inprocess.people import InProcessNotifier, InProcessRiskAssessor
-from orderwright.infrastructure.gateways.inprocess.warehouse import InProcessWarehouse
+import orjson
+
+from orderwright.infrastructure.gateways import http
+from orderwright.infrastructure.gateways.inprocess.transport import InProcessTransport
 from orderwright.infrastructure.gateways.router import GatewayRouter
-
-
-def _now() -> datetime:
-    return datetime.now(UTC)
+from orderwright.infrastructure.simulator.behaviour import Behaviour
+from orderwright.infrastructure.simulator.embedded import EmbeddedSimulator
 
 
 class InProcessWorld:
-    """Safe for use by many threads. The clock may be a simulated one."""
+    """Thread-safe. The ledger lives as long as this object, and no other process sees it."""
 
-    def __init__(self, behaviour: InProcessBehaviour | None = None, *, clock: Callable[[], datetime] = _now) -> None:
-        self._world = World(behaviour or InProcessBehaviour(), clock)
-        self.risk = InProcessRiskAssessor(self._world)
-        self.payments = InProcessPaymentGateway(self._world)
-        self.carrier = InProcessCarrier(self._world)
-        self.mail = InProcessNotifier(self._world)
-        self.warehouse = InProcessWarehouse(self._world, self.carrier)
-
-    @property
-    def behaviour(self) -> InProcessBehaviour:
-        return self._world.behaviour
-
-    @behaviour.setter
-    def behaviour(self, behaviour: InProcessBehaviour) -> None:
-        self._world.behaviour = behaviour
+    def __init__(
+        self,
+        behaviour: Behaviour | None = None,
+        *,
+        seed: int = 0,
+        clock: Callable[[], datetime] = lambda: datetime.now(UTC),
+    ) -> None:
+        self.simulator = EmbeddedSimulator(
+            behaviour or Behaviour(), seed=seed, clock_ms=lambda: int(clock().timestamp() * 1000)
+        )
+        self._transport = InProcessTransport(self.simulator)
+        self.risk = http.HttpRiskAssessor(self._transport)
+        self.payments = http.HttpPaymentGateway(self._transport)
+        self.carrier = http.HttpCarrier(self._transport, clock=clock)
+        self.mail = http.HttpNotifier(self._transport)
+        self.warehouse = http.HttpWarehouse(self._transport)
 
     def outside(self) -> GatewayRouter:
         return GatewayRouter(
             risk=self.risk, payments=self.payments, carrier=self.carrier, mail=self.mail, warehouse=self.warehouse
         )
 
-    def summary(self) -> dict[str, dict[str, int]]:
-        """The same sums as the simulator's `GET /ledger/summary`."""
-        authorized: Counter[str] = Counter()
-        captured: Counter[str] = Counter()
-        voided: Counter[str] = Counter()
-        refunded: Counter[str] = Counter()
-        for authorization in self.payments.authorizations.values():
-            authorized[authorization.currency] += authorization.amount
-            if authorization.voided is not None:
-                voided[authorization.currency] += authorization.voided
-        for capture in self.payments.captures:
-            captured[capture.amount.currency] += capture.amount.amount
-        for refund in self.payments.refunds:
-            refunded[refund.amount.currency] += refund.amount.amount
-        return {
-            "authorized": dict(authorized),
-            "captured": dict(captured),
-            "voided": dict(voided),
-            "refunded": dict(refunded),
-            "counts": self._counts(),
-        }
+    def behave(self, **changes: object) -> None:
+        """Change fields of the `Behaviour`, like `PUT /control`."""
+        processor = self.simulator.processor
+        processor.behaviour = Behaviour.model_validate(vars(processor.behaviour) | changes)
 
-    def _counts(self) -> dict[str, int]:
-        return {
-            "authorizations": len(self.payments.authorizations),
-            "captures": len(self.payments.captures),
-            "refunds": len(self.payments.refunds),
-            "labels": len(self.carrier.parcels),
-            "scans": sum(parcel.scan is not None for parcel in self.carrier.parcels.values()),
-            "mails": len(self.mail.mails),
-            "picks": len(self.warehouse.picks),
-            "short_picks": sum(bool(pick.missing) for pick in self.warehouse.picks.values()),
-            "stand_downs": sum(pick.stood_down for pick in self.warehouse.picks.values()),
-        }
+    def summary(self) -> dict[str, dict[str, int]]:
+        """The totals of `GET /ledger/summary`."""
+        totals: dict[str, dict[str, int]] = orjson.loads(self._transport.get("/ledger/summary").body)
+        return totals

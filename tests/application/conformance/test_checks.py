@@ -1,6 +1,5 @@
 """Conformance checks detect and describe faulty services, and tolerate slow ones."""
 
-from dataclasses import replace
 from typing import Any
 
 import msgspec
@@ -9,8 +8,10 @@ import pytest
 from orderwright.application.conformance import PROMISES, CheckResult, CheckRunner, examine
 from orderwright.domain.errors import RateLimited, Unavailable
 from orderwright.domain.outside import AuthorizePayment, CapturePayment, Request
-from orderwright.infrastructure.gateways.inprocess import InProcessBehaviour, InProcessWorld
+from orderwright.infrastructure.gateways.inprocess import InProcessWorld
 from orderwright.infrastructure.gateways.inprocess.stateless import StatelessWorld
+from orderwright.infrastructure.simulator import Behaviour
+from tests.support.service_faults import unreachable
 
 
 def failed_checks(name: str, outside: Any, **options: Any) -> dict[str, CheckResult]:
@@ -95,7 +96,7 @@ def test_stateless_service_fails_payment_carrier_and_warehouse_checks() -> None:
 
 @pytest.mark.parametrize("name", PROMISES)
 def test_service_with_pending_responses_passes(name: str) -> None:
-    world = InProcessWorld(InProcessBehaviour(pending_share=1.0, pending_ms=5))
+    world = InProcessWorld(Behaviour(pending_share=1.0, pending_ms=5))
     assert failed_checks(name, world.outside()) == {}
 
 
@@ -106,7 +107,7 @@ def test_remaining_checks_are_skipped_when_the_first_fails() -> None:
 
 
 def test_pending_response_times_out() -> None:
-    world = InProcessWorld(InProcessBehaviour(pending_share=1.0, pending_ms=3_600_000))
+    world = InProcessWorld(Behaviour(pending_share=1.0, pending_ms=3_600_000))
     results = failed_checks("carrier", world.outside(), patience_s=0.01)
     assert {result.expected for result in results.values()} == {"a final response within 0.01 s"}
     assert all(result.came.startswith("pending (") for result in results.values())
@@ -129,12 +130,12 @@ def test_rate_limited_request_is_retried_after_the_given_delay() -> None:
 
 def test_unreachable_service_raises_instead_of_failing_a_check() -> None:
     world = InProcessWorld()
-    world.behaviour = replace(world.behaviour, unavailable=1.0)
+    world.simulator.intercept = unreachable
     with pytest.raises(Unavailable):
         list(examine(PROMISES["payment"], CheckRunner(outside=world.outside())))
 
 
 def test_single_capture_gateway_passes_only_when_configured_as_such() -> None:
-    world = InProcessWorld(InProcessBehaviour(one_capture=True))
+    world = InProcessWorld(Behaviour(one_capture=True))
     assert failed_checks("payment", world.outside(), one_capture=True) == {}
     assert "Partial captures cannot exceed the authorized amount" in failed_checks("payment", world.outside())

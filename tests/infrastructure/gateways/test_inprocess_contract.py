@@ -1,6 +1,5 @@
 """The contract, inside the process."""
 
-from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -9,7 +8,8 @@ from hypothesis import strategies as st
 
 from orderwright.domain.outside import CapturePayment, VoidPayment
 from orderwright.domain.values import Money
-from orderwright.infrastructure.gateways.inprocess import InProcessBehaviour, InProcessWorld
+from orderwright.infrastructure.gateways.inprocess import InProcessWorld
+from orderwright.infrastructure.simulator import Behaviour, Faults
 from tests.contracts.gateways import GatewayContract, Harness, authorization
 
 
@@ -19,7 +19,9 @@ class InProcessHarness(Harness):
         self.outside = self._world.outside()
 
     def behave(self, **changes: Any) -> None:
-        self._world.behaviour = replace(self._world.behaviour, **changes)
+        changes["drop_after"] = changes.pop("lost_answer", 0.0)
+        faults = {name: changes.pop(name) for name in list(changes) if name in Faults.model_fields}
+        self._world.behave(**changes, faults=faults)
 
     def summary(self) -> dict[str, dict[str, int]]:
         return self._world.summary()
@@ -38,7 +40,7 @@ class TestInProcessGateways(GatewayContract):
 def test_captured_and_voided_never_exceed_the_authorized_amount(amounts: list[int], void_at: int) -> None:
     world = InProcessWorld()
     world.payments.authorize(authorization("o-1"))
-    (reference,) = world.payments.authorizations
+    [(reference,)] = world.simulator.ledger.sql("SELECT reference FROM authorizations")
     for number, amount in enumerate(amounts):
         if number == void_at:
             world.payments.void(VoidPayment(key="v", authorization=reference))
@@ -49,9 +51,9 @@ def test_captured_and_voided_never_exceed_the_authorized_amount(amounts: list[in
 
 
 def test_fates_depend_on_the_seed_and_the_order_alone() -> None:
-    behaviour = InProcessBehaviour(seed=7, hard_decline_share=0.5)
+    behaviour = Behaviour(hard_decline_share=0.5)
     orders = [f"o-{number}" for number in range(40)]
-    there, back = InProcessWorld(behaviour).payments, InProcessWorld(behaviour).payments
+    there, back = InProcessWorld(behaviour, seed=7).payments, InProcessWorld(behaviour, seed=7).payments
     one = {order: type(there.authorize(authorization(order))) for order in orders}
     other = {order: type(back.authorize(authorization(order))) for order in reversed(orders)}
     assert one == other
@@ -59,5 +61,5 @@ def test_fates_depend_on_the_seed_and_the_order_alone() -> None:
 
 
 def test_a_share_above_one_is_refused() -> None:
-    with pytest.raises(ValueError, match="lost_answer"):
-        InProcessBehaviour(lost_answer=1.5)
+    with pytest.raises(ValueError, match="drop_after"):
+        InProcessWorld().behave(faults={"drop_after": 1.5})

@@ -8,9 +8,10 @@ from orderwright.domain.errors import Incident, KeyExpired, OrderwrightError, Ou
 from orderwright.domain.outside import Request
 from orderwright.domain.personal import Person
 from orderwright.domain.values import Money
-from orderwright.infrastructure.gateways.inprocess import InProcessBehaviour, InProcessWorld
+from orderwright.infrastructure.gateways.inprocess import InProcessWorld
 from tests.contracts.gateways import capture, pick
 from tests.domain.examples import OSLO
+from tests.support.service_faults import unreachable
 
 AUTHORIZATION = outside.AuthorizePayment(
     key="o-1:auth:1", order_id="o-1", amount=Money(amount=500, currency="EUR"), token="t"
@@ -48,27 +49,30 @@ def test_lookup_only_mode_applies_without_inquire_first() -> None:
     fake = InProcessWorld()
     with pytest.raises(KeyExpired):
         fake.outside().call(REQUESTS[0], inquire_first=False, act=False)
-    assert not fake.payments.authorizations
+    assert not fake.summary()["authorized"]
 
 
 def test_email_is_sent_regardless_of_key_expiry() -> None:
     router = InProcessWorld().outside()
     email = outside.NotifyCustomer(
-        key="o-1:notify:1:1", order_id="o-1", person=Person(ship_to=OSLO), template="parcel_shipped"
+        key="o-1:notify:1:1", order_id="o-1", person=Person(customer_id="c-1", ship_to=OSLO), template="parcel_shipped"
     )
     assert isinstance(router.call(email, inquire_first=True, act=False), outside.CustomerNotified)
 
 
 @pytest.mark.parametrize(
-    ("fault", "error"), [("unavailable", Unavailable), ("too_many", RateLimited), ("lost_answer", OutcomeUnknown)]
+    ("fault", "error"), [("unreachable", Unavailable), ("too_many", RateLimited), ("drop_after", OutcomeUnknown)]
 )
 @pytest.mark.parametrize("act", [True, False])
 def test_failed_status_lookup_never_sends_the_request(fault: str, error: type[OrderwrightError], *, act: bool) -> None:
-    fake = InProcessWorld(InProcessBehaviour(**{fault: 1.0}))  # type: ignore[arg-type]
+    fake = InProcessWorld()
+    if fault == "unreachable":
+        fake.simulator.intercept = lambda call: unreachable(call) if call.operation == "inquire" else call
+    else:
+        fake.behave(faults_of={"inquire": {fault: 1.0}})
     with pytest.raises(error):
         fake.outside().call(REQUESTS[0], inquire_first=True, act=act)
-    fake.behaviour = InProcessBehaviour()
-    assert not fake.payments.authorizations
+    assert not fake.summary()["authorized"]
 
 
 def test_key_used_for_a_different_request_raises_incident() -> None:

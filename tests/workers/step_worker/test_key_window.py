@@ -31,8 +31,8 @@ def test_unknown_capture_after_key_expiry_is_dead_lettered(
         if isinstance(recorded.event, StepFailed)
     ]
     assert [event.unknown for event in failed] == [True]
-    assert dead_letter.order_id not in {capture.order_id for capture in shop.world.inside.payments.captures}
-    assert len(shop.world.inside.payments.captures) == 1
+    [(captured_order,)] = shop.world.inside.simulator.ledger.sql("SELECT order_id FROM captures")
+    assert captured_order != dead_letter.order_id
 
 
 def test_capture_found_by_lookup_after_key_expiry_is_accepted(shop: PostgresShop) -> None:

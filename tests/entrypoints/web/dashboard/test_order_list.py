@@ -12,7 +12,6 @@ from orderwright.domain import outside
 from orderwright.domain.errors import Poison
 from orderwright.domain.personal import CustomerIdentity
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.infrastructure.gateways.inprocess.behaviour import InProcessBehaviour
 from tests.domain.examples import CUPS
 from tests.entrypoints.web.dashboard.browser import Browser
 from tests.infrastructure.postgres.projections.read_side import catch_up
@@ -123,7 +122,7 @@ def test_a_hold_may_end_by_itself_and_each_is_released_for_itself(shop: Postgres
 
 
 def test_what_became_of_a_parcel_is_said_by_whoever_found_out(shop: PostgresShop, here: Browser) -> None:
-    shop.world.inside.behaviour = InProcessBehaviour(transit_ms=86_400_000)
+    shop.world.inside.behave(transit_ms=86_400_000)
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")

@@ -1,0 +1,30 @@
+"""Outcomes that tests inject into the embedded simulator, beyond the settings of its `Behaviour`."""
+
+from dataclasses import replace
+from typing import NoReturn
+
+from orderwright.domain.errors import Unavailable
+from orderwright.infrastructure.simulator import payments
+from orderwright.infrastructure.simulator.calls import Call
+from orderwright.infrastructure.simulator.request_bodies import Authorization, Capture
+from orderwright.infrastructure.simulator.request_context import Answer, RequestContext, done
+
+
+def unreachable(call: Call) -> NoReturn:
+    raise Unavailable(f"the service was not reached for {call.operation}")
+
+
+def with_behaviour(context: RequestContext, **changes: object) -> RequestContext:
+    """Override settings for one call."""
+    return replace(context, behaviour=context.behaviour.model_copy(update=changes))
+
+
+def authorize_and_capture(context: RequestContext, body: Authorization) -> Answer:
+    """A payment that the shop's checkout has captured already. Authorization and capture share one reference."""
+    answer = payments.authorize(context, body)
+    if answer.body["result"] != "authorized":
+        return answer
+    reference = str(answer.body["reference"])
+    payments.capture(context, Capture(authorization=reference, amount=body.amount, currency=body.currency))
+    context.ledger.sql("UPDATE captures SET reference = authorization WHERE authorization = ?", reference)
+    return done("captured", reference=reference, amount=body.amount, currency=body.currency)
