@@ -52,6 +52,10 @@ class BatchProcessor:
         with self._ledger.transaction():
             return [self._serve(call) for call in calls]
 
+    def context(self, key: str) -> RequestContext:
+        """The context for an operation that runs now, without an idempotency record."""
+        return self._scene(key, self._clock_ms(), 0)
+
     def _serve(self, call: Call) -> Reply:
         at = self._clock_ms()
         reply = self._act(call) if isinstance(call, Mutation) else self._read(call)
@@ -117,7 +121,7 @@ class BatchProcessor:
         return done("pending", reference=reference, after_s=pending_ms / 1000)
 
     def _look(self, call: Query) -> Answer:
-        return call.perform(self._scene(call.subject, self._clock_ms(), 0), call.subject)
+        return call.perform(self.context(call.subject), call.subject)
 
     def _scene(self, key: str, now_ms: int, generation: int) -> RequestContext:
         return RequestContext(

@@ -7,8 +7,8 @@ run that finds something is repeated by its number (`python -m tests.simulation 
     agenda     what happens next, and the time                        oracle     what must hold after every step
     database   the store over an unreliable connection                endings    what must hold when all is over
     bus        the broker                                             fleet      thousands of seeds on all cores
-    outside    gateway, carrier, mail and risk, with their own books  minimize   the smallest run that still fails
+    outside    the embedded simulator behind an unreliable network    minimize   the smallest run that still fails
     workforce  workers and relays that die, freeze and come back      mutations  bugs to be found
-    people     customers, operators, deliveries                       warehouse  a service that sends parcels
+    people     customers, operators, deliveries                       outcomes   injected refusals and shortages
     packers    people who are the warehouse                           cashiers   refunds, and money that did not come
 """

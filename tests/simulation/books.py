@@ -1,96 +1,59 @@
-"""The books of gateway, carrier, warehouse and mail: what really happened outside, whatever anybody was told.
+"""What the simulator's ledger says happened, whatever the pipeline was told."""
 
-Kept apart from the services that write them, and read by the oracle only when it compares.
-"""
+import json
+from typing import NamedTuple
 
-from dataclasses import dataclass, field
-from typing import Any, Literal
+from orderwright.infrastructure.simulator.ledger import Ledger
 
 
-@dataclass(slots=True)
-class Authorization:
-    """What is held of a customer's money, from `at` until `expires_at`."""
-
-    order_id: str
+class Authorization(NamedTuple):
     amount: int
-    currency: str
-    expires_at: float
-    captured: int = 0
-    voided: int = 0
-    is_voided: bool = False
+    captured: int
+    voided: int
 
 
-@dataclass(slots=True)
-class Capture:
+class Movement(NamedTuple):
     reference: str
-    authorization: str
     key: str
     amount: int
 
 
-@dataclass(slots=True)
-class Refund:
-    """Money that went back to the customer; what `bounced` came to us again."""
-
-    capture: str
-    key: str
-    amount: int
-    bounced: bool = False
-
-
-@dataclass(slots=True)
-class Pick:
-    """A parcel that the warehouse service was asked to send. `packed`: it leaves, whoever thinks better of it."""
-
-    request: Any
-    state: Literal["picking", "shipped", "short", "stood_down"] = "picking"
-    packed: bool = False
-    tracking: str = ""
-    at: float = 0.0
-
-
-@dataclass(slots=True)
-class Label:
-    """A parcel with the carrier's number on it."""
-
+class Label(NamedTuple):
     fulfillment_id: str
-    scanned_at: float | None = None
-    arrives_at: float = 0.0
-    refunded: bool = False
+    scanned_at: int | None
+    refunded: bool
 
 
-@dataclass(slots=True)
-class Remembered:
-    """What was answered to a key, when, and from when on it is told."""
-
-    request: Any
-    answer: Any
-    at: float
-    decided_at: float
-
-
-@dataclass(slots=True)
 class Books:
-    """References to rows. `remembered` is what the services know by key; it is forgotten after the key window.
+    def __init__(self, ledger: Ledger) -> None:
+        self._sql = ledger.sql
 
-    `sent`: parcels that left the house by the hand of a person, who may not have said so yet.
-    """
-
-    authorizations: dict[str, Authorization] = field(default_factory=dict)
-    captures: list[Capture] = field(default_factory=list)
-    refunds: dict[str, Refund] = field(default_factory=dict)
-    picks: dict[str, Pick] = field(default_factory=dict)
-    sent: dict[str, str] = field(default_factory=dict)
-    labels: dict[str, Label] = field(default_factory=dict)
-    mails: dict[str, Any] = field(default_factory=dict)
-    remembered: dict[str, Remembered] = field(default_factory=dict)
-    acts: list[tuple[float, str, str]] = field(default_factory=list)
-
-    def has_paid(self, order_id: str) -> bool:
-        """Something was authorized for an order before."""
-        return any(one.order_id == order_id for one in self.authorizations.values())
+    def authorizations(self, order_id: str) -> list[Authorization]:
+        rows = self._sql("SELECT amount, captured, voided FROM authorizations WHERE order_id = ?", order_id)
+        return [Authorization(*row) for row in rows]
 
     def held(self, order_id: str) -> int:
         """What is authorized for an order and neither captured nor voided."""
-        mine = [one for one in self.authorizations.values() if one.order_id == order_id]
-        return sum(one.amount - one.captured - one.voided for one in mine)
+        return sum(one.amount - one.captured - one.voided for one in self.authorizations(order_id))
+
+    @property
+    def captures(self) -> list[Movement]:
+        return [Movement(*row) for row in self._sql("SELECT reference, key, amount FROM captures ORDER BY rowid")]
+
+    @property
+    def refunds(self) -> list[Movement]:
+        return [Movement(*row) for row in self._sql("SELECT reference, key, amount FROM refunds ORDER BY rowid")]
+
+    @property
+    def labels(self) -> dict[str, Label]:
+        rows = self._sql(
+            "SELECT tracking, fulfillment_id, scans.at, refunded_at IS NOT NULL"
+            " FROM labels LEFT JOIN scans USING (tracking)"
+        )
+        return {tracking: Label(*rest) for tracking, *rest in rows}
+
+    def reference_of(self, key: str) -> str:
+        """The ID of what was last done under a key, even an expired one. Empty if nothing was done."""
+        rows = self._sql("SELECT answer FROM requests WHERE key = ? ORDER BY id", key)
+        answer = json.loads(rows[-1][0]) if rows else {}
+        return next((answer[field] for field in ("reference", "tracking", "scan_id") if field in answer), "")

@@ -37,11 +37,11 @@ class Cashiers:
 
     def bounce(self) -> None:
         """An account is closed: the money of one refund comes back, and the gateway tells so."""
-        for reference, refund in self._world.outside.books.refunds.items():
-            order = self._world.oracle.orders[refund.key.partition("+")[0]]
-            if not refund.bounced and reference in order.refund_references:
-                refund.bounced = True
-                order_id = refund.key.partition("+")[0]
+        for reference, key, _ in self._world.outside.books.refunds:
+            order = self._world.oracle.orders[key.partition("+")[0]]
+            if reference in order.refund_references:
+                self._world.outside.bounce(reference)
+                order_id = key.partition("+")[0]
                 self._world.people.execute(
                     f"hears of a bounce of {order_id}",
                     RecordRefundBounced(order_id, reference=reference, code="closed"),

@@ -51,7 +51,7 @@ def _captures(oracle: Oracle, books: Books) -> Iterator[Finding]:
 def _authorizations(oracle: Oracle, books: Books) -> Iterator[Finding]:
     """Nothing is held for what is closed."""
     for order_id, order in sorted(oracle.orders.items()):
-        held = [one for one in books.authorizations.values() if one.order_id == order_id]
+        held = books.authorizations(order_id)
         if len(held) != order.authorizations:
             yield order_id, f"authorized {order.authorizations} times, at the gateway {len(held)} times"
         if sum(one.amount for one in held) != order.authorized:
@@ -66,9 +66,8 @@ def _authorizations(oracle: Oracle, books: Books) -> Iterator[Finding]:
 def _refunds(oracle: Oracle, books: Books) -> Iterator[Finding]:
     """What was promised came back once: through the gateway, or elsewhere."""
     back = Counter[str]()
-    for refund in books.refunds.values():
-        if not refund.bounced:
-            back[refund.key.partition(":")[0]] += refund.amount
+    for refund in books.refunds:
+        back[refund.key.partition(":")[0]] += refund.amount
     told = Counter[str]()
     for order_id, order in sorted(oracle.orders.items()):
         for number, refund in order.refunds.items():

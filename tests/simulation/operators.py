@@ -11,7 +11,6 @@ from orderwright.application.dead_letters import DeadLetterManager
 from orderwright.application.dead_letters.decision import Operator
 from orderwright.application.dead_letters.message_decisions import Messages
 from orderwright.application.ports.dead_letters import DeadLetterRecord, Filter
-from orderwright.domain import outside
 from orderwright.domain.errors import KeyExpired
 from orderwright.domain.process.runs import RunKey, Step
 from orderwright.domain.process.steps.definitions import is_payment
@@ -23,17 +22,6 @@ if TYPE_CHECKING:
     from tests.simulation.world import World
 
 ANN = Operator(by="ann", reason="mended")
-REFERENCES = {
-    outside.PaymentAuthorized: "reference",
-    outside.PaymentCaptured: "reference",
-    outside.PaymentVoided: "reference",
-    outside.PaymentRefunded: "reference",
-    outside.PickAccepted: "reference",
-    outside.PickStoodDown: "reference",
-    outside.LabelBought: "tracking",
-    outside.LabelRefunded: "tracking",
-    outside.ParcelAccepted: "scan_id",
-}
 
 
 class FlakyLetters:
@@ -81,10 +69,8 @@ class Operators:
         run = letter.run
         assert run is not None
         if letter.reason.startswith(KeyExpired.__name__):
-            answer = self._what_happened(run)
-            field = REFERENCES.get(type(answer))
-            reference = str(getattr(answer, field)) if field else ""
-            self._review.conclude(letter.id, field is not None, reference, ANN)
+            reference = self._what_happened(run)
+            self._review.conclude(letter.id, bool(reference), reference, ANN)
         elif (
             run.step is Step.REFUND
             and not self._world.oracle.orders[run.order_id].paying
@@ -94,10 +80,9 @@ class Operators:
         else:
             self._review.retry([letter.id], ANN)
 
-    def _what_happened(self, run: RunKey) -> object:
+    def _what_happened(self, run: RunKey) -> str:
         """What the books say of the key that was asked under, however long ago it was."""
         order = self._world.oracle.orders[run.order_id]
         parcel = order.parcels.get(f"{run.order_id}+{run.part}")
         key = order.paying if is_payment(run.step) or parcel is None else parcel.asked
-        known = self._world.outside.books.remembered.get(key)
-        return known.answer if known else None
+        return self._world.outside.books.reference_of(key)

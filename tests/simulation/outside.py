@@ -1,53 +1,82 @@
-"""Gateway, carrier, mail and risk as strangers (the warehouse is in `warehouse`): they keep their own books, and their answers come, come late, or do not come.
+"""The embedded simulator on simulated time, behind an unreliable network.
 
-Each acts once for a key as long as it remembers the key (`key_window_s`). A request may arrive long after its sender gave it up, and
-an answer after its reader has died. What is refused in business follows from the seed and the subject, so a repeat is answered alike.
+A request may arrive long after its sender timed out, and a response after the worker has died.
 """
 
 from collections.abc import Callable
 from datetime import timedelta
+from functools import partial
 from random import Random
+from types import SimpleNamespace
 from typing import Any, NoReturn
 
-from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Poison, RateLimited, Unavailable
-from orderwright.domain.personal import opened
-from orderwright.domain.values import Money
+from orderwright.infrastructure.gateways.inprocess import InProcessWorld
 from orderwright.infrastructure.gateways.router import GatewayRouter
+from orderwright.infrastructure.simulator import Behaviour, carrier
+from orderwright.infrastructure.simulator.request_bodies import HandOver, Label, Recipient
+from orderwright.infrastructure.simulator.request_context import RequestContext
 from tests.simulation.agenda import Agenda
-from tests.simulation.books import Authorization, Books, Capture, Label, Refund, Remembered
+from tests.simulation.books import Books
 from tests.simulation.chance import draw
 from tests.simulation.database import START
+from tests.simulation.outcomes import Outcomes
 from tests.simulation.shape import Shape
 from tests.simulation.trace import Trace
-from tests.simulation.warehouse import Warehouse
 
 HELD_FOR_S = 90 * 86_400.0
 LATEST_S = 30.0
 LATEST_SHARE = 0.1
 NO_REFUND = 0.25
-DECIDED_AFTER_S = (0.5, 20.0, 3600.0, 200_000.0)
+PENDING_MS = (500, 20_000, 3_600_000, 200_000_000)
+NEVER_MS = 86_400_000_000
+READS = frozenset({"assess", "inquire", "track", "follow"})
+ANY_RECIPIENT = Recipient(name="Ada", street="Main Street 1", city="Oslo", country="NO")
 
 
 class Outside:
-    """What the services have in common. `away`: those that answer nobody; `mended`: nothing is poisonous, refused or beyond them any more."""
+    """`away`: the services that are unreachable. `mended`: refusals and permanent failures have stopped."""
 
     def __init__(
         self, agenda: Agenda, trace: Trace, chance: Random, strikes: Callable[[str], bool], shape: Shape
     ) -> None:
-        self.books = Books()
+        behaviour = Behaviour(
+            review_share=shape.declines / 2,
+            reject_share=shape.declines / 2,
+            refused_mail_share=shape.declines,
+            refused_refund_share=NO_REFUND,
+            pending_share=shape.undecided,
+            transit_jitter_ms=int(shape.transit_s * 1000),
+            pick_ms=NEVER_MS,  # `Outcomes` completes each pick from the agenda
+            authorization_ttl_s=HELD_FOR_S,
+            one_capture=bool(shape.one_capture),
+            one_use=shape.one_capture == "for one use",
+            key_ttl_s=shape.key_window_s,
+        )
+        self._services = InProcessWorld(behaviour, seed=shape.seed, clock=lambda: START + timedelta(seconds=agenda.now))
+        self._simulator = self._services.simulator
+        self.books = Books(self._simulator.ledger)
+        self._simulator.intercept = Outcomes(self).intercept
         self.away: set[str] = set()
         self.mended = False
         self.find: Callable[[str, str], None]
         self._agenda, self._trace, self._chance, self._strikes, self._shape = agenda, trace, chance, strikes, shape
 
-    def now(self) -> float:
-        return self._agenda.now
+    def stop_faults(self) -> None:
+        self.away.clear()
+        self.mended = True
+        self._services.behave(
+            review_share=0, reject_share=0, refused_mail_share=0, refused_refund_share=0, pending_share=0
+        )
 
     def ports(self) -> GatewayRouter:
         """The services as the program sees them."""
         return GatewayRouter(
-            risk=Risk(self), payments=Gateway(self), carrier=Carrier(self), mail=Mail(self), warehouse=Warehouse(self)
+            risk=self._unreliable("risk", self._services.risk),
+            payments=self._unreliable("payment", self._services.payments),
+            carrier=self._unreliable("carrier", self._services.carrier),
+            mail=self._unreliable("mail", self._services.mail),
+            warehouse=self._unreliable("warehouse", self._services.warehouse),
         )
 
     def after(self, delay_s: float, who: str, what: str, action: Callable[[], None]) -> None:
@@ -65,33 +94,36 @@ class Outside:
         """Whether a service refuses this in business."""
         return not self.mended and self.drawn(self._shape.declines, *subject)
 
-    @property
-    def one_capture(self) -> bool:
-        """The gateway frees what is left of an authorization with the first capture."""
-        return bool(self._shape.one_capture)
-
-    @property
-    def one_use(self) -> bool:
-        """No customer has stored his card."""
-        return self._shape.one_capture == "for one use"
-
     def was_taken(self, order_id: str) -> bool:
         """The shop's checkout has taken the money already."""
         return self.drawn(self._shape.taken, "taken", order_id)
 
-    def transit_s(self, tracking: str) -> float:
-        return self._shape.transit_s * self.number("transit", tracking)
+    def context(self, key: str) -> RequestContext:
+        """For an operation that does not come from the pipeline."""
+        return self._simulator.processor.context(key)
 
-    def take(self, tracking: str) -> float:
-        """The carrier has this parcel now, or had it before: since when."""
-        label = self.books.labels[tracking]
-        if label.scanned_at is None:
-            label.scanned_at = self.now()
-            label.arrives_at = label.scanned_at + self.transit_s(tracking)
-        return label.scanned_at
+    def take(self, tracking: str) -> None:
+        """A packer hands a parcel to the carrier."""
+        carrier.hand_over(self.context(tracking), HandOver(tracking=tracking))
 
-    def once(self, dependency: str, operation: str, request: Any, act: Callable[[], Any]) -> Any:
-        """Act once for the request's key, with all that may go wrong on the way there and back."""
+    def own_label(self, fulfillment_id: str) -> str:
+        """The warehouse buys a label itself. Returns the tracking number."""
+        label = Label(fulfillment_id=fulfillment_id, warehouse="own", ship_to=ANY_RECIPIENT, units=1)
+        return str(carrier.buy_label(self.context(f"own-{len(self.books.labels)}"), label).body["tracking"])
+
+    def bounce(self, reference: str) -> None:
+        """The bank returns a refund, so its amount can be refunded again."""
+        self._simulator.ledger.sql("DELETE FROM refunds WHERE reference = ?", reference)
+
+    def _unreliable(self, dependency: str, port: object) -> Any:
+        methods = {
+            name: partial(self._read if name in READS else self._write, dependency, name, getattr(port, name))
+            for name in dir(port)
+            if not name.startswith("_")
+        }
+        return SimpleNamespace(**methods)
+
+    def _write(self, dependency: str, operation: str, act: Callable[[Any], Any], request: Any) -> Any:
         key = request.key
         self._on_the_way(dependency, f"{operation} {key}")
         if not self.mended and self.drawn(self._shape.poison, "poison", key):
@@ -102,52 +134,29 @@ class Outside:
             raise OutcomeUnknown("status 500, as ever")
         if self._strikes("request late"):
             self._late(dependency, operation, request, act)
-        answer = self._recall(operation, request, act)
+        answer = self._deliver(operation, request, act)
         self._way_back(dependency, f"{operation} {key}")
         return answer
 
-    def read(self, dependency: str, subject: str, look: Callable[[], Any]) -> Any:
-        """A question that changes nothing."""
-        self._on_the_way(dependency, subject)
-        answer = look()
-        self._way_back(dependency, subject)
+    def _read(self, dependency: str, operation: str, read: Callable[[Any], Any], request: Any) -> Any:
+        subject = getattr(request, {"track": "tracking", "follow": "reference"}.get(operation, "key"))
+        self._on_the_way(dependency, f"{operation} {subject}")
+        answer = read(request)
+        self._way_back(dependency, f"{operation} {subject}")
         return answer
 
-    def inquire(self, dependency: str, key: str) -> Any:
-        """What is remembered of a key."""
-        return self.read(dependency, f"inquire {key}", lambda: self._known(key))
+    def _deliver(self, operation: str, request: Any, act: Callable[[Any], Any]) -> Any:
+        if self._shape.undecided:
+            self._services.behave(pending_ms=self._chance.choice(PENDING_MS))
+        answer = act(request)
+        self._trace.note(operation, f"{request.key} -> {type(answer).__name__}")
+        return answer
 
-    def _known(self, key: str) -> Any:
-        """What is not decided yet is not forgotten either."""
-        known = self.books.remembered.get(key)
-        if known is None or self.now() - known.decided_at >= self._shape.key_window_s:
-            return None
-        left = known.decided_at - self.now()
-        return outside.Pending(reference=key, after=timedelta(seconds=left)) if left > 0 else known.answer
-
-    def _decided_at(self, request: Any) -> float:
-        """Some things take a bank days. A letter is on its way at once."""
-        takes_time = self.drawn(self._shape.undecided, "undecided", request.key)
-        if self.mended or isinstance(request, outside.NotifyCustomer) or not takes_time:
-            return self.now()
-        return self.now() + self._chance.choice(DECIDED_AFTER_S)
-
-    def _recall(self, operation: str, request: Any, act: Callable[[], Any]) -> Any:
-        if self._known(request.key) is None:
-            answer = act()
-            self.books.remembered[request.key] = Remembered(request, answer, self.now(), self._decided_at(request))
-            self.books.acts.append((self.now(), operation, request.key))
-            self._trace.note(operation, f"{request.key} -> {type(answer).__name__}")
-        known = self.books.remembered[request.key]
-        if known.request != request:
-            raise Poison(f"key {request.key} was used for another request")
-        return self._known(request.key)
-
-    def _late(self, dependency: str, operation: str, request: Any, act: Callable[[], Any]) -> NoReturn:
+    def _late(self, dependency: str, operation: str, request: Any, act: Callable[[Any], Any]) -> NoReturn:
         latest = min(LATEST_S, self._shape.key_window_s * LATEST_SHARE)
         delay = latest * self._chance.choice([0.01, 0.1, 1.0])
         self._trace.fault("request late", dependency, f"{operation} {request.key} {delay:g} s")
-        self._agenda.after(delay, dependency, "late request", lambda: self._recall(operation, request, act))
+        self._agenda.after(delay, dependency, "late request", lambda: self._deliver(operation, request, act))
         raise OutcomeUnknown("timed out")
 
     def _on_the_way(self, dependency: str, what: str) -> None:
@@ -169,176 +178,3 @@ class Outside:
         if self._strikes("answer lost"):
             self._trace.fault("answer lost", dependency, what)
             raise OutcomeUnknown("the answer was lost")
-
-
-class Risk:
-    def __init__(self, world: Outside) -> None:
-        self._world = world
-
-    def assess(self, request: outside.AssessRisk) -> outside.RiskVerdict:
-        answer: outside.RiskVerdict = self._world.read("risk", request.key, lambda: self._judge(request))
-        return answer
-
-    def _judge(self, request: outside.AssessRisk) -> outside.RiskVerdict:
-        if self._world.refuses("fraud", request.order_id):
-            decision = "review" if self._world.drawn(0.5, "review", request.order_id) else "reject"
-            return outside.RiskVerdict(decision=decision, score=80, reasons=("odd",))  # type: ignore[arg-type]
-        return outside.RiskVerdict(decision="approve", score=5)
-
-
-class Mail:
-    def __init__(self, world: Outside) -> None:
-        self._world = world
-
-    def notify(self, request: outside.NotifyCustomer) -> outside.CustomerNotified | outside.Refused:
-        answer: outside.CustomerNotified | outside.Refused
-        answer = self._world.once("mail", "notify", request, lambda: self._send(request))
-        return answer
-
-    def _send(self, request: outside.NotifyCustomer) -> outside.CustomerNotified | outside.Refused:
-        if self._world.refuses("mail", opened(request.person).customer_id):
-            return outside.Refused(code="address_unknown")
-        self._world.books.mails[request.key] = request
-        return outside.CustomerNotified(message_id=f"msg_{request.key}")
-
-
-class Gateway:
-    """Holds, takes and gives back money."""
-
-    def __init__(self, world: Outside) -> None:
-        self._world, self._books = world, world.books
-
-    def authorize(self, request: outside.AuthorizePayment) -> Any:
-        return self._world.once("payment", "authorize", request, lambda: self._authorize(request))
-
-    def capture(self, request: outside.CapturePayment) -> Any:
-        return self._world.once("payment", "capture", request, lambda: self._capture(request))
-
-    def void(self, request: outside.VoidPayment) -> Any:
-        return self._world.once("payment", "void", request, lambda: self._void(request))
-
-    def refund(self, request: outside.RefundPayment) -> Any:
-        return self._world.once("payment", "refund", request, lambda: self._refund(request))
-
-    def inquire(self, request: outside.PaymentRequest) -> Any:
-        return self._world.inquire("payment", request.key)
-
-    def _authorize(
-        self, request: outside.AuthorizePayment
-    ) -> outside.PaymentAuthorized | outside.PaymentCaptured | outside.PaymentDeclined:
-        if self._world.one_use and not self._world.mended and self._books.has_paid(request.order_id):
-            return outside.PaymentDeclined(code="no_stored_payment_method", hard=False)
-        if self._world.refuses("decline", request.key):
-            hard = self._world.drawn(0.3, "hard", request.order_id)
-            return outside.PaymentDeclined(code="stolen_card" if hard else outside.MUST_ACT, hard=hard)
-        if self._books.held(request.order_id):
-            self._world.find(request.order_id, "is authorized twice")
-        reference = f"auth{len(self._books.authorizations) + 1}_{request.key}"
-        expires_at = self._world.now() + HELD_FOR_S
-        self._books.authorizations[reference] = Authorization(
-            request.order_id, request.amount.amount, request.amount.currency, expires_at
-        )
-        if self._world.was_taken(request.order_id):
-            self._books.authorizations[reference].captured = request.amount.amount
-            self._books.captures.append(Capture(reference, reference, request.key, request.amount.amount))
-            return outside.PaymentCaptured(reference=reference, amount=request.amount)
-        return outside.PaymentAuthorized(
-            reference=reference,
-            amount=request.amount,
-            expires_at=START + timedelta(seconds=expires_at),
-            one_capture=self._world.one_capture,
-            one_use=self._world.one_use,
-        )
-
-    def _capture(self, request: outside.CapturePayment) -> outside.PaymentCaptured | outside.Refused:
-        held = self._books.authorizations.get(request.authorization)
-        if held is None or held.is_voided or held.expires_at <= self._world.now():
-            return outside.Refused(code="authorization_gone")
-        if held.captured + request.amount.amount > held.amount:
-            return outside.Refused(code="amount_exceeds_authorized")
-        parcel = request.key.partition(":")[0]
-        if any(capture.key.startswith(f"{parcel}:") for capture in self._books.captures):
-            self._world.find(parcel, "is captured twice")
-        held.captured += request.amount.amount
-        if self._world.one_capture:
-            held.voided, held.is_voided = held.amount - held.captured, True
-        reference = f"cap_{request.key}"
-        self._books.captures.append(Capture(reference, request.authorization, request.key, request.amount.amount))
-        return outside.PaymentCaptured(reference=reference, amount=request.amount)
-
-    def _void(self, request: outside.VoidPayment) -> outside.PaymentVoided | outside.Refused:
-        held = self._books.authorizations.get(request.authorization)
-        if held is None or held.is_voided or held.expires_at <= self._world.now():
-            return outside.Refused(code="authorization_gone")
-        held.voided, held.is_voided = held.amount - held.captured, True
-        return outside.PaymentVoided(reference=f"void_{request.key}")
-
-    def _refund(self, request: outside.RefundPayment) -> outside.PaymentRefunded | outside.Refused:
-        capture = next((one for one in self._books.captures if one.reference == request.capture), None)
-        if capture is None or capture.authorization != request.authorization:
-            return outside.Refused(code="unknown_capture")
-        if not self._world.mended and self._world.drawn(NO_REFUND, "refund", request.key):
-            return outside.Refused(code="card_closed")
-        given = [one for one in self._books.refunds.values() if one.capture == request.capture and not one.bounced]
-        if sum(one.amount for one in given) + request.amount.amount > capture.amount:
-            self._world.find(request.key, "more is refunded than was captured")
-        if any(one.key.rpartition(":")[0] == request.key.rpartition(":")[0] for one in given):
-            self._world.find(request.key, "is refunded twice")
-        reference = f"back_{request.key}"
-        self._books.refunds[reference] = Refund(request.capture, request.key, request.amount.amount)
-        return outside.PaymentRefunded(reference=reference, amount=request.amount)
-
-
-class Carrier:
-    """Sells labels, takes parcels and delivers them."""
-
-    def __init__(self, world: Outside) -> None:
-        self._world, self._books = world, world.books
-
-    def buy_label(self, request: outside.BuyLabel) -> Any:
-        return self._world.once("carrier", "label", request, lambda: self._sell(request))
-
-    def refund_label(self, request: outside.RefundLabel) -> Any:
-        return self._world.once("carrier", "refund_label", request, lambda: self._refund(request))
-
-    def hand_over(self, request: outside.HandOverParcel) -> Any:
-        return self._world.once("carrier", "hand_over", request, lambda: self._scan(request))
-
-    def track(self, request: outside.TrackParcel) -> outside.ParcelStatus:
-        answer: outside.ParcelStatus
-        answer = self._world.read("carrier", f"track {request.tracking}", lambda: self._where(request.tracking))
-        return answer
-
-    def inquire(self, request: outside.ParcelRequest) -> Any:
-        return self._world.inquire("carrier", request.key)
-
-    def _sell(self, request: outside.BuyLabel) -> outside.LabelBought | outside.Refused:
-        if self._world.refuses("label", request.key):
-            return outside.Refused(code="address_undeliverable")
-        tracking = f"trk{len(self._books.labels) + 1}_{request.key}"
-        self._books.labels[tracking] = Label(request.fulfillment_id)
-        return outside.LabelBought(tracking=tracking, carrier="pigeon", cost=Money(amount=450, currency="EUR"))
-
-    def _refund(self, request: outside.RefundLabel) -> outside.LabelRefunded | outside.Refused:
-        label = self._books.labels.get(request.tracking)
-        if label is None or label.scanned_at is not None or label.refunded:
-            return outside.Refused(code="no_refund")
-        label.refunded = True
-        return outside.LabelRefunded(tracking=request.tracking)
-
-    def _scan(self, request: outside.HandOverParcel) -> outside.ParcelAccepted | outside.Refused:
-        label = self._books.labels.get(request.tracking)
-        if label is None or label.refunded:
-            return outside.Refused(code="unknown_label")
-        if self._world.refuses("scan", request.key):
-            return outside.Refused(code="badly_packed")
-        at = self._world.take(request.tracking)
-        return outside.ParcelAccepted(scan_id=f"scan_{request.key}", at=START + timedelta(seconds=at))
-
-    def _where(self, tracking: str) -> outside.ParcelStatus:
-        label = self._books.labels[tracking]
-        if label.scanned_at is None:
-            raise Poison("status 409: not_accepted")
-        arrived = label.arrives_at <= self._world.now()
-        at = label.arrives_at if arrived else label.scanned_at
-        return outside.ParcelStatus(status="delivered" if arrived else "in_transit", at=START + timedelta(seconds=at))

@@ -7,7 +7,6 @@ from random import Random
 from typing import TYPE_CHECKING
 
 from orderwright.application.commands.parcels import ReportShortPick, ShipParcel
-from tests.simulation.books import Label
 
 if TYPE_CHECKING:
     from tests.simulation.ledger import Parcel
@@ -22,11 +21,12 @@ class Packers:
     def __init__(self, world: "World", chance: Random) -> None:
         self._world = world
         self._chance = chance
+        self._sent: dict[str, str] = {}  # parcel -> its own tracking number, if it has one
 
     def go_through(self) -> None:
         """Send what is on the list; say again what left and is not known yet."""
         for order_id, name, parcel in self._parcels():
-            if name in self._world.outside.books.sent:
+            if name in self._sent:
                 if not parcel.is_gone():
                     self._tell(order_id, name, [])
             elif parcel.state == "picking" and self._chance.random() < 0.8:
@@ -35,7 +35,7 @@ class Packers:
     def miss(self, order_id: str) -> None:
         """One unit of some line is not on the shelf."""
         for some_order, name, parcel in self._parcels():
-            if some_order == order_id and parcel.state == "picking" and name not in self._world.outside.books.sent:
+            if some_order == order_id and parcel.state == "picking" and name not in self._sent:
                 report = ReportShortPick(order_id, parcel=_number(name), lines=[(self._chance.randint(1, 3), 1)])
                 self._world.people.execute(f"misses something for {name}", report, JOE)
 
@@ -47,11 +47,7 @@ class Packers:
 
     def _send(self, order_id: str, name: str, parcel: "Parcel") -> None:
         """Under the number of its label or another one; sometimes only a part, and the rest follows."""
-        books, tracking = self._world.outside.books, ""
-        if self._chance.random() < 0.2:
-            tracking = f"van-{len(books.labels) + 1}"
-            books.labels[tracking] = Label(name)
-        books.sent[name] = tracking
+        tracking = self._sent[name] = self._world.outside.own_label(name) if self._chance.random() < 0.2 else ""
         self._world.outside.take(tracking or parcel.tracking)
         lines = [(self._chance.randint(1, 3), 1)] if self._chance.random() < 0.2 else []
         self._tell(order_id, name, lines)
@@ -59,7 +55,7 @@ class Packers:
             self._tell(order_id, name, [])  # what he named may not have been in the parcel
 
     def _tell(self, order_id: str, name: str, lines: list[tuple[int, int]]) -> None:
-        tracking = self._world.outside.books.sent[name]
+        tracking = self._sent[name]
         report = ShipParcel(order_id, parcel=_number(name), tracking=tracking, carrier="van", lines=lines or None)
         later = self._chance.choice([0.0, 0.0, 1.0, 10.0])
         tell = lambda: self._world.people.execute(f"has sent {name}", report, JOE)  # noqa: E731

@@ -103,8 +103,7 @@ class Run:
         world = self._world
         world.storm = False
         world.database.away = world.bus.away = False
-        world.outside.away.clear()
-        world.outside.mended = True
+        world.outside.stop_faults()
         self._most_steps = world.agenda.steps + CALM_STEPS
         self._latest_s = world.agenda.lived + CALM_LIVED_S
         for process in (*world.workers, *world.relays):
