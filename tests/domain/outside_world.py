@@ -1,5 +1,9 @@
-"""An outside world of values: it remembers every operation by its key, as a gateway or a carrier does, and may say no."""
+"""Scripted and random responses for the process tests, with a log of the requests by key.
 
+Payments go to the embedded simulator. The other services return canned responses, in any order that a test asks for.
+"""
+
+import dataclasses
 from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta
 from random import Random
@@ -8,6 +12,9 @@ from msgspec.structs import replace
 
 from orderwright.domain import outside
 from orderwright.domain.values import Money, Units
+from orderwright.infrastructure.gateways.inprocess import InProcessWorld
+from orderwright.infrastructure.simulator.calls import Call, Mutation
+from tests.support.service_faults import authorize_and_capture
 
 KEY_WINDOW = timedelta(hours=24)
 WITHOUT_INTENT = (outside.AssessRisk, outside.NotifyCustomer, outside.TrackParcel, outside.FollowPick)
@@ -21,20 +28,26 @@ class OutsideWorld:
         self.takes_at_once = False
         self.one_capture = one_capture
         self.one_use = False
-        self.used: set[str] = set()
         self.refuses_cards = self.refuses_labels = False
         self.fate = "delivered"
         self.by_key: dict[str, outside.Answer] = {}
         self.acted: list[outside.Request] = []
         self.since: dict[str, datetime] = {}
-        self.captured: dict[str, int] = {}
-        self.refunded: dict[str, int] = {}
         self.undecided: dict[str, datetime] = {}
         self.picks: dict[str, outside.PickParcel] = {}
         self.sent: set[str] = set()
         self.stood_down: set[str] = set()
         self.short: dict[str, outside.PickStatus] = {}
         self.voided: set[str] = set()
+        self._now: datetime
+        self._services = InProcessWorld(clock=lambda: self._now)
+        self._services.simulator.intercept = self._intercept
+        self.sql = self._services.simulator.ledger.sql
+
+    @property
+    def captured(self) -> dict[str, int]:
+        """Amounts by authorization."""
+        return dict(self.sql("SELECT reference, captured FROM authorizations WHERE captured"))
 
     def ask(self, request: outside.Request, chance: Random, now: datetime) -> outside.Answer:
         """Do what is asked, once a key."""
@@ -108,17 +121,13 @@ class OutsideWorld:
         refused = self.moody and chance.random() < 0.2
         if isinstance(request, outside.AuthorizePayment) and (declined := self._declined(request, chance, refused)):
             return declined
-        if refused or self._cannot(request):
+        if refused or (isinstance(request, outside.BuyLabel) and self.refuses_labels):
             return outside.Refused(code="no")
         if isinstance(request, outside.PickParcel):
             return self._pick(request, chance)
-        self._move_money(request)
-        granted = _GRANTED[type(request)](request, now)
-        if isinstance(granted, outside.PaymentAuthorized) and self.one_use:
-            granted = replace(granted, one_capture=self.one_capture, one_use=True)
-        return (
-            self._taken(granted) if isinstance(granted, outside.PaymentAuthorized) and self.takes_at_once else granted
-        )
+        if isinstance(request, outside.PaymentRequest):
+            return self._pay(request, now)
+        return _GRANTED[type(request)](request, now)
 
     def _declined(
         self, request: outside.AuthorizePayment, chance: Random, refused: bool
@@ -127,47 +136,28 @@ class OutsideWorld:
             return outside.PaymentDeclined(code="no_funds", hard=chance.random() < 0.3)
         if self.refuses_cards:
             return outside.PaymentDeclined(code="stolen", hard=True)
-        if self.one_use and request.token in self.used:
-            return outside.PaymentDeclined(code="no_stored_payment_method", hard=False)
-        self.used.add(request.token)
         return None
 
-    def _taken(self, granted: outside.PaymentAuthorized) -> outside.PaymentCaptured:
-        """The shop's checkout has captured all of it."""
-        self.captured[granted.reference] = granted.amount.amount
-        return outside.PaymentCaptured(reference=granted.reference, amount=granted.amount)
-
-    def _cannot(self, request: outside.Request) -> bool:
-        if isinstance(request, outside.CapturePayment | outside.VoidPayment) and self._is_spent(request.authorization):
-            return True
-        return isinstance(request, outside.BuyLabel) and self.refuses_labels
-
-    def _move_money(self, request: outside.Request) -> None:
-        """The books; they are checked where it happens."""
+    def _pay(self, request: outside.PaymentRequest, now: datetime) -> outside.Answer:
+        self._now = now
+        self._services.behave(one_capture=self.one_capture, one_use=self.one_use)
+        answer = self._services.outside().call(request, inquire_first=False)
+        if isinstance(answer, outside.Refused):
+            assert answer.code in {"authorization_voided", "authorization_expired"}, f"{request}: {answer.code}"
         if isinstance(request, outside.CapturePayment):
             assert request.authorization not in self.voided, "captured what was voided"
-            before = self.captured.get(request.authorization, 0)
-            self.captured[request.authorization] = before + request.amount.amount
-        if isinstance(request, outside.RefundPayment):
-            before = self.refunded.get(request.authorization, 0)
-            self.refunded[request.authorization] = before + request.amount.amount
-            assert before + request.amount.amount <= self.captured[request.authorization], "refunded what nobody paid"
-        if isinstance(request, outside.VoidPayment):
+        if isinstance(request, outside.VoidPayment) and isinstance(answer, outside.PaymentVoided):
             self.voided.add(request.authorization)
+        return answer
 
-    def _is_spent(self, authorization: str) -> bool:
-        """This gateway frees the rest of an authorization with the first capture."""
-        return self.one_capture and authorization in self.captured
+    def _intercept(self, call: Call) -> Call:
+        if self.takes_at_once and isinstance(call, Mutation) and call.operation == "authorize":
+            return dataclasses.replace(call, perform=authorize_and_capture)
+        return call
 
 
 def _one_of(request: outside.PickParcel) -> tuple[Units, ...]:
     return (replace(request.units[0], quantity=1),)
-
-
-def _authorized(request: outside.AuthorizePayment, now: datetime) -> outside.PaymentAuthorized:
-    return outside.PaymentAuthorized(
-        reference=f"pay-{request.key}", amount=request.amount, expires_at=now + timedelta(days=7)
-    )
 
 
 def _label(request: outside.BuyLabel, _now: datetime) -> outside.LabelBought:
@@ -175,11 +165,7 @@ def _label(request: outside.BuyLabel, _now: datetime) -> outside.LabelBought:
 
 
 _GRANTED: Mapping[type, Callable[..., outside.Answer]] = {
-    outside.AuthorizePayment: _authorized,
     outside.BuyLabel: _label,
-    outside.CapturePayment: lambda r, _: outside.PaymentCaptured(reference=f"cap-{r.key}", amount=r.amount),
-    outside.RefundPayment: lambda r, _: outside.PaymentRefunded(reference=f"back-{r.key}", amount=r.amount),
-    outside.VoidPayment: lambda r, _: outside.PaymentVoided(reference=f"void-{r.key}"),
     outside.RefundLabel: lambda r, _: outside.LabelRefunded(tracking=r.tracking),
     outside.HandOverParcel: lambda r, now: outside.ParcelAccepted(scan_id=f"scan-{r.key}", at=now),
     outside.NotifyCustomer: lambda r, _: outside.CustomerNotified(message_id=f"mail-{r.key}"),

@@ -304,9 +304,8 @@ class Pipeline:
         """The account is closed; the money comes back to us."""
         bounced = payments.RecordBounced(reference=reference, code="closed_account", at=self.now)
         changes = on_payment(self.views[order_id], bounced)
-        for event in changes[0][1]:
-            receipt = self.views[order_id].payment.receipts[event.fulfillment_id]  # type: ignore[union-attr]
-            self.world.refunded[receipt.authorization] -= event.amount.amount  # type: ignore[union-attr]
+        if changes[0][1]:
+            self.world.sql("DELETE FROM refunds WHERE reference = ?", reference)
         self._append(order_id, steps.StepResult(changes=changes))
 
     def report(self, order_id: str, number: int, what: Callable[..., steps.Changes], **said: object) -> None:

@@ -212,7 +212,7 @@ def test_money_that_was_taken_at_once_pays_the_parcels_and_the_rest_goes_back() 
     shop.settle()
     assert shop.views["o1"].order.closed == "partially_delivered"
     assert not any(isinstance(request, outside.CapturePayment | outside.VoidPayment) for request in shop.world.acted)
-    assert shop.world.refunded == {"pay-o1:auth:1": 1000}
+    assert shop.world.sql("SELECT order_id, sum(amount) FROM refunds GROUP BY capture") == [("o1", 1000)]
 
 
 def test_what_a_bank_has_given_back_is_not_refunded_as_well() -> None:

@@ -73,8 +73,7 @@ def test_a_refused_capture_of_two_parcels_is_a_matter_for_a_person() -> None:
     shop = a_strict_shop()
     place(shop)
     shop.settle()
-    [authorized] = [one for one in shop.world.by_key.values() if isinstance(one, outside.PaymentAuthorized)]
-    shop.world.captured[authorized.reference] = 0  # somebody has freed it in the gateway's dashboard
+    shop.world.sql("UPDATE authorizations SET voided_at = at")  # somebody has freed it in the gateway's dashboard
     bring_later(shop, CUPS_NORTH, 3)
     view = shop.views["o1"]
     assert list(view.order.holds) == [HoldReason.AWAITING_PAYMENT]

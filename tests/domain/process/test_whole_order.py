@@ -255,8 +255,9 @@ def check_end(pipeline: Pipeline, order_id: str) -> None:
     if view.order.closed == "delivered":
         by_hand = sum(money.amount for money in view.payment.settled.values())
         assert view.payment.captured_total() + by_hand == placed.total.amount - placed.settled_elsewhere()
-    captured = pipeline.world.captured
-    by_gateway = sum(amount for key, amount in captured.items() if key.startswith(f"pay-{order_id}:"))
+    by_gateway = sum(
+        amount for (amount,) in pipeline.world.sql("SELECT amount FROM captures WHERE order_id = ?", order_id)
+    )
     assert by_gateway == view.payment.captured_total(), "the gateway's books differ from ours"
     for stream in STREAMS:
         stock = pipeline.stock(stream)
