@@ -35,7 +35,7 @@ MAX_BACKOFF_S = 0.1
 MAX_RESPONSE_BYTES = 16 * 1024 * 1024
 OK = 200
 
-INVALID, DENIED, PRECONDITION, UNAUTHENTICATED = 3, 7, 9, 16
+DENIED, UNAUTHENTICATED = 7, 16
 RETRYABLE_CODES = {1, 4, 8, 13, 14}  # canceled, deadline exceeded, exhausted, internal, unavailable
 STALE_TOKEN = ("invalid auth token", "revision of auth store is old")
 COMMON_NAME = b"CommonName of client"

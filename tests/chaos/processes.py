@@ -13,7 +13,6 @@ from pathlib import Path
 from time import monotonic
 
 from tests.faults.nursery import ROOT, Child, nursery
-from tests.waiting import await_that
 
 STOP_S = 40.0
 LOOK_S = 0.02
@@ -163,9 +162,3 @@ def environment_of(folder: Path, settings: Mapping[str, str]) -> dict[str, str]:
     mine["ORDERWRIGHT_CONFIG"] = str(folder / "orderwright.toml")
     mine["ORDERWRIGHT_DATA_DIR"] = str(folder / "data")
     return {**mine, "PYTHONPATH": str(ROOT), **settings}
-
-
-def await_running(roles: list[Role]) -> None:
-    """Fails at once when a role ended that should run."""
-    for role in roles:
-        await_that(role.is_running, within_s=1)

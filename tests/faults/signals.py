@@ -60,12 +60,6 @@ def children_of(pid: int) -> list[int]:
     return [one for one in numbers if (fields := _fields(one)) and int(fields[1]) == pid]
 
 
-def cpu_seconds(pid: int) -> float:
-    """What it has used so far, by itself and in the kernel."""
-    fields = _fields(pid)
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK") if fields else 0.0
-
-
 def open_files(pid: int) -> int:
     with suppress(OSError):
         return len(list(Path(f"/proc/{pid}/fd").iterdir()))
