@@ -1,6 +1,6 @@
 """The settings of this installation that change while it runs: where they are, and following them."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import ExitStack, closing, suppress
 from functools import partial
 from hashlib import sha256
@@ -59,6 +59,10 @@ class LiveSettings:
     def changes(self) -> SettingsEditor:
         """The same for people, who change them."""
         return SettingsEditor(self.store(), partial(accepted, self._settings))
+
+    def subscribe(self) -> Callable[[int, float], Revision | None]:
+        """Return a function of (version, timeout in seconds) that waits for a newer revision."""
+        return self.store().wait
 
     def restore(self, *, who: str, why: str) -> Revision:
         """Put in force again what this host has kept and a cluster of etcd has lost. Raises `CommandRefused`."""

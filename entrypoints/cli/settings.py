@@ -155,10 +155,10 @@ def watch(
     from orderwright.entrypoints.cli.output import to_json
 
     with cli.runtime() as runtime:
-        changes, store = runtime.live.changes(), runtime.live.store()
+        changes, next_revision = runtime.live.changes(), runtime.live.subscribe()
         seen = max(0, changes.now().version - 1)
         while until is None or seen < until:
-            revision = store.wait(seen, 5.0)
+            revision = next_revision(seen, 5.0)
             if revision is None:
                 continue
             found = changes.history(revision.version - seen, revision.version + 1)

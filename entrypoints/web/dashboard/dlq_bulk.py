@@ -23,7 +23,7 @@ def decide(visit: RequestContext) -> Page:
     """One step. The first one wants to be told how many they are."""
     form, review = visit.request.form, visit.desk.review
     verb, who, text = choice(visit.request, "verb", Verb), person(visit), form.get("q", "")
-    until = _until(visit.request) or review.store.now()
+    until = _until(visit.request) or visit.desk.runtime.queries.now()
     chosen = parse_filter(text, now=until, state=DeadLetterState.OPEN)
     if verb not in possible(chosen):
         raise CommandRefused(f"you cannot {verb} letters of this state")

@@ -12,6 +12,7 @@ from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.ports.webhooks import WebhookEvent
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.bootstrap.inbox_role import inbox_processor
 from orderwright.entrypoints.web.webhooks.endpoints import Endpoint, application, service_endpoint, stripe_endpoint
 from orderwright.workers.webhooks.inbox import InboxProcessor
 
@@ -32,9 +33,7 @@ def hooks(runtime: Runtime) -> tuple["WSGIApplication", InboxProcessor]:
         raise Misconfigured(
             "hooks need stripe_webhook_secret or service_token, by which senders are known (docs/web.md)"
         )
-    kept, announce = runtime.hints.kept(), runtime.messaging.announce()
-    handler = CommandHandler(store=runtime.storage.store(), announce=announce, policy=runtime.policy())
-    follower = InboxProcessor(kept, runtime.hints.look_again(), handler, announce)
+    kept, follower = runtime.hints.kept(), inbox_processor(runtime)
 
     def keep(hint: WebhookEvent) -> None:
         kept.keep(hint)

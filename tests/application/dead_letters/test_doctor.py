@@ -5,7 +5,6 @@ from collections.abc import Iterator
 import pytest
 
 from orderwright.application.dead_letters import DeadLetterManager
-from orderwright.application.doctor import orders
 from orderwright.application.engine.job_queue_repair import audit
 from orderwright.application.settings.model import load
 from orderwright.entrypoints.bootstrap import Runtime
@@ -50,7 +49,7 @@ def test_an_order_whose_dead_letter_was_discarded_is_a_warning_with_the_way_out(
         "the dead letter of o1/risk/0/1 was discarded: "
         "orderwright dlq restore --all-matching order=o1 --reason ..., or orderwright orders cancel o1"
     )
-    assert [one.state for one in orders.audit_all(runtime, lambda _done, _total: None)] == ["ok"]
+    assert [one.state for one in health_checks(runtime).audit()] == ["ok"]
     review.restore([only(review, "state=discarded").id], ADA)
     assert troubles(runtime) == []
 
