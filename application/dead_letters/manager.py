@@ -8,6 +8,7 @@ between leaves the letter open, and sending twice is harmless, since messages ar
 import hashlib
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from datetime import datetime
 from itertools import groupby
 
 from msgspec import structs
@@ -69,6 +70,10 @@ class DeadLetterManager:
     ) -> Sequence[DeadLetterRecord]:
         """Letters without bodies."""
         return self.letters.page(wanted, after=after, limit=limit, newest=newest)
+
+    def now(self) -> datetime:
+        """Return the database's time, which dead letters are stamped with."""
+        return self.store.now()
 
     def count(self, wanted: Filter) -> int:
         """How many match."""

@@ -177,7 +177,7 @@ def _drive(
             limit=asked.limit,
             on_progress=show,
         )
-        return drive.run(parsed(asked.chosen, state), runtime.queries.now())
+        return drive.run(parsed(asked.chosen, state), review.now())
 
 
 def _report(cli: Cli, verb: str, asked: Asked, tally: "Tally") -> int:

@@ -10,12 +10,12 @@ import amqp
 import pytest
 from kombu import Connection
 
+from orderwright.application.doctor import installation
 from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.application.settings.model import load
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime, broker_definitions
 from orderwright.entrypoints.bootstrap.broker_admin import WORK, read_passwords
-from orderwright.entrypoints.bootstrap.doctor import health_checks
 from orderwright.infrastructure.messaging.amqp_connection import AmqpConnection
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.hardening import anything
@@ -270,7 +270,7 @@ def test_a_queue_that_is_shorter_than_ours_is_only_a_warning(node: RabbitNode) -
     connect(BrokerSettings(url=url, max_length=500)).declare([*WORK, "ow_orders"])
     found = checked(url)["ow_risk"]
     assert found.state == "warn"
-    assert "x-max-length: '500', wanted '100000'" in found.why
+    assert "x-max-length: '500', expected '100000'" in found.why
 
 
 def test_a_node_that_is_away_fails_the_check_while_another_one_answers(node: RabbitNode) -> None:
@@ -311,7 +311,7 @@ def test_definitions_without_passwords_name_no_users() -> None:
 
 def test_the_doctor_names_the_well_known_user_and_plain_transport() -> None:
     with admin("amqp://guest:guest@mq.example//") as runtime:
-        found = {one.check: one for one in health_checks(runtime)._wire()}
+        found = {one.check: one for one in installation._connection_security(runtime.broker_admin)}
     assert found["broker transport"].state == found["broker user"].state == "warn"
     assert "mq.example" in found["broker transport"].why
     assert "definitions" in found["broker user"].fix

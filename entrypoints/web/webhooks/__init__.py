@@ -8,7 +8,6 @@ Nothing depends on a hint: whatever one tells is also asked about from time to t
 
 from typing import TYPE_CHECKING
 
-from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.ports.webhooks import WebhookEvent
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime
