@@ -4,6 +4,7 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec import structs
 
+from orderwright.application.commands.parcels import DeliveryOutcome
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter, Term
 from orderwright.application.queries.labels import format_money
 from orderwright.domain.errors import CommandRefused
@@ -12,7 +13,6 @@ from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.payment.events import RefundReason
 from orderwright.domain.process.events import StepSucceeded
 from orderwright.domain.process.runs import Step
-from orderwright.entrypoints.web.dashboard import order_actions
 from orderwright.entrypoints.web.dashboard.forms import key
 from orderwright.entrypoints.web.dashboard.labels import letter
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
@@ -52,7 +52,7 @@ def shown(visit: RequestContext, order_id: str) -> Page:
         "is_open": is_open,
         "person": order.person if is_open else None,
         "under_way": [parcel["number"] for parcel in summary.parcel_details if parcel["state"] == "handed_over"],
-        "fates": list(order_actions.DeliveryOutcome),
+        "fates": list(DeliveryOutcome),
         "hold_reasons": list(HoldReason),
         "cancel_reasons": list(CancelReason),
         "refund_reasons": list(RefundReason),
