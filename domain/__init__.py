@@ -1,5 +1,5 @@
-"""The functional core: aggregates, process rules and ports. No clock, no randomness, no I/O; msgspec for its values."""
+"""Business rules for orders, payments, fulfillment and stock. Pure code: no clock, randomness or I/O."""
 
-# Imported by the name of this folder it holds only what the first release offered under that name, as the same objects.
+# Backward compatibility: the top-level name `domain` exposes only aliases of what the first release exported.
 if __name__ == "domain":
     __path__ = [f"{__path__[0]}/../src/orderwright/former_names/domain"]

@@ -10,7 +10,7 @@ from orderwright.domain.personal import Note
 
 
 class MessageRetried(Event, frozen=True, kw_only=True):
-    """Sent to the queue that it had come from."""
+    """An operator republished a dead-lettered message to its original queue."""
 
     SCHEMA = 2
 
@@ -21,7 +21,7 @@ class MessageRetried(Event, frozen=True, kw_only=True):
 
 
 class MessageEdited(Event, frozen=True, kw_only=True):
-    """A copy with another body was made; the original stays as it came and is done with."""
+    """An operator created an edited copy of a dead-lettered message. The original is kept unchanged and closed."""
 
     SCHEMA = 2
 
@@ -32,7 +32,7 @@ class MessageEdited(Event, frozen=True, kw_only=True):
 
 
 class MessageDiscarded(Event, frozen=True, kw_only=True):
-    """Nobody will look at it any more, unless it is restored. Also for a run of an order that does not exist."""
+    """An operator discarded a dead-lettered message, or a run of a nonexistent order. It can be restored."""
 
     SCHEMA = 2
 
@@ -42,6 +42,8 @@ class MessageDiscarded(Event, frozen=True, kw_only=True):
 
 
 class MessageRestored(Event, frozen=True, kw_only=True):
+    """An operator returned a discarded message to the dead-letter queue."""
+
     SCHEMA = 2
 
     by: str
@@ -53,5 +55,5 @@ DeadLetterEvent = MessageRetried | MessageEdited | MessageDiscarded | MessageRes
 
 
 def letter_stream(letter_id: int) -> str:
-    """The stream of what was decided about a message."""
+    """Return the name of the stream that records decisions about a dead-lettered message."""
     return f"letter-{letter_id}"

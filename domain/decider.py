@@ -1,8 +1,7 @@
-"""The shape of every aggregate: an initial state, `decide` and `evolve`.
+"""The Decider pattern (Jérémie Chassaing): an aggregate defined by an initial state, `decide` and `evolve`.
 
-`decide(command, state)` returns the events that follow from a command, or raises `CommandRefused`; no events means that there is
-nothing to do, which is what a repeated command gets. `evolve(state, event)` is total and never refuses. (The pattern is
-Jérémie Chassaing's Decider.)
+`decide(command, state)` returns new events or raises `CommandRefused`. It returns no events if there is nothing to do,
+as for a duplicate command. `evolve(state, event)` returns the next state and never rejects an event.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -16,25 +15,25 @@ E = TypeVar("E")
 
 @dataclass(frozen=True, slots=True)
 class Decider(Generic[C, S, E]):
-    """One aggregate as three values."""
+    """An aggregate's initial state, decision function and state transition function."""
 
     initial: S
     decide: Callable[[C, S], Sequence[E]]
     evolve: Callable[[S, E], S]
 
     def fold(self, events: Iterable[E], state: S | None = None) -> S:
-        """The state after `events`, starting from `state` or from the beginning."""
+        """Apply `events` to `state` (by default the initial state) and return the result."""
         current = self.initial if state is None else state
         for event in events:
             current = self.evolve(current, event)
         return current
 
     def answer(self, commands: Iterable[C], state: S) -> list[E]:
-        """The events that follow from some commands, each of which sees what those before it did."""
+        """Decide the commands in order, each against the state left by the previous ones, and return all events."""
         events: list[E] = []
-        new: Sequence[E] = ()
+        new_events: Sequence[E] = ()
         for command in commands:
-            state = self.fold(new, state)
-            new = self.decide(command, state)
-            events += new
+            state = self.fold(new_events, state)
+            new_events = self.decide(command, state)
+            events += new_events
         return events

@@ -1,20 +1,26 @@
-"""Every deliberate error. The class tells the worker what to do; the fields say why.
+"""Exception hierarchy. The exception class determines how a worker handles the failure.
 
-A `CommandRefused` is a business answer and is never retried. A `VersionConflict` means read and decide again, at once. A
-`Transient` costs an attempt and is tried later. `Unavailable` means that the other side was surely not reached, `OutcomeUnknown`
-that it may have been: only an inquiry may follow. `RateLimited`, `BreakerOpen` and `StepPaused` concern more than the run that met
-them, so they cost nothing. `Poison` can never succeed, and `Misconfigured` stops the process.
+- `CommandRefused`: a business rejection, never retried.
+- `VersionConflict`: reload and decide again immediately.
+- `Transient`: retry later, using up one attempt. After `Unavailable` the request had no effect; after `OutcomeUnknown`
+  a status lookup must come first.
+- `RateLimited`, `BreakerOpen`, `StepPaused`: not the fault of this run, so no attempt is used up.
+- `Poison`: a permanent failure.
+- `Misconfigured`: stop the process.
 """
 
 from dataclasses import dataclass
 
 
 class OrderwrightError(Exception):
-    """The root of all errors that this program raises on purpose."""
+    """Base class of all Orderwright exceptions."""
 
 
 class CommandRefused(OrderwrightError):
-    """The domain said no: a retry cannot help."""
+    """A business rule rejected the command. Retrying it unchanged does not help.
+
+    `reason` explains the rejection. `field` names the invalid input, if there is one.
+    """
 
     def __init__(self, reason: str, *, field: str | None = None) -> None:
         self.reason = reason
@@ -23,17 +29,17 @@ class CommandRefused(OrderwrightError):
 
 
 class VersionConflict(OrderwrightError):
-    """Somebody appended first: read and decide again."""
+    """Another writer appended to the stream first. Reload the stream and decide again."""
 
     def __init__(self, stream: str, *, expected: int, current: int) -> None:
         self.stream = stream
         self.expected = expected
         self.current = current
-        super().__init__(f"{stream}: expected version {expected}, is at {current}")
+        super().__init__(f"{stream}: expected version {expected}, found {current}")
 
 
 class Transient(OrderwrightError):
-    """It may work later; one attempt is used up."""
+    """A temporary failure that uses up one attempt. `retry_after_s` is the requested retry delay, if any."""
 
     def __init__(self, reason: str, *, retry_after_s: float | None = None) -> None:
         self.reason = reason
@@ -42,19 +48,19 @@ class Transient(OrderwrightError):
 
 
 class Unavailable(Transient):
-    """The other side was surely not reached, so nothing happened there."""
+    """The request definitely did not reach the service, so it had no effect."""
 
 
 class BreakerOpen(Unavailable):
-    """We did not even ask: the breaker of that dependency lets nobody through now."""
+    """The request was not sent because the service's circuit breaker is open."""
 
     def __init__(self, dependency: str, *, retry_after_s: float | None = None) -> None:
         self.dependency = dependency
-        super().__init__(f"the breaker of {dependency} is open", retry_after_s=retry_after_s)
+        super().__init__(f"the circuit breaker for {dependency} is open", retry_after_s=retry_after_s)
 
 
 class StepPaused(Unavailable):
-    """We did not even ask: somebody paused this step everywhere."""
+    """The request was not sent because an operator paused this step."""
 
     def __init__(self, step: str) -> None:
         self.step = step
@@ -62,13 +68,14 @@ class StepPaused(Unavailable):
 
 
 class RateLimited(Transient):
-    """The other side has done nothing and asks all of us to come later."""
+    """The service rejected the request with a rate limit, without processing it. All workers back off."""
 
 
 class OutcomeUnknown(Transient):
-    """The other side may have acted; ask it by key before anything else.
+    """The service may have processed the request. Look up its status by idempotency key before retrying.
 
-    `remembered`: it is there and only says again what it said to the first call with this key, so this is no sign of an outage.
+    `remembered` means that the service replayed its cached response for this key, so the error does not indicate an
+    outage.
     """
 
     def __init__(self, reason: str, *, retry_after_s: float | None = None, remembered: bool = False) -> None:
@@ -77,37 +84,35 @@ class OutcomeUnknown(Transient):
 
 
 class StoreUnavailable(Transient):
-    """The database did not answer."""
+    """The database is unreachable or did not respond."""
 
 
 class IntakeClosed(Transient):
-    """Somebody closed the doors for new orders for a while; nothing was stored."""
+    """An operator has temporarily closed order intake. The order was not stored."""
 
     def __init__(self) -> None:
-        super().__init__(
-            "no new orders are taken in for now (setting intake_open); nothing was stored, submit again later"
-        )
+        super().__init__("order intake is closed (setting intake_open); nothing was stored, submit again later")
 
 
 class BrokerUnavailable(Transient):
-    """The broker did not take or confirm the messages."""
+    """The message broker did not accept or confirm the messages."""
 
 
 class Poison(OrderwrightError):
-    """It can never succeed: keep it where a person sees it."""
+    """A permanent failure. The run or message goes to the dead-letter queue for an operator to review."""
 
 
 class KeyExpired(Poison):
-    """The other side knows nothing of the key and keeps keys no longer than that: it never happened, or it was forgotten."""
+    """The service has no record of an idempotency key that may have expired, so the outcome cannot be determined."""
 
 
 class Incident(Poison):
-    """The other side did something else than it was asked, such as another amount: no program may go on from there."""
+    """The service's result contradicts the request, for example in the amount. An operator must investigate."""
 
 
 @dataclass
 class UndecodableMessage(Poison):
-    """A message whose bytes are not what this program reads."""
+    """A message body could not be decoded."""
 
     reason: str
 
@@ -117,7 +122,7 @@ class UndecodableMessage(Poison):
 
 @dataclass
 class UnknownEvent(Poison):
-    """A stored event of a type or schema that this code does not know."""
+    """A stored event has a type or schema version that this release does not support."""
 
     type: str
     schema: int
@@ -127,4 +132,4 @@ class UnknownEvent(Poison):
 
 
 class Misconfigured(OrderwrightError):
-    """The process cannot run like this; the message says what to change."""
+    """The process cannot run with this configuration. The message says what to change."""

@@ -19,5 +19,5 @@ class TimelineEvent(Event, frozen=True):
     """An event on one of an order's streams, shown in the order's timeline."""
 
     def summary(self) -> str:
-        """One line for the timeline, without personal data: no names, addresses, notes, tokens or user names."""
+        """Return a one-line description without personal data: no names, addresses, notes, tokens or user names."""
         raise NotImplementedError(f"{type(self).__name__} must define summary()")

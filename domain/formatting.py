@@ -16,8 +16,8 @@ def format_count(number: int, noun: str) -> str:
 
 
 def format_units(units: Iterable[Units]) -> str:
-    return ", ".join(f"{some.quantity} of {decode_id(some.sku)}" for some in units) or "nothing"
+    return ", ".join(f"{item.quantity} x {decode_id(item.sku)}" for item in units) or "nothing"
 
 
 def format_origin(warehouse: str) -> str:
-    return f"from {warehouse}" if warehouse else "that are not shipped"
+    return f"from {warehouse}" if warehouse else "(digital, no shipping)"

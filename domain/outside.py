@@ -1,9 +1,12 @@
-"""What we ask of the outside world, and what it may answer.
+"""Interfaces, requests and responses of the external services: risk, payment, carrier, warehouse and email.
 
-Requests are values: a step decides purely which request to make, the shell makes it. Where one is about a person, the shell opens what is sealed first. Every request that changes something outside
-carries a `key`, made from order, operation and ordinal and never from the attempt, by which the other side recognises a repeat and
-by which we can inquire what became of it. A refusal is an answer, not an error; errors are those of `domain.errors`: `Unavailable`
-(surely not reached), `Transient` (answered "later"), `OutcomeUnknown` (may have acted), `Poison` (an answer that makes no sense).
+A step returns a request as a value. The worker decrypts any personal data in it and makes the call. Every request with
+a side effect has an idempotency `key`, derived from the order, operation and ordinal, never from the attempt. The
+service uses it to detect duplicates and to answer status lookups.
+
+An adapter returns a business rejection as a response. For failures it raises an exception from `domain.errors`:
+`Unavailable` (request not delivered), `Transient` (retry later), `OutcomeUnknown` (request may have been processed) or
+`Poison` (invalid response).
 """
 
 from datetime import datetime, timedelta
@@ -16,6 +19,8 @@ from orderwright.domain.values import Money, Units
 
 
 class AssessRisk(Struct, frozen=True, kw_only=True):
+    """Request to assess an order's fraud risk."""
+
     key: str
     order_id: str
     person: Sealed | Person
@@ -24,12 +29,16 @@ class AssessRisk(Struct, frozen=True, kw_only=True):
 
 
 class RiskVerdict(Struct, frozen=True, kw_only=True):
+    """The result of a risk assessment. "review" puts the order on hold and "reject" cancels it."""
+
     decision: Literal["approve", "review", "reject"]
     score: int
     reasons: tuple[str, ...] = ()
 
 
 class AuthorizePayment(Struct, frozen=True, kw_only=True):
+    """Request to authorize `amount` on the payment method identified by `token`."""
+
     key: str
     order_id: str
     amount: Money
@@ -37,7 +46,11 @@ class AuthorizePayment(Struct, frozen=True, kw_only=True):
 
 
 class PaymentAuthorized(Struct, frozen=True, kw_only=True):
-    """`one_capture`: the gateway frees the rest with the first capture. `one_use`: the means of payment cannot be charged again."""
+    """A successful authorization.
+
+    `one_capture` means that the first capture releases the remainder. `one_use` means that the payment method cannot be
+    charged again.
+    """
 
     reference: str
     amount: Money
@@ -47,16 +60,18 @@ class PaymentAuthorized(Struct, frozen=True, kw_only=True):
 
 
 MUST_ACT = "customer_must_act"
-"""The code of a soft decline: the bank wants the customer himself."""
+"""Soft decline code: the bank requires customer action, such as authentication."""
 
 
 class PaymentDeclined(Struct, frozen=True, kw_only=True):
+    """A declined authorization. `hard` means that this payment method must not be retried."""
+
     code: str
     hard: bool
 
 
 class CapturePayment(Struct, frozen=True, kw_only=True):
-    """`last`: nothing more will be captured from this authorization."""
+    """Request to capture `amount` from an authorization. `last` marks the final capture."""
 
     key: str
     authorization: str
@@ -65,21 +80,27 @@ class CapturePayment(Struct, frozen=True, kw_only=True):
 
 
 class PaymentCaptured(Struct, frozen=True, kw_only=True):
+    """A successful capture."""
+
     reference: str
     amount: Money
 
 
 class VoidPayment(Struct, frozen=True, kw_only=True):
+    """Request to release the uncaptured remainder of an authorization."""
+
     key: str
     authorization: str
 
 
 class PaymentVoided(Struct, frozen=True, kw_only=True):
+    """A successful void."""
+
     reference: str
 
 
 class RefundPayment(Struct, frozen=True, kw_only=True):
-    """`authorization` and `capture` are the gateway's references: some refund the one, some the other."""
+    """Request to refund `amount`. It carries both references because gateways differ in which one they need."""
 
     key: str
     authorization: str
@@ -88,11 +109,15 @@ class RefundPayment(Struct, frozen=True, kw_only=True):
 
 
 class PaymentRefunded(Struct, frozen=True, kw_only=True):
+    """A successful refund."""
+
     reference: str
     amount: Money
 
 
 class BuyLabel(Struct, frozen=True, kw_only=True):
+    """Request to buy a shipping label for a parcel of `units` items."""
+
     key: str
     fulfillment_id: str
     warehouse: str
@@ -101,7 +126,7 @@ class BuyLabel(Struct, frozen=True, kw_only=True):
 
 
 class LabelBought(Struct, frozen=True, kw_only=True):
-    """`followed` False: `tracking` is only a name for the parcel, and nobody can be asked where it is."""
+    """A purchased label. If `followed` is false, `tracking` is only an internal name and cannot be tracked."""
 
     tracking: str
     carrier: str
@@ -110,30 +135,36 @@ class LabelBought(Struct, frozen=True, kw_only=True):
 
 
 class RefundLabel(Struct, frozen=True, kw_only=True):
+    """Request to refund an unused shipping label."""
+
     key: str
     tracking: str
 
 
 class LabelRefunded(Struct, frozen=True, kw_only=True):
+    """A successful label refund."""
+
     tracking: str
 
 
 class HandOverParcel(Struct, frozen=True, kw_only=True):
-    """Asks the carrier to accept the parcel; its acceptance scan is the fact that moves the goods."""
+    """Request that the carrier accept a parcel. The goods count as shipped from its acceptance scan."""
 
     key: str
     tracking: str
 
 
 class ParcelAccepted(Struct, frozen=True, kw_only=True):
+    """The carrier's acceptance scan."""
+
     scan_id: str
     at: datetime
 
 
 class PickParcel(Struct, frozen=True, kw_only=True):
-    """Asks a warehouse to pick, pack and send a parcel with the label that was bought for it.
+    """Request that a warehouse pick, pack and ship a parcel with its purchased label.
 
-    `service` is how the customer wants it to come; `due` is when it should have left.
+    `service` is the shipping method and `due` is the shipping deadline.
     """
 
     key: str
@@ -147,21 +178,28 @@ class PickParcel(Struct, frozen=True, kw_only=True):
 
 
 class PickAccepted(Struct, frozen=True, kw_only=True):
+    """An accepted pick request. `reference` is the warehouse's ID for it."""
+
     reference: str
 
 
 class PickShort(Struct, frozen=True, kw_only=True):
-    """These units are not there. The parcel waits for a new request, without them."""
+    """A short pick: the `missing` units were not found. The parcel waits for a new request without them."""
 
     missing: tuple[Units, ...]
 
 
 class FollowPick(Struct, frozen=True, kw_only=True):
+    """Request for the status of a pick."""
+
     reference: str
 
 
 class PickStatus(Struct, frozen=True, kw_only=True):
-    """`tracking` and `carrier` are those that it was sent with; empty for the label that we bought. `missing`: see `PickShort`."""
+    """The status of a pick.
+
+    `tracking` and `carrier` are empty if the parcel shipped with the purchased label. For `missing`, see `PickShort`.
+    """
 
     status: Literal["picking", "shipped", "short"]
     at: datetime
@@ -171,26 +209,34 @@ class PickStatus(Struct, frozen=True, kw_only=True):
 
 
 class StandDownPick(Struct, frozen=True, kw_only=True):
-    """Asks the warehouse not to send a parcel. It may be too late, which is a refusal."""
+    """Request to cancel a pick. The response is `Refused` if it is too late."""
 
     key: str
     reference: str
 
 
 class PickStoodDown(Struct, frozen=True, kw_only=True):
+    """A successful pick cancellation."""
+
     reference: str
 
 
 class TrackParcel(Struct, frozen=True, kw_only=True):
+    """Request for a parcel's tracking status."""
+
     tracking: str
 
 
 class ParcelStatus(Struct, frozen=True, kw_only=True):
+    """A parcel's tracking status."""
+
     status: Literal["in_transit", "delivered", "lost", "returned"]
     at: datetime
 
 
 class NotifyCustomer(Struct, frozen=True, kw_only=True):
+    """Request to email the customer. `facts` holds the variables for `template`."""
+
     key: str
     order_id: str
     person: Sealed | Person
@@ -199,21 +245,23 @@ class NotifyCustomer(Struct, frozen=True, kw_only=True):
 
 
 class CustomerNotified(Struct, frozen=True, kw_only=True):
+    """An email that was accepted for delivery."""
+
     message_id: str
 
 
 class Refused(Struct, frozen=True, kw_only=True):
-    """The other side will not do it, for a reason of business; a repeat gets the same answer."""
+    """A rejection for a business reason. Repeating the request gives the same response."""
 
     code: str
 
 
 NOT_OFFERED = "not_offered"
-"""The code of a refusal: the service cannot do this at all, so people must do it in another way."""
+"""Rejection code: the service does not support this operation, so it must be done manually."""
 
 
 class Pending(Struct, frozen=True, kw_only=True):
-    """It was asked for and will be decided later, in days perhaps; ask again `after` that time."""
+    """The service accepted the request and will decide later, possibly in days. Poll again once `after` has passed."""
 
     reference: str
     after: timedelta
@@ -230,59 +278,91 @@ ParcelAnswer = LabelBought | LabelRefunded | ParcelAccepted | Refused | Pending
 
 
 class RiskAssessor(Protocol):
-    """Judges an order; reads only, so it may be asked again at will."""
+    """A fraud risk service. Calls have no side effects and are safe to repeat."""
 
-    def assess(self, request: AssessRisk) -> RiskVerdict: ...
+    def assess(self, request: AssessRisk) -> RiskVerdict:
+        """Return the risk decision for an order."""
+        ...
 
 
 class PaymentGateway(Protocol):
-    """Moves money. Every operation is idempotent by `key` for as long as the gateway remembers it."""
+    """A payment provider. Every operation is idempotent by `key` for as long as the provider retains the key."""
 
     def authorize(self, request: AuthorizePayment) -> PaymentAuthorized | PaymentCaptured | PaymentDeclined | Pending:
-        """Captured, if the shop's checkout has taken the money already. Who has not finished his payment is declined with `MUST_ACT`."""
+        """Authorize a payment.
+
+        Return `PaymentCaptured` if the shop's checkout already captured it, and `PaymentDeclined` with the code
+        `MUST_ACT` if the customer has not completed it.
+        """
         ...
 
-    def capture(self, request: CapturePayment) -> PaymentCaptured | Refused | Pending: ...
+    def capture(self, request: CapturePayment) -> PaymentCaptured | Refused | Pending:
+        """Capture all or part of an authorization."""
+        ...
 
-    def void(self, request: VoidPayment) -> PaymentVoided | Refused | Pending: ...
+    def void(self, request: VoidPayment) -> PaymentVoided | Refused | Pending:
+        """Release the uncaptured remainder of an authorization."""
+        ...
 
-    def refund(self, request: RefundPayment) -> PaymentRefunded | Refused | Pending: ...
+    def refund(self, request: RefundPayment) -> PaymentRefunded | Refused | Pending:
+        """Refund all or part of a capture."""
+        ...
 
     def inquire(self, request: PaymentRequest) -> PaymentAnswer | None:
-        """What became of the request; None: the gateway has never seen it."""
+        """Look up the result of an earlier request. Return None if the gateway has no record of it."""
         ...
 
 
 class Carrier(Protocol):
-    """Sells labels, takes parcels, says where they are."""
+    """A shipping carrier that sells labels and accepts and tracks parcels."""
 
-    def buy_label(self, request: BuyLabel) -> LabelBought | Refused | Pending: ...
+    def buy_label(self, request: BuyLabel) -> LabelBought | Refused | Pending:
+        """Buy a shipping label."""
+        ...
 
-    def refund_label(self, request: RefundLabel) -> LabelRefunded | Refused | Pending: ...
+    def refund_label(self, request: RefundLabel) -> LabelRefunded | Refused | Pending:
+        """Refund an unused label."""
+        ...
 
-    def hand_over(self, request: HandOverParcel) -> ParcelAccepted | Refused | Pending: ...
+    def hand_over(self, request: HandOverParcel) -> ParcelAccepted | Refused | Pending:
+        """Ask the carrier to accept a parcel."""
+        ...
 
-    def track(self, request: TrackParcel) -> ParcelStatus: ...
+    def track(self, request: TrackParcel) -> ParcelStatus:
+        """Return a parcel's tracking status."""
+        ...
 
-    def inquire(self, request: ParcelRequest) -> ParcelAnswer | None: ...
+    def inquire(self, request: ParcelRequest) -> ParcelAnswer | None:
+        """Look up the result of an earlier request. Return None if the carrier has no record of it."""
+        ...
 
 
 class Warehouse(Protocol):
-    """Picks, packs and sends; says when a parcel has left."""
+    """A warehouse service that picks, packs and ships parcels."""
 
-    def pick(self, request: PickParcel) -> PickAccepted | PickShort | Refused | Pending: ...
+    def pick(self, request: PickParcel) -> PickAccepted | PickShort | Refused | Pending:
+        """Ask the warehouse to ship a parcel."""
+        ...
 
-    def follow(self, request: FollowPick) -> PickStatus: ...
+    def follow(self, request: FollowPick) -> PickStatus:
+        """Return the status of a pick."""
+        ...
 
-    def stand_down(self, request: StandDownPick) -> PickStoodDown | Refused | Pending: ...
+    def stand_down(self, request: StandDownPick) -> PickStoodDown | Refused | Pending:
+        """Cancel a pick. Return `Refused` if it is too late."""
+        ...
 
-    def inquire(self, request: PickRequest) -> PickAnswer | None: ...
+    def inquire(self, request: PickRequest) -> PickAnswer | None:
+        """Look up the result of an earlier request. Return None if the warehouse has no record of it."""
+        ...
 
 
 class Notifier(Protocol):
-    """Sends mail; at least once, deduplicated by the receiver's system by `key`."""
+    """An email service. Delivery is at least once; the receiving system deduplicates by `key`."""
 
-    def notify(self, request: NotifyCustomer) -> CustomerNotified | Refused: ...
+    def notify(self, request: NotifyCustomer) -> CustomerNotified | Refused:
+        """Send one email to the customer."""
+        ...
 
 
 Request = AssessRisk | PaymentRequest | ParcelRequest | PickRequest | FollowPick | TrackParcel | NotifyCustomer

@@ -1,7 +1,8 @@
-"""Personal data: who ordered, where it goes, and what people wrote. Events hold it sealed.
+"""Types for personal data (names, addresses, notes), which events store encrypted, and for its encryption keys.
 
-The domain decides by country, amounts and articles, which are plain, and passes the sealed part on as it is. The shell opens it just before a call,
-a page or an export that needs it. When the key of its owner is destroyed, nobody ever reads it again, and the order still adds up.
+Business rules use only unencrypted fields such as country, amounts and SKUs, and pass encrypted values through. The
+application decrypts them just before an external call, dashboard page or export needs them. Destroying a customer's key
+erases the data permanently and leaves the order's amounts intact.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -13,9 +14,9 @@ from orderwright.domain.values import Address
 
 
 class Sealed(Struct, frozen=True, kw_only=True, gc=False):
-    """`text` can be read with the key of its `owner`: a customer, or the guest of one order, under a name that says nothing of them.
+    """Encrypted `text`. `owner` is the pseudonym of the customer or guest whose key decrypts it.
 
-    Without an owner it was never closed: an order that came before personal data were sealed.
+    If `owner` is empty, the text is unencrypted data from before encryption was introduced.
     """
 
     owner: str
@@ -23,22 +24,23 @@ class Sealed(Struct, frozen=True, kw_only=True, gc=False):
 
 
 Note = str | Sealed
-"""What a person wrote is sealed, what a program noted is not."""
+"""Free text: encrypted if a user typed it, plain if the system generated it."""
 
 Seal = Callable[[str, str], Note]
-"""Closes for an owner what a person wrote. Without an owner it stays as it is."""
+"""A function that encrypts a note, given (owner, text). With an empty owner it returns the text unchanged."""
 
 
 def as_typed(_owner: str, text: str) -> Note:
-    """For trials that hold no real people."""
+    """Return the note unencrypted. For tests and simulations without real personal data."""
     return text
 
 
 class Person(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
-    """What `OrderPlaced.person` holds. `customer_id` is the shop's own key of the customer; a guest has none.
+    """The decrypted personal data of an order (`OrderPlaced.person`).
 
-    `bill_to` is None if it is the same as `ship_to`, which may be the only address of an order that is not shipped.
-    `line_texts` are texts made for the person, such as an engraving, by the line's number; `fields` are the shop's own, by their names.
+    `customer_id` is the shop's customer ID, empty for a guest. `bill_to` is None if it equals `ship_to`, which holds
+    the only address even for a digital order. `line_texts` holds personalization, such as an engraving, by line number.
+    `fields` holds the shop's custom fields by name.
     """
 
     ship_to: Address
@@ -53,14 +55,14 @@ class Person(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
 
 
 def opened(person: Person | Sealed) -> Person:
-    """For whoever may only be given what was opened."""
+    """Return `person`, or raise `TypeError` if it is still encrypted."""
     if isinstance(person, Sealed):
-        raise TypeError("personal data are still sealed here")
+        raise TypeError("personal data is still encrypted; decrypt it before this call")
     return person
 
 
 class CustomerIdentity(Struct, frozen=True, kw_only=True, gc=False):
-    """Whom a key is for: a customer by the shop's own key, the guest of an order by the order's, or whoever is in a message that died."""
+    """The owner of an encryption key: a customer, the guest of one order, or a dead-lettered message."""
 
     customer_id: str = ""
     order_id: str = ""
@@ -68,16 +70,18 @@ class CustomerIdentity(Struct, frozen=True, kw_only=True, gc=False):
     email: str = ""
 
     def unique(self) -> str:
-        """No customer is called like a guest."""
+        """Return an identifier, prefixed by its kind so that customer, order and message IDs cannot collide."""
         if self.message:
             return f"message {self.message}"
         return f"customer {self.customer_id}" if self.customer_id else f"order {self.order_id}"
 
 
 class KeyRow(Struct, frozen=True, kw_only=True, gc=False):
-    """A person's key as it is kept: wrapped by the master key `master`; None once it is destroyed.
+    """A stored customer encryption key.
 
-    `name` is the shop's own key of the customer, sealed with this one. `lookup` and `emails` are keyed hashes by which the row is found. A customer who was forgotten and comes again gets another row.
+    `wrapped` is the key encrypted with the master key `master`, or None after erasure. `name` is the shop's customer
+    ID, encrypted with this key. `lookup` and `emails` are keyed hashes for finding the row. An erased customer who
+    orders again gets a new row.
     """
 
     owner: str
@@ -89,24 +93,24 @@ class KeyRow(Struct, frozen=True, kw_only=True, gc=False):
 
 
 class KeyTable(Protocol):
-    """Where the keys of people are kept. Every call is committed when it returns; all raise `StoreUnavailable`."""
+    """Storage for customer encryption keys. Each method commits before returning and may raise `StoreUnavailable`."""
 
     def find(self, lookups: Sequence[bytes]) -> Mapping[bytes, KeyRow]:
-        """Those that there are, by their lookup."""
+        """Return the existing rows by lookup hash."""
         ...
 
     def add(self, rows: Sequence[KeyRow]) -> Mapping[bytes, KeyRow]:
-        """All of them by their lookup: where another one was faster, his."""
+        """Insert the rows and return them by lookup hash. If a row already exists, return the stored one."""
         ...
 
     def read(self, owners: Sequence[str]) -> Mapping[str, KeyRow]:
-        """Those that there are, by their owner."""
+        """Return the existing rows by owner."""
         ...
 
     def add_emails(self, emails: Mapping[str, bytes]) -> None:
-        """A further hash for each owner."""
+        """Add an email hash to each owner's row."""
         ...
 
     def by_email(self, email: bytes) -> list[str]:
-        """The owners that have this hash."""
+        """Return the owners with this email hash."""
         ...

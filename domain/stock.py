@@ -1,10 +1,10 @@
-"""The stock of one SKU at one warehouse: a typed ledger of what is there and whom it is promised to.
+"""The stock aggregate: on-hand, allocated and backordered quantities of one SKU at one warehouse.
 
-`available = on_hand - allocated - backordered`: whoever waits in the backorder queue comes before newcomers, so the queue is
-FIFO by construction. Placement changes allocations only; shipping converts an allocation, and only then does `on_hand` fall.
+`available = on_hand - allocated - backordered`, so backorders are served first-in, first-out and before new orders. An
+order only allocates stock; `on_hand` falls when the parcel ships.
 
-The state's two dictionaries are as large as the number of orders in flight. So who decides again and again upon one stock keeps a
-`Ledger`, which is changed in place, and takes back what came to nothing.
+The state grows with the number of open orders. To avoid copying it for every decision, use `Ledger`, which is updated
+in place and can undo uncommitted events.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -20,40 +20,54 @@ from orderwright.domain.event import Event
 
 
 class StockReceived(Event, frozen=True, kw_only=True):
+    """Goods arrived at the warehouse. `delivery` is the reference of the inbound delivery."""
+
     quantity: int
     delivery: str
     at: datetime
 
 
 class StockAllocated(Event, frozen=True, kw_only=True):
+    """Units on hand were allocated to a fulfillment."""
+
     fulfillment_id: str
     order_id: str
     quantity: int
 
 
 class StockBackordered(Event, frozen=True, kw_only=True):
-    """`quantity` is what the order waits for in all; it replaces a former entry and keeps its place. 0 keeps the place alone, and nobody waiting."""
+    """An order joined the backorder queue or changed its quantity there.
+
+    `quantity` is the order's new total; the order keeps its position. A quantity of 0 keeps the position without
+    blocking later orders.
+    """
 
     order_id: str
     quantity: int
 
 
 class BackorderWithdrawn(Event, frozen=True, kw_only=True):
+    """An order left the backorder queue."""
+
     order_id: str
 
 
 class AllocationReleased(Event, frozen=True, kw_only=True):
+    """Units allocated to a fulfillment became available again."""
+
     fulfillment_id: str
     quantity: int
 
 
 class StockShipped(Event, frozen=True, kw_only=True):
+    """Allocated units left the warehouse, reducing the quantity on hand."""
+
     fulfillment_id: str
     quantity: int
 
 
 class StockAdjusted(Event, frozen=True, kw_only=True):
-    """A correction by a person, up or down."""
+    """The quantity on hand was corrected by `quantity`, which is negative for a loss."""
 
     quantity: int
     reason: str
@@ -75,13 +89,15 @@ StockEvent = (
 
 
 class Receive(Struct, frozen=True, kw_only=True):
+    """Add an inbound delivery to the stock on hand."""
+
     quantity: int
     delivery: str
     at: datetime
 
 
 class Allocate(Struct, frozen=True, kw_only=True):
-    """Promise `quantity` to a fulfillment. If the order was waiting, a `Backorder` beside it says what it still waits for."""
+    """Allocate units to a fulfillment. Any backorder of the order must be updated with a separate command."""
 
     fulfillment_id: str
     order_id: str
@@ -89,30 +105,34 @@ class Allocate(Struct, frozen=True, kw_only=True):
 
 
 class Backorder(Struct, frozen=True, kw_only=True):
-    """Queue up for `quantity`; 0 keeps a place for later."""
+    """Set an order's backordered quantity. A quantity of 0 only keeps its queue position."""
 
     order_id: str
     quantity: int
 
 
 class Leave(Struct, frozen=True, kw_only=True):
-    """Give up the place in the queue."""
+    """Remove an order from the backorder queue."""
 
     order_id: str
 
 
 class Release(Struct, frozen=True, kw_only=True):
-    """All that a fulfillment has, or so many units."""
+    """Release `quantity` units of a fulfillment's allocation, or all of it if None."""
 
     fulfillment_id: str
     quantity: int | None = None
 
 
 class ConfirmShipped(Struct, frozen=True, kw_only=True):
+    """Deduct a fulfillment's allocated units from the stock on hand."""
+
     fulfillment_id: str
 
 
 class Adjust(Struct, frozen=True, kw_only=True):
+    """Correct the stock on hand by `quantity`. It cannot fall below the allocated quantity."""
+
     quantity: int
     reason: str
     by: str
@@ -125,7 +145,7 @@ StockCommand = Receive | Allocate | Backorder | Leave | Release | ConfirmShipped
 
 
 class Stock(Struct, frozen=True, kw_only=True):
-    """`allocations` by fulfillment id; `backorders` by order id in the order of arrival."""
+    """Current stock levels. `allocations` is keyed by fulfillment ID; `backorders` by order ID, oldest first."""
 
     on_hand: int = 0
     allocated: int = 0
@@ -134,11 +154,11 @@ class Stock(Struct, frozen=True, kw_only=True):
     backorders: Mapping[str, int] = field(default_factory=dict)
 
     def available(self) -> int:
-        """Units that a newcomer may have."""
+        """Return the quantity available to a new order. Negative if backorders exceed the unallocated stock."""
         return self.on_hand - self.allocated - self.backordered
 
     def available_to(self, order_id: str) -> int:
-        """Units that this order may have: all that is free but what is queued ahead of it."""
+        """Return the quantity available to this order: unallocated stock less the backorders ahead of it."""
         if order_id not in self.backorders:
             return max(0, self.available())
         free = self.on_hand - self.allocated
@@ -149,7 +169,7 @@ class Stock(Struct, frozen=True, kw_only=True):
         return max(0, free)
 
     def fillable(self) -> dict[str, int]:
-        """The orders at the head of the queue that could be served now, in their order, and how many units each could have."""
+        """Return the quantity that each backordered order could get now, in queue order, omitting zeros."""
         free = self.on_hand - self.allocated
         served = {}
         for order_id, quantity in self.backorders.items():
@@ -161,18 +181,21 @@ class Stock(Struct, frozen=True, kw_only=True):
         return served
 
     def gainers(self, before: "Stock") -> list[str]:
-        """The waiting orders that could have more units now than `before`, in their order.
+        """Return the backordered orders that can get more units now than `before`, in queue order.
 
-        Whoever is served takes his units and his place, so nobody behind him gains, and the queue is not looked at, however long it is.
+        Filling a backorder frees nothing for later orders, so that common case does not scan the queue.
         """
-        if not _may_gain(before, self):
+        if not _may_fill_more(before, self):
             return []
-        could = before.fillable()
-        return [order_id for order_id, units in self.fillable().items() if units > could.get(order_id, 0)]
+        fillable_before = before.fillable()
+        return [order_id for order_id, units in self.fillable().items() if units > fillable_before.get(order_id, 0)]
 
 
-def decide(command: StockCommand, stock: Stock) -> Sequence[StockEvent]:  # noqa: C901, PLR0911, PLR0912 - one flat case a command
-    """The events that follow from a command. Raises `CommandRefused`; a repeat is no event."""
+def decide(command: StockCommand, stock: Stock) -> Sequence[StockEvent]:  # noqa: C901, PLR0911, PLR0912 - one case per command
+    """Return the events that `command` produces; none if it was already applied.
+
+    Raises `CommandRefused` if the current state does not allow the command.
+    """
     match command:
         case Receive(quantity=quantity):
             if quantity <= 0:
@@ -189,26 +212,29 @@ def decide(command: StockCommand, stock: Stock) -> Sequence[StockEvent]:  # noqa
         case Leave(order_id=order_id):
             return [BackorderWithdrawn(order_id=order_id)] if order_id in stock.backorders else []
         case Release(fulfillment_id=fulfillment_id, quantity=quantity):
-            held = stock.allocations.get(fulfillment_id, 0)
-            held = held if quantity is None else min(held, quantity)
-            return [AllocationReleased(fulfillment_id=fulfillment_id, quantity=held)] if held else []
+            allocated = stock.allocations.get(fulfillment_id, 0)
+            allocated = allocated if quantity is None else min(allocated, quantity)
+            return [AllocationReleased(fulfillment_id=fulfillment_id, quantity=allocated)] if allocated else []
         case ConfirmShipped(fulfillment_id=fulfillment_id):
-            held = stock.allocations.get(fulfillment_id, 0)
-            if held > stock.on_hand:
-                raise CommandRefused(f"only {stock.on_hand} on hand, {held} to ship", field="quantity")
-            return [StockShipped(fulfillment_id=fulfillment_id, quantity=held)] if held else []
+            allocated = stock.allocations.get(fulfillment_id, 0)
+            if allocated > stock.on_hand:
+                raise CommandRefused(f"only {stock.on_hand} on hand, {allocated} to ship", field="quantity")
+            return [StockShipped(fulfillment_id=fulfillment_id, quantity=allocated)] if allocated else []
         case Adjust():
             if command.quantity == 0:
                 return []
             if stock.on_hand + command.quantity < stock.allocated:
-                raise CommandRefused("less than is promised already", field="quantity")
+                raise CommandRefused(
+                    f"the stock on hand cannot fall below the {stock.allocated} unit(s) already allocated",
+                    field="quantity",
+                )
             return [StockAdjusted(quantity=command.quantity, reason=command.reason, by=command.by, at=command.at)]
         case _:
             assert_never(command)
 
 
 def fold(events: Iterable[StockEvent], state: Stock | None = None) -> Stock:
-    """The stock after `events`, starting from `state` or from nothing."""
+    """Apply `events` to `state` (by default empty stock) and return the result."""
     ledger = Ledger(state or Stock())
     for event in events:
         ledger.apply(event)
@@ -216,7 +242,7 @@ def fold(events: Iterable[StockEvent], state: Stock | None = None) -> Stock:
 
 
 def evolve(stock: Stock, event: StockEvent) -> Stock:
-    """The stock after one event."""
+    """Return the state after applying `event`."""
     return fold([event], stock)
 
 
@@ -230,27 +256,27 @@ def _allocate(command: Allocate, stock: Stock) -> Sequence[StockEvent]:
     return [StockAllocated(fulfillment_id=command.fulfillment_id, order_id=command.order_id, quantity=command.quantity)]
 
 
-def _may_gain(before: "Stock | _Change", after: Stock) -> bool:
-    """Whether anybody who waits could have more: whoever is served takes as many units as he takes out of the queue."""
+def _may_fill_more(before: "Stock | _Change", after: Stock) -> bool:
+    """Check from the totals alone whether any backordered order might now get more units."""
     freed = (after.on_hand - after.allocated) - (before.on_hand - before.allocated)
     return freed + max(0, before.backordered - after.backordered) > 0
 
 
-class _Change(NamedTuple):
-    """A proposed event and what it changed: the sums and the one entry as they were before it (None: there was none)."""
+class _UndoRecord(NamedTuple):
+    """An uncommitted event, with the totals and the affected entry (None if absent) as they were before it."""
 
     event: StockEvent
     on_hand: int
     allocated: int
     backordered: int
     entry: int | None = None
-    place: int = 0
+    position: int = 0
 
 
 class Ledger:
-    """A stock at a version that is changed in place: an event costs the same however many orders are in flight.
+    """Mutable, versioned stock state. Applying an event takes constant time regardless of the number of open orders.
 
-    What was proposed can be taken back until it is settled.
+    Events applied with `propose` can be undone with `take_back` until `settle` is called.
     """
 
     def __init__(self, stock: Stock | None = None, version: int = 0) -> None:
@@ -261,16 +287,16 @@ class Ledger:
         self._backordered = start.backordered
         self._allocations = dict(start.allocations)
         self._backorders = dict(start.backorders)
-        self._places = {order_id: place for place, order_id in enumerate(start.backorders)}
-        self._next_place = len(self._places)
-        self._proposed: list[_Change] = []
+        self._positions = {order_id: position for position, order_id in enumerate(start.backorders)}
+        self._next_position = len(self._positions)
+        self._proposed: list[_UndoRecord] = []
 
     def __len__(self) -> int:
-        """How many entries it has to remember."""
+        """Return the number of allocations and backorders."""
         return len(self._allocations) + len(self._backorders)
 
     def stock(self) -> Stock:
-        """The stock now, without a copy: to be looked at before the next change."""
+        """Return the current stock without copying. The result is valid only until the next change."""
         return Stock(
             on_hand=self._on_hand,
             allocated=self._allocated,
@@ -280,7 +306,7 @@ class Ledger:
         )
 
     def apply(self, event: StockEvent) -> None:
-        """Move on by an event that has happened."""
+        """Apply a committed event."""
         match event:
             case StockReceived(quantity=quantity) | StockAdjusted(quantity=quantity):
                 self._on_hand += quantity
@@ -290,42 +316,42 @@ class Ledger:
             case StockBackordered(order_id=order_id, quantity=quantity):
                 self._backordered += quantity - self._backorders.get(order_id, 0)
                 self._backorders[order_id] = quantity
-                if order_id not in self._places:
-                    self._places[order_id] = self._next_place
-                    self._next_place += 1
+                if order_id not in self._positions:
+                    self._positions[order_id] = self._next_position
+                    self._next_position += 1
             case BackorderWithdrawn(order_id=order_id):
                 self._backordered -= self._backorders.pop(order_id, 0)
-                self._places.pop(order_id, None)
+                self._positions.pop(order_id, None)
             case AllocationReleased(fulfillment_id=fulfillment_id, quantity=quantity):
-                self._take_from(fulfillment_id, quantity)
+                self._reduce_allocation(fulfillment_id, quantity)
             case StockShipped(fulfillment_id=fulfillment_id, quantity=quantity):
-                self._take_from(fulfillment_id, quantity)
+                self._reduce_allocation(fulfillment_id, quantity)
                 self._on_hand -= quantity
             case _:
                 assert_never(event)
         self.version += 1
 
     def propose(self, event: StockEvent) -> None:
-        """Move on by an event that may yet come to nothing."""
-        entry, place = None, 0
+        """Apply an uncommitted event so that it can be undone."""
+        entry, position = None, 0
         match event:
             case StockBackordered(order_id=order_id) | BackorderWithdrawn(order_id=order_id):
-                entry, place = self._backorders.get(order_id), self._places.get(order_id, 0)
+                entry, position = self._backorders.get(order_id), self._positions.get(order_id, 0)
             case StockAllocated() | AllocationReleased() | StockShipped():
                 entry = self._allocations.get(event.fulfillment_id)
             case StockReceived() | StockAdjusted():
-                pass  # sums alone
-        self._proposed.append(_Change(event, self._on_hand, self._allocated, self._backordered, entry, place))
+                pass  # only the totals change
+        self._proposed.append(_UndoRecord(event, self._on_hand, self._allocated, self._backordered, entry, position))
         self.apply(event)
 
     def take_back(self) -> None:
-        """As if the last proposed event had not been."""
+        """Undo the most recently proposed event."""
         change = self._proposed.pop()
         self.version -= 1
         self._on_hand, self._allocated, self._backordered = change.on_hand, change.allocated, change.backordered
         match change.event:
             case StockBackordered(order_id=order_id) | BackorderWithdrawn(order_id=order_id):
-                self._queue_as_before(order_id, change)
+                self._restore_backorder(order_id, change)
             case StockAllocated() | AllocationReleased() | StockShipped():
                 if change.entry is None:
                     self._allocations.pop(change.event.fulfillment_id, None)
@@ -335,40 +361,40 @@ class Ledger:
                 pass
 
     def settle(self) -> int:
-        """What was proposed has happened. Returns how many events that were."""
+        """Mark all proposed events as committed and return their number."""
         count = len(self._proposed)
         self._proposed.clear()
         return count
 
     def gainers(self, since: int) -> list[str]:
-        """The waiting orders that could have more units than at the version `since`, in their order. See `Stock.gainers`."""
+        """Return the backordered orders that can get more units than at version `since`. See `Stock.gainers`."""
         proposed = self._proposed[since - self.version :] if since < self.version else []
-        if not proposed or not _may_gain(proposed[0], self.stock()):
+        if not proposed or not _may_fill_more(proposed[0], self.stock()):
             return []
-        can = self.stock().fillable()
+        fillable_now = self.stock().fillable()
         for _ in proposed:
             self.take_back()
-        could = self.stock().fillable()
+        fillable_before = self.stock().fillable()
         for change in proposed:
             self.propose(change.event)
-        return [order_id for order_id, units in can.items() if units > could.get(order_id, 0)]
+        return [order_id for order_id, units in fillable_now.items() if units > fillable_before.get(order_id, 0)]
 
-    def _take_from(self, fulfillment_id: str, quantity: int) -> None:
+    def _reduce_allocation(self, fulfillment_id: str, quantity: int) -> None:
         self._allocated -= quantity
-        left = self._allocations.get(fulfillment_id, 0) - quantity
-        if left > 0:
-            self._allocations[fulfillment_id] = left
+        remaining = self._allocations.get(fulfillment_id, 0) - quantity
+        if remaining > 0:
+            self._allocations[fulfillment_id] = remaining
         else:
             self._allocations.pop(fulfillment_id, None)
 
-    def _queue_as_before(self, order_id: str, change: _Change) -> None:
-        """Who had left the queue gets his place again; that is seldom, and takes as long as the queue is."""
+    def _restore_backorder(self, order_id: str, change: _UndoRecord) -> None:
+        """Undo a backorder change. Reinserting a removed order sorts the whole queue, but that is rare."""
         if change.entry is None:
             self._backorders.pop(order_id, None)
-            self._places.pop(order_id, None)
+            self._positions.pop(order_id, None)
             return
-        left = order_id not in self._backorders
+        was_removed = order_id not in self._backorders
         self._backorders[order_id] = change.entry
-        self._places[order_id] = change.place
-        if left:
-            self._backorders = dict(sorted(self._backorders.items(), key=lambda entry: self._places[entry[0]]))
+        self._positions[order_id] = change.position
+        if was_removed:
+            self._backorders = dict(sorted(self._backorders.items(), key=lambda entry: self._positions[entry[0]]))

@@ -1,9 +1,9 @@
-"""Value objects: money, addresses, order lines, and the names of streams.
+"""Value objects: money, addresses, order lines and quantities.
 
-Money is an integer of minor units (cents, yen, fils) and an ISO 4217 code; there is no float anywhere.
+Money is an integer number of minor units (cents, yen, fils) with an ISO 4217 code, never a float.
 
-Values and events are out of the garbage collector's sight (`gc=False`): they hold only what was made before them and never changes,
-so no cycle can lead through them, and a replay has thousands of them at hand.
+Values and events opt out of garbage collector tracking (`gc=False`). They are immutable and cannot form reference
+cycles, and a replay holds thousands of them.
 """
 
 from collections import Counter
@@ -20,20 +20,20 @@ class Money(Struct, frozen=True, kw_only=True, gc=False):
     currency: str
 
     def __add__(self, other: "Money") -> "Money":
-        self._same_currency(other)
+        self._require_same_currency(other)
         return Money(amount=self.amount + other.amount, currency=self.currency)
 
     def __sub__(self, other: "Money") -> "Money":
-        self._same_currency(other)
+        self._require_same_currency(other)
         return Money(amount=self.amount - other.amount, currency=self.currency)
 
-    def _same_currency(self, other: "Money") -> None:
+    def _require_same_currency(self, other: "Money") -> None:
         if self.currency != other.currency:
-            raise ValueError(f"{self.currency} and {other.currency} do not add up")
+            raise ValueError(f"cannot combine amounts in {self.currency} and {other.currency}")
 
 
 class Address(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
-    """Where a parcel or a bill goes; `country` is an ISO 3166 alpha-2 code. `street2` is a second line: a floor, a building, a care-of."""
+    """A shipping or billing address. `country` is an ISO 3166 alpha-2 code; `street2` is the second address line."""
 
     name: str
     street: str
@@ -46,10 +46,10 @@ class Address(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
 
 
 class OrderLine(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
-    """`amount` is the frozen price of all `quantity` units, in minor units of the order's currency.
+    """One line of an order. `amount` is the price of all its units at placement, in minor units.
 
-    `tax` is contained in it, `discount` was taken off before; `share` is what it holds of the order's own tax and discount, so the shop
-    said `amount - share`. `weight_g` is that of all units. A `digital` line is not shipped.
+    `amount` includes `tax` and is net of `discount`. `share` is the line's part of the order-level tax and discount, so
+    the shop submitted `amount - share`. `weight_g` is the weight of all units. A `digital` line is not shipped.
     """
 
     number: int
@@ -65,22 +65,22 @@ class OrderLine(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False)
 
 
 class Units(Struct, frozen=True, kw_only=True, gc=False):
-    """So many units of one line of an order."""
+    """A quantity of one order line."""
 
     line: int
     sku: str
     quantity: int
 
 
-def without(units: Sequence[Units], gone: Sequence[Units]) -> tuple[Units, ...]:
-    """What is left of some units; lines of which nothing is left are missing."""
-    fewer: Counter[int] = Counter()
-    for some in gone:
-        fewer[some.line] += some.quantity
-    left = []
-    for some in units:
-        taken = min(some.quantity, fewer[some.line])
-        fewer[some.line] -= taken
-        if some.quantity > taken:
-            left.append(replace(some, quantity=some.quantity - taken))
-    return tuple(left)
+def without(units: Sequence[Units], removed: Sequence[Units]) -> tuple[Units, ...]:
+    """Subtract `removed` from `units`, omitting lines that reach zero."""
+    to_remove: Counter[int] = Counter()
+    for item in removed:
+        to_remove[item.line] += item.quantity
+    remaining = []
+    for item in units:
+        taken = min(item.quantity, to_remove[item.line])
+        to_remove[item.line] -= taken
+        if item.quantity > taken:
+            remaining.append(replace(item, quantity=item.quantity - taken))
+    return tuple(remaining)

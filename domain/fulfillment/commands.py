@@ -1,7 +1,4 @@
-"""What can be asked of a fulfillment, and what the carrier, the warehouse or a person may report of it.
-
-Re-exported by `domain.fulfillment`, which decides about them.
-"""
+"""Commands of the fulfillment aggregate, including reports from carriers, warehouses and operators."""
 
 from datetime import datetime
 
@@ -12,7 +9,7 @@ from orderwright.domain.values import Money, Units
 
 
 class Create(Struct, frozen=True, kw_only=True):
-    """Without a `warehouse` nothing is shipped: the customer has it at once."""
+    """Create a fulfillment. With an empty `warehouse` it is digital and is delivered immediately."""
 
     fulfillment_id: str
     order_id: str
@@ -23,13 +20,15 @@ class Create(Struct, frozen=True, kw_only=True):
 
 
 class StartLabel(Struct, frozen=True, kw_only=True):
-    """`address`: see `LabelStarted`."""
+    """Record the intent to buy a shipping label. `address` is the version of the shipping address."""
 
     at: datetime
     address: int = 0
 
 
 class RecordLabel(Struct, frozen=True, kw_only=True):
+    """Record a purchased shipping label."""
+
     tracking: str
     carrier: str
     cost: Money
@@ -38,17 +37,21 @@ class RecordLabel(Struct, frozen=True, kw_only=True):
 
 
 class RecordLabelRefused(Struct, frozen=True, kw_only=True):
+    """Record that the carrier rejected the label purchase."""
+
     code: str
     at: datetime
 
 
 class StartPick(Struct, frozen=True, kw_only=True):
+    """Record the intent to ask the warehouse to ship the parcel by `due`."""
+
     due: datetime
     at: datetime
 
 
 class RecordPick(Struct, frozen=True, kw_only=True):
-    """`refused` carries the warehouse's code when it will not send it."""
+    """Record the warehouse's response to a pick request. `refused` is its error code if it rejected the request."""
 
     at: datetime
     reference: str = ""
@@ -56,31 +59,33 @@ class RecordPick(Struct, frozen=True, kw_only=True):
 
 
 class StartStandDown(Struct, frozen=True, kw_only=True):
+    """Record the intent to cancel a pick request."""
+
     at: datetime
 
 
 class RecordStandDown(Struct, frozen=True, kw_only=True):
-    """`refused` carries the warehouse's code when it is too late."""
+    """Record the warehouse's response to a pick cancellation. `refused` is its error code if it was too late."""
 
     at: datetime
     refused: str | None = None
 
 
 class WithdrawPick(Struct, frozen=True, kw_only=True):
-    """The warehouse says by itself that it does not send the parcel as it is."""
+    """Record that the warehouse dropped the pick request because it cannot ship the parcel as requested."""
 
     at: datetime
 
 
 class SplitOff(Struct, frozen=True, kw_only=True):
-    """Send the parcel without these units. It must keep some."""
+    """Remove units from the parcel to ship them separately. At least one unit must remain."""
 
     units: tuple[Units, ...]
     at: datetime
 
 
 class ReportShipped(Struct, frozen=True, kw_only=True):
-    """The parcel has left, as the warehouse or a person says. Without `tracking` under the number of its label."""
+    """Record that the parcel left the warehouse. An empty `tracking` means the number on the purchased label."""
 
     tracking: str
     carrier: str
@@ -89,39 +94,47 @@ class ReportShipped(Struct, frozen=True, kw_only=True):
 
 
 class StartHandOver(Struct, frozen=True, kw_only=True):
+    """Record the intent to hand the parcel over to the carrier."""
+
     at: datetime
 
 
 class RecordHandOver(Struct, frozen=True, kw_only=True):
+    """Record that the carrier accepted the parcel."""
+
     scan_id: str
     at: datetime
 
 
 class RecordHandOverRefused(Struct, frozen=True, kw_only=True):
+    """Record that the carrier rejected the parcel."""
+
     code: str
     at: datetime
 
 
 class RecordDelivered(Struct, frozen=True, kw_only=True):
+    """Record that the parcel was delivered."""
+
     at: datetime
 
 
 class RecordUndelivered(Struct, frozen=True, kw_only=True):
-    """The parcel will not arrive."""
+    """Record that the parcel was lost or returned to the sender."""
 
     fate: Fate
     at: datetime
 
 
 class TakeOut(Struct, frozen=True, kw_only=True):
-    """Send the parcel without these units: they were cancelled. It must keep some."""
+    """Remove cancelled units from the parcel. At least one unit must remain."""
 
     units: tuple[Units, ...]
     at: datetime
 
 
 class ReportShortPick(Struct, frozen=True, kw_only=True):
-    """The goods of these units are not there."""
+    """Record that these units could not be found in the warehouse."""
 
     units: tuple[Units, ...]
     cause: str
@@ -130,28 +143,31 @@ class ReportShortPick(Struct, frozen=True, kw_only=True):
 
 
 class StandDown(Struct, frozen=True, kw_only=True):
-    """Take the parcel out of work, if the carrier neither has it nor may have it."""
+    """Cancel the fulfillment. Rejected if the carrier has, or may have, the parcel."""
 
     reason: str
     at: datetime
 
 
 class StartLabelRefund(Struct, frozen=True, kw_only=True):
-    """`address` is where the order goes now: a parcel with a label for another one needs a new label, too."""
+    """Record the intent to refund an unused label.
+
+    `address` is the current version of the shipping address. A label for an earlier version is refunded and replaced.
+    """
 
     at: datetime
     address: int = 0
 
 
 class RecordLabelRefund(Struct, frozen=True, kw_only=True):
-    """`refused` carries the carrier's code when it will not refund."""
+    """Record the carrier's response to a label refund. `refused` is its error code if it rejected the refund."""
 
     at: datetime
     refused: str | None = None
 
 
 class RecordNotDone(Struct, frozen=True, kw_only=True):
-    """The open call did not happen; a person says so."""
+    """Record an operator's confirmation that the pending call had no effect."""
 
     at: datetime
 

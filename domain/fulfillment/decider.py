@@ -1,8 +1,8 @@
-"""A fulfillment: one warehouse's work for one order, which becomes exactly one parcel; or what is not shipped at all.
+"""Business rules for a fulfillment: one parcel from one warehouse, or the digital lines of an order.
 
-The hand-over to the carrier is the pivot of the whole order: before it everything can be undone, after it only a return can follow.
-An intent (`LabelStarted`, `HandOverStarted`) is recorded before the carrier is asked, so a parcel whose hand-over was started can
-not be stood down until the carrier's answer is known.
+The handover to the carrier is the point of no return: before it everything can be undone, after it only a return is
+possible. An intent event (`LabelStarted`, `HandOverStarted`) is recorded before each carrier call, and the fulfillment
+cannot be cancelled until the result of that call is known.
 """
 
 from collections.abc import Sequence
@@ -61,8 +61,11 @@ from orderwright.domain.fulfillment.state import Fulfillment, evolve
 from orderwright.domain.values import without
 
 
-def decide(command: FulfillmentCommand, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:  # noqa: C901, PLR0911, PLR0912 - one flat case a command
-    """The events that follow from a command. Raises `CommandRefused`; a repeat is no event."""
+def decide(command: FulfillmentCommand, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:  # noqa: C901, PLR0911, PLR0912 - one case per command
+    """Return the events that `command` produces; none if it was already applied.
+
+    Raises `CommandRefused` if the current state does not allow the command.
+    """
     if isinstance(command, Create):
         return _create(command, fulfillment)
     if fulfillment.created is None:
@@ -75,9 +78,9 @@ def decide(command: FulfillmentCommand, fulfillment: Fulfillment) -> Sequence[Fu
         case RecordHandOver() | RecordHandOverRefused():
             return _record_hand_over(command, fulfillment)
         case RecordDelivered() | RecordUndelivered():
-            return _record_end(command, fulfillment)
+            return _record_delivery_outcome(command, fulfillment)
         case TakeOut() | ReportShortPick():
-            return _reduce(command, fulfillment)
+            return _remove_units(command, fulfillment)
         case StandDown():
             return _stand_down(command, fulfillment)
         case RecordLabelRefund():
@@ -125,23 +128,27 @@ def _start(
 ) -> Sequence[FulfillmentEvent]:
     if fulfillment.open:
         return []
-    identity = fulfillment.created.fulfillment_id if fulfillment.created else ""
+    fulfillment_id = fulfillment.created.fulfillment_id if fulfillment.created else ""
     if isinstance(command, StartLabelRefund):
-        is_elsewhere = fulfillment.address != command.address and not fulfillment.handed_over
-        owed = fulfillment.useless_label() or (is_elsewhere and fulfillment.tracking and not fulfillment.label_refund)
+        address_changed = fulfillment.address != command.address and not fulfillment.handed_over
+        refund_due = fulfillment.useless_label() or (
+            address_changed and fulfillment.tracking and not fulfillment.label_refund
+        )
         ordinal = fulfillment.label_refunds + 1
-        refund = LabelRefundStarted(key=f"{identity}:label-refund:{ordinal}", ordinal=ordinal, at=command.at)
-        return [refund] if owed else []
+        refund = LabelRefundStarted(key=f"{fulfillment_id}:label-refund:{ordinal}", ordinal=ordinal, at=command.at)
+        return [refund] if refund_due else []
     if fulfillment.stood_down:
-        raise CommandRefused("the fulfillment was stood down")
+        raise CommandRefused("the fulfillment was cancelled")
     if isinstance(command, StartLabel):
         ordinal = fulfillment.labels + 1
-        label = LabelStarted(key=f"{identity}:label:{ordinal}", ordinal=ordinal, at=command.at, address=command.address)
+        label = LabelStarted(
+            key=f"{fulfillment_id}:label:{ordinal}", ordinal=ordinal, at=command.at, address=command.address
+        )
         return [] if fulfillment.tracking else [label]
     if not fulfillment.tracking:
         raise CommandRefused("the parcel has no label")
     ordinal = fulfillment.hand_overs + 1
-    scan = HandOverStarted(key=f"{identity}:scan:{ordinal}", ordinal=ordinal, at=command.at)
+    scan = HandOverStarted(key=f"{fulfillment_id}:scan:{ordinal}", ordinal=ordinal, at=command.at)
     return [] if fulfillment.handed_over else [scan]
 
 
@@ -165,7 +172,9 @@ def _record_hand_over(
     return [HandedOver(key=key, scan_id=command.scan_id, at=command.at)]
 
 
-def _record_end(command: RecordDelivered | RecordUndelivered, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
+def _record_delivery_outcome(
+    command: RecordDelivered | RecordUndelivered, fulfillment: Fulfillment
+) -> Sequence[FulfillmentEvent]:
     if not fulfillment.handed_over and not fulfillment.sent_anyway:
         raise CommandRefused("the parcel was not handed over")
     if fulfillment.delivered or fulfillment.undelivered:
@@ -175,12 +184,12 @@ def _record_end(command: RecordDelivered | RecordUndelivered, fulfillment: Fulfi
     return [Undelivered(fate=command.fate, at=command.at)]
 
 
-def _reduce(command: TakeOut | ReportShortPick, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
-    """A parcel that nothing is left of is taken out of work."""
+def _remove_units(command: TakeOut | ReportShortPick, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
+    """Remove units from the parcel. A short pick that leaves it empty cancels the fulfillment."""
     if fulfillment.stood_down or fulfillment.handed_over:
-        raise CommandRefused("the parcel is not in the warehouse any more")
+        raise CommandRefused("the parcel was already shipped or cancelled")
     if fulfillment.open:
-        raise CommandRefused(f"the carrier's answer is awaited ({fulfillment.open_key})")
+        raise CommandRefused(f"waiting for the carrier's response to {fulfillment.open_key}; try again later")
     if isinstance(command, TakeOut):
         return [UnitsTakenOut(units=command.units, at=command.at)]
     missing = ShortPicked(units=command.units, cause=command.cause, by=command.by, at=command.at)
@@ -193,9 +202,9 @@ def _stand_down(command: StandDown, fulfillment: Fulfillment) -> Sequence[Fulfil
     if fulfillment.stood_down:
         return []
     if fulfillment.handed_over:
-        raise CommandRefused("the carrier has the parcel")
+        raise CommandRefused("the carrier has the parcel, so it can no longer be cancelled")
     if fulfillment.open:
-        raise CommandRefused(f"the carrier's answer is awaited ({fulfillment.open_key})")
+        raise CommandRefused(f"waiting for the carrier's response to {fulfillment.open_key}; try again later")
     return [StoodDown(reason=command.reason, at=command.at)]
 
 

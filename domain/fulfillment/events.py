@@ -1,4 +1,4 @@
-"""What can happen to a fulfillment, as stored for ever: reshape an event only through an upcaster."""
+"""Events of the fulfillment aggregate. They are stored permanently, so a schema change needs an upcaster."""
 
 from datetime import datetime
 from typing import Literal
@@ -9,15 +9,15 @@ from orderwright.domain.formatting import format_origin, format_time, format_uni
 from orderwright.domain.values import Money, Units
 
 Fate = Literal["lost", "returned"]
-"""What becomes of a parcel that does not arrive."""
+"""Why a parcel was not delivered."""
 
 
 Sender = Literal["carrier", "service", "person"]
-"""Who sees to it that a parcel leaves: the carrier is asked to take it, a warehouse service to send it, or a person finds it on a list."""
+"""How a parcel is dispatched: by a call to the carrier, by a warehouse service, or by staff using the pick list."""
 
 
 class FulfillmentCreated(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
-    """`warehouse` is empty where nothing is shipped."""
+    """A parcel was planned for some units of an order. `warehouse` is empty for digital goods."""
 
     SCHEMA = 2
 
@@ -33,7 +33,7 @@ class FulfillmentCreated(TimelineEvent, frozen=True, kw_only=True, omit_defaults
 
 
 class LabelStarted(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
-    """`address` is the number of the order's address that it is for: it may have been changed."""
+    """A shipping label is about to be requested. `address` is the shipping address version, 0 for the original."""
 
     SCHEMA = 2
 
@@ -43,11 +43,14 @@ class LabelStarted(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True)
     address: int = 0
 
     def summary(self) -> str:
-        return f"asks for a label, key {self.key}"
+        return f"label requested, key {self.key}"
 
 
 class LabelPurchased(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
-    """`followed`: see `LabelBought`."""
+    """A shipping label was purchased.
+
+    If `followed` is false, staff buy the label manually and `tracking` is only an internal name for the parcel.
+    """
 
     SCHEMA = 2
 
@@ -59,20 +62,22 @@ class LabelPurchased(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tru
     followed: bool = True
 
     def summary(self) -> str:
-        return f"{self.carrier} {self.tracking}, costs {money(self.cost)}" if self.followed else "people buy it"
+        return f"{self.carrier} {self.tracking}, costs {money(self.cost)}" if self.followed else "manual label"
 
 
 class LabelFailed(TimelineEvent, frozen=True, kw_only=True):
+    """The carrier rejected the label purchase with the error `code`."""
+
     key: str
     code: str
     at: datetime
 
     def summary(self) -> str:
-        return f"label refused ({self.code})"
+        return f"label rejected ({self.code})"
 
 
 class PickStarted(TimelineEvent, frozen=True, kw_only=True):
-    """The warehouse is asked to send it, by `due`. Where a person is the warehouse, it is on his list from now on."""
+    """The parcel is about to be sent to the warehouse service or the pick list. It should ship by `due`."""
 
     key: str
     ordinal: int
@@ -80,63 +85,65 @@ class PickStarted(TimelineEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"to be sent by {format_time(self.due)}"
+        return f"pick requested, ship by {format_time(self.due)}"
 
 
 class PickAccepted(TimelineEvent, frozen=True, kw_only=True):
-    """`reference` is what a warehouse service calls it; empty on a person's list."""
+    """The warehouse accepted the pick request. `reference` is the service's ID for it, empty for manual picking."""
 
     key: str
     reference: str
     at: datetime
 
     def summary(self) -> str:
-        return f"the warehouse has it, as {self.reference}" if self.reference else "on the list of the warehouse"
+        return f"accepted by the warehouse as {self.reference}" if self.reference else "added to the pick list"
 
 
 class PickRefused(TimelineEvent, frozen=True, kw_only=True):
+    """The warehouse rejected the pick request with the error `code`."""
+
     key: str
     code: str
     at: datetime
 
     def summary(self) -> str:
-        return f"not sent by the warehouse ({self.code})"
+        return f"pick rejected by the warehouse ({self.code})"
 
 
 class StandDownStarted(TimelineEvent, frozen=True, kw_only=True):
-    """The warehouse is asked not to send it."""
+    """The warehouse is about to be asked to cancel the pick."""
 
     key: str
     ordinal: int
     at: datetime
 
     def summary(self) -> str:
-        return f"not to be sent, key {self.key}"
+        return f"pick cancellation requested, key {self.key}"
 
 
 class PickWithdrawn(TimelineEvent, frozen=True, kw_only=True):
-    """The warehouse does not send it; it may be asked again."""
+    """The pick was cancelled at the warehouse. It can be requested again."""
 
     key: str
     at: datetime
 
     def summary(self) -> str:
-        return "the warehouse does not send it"
+        return "pick cancelled"
 
 
 class StandDownRefused(TimelineEvent, frozen=True, kw_only=True):
-    """It is too late: the parcel leaves, whatever has become of its order."""
+    """The warehouse could not cancel the pick in time. The parcel ships regardless of the order's state."""
 
     key: str
     code: str
     at: datetime
 
     def summary(self) -> str:
-        return f"the warehouse sends it all the same ({self.code})"
+        return f"too late to cancel the pick; the parcel will ship ({self.code})"
 
 
 class TrackingNamed(TimelineEvent, frozen=True, kw_only=True):
-    """It was sent under another number than that of the label that we bought, if we bought one."""
+    """The parcel was shipped with a tracking number that is not from a label purchased by Orderwright."""
 
     tracking: str
     carrier: str
@@ -144,11 +151,11 @@ class TrackingNamed(TimelineEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"sent as {self.carrier} {self.tracking}".replace("  ", " ")
+        return f"shipped with {self.carrier} {self.tracking}".replace("  ", " ")
 
 
 class SentAnyway(TimelineEvent, frozen=True, kw_only=True):
-    """Somebody reports a parcel as sent that was taken out of work. Nobody pays for it, and its goods are gone."""
+    """A cancelled parcel was reported as shipped. The goods have left, and the customer is not charged for them."""
 
     tracking: str
     carrier: str
@@ -156,47 +163,55 @@ class SentAnyway(TimelineEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"SENT, although it was taken out of work: {self.tracking or 'no number'}"
+        return f"SHIPPED despite cancellation: {self.tracking or 'no tracking number'}"
 
 
 class UnitsSplitOff(TimelineEvent, frozen=True, kw_only=True):
-    """They come in another parcel."""
+    """Units were removed from the parcel to be shipped separately."""
 
     units: tuple[Units, ...]
     at: datetime
 
     def summary(self) -> str:
-        return f"{format_units(self.units)} come in another parcel"
+        return f"{format_units(self.units)} moved to another parcel"
 
 
 class HandOverStarted(TimelineEvent, frozen=True, kw_only=True):
+    """The carrier is about to be asked to accept the parcel."""
+
     key: str
     ordinal: int
     at: datetime
 
     def summary(self) -> str:
-        return f"offered to the carrier, key {self.key}"
+        return f"carrier handover requested, key {self.key}"
 
 
 class HandOverRefused(TimelineEvent, frozen=True, kw_only=True):
+    """The carrier rejected the parcel with the error `code`."""
+
     key: str
     code: str
     at: datetime
 
     def summary(self) -> str:
-        return f"not taken by the carrier ({self.code})"
+        return f"handover rejected by the carrier ({self.code})"
 
 
 class HandedOver(TimelineEvent, frozen=True, kw_only=True):
+    """The carrier accepted the parcel, so it can no longer be cancelled. `scan_id` is empty for digital goods."""
+
     key: str
     scan_id: str
     at: datetime
 
     def summary(self) -> str:
-        return f"taken by the carrier, scan {self.scan_id}" if self.scan_id else "given at once"
+        return f"accepted by the carrier, scan {self.scan_id}" if self.scan_id else "fulfilled digitally"
 
 
 class Delivered(TimelineEvent, frozen=True, kw_only=True):
+    """The parcel was delivered. An untracked parcel is assumed to be delivered after a configured time."""
+
     at: datetime
 
     def summary(self) -> str:
@@ -204,25 +219,27 @@ class Delivered(TimelineEvent, frozen=True, kw_only=True):
 
 
 class Undelivered(TimelineEvent, frozen=True, kw_only=True):
+    """The parcel was lost or returned to the sender."""
+
     fate: Fate
     at: datetime
 
     def summary(self) -> str:
-        return "lost on the way" if self.fate == "lost" else "returned to the sender"
+        return "lost in transit" if self.fate == "lost" else "returned to the sender"
 
 
 class UnitsTakenOut(TimelineEvent, frozen=True, kw_only=True):
-    """They were cancelled; the parcel goes on without them."""
+    """Cancelled units were removed from the parcel. The remaining units still ship."""
 
     units: tuple[Units, ...]
     at: datetime
 
     def summary(self) -> str:
-        return f"{format_units(self.units)} taken out, cancelled"
+        return f"{format_units(self.units)} cancelled and removed from the parcel"
 
 
 class ShortPicked(TimelineEvent, frozen=True, kw_only=True):
-    """The goods of these units are gone; the order plans them anew."""
+    """Units could not be found in the warehouse. The order allocates them again."""
 
     units: tuple[Units, ...]
     cause: str
@@ -230,27 +247,33 @@ class ShortPicked(TimelineEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"{format_units(self.units)} not there"
+        return f"{format_units(self.units)} missing at the warehouse"
 
 
 class StoodDown(TimelineEvent, frozen=True, kw_only=True):
+    """The fulfillment was cancelled before the handover to the carrier."""
+
     reason: str
     at: datetime
 
     def summary(self) -> str:
-        return f"taken out of work ({self.reason})"
+        return f"parcel will not ship ({self.reason})"
 
 
 class LabelRefundStarted(TimelineEvent, frozen=True, kw_only=True):
+    """The refund of an unused shipping label is about to be requested."""
+
     key: str
     at: datetime
     ordinal: int = 1
 
     def summary(self) -> str:
-        return f"asks to refund the label, key {self.key}"
+        return f"label refund requested, key {self.key}"
 
 
 class LabelRefunded(TimelineEvent, frozen=True, kw_only=True):
+    """The carrier refunded an unused shipping label."""
+
     key: str
     at: datetime
 
@@ -259,22 +282,24 @@ class LabelRefunded(TimelineEvent, frozen=True, kw_only=True):
 
 
 class LabelRefundFailed(TimelineEvent, frozen=True, kw_only=True):
+    """The carrier rejected the label refund with the error `code`."""
+
     key: str
     code: str
     at: datetime
 
     def summary(self) -> str:
-        return f"refund of the label refused ({self.code})"
+        return f"label refund rejected ({self.code})"
 
 
 class CallNotDone(TimelineEvent, frozen=True, kw_only=True):
-    """A person found out that what the carrier was asked for never happened: it may be asked again, under the next ordinal."""
+    """An operator confirmed that a carrier or warehouse call had no effect. A retry uses a new idempotency key."""
 
     key: str
     at: datetime
 
     def summary(self) -> str:
-        return f"did not happen, as a person found out, key {self.key}"
+        return f"an operator confirmed that the call had no effect, key {self.key}"
 
 
 FulfillmentEvent = (

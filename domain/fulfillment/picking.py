@@ -1,6 +1,7 @@
-"""A parcel on the list of a warehouse: asked for, stood down, split, and reported as sent.
+"""Business rules for warehouse picking: request or cancel a pick, split a parcel, and mark it as shipped.
 
-That it was sent is a fact. Somebody reports it, perhaps twice, and perhaps of a parcel that was taken out of work long ago.
+A shipment report describes something that already happened. It may arrive twice, or long after the parcel was
+cancelled.
 """
 
 from collections.abc import Sequence
@@ -33,8 +34,11 @@ from orderwright.domain.fulfillment.state import Fulfillment
 from orderwright.domain.values import without
 
 
-def decide(command: PickCommand, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:  # noqa: PLR0911 - one flat case a command
-    """The events that follow from a command. Raises `CommandRefused`; a repeat is no event."""
+def decide(command: PickCommand, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:  # noqa: PLR0911 - one case per command
+    """Return the events that `command` produces; none if it was already applied.
+
+    Raises `CommandRefused` if the current state does not allow the command.
+    """
     match command:
         case StartPick():
             return _start_pick(command, fulfillment)
@@ -49,16 +53,16 @@ def decide(command: PickCommand, fulfillment: Fulfillment) -> Sequence[Fulfillme
         case SplitOff():
             return _split_off(command, fulfillment)
         case ReportShipped():
-            return _shipped(command, fulfillment)
+            return _report_shipped(command, fulfillment)
 
 
 def _start_pick(command: StartPick, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
     if fulfillment.open or fulfillment.picking or fulfillment.handed_over:
         return []
     if fulfillment.stood_down:
-        raise CommandRefused("the fulfillment was stood down")
+        raise CommandRefused("the fulfillment was cancelled")
     ordinal = fulfillment.picks + 1
-    key = f"{_identity(fulfillment)}:pick:{ordinal}"
+    key = f"{_fulfillment_id(fulfillment)}:pick:{ordinal}"
     return [PickStarted(key=key, ordinal=ordinal, due=command.due, at=command.at)]
 
 
@@ -74,7 +78,9 @@ def _start_stand_down(command: StartStandDown, fulfillment: Fulfillment) -> Sequ
     if fulfillment.open or not fulfillment.picking or fulfillment.leaving:
         return []
     ordinal = fulfillment.stand_downs + 1
-    return [StandDownStarted(key=f"{_identity(fulfillment)}:stand-down:{ordinal}", ordinal=ordinal, at=command.at)]
+    return [
+        StandDownStarted(key=f"{_fulfillment_id(fulfillment)}:stand-down:{ordinal}", ordinal=ordinal, at=command.at)
+    ]
 
 
 def _record_stand_down(command: RecordStandDown, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
@@ -87,13 +93,13 @@ def _record_stand_down(command: RecordStandDown, fulfillment: Fulfillment) -> Se
 
 def _split_off(command: SplitOff, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
     if fulfillment.stood_down or fulfillment.handed_over:
-        raise CommandRefused("the parcel is not in the warehouse any more")
+        raise CommandRefused("the parcel was already shipped or cancelled")
     if not without(fulfillment.units, command.units):
         raise CommandRefused("a parcel needs at least one unit", field="units")
     return [UnitsSplitOff(units=command.units, at=command.at)]
 
 
-def _shipped(command: ReportShipped, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
+def _report_shipped(command: ReportShipped, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
     if fulfillment.handed_over:
         return []
     tracking = command.tracking or fulfillment.tracking or ""
@@ -101,13 +107,13 @@ def _shipped(command: ReportShipped, fulfillment: Fulfillment) -> Sequence[Fulfi
         sent = SentAnyway(tracking=tracking, carrier=command.carrier, by=command.by, at=command.at)
         return [] if fulfillment.sent_anyway else [sent]
     if fulfillment.open:
-        raise CommandRefused(f"an answer about this parcel is awaited ({fulfillment.open_key}); report it again then")
+        raise CommandRefused(f"waiting for the response to {fulfillment.open_key}; report the shipment again later")
     if not tracking:
-        raise CommandRefused("it has no label, so its tracking number is needed", field="tracking")
-    sent_as = TrackingNamed(tracking=tracking, carrier=command.carrier, by=command.by, at=command.at)
-    left = HandedOver(key=f"{_identity(fulfillment)}:shipped", scan_id=tracking, at=command.at)
-    return [left] if tracking == fulfillment.tracking else [sent_as, left]
+        raise CommandRefused("the parcel has no label, so its tracking number is required", field="tracking")
+    new_tracking = TrackingNamed(tracking=tracking, carrier=command.carrier, by=command.by, at=command.at)
+    handed_over = HandedOver(key=f"{_fulfillment_id(fulfillment)}:shipped", scan_id=tracking, at=command.at)
+    return [handed_over] if tracking == fulfillment.tracking else [new_tracking, handed_over]
 
 
-def _identity(fulfillment: Fulfillment) -> str:
+def _fulfillment_id(fulfillment: Fulfillment) -> str:
     return fulfillment.created.fulfillment_id if fulfillment.created else ""

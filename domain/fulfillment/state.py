@@ -1,4 +1,4 @@
-"""The state of a fulfillment, folded from its events."""
+"""The state of a fulfillment (one parcel), rebuilt from its events."""
 
 from datetime import datetime
 from typing import Literal, assert_never
@@ -41,11 +41,16 @@ Call = Literal["label", "pick", "stand_down", "hand_over", "refund_label"]
 
 
 class Fulfillment(Struct, frozen=True, kw_only=True):
-    """What the next decision needs. `units` are those that are in it now, `open` names the call that was started and has no result yet.
+    """The current state of one parcel.
 
-    `picking`: a warehouse service, or a person, has it on the list; `pick` is what the service calls it, `due` when it should have left.
-    `leaving`: the service would not stand down. `followed`: our carrier knows its tracking number. `is_numbered`: there is one, at `carrier`.
-    `spare`: the tracking number of a label of our carrier that nobody used, because it was sent in another way.
+    - `units`: its current contents.
+    - `open`: the external call that was started and has no result yet.
+    - `picking`: a warehouse service or the pick list has the parcel. `pick` is the service's reference and `due` the
+      shipping deadline.
+    - `leaving`: the warehouse service could not cancel the pick.
+    - `followed`: the configured carrier can track the parcel.
+    - `is_numbered`: `tracking` is a real tracking number at `carrier`.
+    - `spare`: the tracking number of a purchased label that went unused because the parcel shipped with another.
     """
 
     created: FulfillmentCreated | None = None
@@ -78,7 +83,7 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
     label_refund: Literal["done", "refused"] | None = None
 
     def open_ordinal(self) -> int:
-        """The ordinal of the open call; 0 for none."""
+        """Return the ordinal of the pending call, or 0 if there is none."""
         match self.open:
             case None:
                 return 0
@@ -96,22 +101,22 @@ class Fulfillment(Struct, frozen=True, kw_only=True):
                 assert_never(self.open)
 
     def useless_label(self) -> str:
-        """The tracking number of a label that the carrier is to take back."""
+        """Return the tracking number of an unused label that should be refunded, or an empty string."""
         if self.label_refund:
             return ""
         return (self.stood_down and self.tracking) or self.spare
 
     def under_way(self) -> bool:
-        """The carrier has it, and nobody knows yet whether it arrives."""
+        """Return whether the parcel is in transit."""
         return self.handed_over and not self.delivered and not self.undelivered
 
     def past_pivot(self) -> bool:
-        """The carrier has the parcel, or may have it before anybody is asked again."""
+        """Return whether the carrier has the parcel, or could receive it without any further request."""
         return self.handed_over or self.picking or self.open in {"hand_over", "pick", "stand_down"}
 
 
-def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  # noqa: C901, PLR0911, PLR0912, PLR0915 - one flat case an event
-    """The fulfillment after one event."""
+def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  # noqa: C901, PLR0911, PLR0912, PLR0915 - one case per event
+    """Return the state after applying `event`."""
     match event:
         case FulfillmentCreated():
             return replace(fulfillment, created=event, units=event.units)

@@ -1,7 +1,7 @@
-"""The cancellation of an order, or of single lines: what may be asked for, and which units it takes.
+"""Business rules for cancelling an order or individual lines.
 
-Of single lines it takes those units that cost the least to give up: first what nobody has planned yet, then what waits for stock, then what is in
-the parcels that were planned last. A parcel goes on with the rest.
+A partial cancellation removes the units that are cheapest to cancel: first unplanned units, then backordered units,
+then units in the most recently planned parcels. A parcel still ships with its remaining units.
 """
 
 from collections import Counter
@@ -28,8 +28,8 @@ from orderwright.domain.values import Units, without
 TOO_LATE = "everything was handed over to the carrier"
 
 
-class _Taken(Struct, frozen=True, kw_only=True):
-    """What a cancellation takes, and what it leaves: see `LinesCancelled`."""
+class _Selection(Struct, frozen=True, kw_only=True):
+    """The units selected for cancellation and the effect on the plan. See `LinesCancelled`."""
 
     units: tuple[Units, ...]
     stood_down: tuple[str, ...]
@@ -37,40 +37,46 @@ class _Taken(Struct, frozen=True, kw_only=True):
     backorders: tuple[Backorder, ...] = ()
 
 
-def _take(
-    wanted: Sequence[Units], to_plan: Sequence[Units], backorders: Sequence[Backorder], open_: Sequence[Assignment]
-) -> _Taken:
-    """`to_plan` holds the units that wait for stock, too; `open_` are the assignments that can still be changed."""
-    planned_later, left = _parted(to_plan, wanted)
+def _select_units(
+    requested: Sequence[Units],
+    to_plan: Sequence[Units],
+    backorders: Sequence[Backorder],
+    open_assignments: Sequence[Assignment],
+) -> _Selection:
+    """Choose the units to cancel. `to_plan` includes backordered units; `open_assignments` can still be changed."""
+    still_to_plan, remaining = _subtract(to_plan, requested)
     stood_down: list[str] = []
     reduced: list[Assignment] = []
-    for assignment in reversed(open_):
-        rest, left = _parted(assignment.units, left)
-        if not rest:
+    for assignment in reversed(open_assignments):
+        kept, remaining = _subtract(assignment.units, remaining)
+        if not kept:
             stood_down.append(assignment.fulfillment_id)
-        elif rest != assignment.units:
-            reduced.append(replace(assignment, units=rest))
-    most = _by_line(planned_later)
-    return _Taken(
-        units=without(wanted, left),
+        elif kept != assignment.units:
+            reduced.append(replace(assignment, units=kept))
+    limits = _by_line(still_to_plan)
+    return _Selection(
+        units=without(requested, remaining),
         stood_down=tuple(stood_down),
         reduced=tuple(reduced),
         backorders=tuple(
-            replace(one, units=replace(one.units, quantity=min(one.units.quantity, most[one.units.line])))
-            for one in backorders
-            if most[one.units.line]
+            replace(
+                backorder,
+                units=replace(backorder.units, quantity=min(backorder.units.quantity, limits[backorder.units.line])),
+            )
+            for backorder in backorders
+            if limits[backorder.units.line]
         ),
     )
 
 
-def _parted(units: Sequence[Units], wanted: Sequence[Units]) -> tuple[tuple[Units, ...], tuple[Units, ...]]:
-    """What a cancellation leaves of some units, and what it still has to take elsewhere."""
-    rest = without(units, wanted)
-    return rest, without(wanted, without(units, rest))
+def _subtract(units: Sequence[Units], requested: Sequence[Units]) -> tuple[tuple[Units, ...], tuple[Units, ...]]:
+    """Return the units that are kept, and the requested units that must be cancelled elsewhere."""
+    kept = without(units, requested)
+    return kept, without(requested, without(units, kept))
 
 
 def request(command: RequestCancellation, order: Order) -> Sequence[OrderEvent]:
-    """The events that follow from the wish. Raises `CommandRefused`."""
+    """Return the events for a cancellation request. Raises `CommandRefused` if it is invalid or the order is closed."""
     if command.units:
         return _request_for_lines(command, order)
     if (order.cancelling and order.is_ending()) or _is_cancelled(order):
@@ -80,38 +86,38 @@ def request(command: RequestCancellation, order: Order) -> Sequence[OrderEvent]:
             return []
         if order.closed:
             raise CommandRefused(TOO_LATE)
-        return [_refused(command.reason, command.by, command.at)]
+        return [_too_late_event(command.reason, command.by, command.at)]
     return [CancellationRequested(reason=command.reason, note=command.note, by=command.by, at=command.at)]
 
 
 def _request_for_lines(command: RequestCancellation, order: Order) -> Sequence[OrderEvent]:
-    """What is being cancelled already is added to."""
+    """Request a partial cancellation, merged with any that is already pending."""
     if order.cancelling and order.is_ending():
         return []
-    left = open_units(order, command.handed_over)
-    can, wanted = _by_line(left), _by_line((*order.cancelling_units, *command.units))
-    for line, quantity in sorted(wanted.items()):
-        if quantity > can[line]:
-            raise CommandRefused(_too_many(order, line, can[line]), field="line")
-    if wanted == can:
-        wanted = Counter()  # the whole order, and its holds with it
-    skus = {units.line: units.sku for units in left}
-    units = tuple(Units(line=line, sku=skus[line], quantity=wanted[line]) for line in sorted(wanted))
+    remaining = open_units(order, command.handed_over)
+    cancellable, requested = _by_line(remaining), _by_line((*order.cancelling_units, *command.units))
+    for line, quantity in sorted(requested.items()):
+        if quantity > cancellable[line]:
+            raise CommandRefused(_quantity_error(order, line, cancellable[line]), field="line")
+    if requested == cancellable:
+        requested = Counter()  # all open units: cancel the whole order, which also clears its holds
+    skus = {units.line: units.sku for units in remaining}
+    units = tuple(Units(line=line, sku=skus[line], quantity=requested[line]) for line in sorted(requested))
     request = CancellationRequested(reason=command.reason, note=command.note, by=command.by, at=command.at, units=units)
     return [request]
 
 
-def _too_many(order: Order, line: int, can: int) -> str:
-    lines = {one.number for one in order.placed.lines} if order.placed else set()
+def _quantity_error(order: Order, line: int, cancellable: int) -> str:
+    lines = {order_line.number for order_line in order.placed.lines} if order.placed else set()
     if line not in lines:
-        return f"there is no line {line}; they are {min(lines)} to {max(lines)}"
-    return f"{can or 'nothing'} of line {line} can still be cancelled; the rest is cancelled, or with the carrier"
+        return f"there is no line {line}; the order has lines {min(lines)} to {max(lines)}"
+    return f"line {line} has {cancellable} cancellable unit(s); any others are already cancelled or shipped"
 
 
 def _by_line(units: Sequence[Units]) -> Counter[int]:
     total: Counter[int] = Counter()
-    for some in units:
-        total[some.line] += some.quantity
+    for item in units:
+        total[item.line] += item.quantity
     return total
 
 
@@ -119,25 +125,25 @@ def _is_cancelled(order: Order) -> bool:
     return not order.assignments and not order.to_plan()
 
 
-def _refused(reason: CancelReason, by: str, at: datetime) -> CancellationRefused:
+def _too_late_event(reason: CancelReason, by: str, at: datetime) -> CancellationRefused:
     return CancellationRefused(reason=reason, why=TOO_LATE, offered="return", by=by, at=at)
 
 
 def carry_out(command: CancelOpenLines, order: Order) -> Sequence[OrderEvent]:
-    """Now that nobody outside is being asked about the order."""
+    """Complete a requested cancellation. The order must have no pending external calls."""
     if order.cancelling is None:
         return []
-    open_ = [a for a in order.assignments if a.fulfillment_id not in command.handed_over]
+    open_assignments = [a for a in order.assignments if a.fulfillment_id not in command.handed_over]
     if order.cancelling_units:
-        taken = _take(order.cancelling_units, order.to_plan(), order.backorders, open_)
+        selection = _select_units(order.cancelling_units, order.to_plan(), order.backorders, open_assignments)
     else:
-        every = tuple([a.fulfillment_id for a in open_])
-        taken = _Taken(units=open_units(order, command.handed_over), stood_down=every)
-    if not taken.units:
-        return [_refused(order.cancelling, "carrier", command.at)]
-    return [LinesCancelled(**asdict(taken), reason=order.cancelling, at=command.at)]
+        fulfillment_ids = tuple([a.fulfillment_id for a in open_assignments])
+        selection = _Selection(units=open_units(order, command.handed_over), stood_down=fulfillment_ids)
+    if not selection.units:
+        return [_too_late_event(order.cancelling, "carrier", command.at)]
+    return [LinesCancelled(**asdict(selection), reason=order.cancelling, at=command.at)]
 
 
 def open_units(order: Order, handed_over: frozenset[str]) -> tuple[Units, ...]:
-    """All units that are neither cancelled nor handed over."""
+    """Return the units that are neither cancelled nor handed over."""
     return order.to_plan() + tuple(assigned([a for a in order.assignments if a.fulfillment_id not in handed_over]))

@@ -1,7 +1,4 @@
-"""What can be asked of an order. Facts of other streams, such as what was handed over, arrive in the command.
-
-Re-exported by `domain.order`, which decides about them.
-"""
+"""Commands of the order aggregate. They carry any data needed from other aggregates, such as shipped parcels."""
 
 from datetime import datetime
 from typing import Literal
@@ -14,11 +11,13 @@ from orderwright.domain.values import Units
 
 
 class PlaceOrder(Struct, frozen=True, kw_only=True):
+    """Create an order. Repeating it with the same content has no effect."""
+
     placed: OrderPlaced
 
 
 class RecordRisk(Struct, frozen=True, kw_only=True):
-    """What the risk service said. A review holds the order, a rejection cancels it."""
+    """Record the risk assessment. "review" puts the order on hold and "reject" cancels it."""
 
     decision: Literal["approve", "review", "reject"]
     score: int
@@ -27,6 +26,8 @@ class RecordRisk(Struct, frozen=True, kw_only=True):
 
 
 class PlaceHold(Struct, frozen=True, kw_only=True):
+    """Put the order on hold. If the hold is not released by `until`, the order is cancelled."""
+
     reason: HoldReason
     note: Note
     by: str
@@ -35,7 +36,7 @@ class PlaceHold(Struct, frozen=True, kw_only=True):
 
 
 class ReleaseHold(Struct, frozen=True, kw_only=True):
-    """`reason` None releases every hold."""
+    """Release the hold with this `reason`, or all holds if it is None."""
 
     reason: HoldReason | None
     note: Note
@@ -44,7 +45,7 @@ class ReleaseHold(Struct, frozen=True, kw_only=True):
 
 
 class PlanFulfillment(Struct, frozen=True, kw_only=True):
-    """`missing`: units that nobody has and that the order's policy gives up."""
+    """Assign units to parcels and backorders. `missing` are out-of-stock units that the shipping policy cancels."""
 
     assignments: tuple[Assignment, ...]
     backorders: tuple[Backorder, ...]
@@ -53,7 +54,10 @@ class PlanFulfillment(Struct, frozen=True, kw_only=True):
 
 
 class RequestCancellation(Struct, frozen=True, kw_only=True):
-    """Of these `units`, or without any of all. `handed_over`: the fulfillments that are past the pivot, which nothing can cancel."""
+    """Request the cancellation of `units`, or of the whole order if `units` is empty.
+
+    `handed_over` holds the IDs of the fulfillments that can no longer be cancelled.
+    """
 
     reason: CancelReason
     note: Note
@@ -64,9 +68,10 @@ class RequestCancellation(Struct, frozen=True, kw_only=True):
 
 
 class CancelOpenLines(Struct, frozen=True, kw_only=True):
-    """Cancels what was asked for and is not handed over; the caller takes it out of the fulfillments in the same append.
+    """Cancel the requested units that have not been handed over.
 
-    The carrier may have taken everything since the cancellation was requested: then it is refused.
+    The caller removes them from their fulfillments in the same append. If everything has shipped since the request, the
+    result is `CancellationRefused`.
     """
 
     handed_over: frozenset[str]
@@ -74,7 +79,7 @@ class CancelOpenLines(Struct, frozen=True, kw_only=True):
 
 
 class ChangePaymentToken(Struct, frozen=True, kw_only=True):
-    """Whoever was to answer a declined payment has done so."""
+    """Replace the payment method and release any `AWAITING_PAYMENT` hold."""
 
     token: str
     by: str
@@ -82,7 +87,7 @@ class ChangePaymentToken(Struct, frozen=True, kw_only=True):
 
 
 class ChangeShippingAddress(Struct, frozen=True, kw_only=True):
-    """`person` is what the order says of its people, with the other address."""
+    """Change the shipping address. `person` is the order's complete personal data, with the new address."""
 
     person: Sealed
     country: str
@@ -93,7 +98,7 @@ class ChangeShippingAddress(Struct, frozen=True, kw_only=True):
 
 
 class ReduceAssignment(Struct, frozen=True, kw_only=True):
-    """These units are not in the fulfillment any more; their goods are gone."""
+    """Remove units from a fulfillment so that they are planned again."""
 
     fulfillment_id: str
     units: tuple[Units, ...]
@@ -101,7 +106,7 @@ class ReduceAssignment(Struct, frozen=True, kw_only=True):
 
 
 class CloseOrder(Struct, frozen=True, kw_only=True):
-    """`undelivered`: the fulfillments that will not arrive."""
+    """Close the order. `undelivered` holds the IDs of lost or returned fulfillments."""
 
     at: datetime
     undelivered: frozenset[str] = frozenset()

@@ -1,7 +1,7 @@
-"""The order: the promise to the customer. Its lines, plans, holds, cancellation and close.
+"""Business rules for an order: placement, risk assessment, holds, fulfillment planning and closing.
 
-Facts of other streams (what was handed over, what is still open) arrive in the commands; the order never reads another aggregate.
-Its state is folded by `domain.order.state`, and `domain.order.cancellation` decides about cancellations.
+The order never reads another aggregate; commands carry what it needs, such as the shipped parcels. Cancellation rules
+are in `domain.order.cancellation`.
 """
 
 from collections import Counter
@@ -47,10 +47,10 @@ from orderwright.domain.order.state import Order, assigned, evolve, waits_for_go
 from orderwright.domain.values import Money
 
 
-def decide(command: OrderCommand, order: Order) -> Sequence[OrderEvent]:  # noqa: C901, PLR0911, PLR0912 - one flat case a command
-    """The events that follow from a command.
+def decide(command: OrderCommand, order: Order) -> Sequence[OrderEvent]:  # noqa: C901, PLR0911, PLR0912 - one case per command
+    """Return the events that `command` produces; none if it was already applied.
 
-    Raises `CommandRefused` where the rules forbid it; a repeat of what has happened is no event.
+    Raises `CommandRefused` if the current state does not allow the command.
     """
     if isinstance(command, PlaceOrder):
         return _place(command.placed, order)
@@ -73,8 +73,8 @@ def decide(command: OrderCommand, order: Order) -> Sequence[OrderEvent]:  # noqa
             return _change_token(command, order)
         case ChangeShippingAddress():
             return _change_address(command, order)
-        case ReduceAssignment(fulfillment_id=identity, units=units, at=at):
-            return [AssignmentReduced(fulfillment_id=identity, units=units, at=at)]
+        case ReduceAssignment(fulfillment_id=fulfillment_id, units=units, at=at):
+            return [AssignmentReduced(fulfillment_id=fulfillment_id, units=units, at=at)]
         case CloseOrder():
             return _close(command, order)
         case _:
@@ -83,29 +83,29 @@ def decide(command: OrderCommand, order: Order) -> Sequence[OrderEvent]:  # noqa
 
 def _place(placed: OrderPlaced, order: Order) -> Sequence[OrderEvent]:
     if order.placed is None:
-        _check(placed)
+        _validate_amounts(placed)
         return [placed]
     if order.placed.content_hash == placed.content_hash:
         return []
-    raise CommandRefused("an order with this key and other content was accepted before", field="order_id")
+    raise CommandRefused("an order with this ID already exists with different content", field="order_id")
 
 
-def _check(placed: OrderPlaced) -> None:
-    """What the money rests on: lines that can be divided into parcels and that add up to the total."""
+def _validate_amounts(placed: OrderPlaced) -> None:
+    """Check what payments rely on: the lines can be split into parcels and add up to the total."""
     lines = placed.lines
     if not lines:
         raise CommandRefused("an order needs at least one line", field="lines")
     if len({line.number for line in lines}) < len(lines):
         raise CommandRefused("two lines have the same number", field="lines")
     if any(line.quantity < 1 or line.amount < 0 for line in lines) or placed.shipping.amount < 0:
-        raise CommandRefused("quantities start at 1, amounts at 0", field="lines")
+        raise CommandRefused("quantities must be at least 1 and amounts must not be negative", field="lines")
     amount = sum([line.amount for line in lines]) + placed.shipping.amount + sum([fee.amount for fee in placed.fees])
     if Money(amount=amount, currency=placed.shipping.currency) != placed.total:
         raise CommandRefused("the lines, the shipping and the fees do not add up to the total", field="total")
     if any(fee.amount < 0 for fee in placed.fees) or any(part.amount < 0 for part in placed.settled):
-        raise CommandRefused("fees and settled amounts start at 0", field="total")
+        raise CommandRefused("fees and settled amounts must not be negative", field="total")
     if placed.settled_elsewhere() > amount:
-        raise CommandRefused("no more can be settled than the total", field="settled")
+        raise CommandRefused("settled amounts must not exceed the total", field="settled")
 
 
 def _record_risk(command: RecordRisk, order: Order) -> Sequence[OrderEvent]:
@@ -131,7 +131,7 @@ def _place_hold(command: PlaceHold, order: Order) -> Sequence[OrderEvent]:
     if command.reason in order.holds:
         return []
     if command.until is not None and command.until <= command.at:
-        raise CommandRefused("lies in the past", field="until")
+        raise CommandRefused("must not be in the past", field="until")
     return [HoldPlaced(reason=command.reason, note=command.note, by=command.by, at=command.at, until=command.until)]
 
 
@@ -146,7 +146,7 @@ def _change_token(command: ChangePaymentToken, order: Order) -> Sequence[OrderEv
     if order.placed is not None and command.token == (order.payment_token or order.placed.payment_token):
         return []
     changed = PaymentTokenChanged(token=command.token, by=command.by, at=command.at)
-    return [changed, *_answered(HoldReason.AWAITING_PAYMENT, command.by, command.at, order)]
+    return [changed, *_release_if_held(HoldReason.AWAITING_PAYMENT, command.by, command.at, order)]
 
 
 def _change_address(command: ChangeShippingAddress, order: Order) -> Sequence[OrderEvent]:
@@ -155,25 +155,24 @@ def _change_address(command: ChangeShippingAddress, order: Order) -> Sequence[Or
     changed = ShippingAddressChanged(
         person=command.person, country=command.country, by=command.by, at=command.at, note=command.note
     )
-    return [changed, *_answered(HoldReason.INCORRECT_ADDRESS, command.by, command.at, order)]
+    return [changed, *_release_if_held(HoldReason.INCORRECT_ADDRESS, command.by, command.at, order)]
 
 
-def _answered(reason: HoldReason, by: str, at: datetime, order: Order) -> list[HoldReleased]:
-    """Nobody has to wait for this any more."""
+def _release_if_held(reason: HoldReason, by: str, at: datetime, order: Order) -> list[HoldReleased]:
     return [HoldReleased(reason=reason, note="", by=by, at=at)] if reason in order.holds else []
 
 
 def _plan(command: PlanFulfillment, order: Order) -> Sequence[OrderEvent]:
     if order.holds and (command.assignments or command.missing or waits_for_goods(command.backorders)):
-        raise CommandRefused(f"the order is held ({', '.join(order.holds)})")
+        raise CommandRefused(f"the order is on hold ({', '.join(order.holds)})")
     if order.cancelling or order.closed:
         raise CommandRefused("the order is being cancelled or closed")
-    known = {assignment.fulfillment_id for assignment in order.assignments}
+    assigned_ids = {assignment.fulfillment_id for assignment in order.assignments}
     unchanged = order.plans > 0 and not command.missing and command.backorders == order.backorders
-    if unchanged and all(assignment.fulfillment_id in known for assignment in command.assignments):
+    if unchanged and all(assignment.fulfillment_id in assigned_ids for assignment in command.assignments):
         return []
-    if any(assignment.fulfillment_id in known for assignment in command.assignments):
-        raise CommandRefused("a fulfillment is assigned only once", field="assignments")
+    if any(assignment.fulfillment_id in assigned_ids for assignment in command.assignments):
+        raise CommandRefused("a fulfillment can be assigned only once", field="assignments")
     covered: Counter[int] = Counter()
     for units in [*assigned(command.assignments), *(b.units for b in command.backorders), *command.missing]:
         covered[units.line] += units.quantity
@@ -183,8 +182,8 @@ def _plan(command: PlanFulfillment, order: Order) -> Sequence[OrderEvent]:
     planned = FulfillmentPlanned(assignments=command.assignments, backorders=command.backorders, at=command.at)
     if not command.missing:
         return [planned]
-    given_up = LinesCancelled(units=command.missing, stood_down=(), reason=CancelReason.INVENTORY, at=command.at)
-    return [planned, given_up]
+    cancelled = LinesCancelled(units=command.missing, stood_down=(), reason=CancelReason.INVENTORY, at=command.at)
+    return [planned, cancelled]
 
 
 def _close(command: CloseOrder, order: Order) -> Sequence[OrderEvent]:

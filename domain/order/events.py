@@ -1,7 +1,4 @@
-"""What can happen to an order, as stored for ever: reshape an event only through an upcaster.
-
-Apart from `domain.order`, which re-exports all of it, because the storage format should change for other reasons than the rules.
-"""
+"""Events of the order aggregate. They are stored permanently, so a schema change needs an upcaster."""
 
 from datetime import datetime
 from enum import StrEnum
@@ -20,7 +17,7 @@ MoreLetters = Literal["placed", "delayed"]
 
 
 class HoldReason(StrEnum):
-    """Why an order waits for a person (the set that Shopify's fulfillment holds use)."""
+    """Why an order is on hold. The values match Shopify's fulfillment hold reasons."""
 
     AWAITING_PAYMENT = "AWAITING_PAYMENT"
     HIGH_RISK_OF_FRAUD = "HIGH_RISK_OF_FRAUD"
@@ -31,7 +28,7 @@ class HoldReason(StrEnum):
 
 
 class CancelReason(StrEnum):
-    """Why an order, or what is left of it, is cancelled."""
+    """Why an order or part of it is cancelled."""
 
     CUSTOMER = "customer"
     DECLINED = "declined"
@@ -43,7 +40,7 @@ class CancelReason(StrEnum):
 
 
 class ShippingPolicy(StrEnum):
-    """What to do with what is not in stock."""
+    """How to handle out-of-stock items."""
 
     PARTIAL = "ship-partial"
     COMPLETE = "ship-complete"
@@ -51,7 +48,7 @@ class ShippingPolicy(StrEnum):
 
 
 class Service(StrEnum):
-    """How the customer wants the goods to come."""
+    """The shipping method that the customer chose."""
 
     STANDARD = "standard"
     EXPRESS = "express"
@@ -59,25 +56,25 @@ class Service(StrEnum):
 
 
 Outcome = Literal["delivered", "partially_delivered", "undelivered", "cancelled"]
-"""How an order ended: all of it, a part or nothing has arrived; or nothing was sent."""
+"""The final result of an order. "cancelled" means that nothing was shipped."""
 
 
 class Fee(Struct, frozen=True, kw_only=True, gc=False):
-    """Something that is paid beside the goods and the shipping, such as a gift wrapping."""
+    """A charge in addition to goods and shipping, such as gift wrapping."""
 
     name: str
     amount: int
 
 
 class SettledElsewhere(Struct, frozen=True, kw_only=True, gc=False):
-    """A part of the total that somebody else collects: a marketplace, an invoice, a gift card, the carrier at the door."""
+    """A part of the total paid outside the payment gateway: by marketplace, invoice, gift card or cash on delivery."""
 
     by: str
     amount: int
 
 
 class Assignment(Struct, frozen=True, kw_only=True, gc=False):
-    """The units that one warehouse will send as one parcel; without a warehouse, those that are not shipped."""
+    """The units that one warehouse ships as one parcel. `warehouse` is empty for digital goods."""
 
     fulfillment_id: str
     warehouse: str
@@ -85,20 +82,22 @@ class Assignment(Struct, frozen=True, kw_only=True, gc=False):
 
 
 class Backorder(Struct, frozen=True, kw_only=True, gc=False):
-    """Units that wait in the queue of one warehouse's stock; none of them keep the order's place there, while it cannot take any."""
+    """Units waiting for stock at one warehouse. A quantity of 0 only keeps the order's position in the queue."""
 
     warehouse: str
     units: Units
 
 
-# --- events: stored for ever; reshape only through an upcaster ---
+# --- events ---
 
 
 class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
-    """`customer` is a pseudonym, the owner of what is sealed in `person`. Lines, shipping and fees make the total.
+    """An order was accepted.
 
-    `tax` and `discount` of the whole order are in these already and stand here to be shown. What is `settled` elsewhere is a part of the total.
-    Before `not_before` the order is neither paid nor sent. `letters`: what its customer is told beside what everybody is.
+    `customer` is a pseudonym that identifies the encryption key of `person`. Lines, shipping and fees add up to
+    `total`. The order-level `tax` and `discount` are already included and are for display only. `settled` lists the
+    parts of the total paid outside the gateway. The order is neither charged nor shipped before `not_before`. `letters`
+    lists the optional customer emails enabled for the order.
     """
 
     SCHEMA = 3
@@ -127,7 +126,7 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     letters: tuple[MoreLetters, ...] = ()
 
     def settled_elsewhere(self) -> int:
-        """Minor units that the payment gateway does not collect."""
+        """Return the amount, in minor units, that is paid outside the payment gateway."""
         return sum([part.amount for part in self.settled]) if self.settled else 0
 
     def summary(self) -> str:
@@ -137,18 +136,20 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class RiskAssessed(TimelineEvent, frozen=True, kw_only=True):
+    """The risk service approved the order, flagged it for review or rejected it."""
+
     decision: Literal["approve", "review", "reject"]
     score: int
     reasons: tuple[str, ...]
     at: datetime
 
     def summary(self) -> str:
-        verdict = f"{self.decision}, score {self.score}"
-        return f"{verdict} ({', '.join(self.reasons)})" if self.reasons else verdict
+        result = f"{self.decision}, score {self.score}"
+        return f"{result} ({', '.join(self.reasons)})" if self.reasons else result
 
 
 class HoldPlaced(TimelineEvent, frozen=True, kw_only=True):
-    """`until`: when the hold ends in a cancellation if nobody releases it; None waits for ever."""
+    """The order was put on hold. If `until` is set, the order is cancelled unless it is released by then."""
 
     SCHEMA = 2
 
@@ -163,6 +164,8 @@ class HoldPlaced(TimelineEvent, frozen=True, kw_only=True):
 
 
 class HoldReleased(TimelineEvent, frozen=True, kw_only=True):
+    """A hold was released. The order continues once it has no holds."""
+
     SCHEMA = 2
 
     reason: HoldReason
@@ -175,22 +178,26 @@ class HoldReleased(TimelineEvent, frozen=True, kw_only=True):
 
 
 class FulfillmentPlanned(TimelineEvent, frozen=True, kw_only=True):
-    """The plan for all units that were not assigned before; `backorders` replaces the former backorders."""
+    """Unassigned units were allocated to parcels or backordered. `backorders` replaces all earlier backorders."""
 
     assignments: tuple[Assignment, ...]
     backorders: tuple[Backorder, ...]
     at: datetime
 
     def summary(self) -> str:
-        sent = [
+        parcels = [
             f"{format_units(assignment.units)} {format_origin(assignment.warehouse)}" for assignment in self.assignments
         ]
-        late = [f"{format_units([b.units])} backordered at {b.warehouse}" for b in self.backorders if b.units.quantity]
-        return "; ".join(sent + late) or ("lets others pass in the queue" if self.backorders else "nothing to send")
+        backordered = [
+            f"{format_units([b.units])} backordered at {b.warehouse}" for b in self.backorders if b.units.quantity
+        ]
+        return "; ".join(parcels + backordered) or (
+            "backorder paused, position kept" if self.backorders else "nothing to ship"
+        )
 
 
 class CancellationRequested(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
-    """Of these `units`; without any, of everything that the carrier does not have."""
+    """Cancellation was requested for `units` or, if that is empty, for everything that has not shipped."""
 
     SCHEMA = 2
 
@@ -201,11 +208,13 @@ class CancellationRequested(TimelineEvent, frozen=True, kw_only=True, omit_defau
     units: tuple[Units, ...] = ()
 
     def summary(self) -> str:
-        what = f"cancellation of {format_units(self.units)}" if self.units else "cancellation"
-        return f"{what} asked for, reason {self.reason}"
+        subject = f"cancellation of {format_units(self.units)}" if self.units else "cancellation"
+        return f"{subject} requested, reason {self.reason}"
 
 
 class CancellationRefused(TimelineEvent, frozen=True, kw_only=True):
+    """A cancellation came too late because the goods were already handed over. A return is offered instead."""
+
     reason: CancelReason
     why: str
     offered: Literal["return"]
@@ -213,11 +222,15 @@ class CancellationRefused(TimelineEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"cancellation refused, a {self.offered} is offered instead"
+        return f"too late to cancel; a {self.offered} is offered instead"
 
 
 class LinesCancelled(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
-    """`reduced` are the assignments that go on with fewer units; `backorders` replaces the former backorders."""
+    """Some or all units of the order were cancelled.
+
+    `stood_down` lists the cancelled fulfillments and `reduced` those that continue with fewer units. `backorders`
+    replaces all earlier backorders.
+    """
 
     SCHEMA = 2
 
@@ -233,18 +246,21 @@ class LinesCancelled(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tru
 
 
 class PaymentTokenChanged(TimelineEvent, frozen=True, kw_only=True):
-    """The next authorization is asked of another means of payment."""
+    """The payment method was replaced. The next authorization uses the new token."""
 
     token: str
     by: str
     at: datetime
 
     def summary(self) -> str:
-        return "another means of payment"
+        return "payment method changed"
 
 
 class ShippingAddressChanged(TimelineEvent, frozen=True, kw_only=True):
-    """`person` is all that the order says of its people from now on; who it is risked with is judged anew, and labels are bought anew."""
+    """The shipping address was changed. The risk is assessed again and unused labels are replaced.
+
+    `person` replaces all personal data of the order.
+    """
 
     SCHEMA = 2
 
@@ -255,21 +271,23 @@ class ShippingAddressChanged(TimelineEvent, frozen=True, kw_only=True):
     note: Note = ""
 
     def summary(self) -> str:
-        return f"another address, in {self.country}"
+        return f"shipping address changed, country {self.country}"
 
 
 class AssignmentReduced(TimelineEvent, frozen=True, kw_only=True):
-    """These units are not in the fulfillment any more: they are planned anew."""
+    """Units were removed from a fulfillment and will be planned again."""
 
     fulfillment_id: str
     units: tuple[Units, ...]
     at: datetime
 
     def summary(self) -> str:
-        return f"{format_units(self.units)} taken out of {decode_id(self.fulfillment_id)}, to be planned anew"
+        return f"{format_units(self.units)} removed from {decode_id(self.fulfillment_id)}, to be reallocated"
 
 
 class OrderClosed(TimelineEvent, frozen=True, kw_only=True):
+    """The order is complete: every unit was delivered, lost, returned or cancelled, and no capture or void is due."""
+
     outcome: Outcome
     at: datetime
 

@@ -1,6 +1,6 @@
-"""The state of an order, folded from its events.
+"""The state of an order, rebuilt from its events.
 
-Every unit of a line is at any time exactly one of: cancelled, assigned to a fulfillment, backordered, or unplanned.
+Each unit is always in exactly one state: cancelled, assigned to a fulfillment, backordered or unplanned.
 """
 
 from collections import Counter
@@ -36,19 +36,22 @@ from orderwright.domain.values import Units, without
 
 
 class Hold(Struct, frozen=True, kw_only=True):
-    """A hold and its running number, which names its timer."""
+    """An active hold. `ordinal` is its sequence number, which identifies its expiry timer."""
 
     ordinal: int
     until: datetime | None
 
 
 class Order(Struct, frozen=True, kw_only=True):
-    """What the next decision needs. `planned_at` None: plan at once, be it for the first time or because a hold has ended.
+    """The current state of an order.
 
-    `short_since`: the first plan of a row of plans that left something in a backorder. `cancelling_units`: only these are being cancelled.
-    `cancelled_lines`: what was taken by the cancellations of single lines, by their number. `placed` is the order with the address that it
-    goes to now; `address` counts the changes of it, and `former_people` holds what was said before each. `payment_token` is empty until the one
-    that the order came with is replaced.
+    - `placed`: the order as placed, but with its current address.
+    - `address`: the number of address changes. `former_people` holds the personal data before each change.
+    - `payment_token`: empty until the original token is replaced.
+    - `planned_at`: None if planning is due immediately, as for a new order or after a hold is released.
+    - `short_since`: since when the order has continuously had backordered units.
+    - `cancelling_units`: the units of a pending partial cancellation.
+    - `cancelled_lines`: the units of each partial cancellation, by cancellation number.
     """
 
     placed: OrderPlaced | None = None
@@ -74,63 +77,67 @@ class Order(Struct, frozen=True, kw_only=True):
 
     @property
     def cancellations(self) -> int:
-        """How many were carried out."""
+        """The number of completed cancellations."""
         return len(self.cancel_reasons)
 
     @property
     def cancel_reason(self) -> CancelReason | None:
-        """Of the last one."""
+        """The reason for the latest cancellation, if any."""
         return self.cancel_reasons[-1] if self.cancel_reasons else None
 
     def is_ending(self) -> bool:
-        """Nothing of it goes on, but what was sent."""
+        """Return whether the order is closed or all of its unshipped units are being cancelled."""
         return self.closed is not None or (self.cancelling is not None and not self.cancelling_units)
 
     def unplanned(self) -> tuple[Units, ...]:
-        """Units of which nobody has decided yet where they come from: neither assigned, backordered nor cancelled."""
+        """Return the units that are not assigned, backordered or cancelled."""
         return self.unplanned_units
 
     def waits(self) -> bool:
-        """Some units are in a backorder."""
+        """Return whether any units are backordered."""
         return waits_for_goods(self.backorders)
 
     def to_plan(self) -> tuple[Units, ...]:
-        """What a plan has to cover: unplanned units and those that wait in a backorder."""
+        """Return the unplanned and backordered units, which the next plan must cover."""
         return self.open_units
 
 
 def waits_for_goods(backorders: Sequence[Backorder]) -> bool:
-    """Not only for its place."""
+    """Return whether any backorder needs stock, as opposed to only keeping a queue position."""
     return any(backorder.units.quantity for backorder in backorders)
 
 
-def _counted(order: Order) -> Order:
-    """The order with its open units counted anew. They change seldom and are asked for with every decision."""
-    left = _left(order, ())
-    return replace(order, open_units=left, unplanned_units=_left(order, order.backorders) if order.backorders else left)
-
-
-def _left(order: Order, backorders: Sequence[Backorder]) -> tuple[Units, ...]:
-    if order.placed is None:
-        return ()
-    gone = [*assigned(order.assignments), *order.cancelled, *[backorder.units for backorder in backorders]]
-    if not gone:
-        return tuple([Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in order.placed.lines])
-    taken: Counter[int] = Counter()
-    for units in gone:
-        taken[units.line] += units.quantity
-    return tuple(
-        Units(line=line.number, sku=line.sku, quantity=line.quantity - taken[line.number])
-        for line in order.placed.lines
-        if line.quantity > taken[line.number]
+def _recount(order: Order) -> Order:
+    """Refresh the cached open and unplanned units, which rarely change but are read by every decision."""
+    remaining = _remaining_units(order, ())
+    return replace(
+        order,
+        open_units=remaining,
+        unplanned_units=_remaining_units(order, order.backorders) if order.backorders else remaining,
     )
 
 
-def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PLR0912 - one flat case an event
-    """The order after one event."""
+def _remaining_units(order: Order, backorders: Sequence[Backorder]) -> tuple[Units, ...]:
+    if order.placed is None:
+        return ()
+    excluded = [*assigned(order.assignments), *order.cancelled, *[backorder.units for backorder in backorders]]
+    if not excluded:
+        return tuple([Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in order.placed.lines])
+    excluded_by_line: Counter[int] = Counter()
+    for units in excluded:
+        excluded_by_line[units.line] += units.quantity
+    return tuple(
+        Units(line=line.number, sku=line.sku, quantity=line.quantity - excluded_by_line[line.number])
+        for line in order.placed.lines
+        if line.quantity > excluded_by_line[line.number]
+    )
+
+
+def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PLR0912 - one case per event
+    """Return the state after applying `event`."""
     match event:
         case OrderPlaced():
-            return _counted(replace(order, placed=event))
+            return _recount(replace(order, placed=event))
         case RiskAssessed():
             return replace(order, risk=event.decision)
         case HoldPlaced():
@@ -148,27 +155,27 @@ def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PL
                 assignments=order.assignments + event.assignments,
                 backorders=event.backorders,
             )
-            return _counted(planned)
+            return _recount(planned)
         case CancellationRequested():
             cancelling = replace(order, cancelling=event.reason, cancelling_units=event.units)
             return cancelling if event.units else replace(cancelling, holds={})
         case CancellationRefused():
             return replace(order, cancelling=None, cancelling_units=())
         case LinesCancelled():
-            return _counted(_without(order, event))
+            return _recount(_apply_cancellation(order, event))
         case PaymentTokenChanged(token=token):
             return replace(order, payment_token=token)
         case ShippingAddressChanged():
-            return _readdressed(order, event)
+            return _apply_address_change(order, event)
         case AssignmentReduced():
-            return _counted(replace(order, assignments=_reduced(order.assignments, event), planned_at=None))
+            return _recount(replace(order, assignments=_reduce_assignments(order.assignments, event), planned_at=None))
         case OrderClosed():
             return replace(order, closed=event.outcome)
         case _:
             assert_never(event)
 
 
-def _without(order: Order, event: LinesCancelled) -> Order:
+def _apply_cancellation(order: Order, event: LinesCancelled) -> Order:
     reduced = {assignment.fulfillment_id: assignment for assignment in event.reduced}
     kept = [a for a in order.assignments if a.fulfillment_id not in event.stood_down]
     number = order.cancellations + 1
@@ -186,16 +193,16 @@ def _without(order: Order, event: LinesCancelled) -> Order:
     )
 
 
-def _reduced(assignments: Sequence[Assignment], event: AssignmentReduced) -> tuple[Assignment, ...]:
-    """An assignment of which nothing is left is none."""
-    fewer = [
-        replace(one, units=without(one.units, event.units)) if one.fulfillment_id == event.fulfillment_id else one
-        for one in assignments
+def _reduce_assignments(assignments: Sequence[Assignment], event: AssignmentReduced) -> tuple[Assignment, ...]:
+    """Remove the event's units from their assignment, and drop the assignment if it becomes empty."""
+    reduced = [
+        replace(item, units=without(item.units, event.units)) if item.fulfillment_id == event.fulfillment_id else item
+        for item in assignments
     ]
-    return tuple([one for one in fewer if one.units])
+    return tuple([item for item in reduced if item.units])
 
 
-def _readdressed(order: Order, event: ShippingAddressChanged) -> Order:
+def _apply_address_change(order: Order, event: ShippingAddressChanged) -> Order:
     if order.placed is None:
         return order
     return replace(
@@ -208,5 +215,5 @@ def _readdressed(order: Order, event: ShippingAddressChanged) -> Order:
 
 
 def assigned(assignments: Sequence[Assignment]) -> list[Units]:
-    """All their units."""
+    """Return the units of all the assignments."""
     return [units for assignment in assignments for units in assignment.units]

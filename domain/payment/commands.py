@@ -1,7 +1,4 @@
-"""What can be asked of a payment, and what the gateway or a person may report of it.
-
-Re-exported by `domain.payment`, which decides about them.
-"""
+"""Commands of the payment aggregate, including results reported by the gateway or an operator."""
 
 from datetime import datetime
 
@@ -13,7 +10,7 @@ from orderwright.domain.values import Money, Units
 
 
 class StartAuthorization(Struct, frozen=True, kw_only=True):
-    """`token` is empty for the means of payment that the order came with."""
+    """Record the intent to authorize `amount`. An empty `token` means the order's original payment method."""
 
     order_id: str
     amount: Money
@@ -22,6 +19,8 @@ class StartAuthorization(Struct, frozen=True, kw_only=True):
 
 
 class RecordAuthorized(Struct, frozen=True, kw_only=True):
+    """Record a successful authorization. See `Authorized` for the fields."""
+
     reference: str
     amount: Money
     expires_at: datetime
@@ -32,13 +31,19 @@ class RecordAuthorized(Struct, frozen=True, kw_only=True):
 
 
 class RecordDeclined(Struct, frozen=True, kw_only=True):
+    """Record a declined authorization."""
+
     code: str
     hard: bool
     at: datetime
 
 
 class StartCapture(Struct, frozen=True, kw_only=True):
-    """`allowance`: the value of all parcels handed over so far; captures never exceed it. `last`, `along`: see `CaptureStarted`."""
+    """Record the intent to capture payment for a parcel.
+
+    `allowance` is the value of all parcels handed over so far, which total captures never exceed. For `last` and
+    `along`, see `CaptureStarted`.
+    """
 
     fulfillment_id: str
     amount: Money
@@ -49,6 +54,8 @@ class StartCapture(Struct, frozen=True, kw_only=True):
 
 
 class RecordCaptured(Struct, frozen=True, kw_only=True):
+    """Record a successful capture."""
+
     fulfillment_id: str
     reference: str
     amount: Money
@@ -56,13 +63,15 @@ class RecordCaptured(Struct, frozen=True, kw_only=True):
 
 
 class RecordCaptureRefused(Struct, frozen=True, kw_only=True):
+    """Record that the gateway rejected a capture."""
+
     fulfillment_id: str
     code: str
     at: datetime
 
 
 class SettleParcel(Struct, frozen=True, kw_only=True):
-    """A person says that the gateway need not collect this any more; it has refused to."""
+    """Mark a parcel whose payment could not be captured as paid elsewhere or written off."""
 
     fulfillment_id: str
     amount: Money
@@ -73,22 +82,28 @@ class SettleParcel(Struct, frozen=True, kw_only=True):
 
 
 class StartVoid(Struct, frozen=True, kw_only=True):
+    """Record the intent to void the remainder of the authorization."""
+
     order_id: str
     at: datetime
 
 
 class RecordVoided(Struct, frozen=True, kw_only=True):
+    """Record a successful void."""
+
     reference: str
     at: datetime
 
 
 class RecordVoidRefused(Struct, frozen=True, kw_only=True):
+    """Record that the gateway rejected a void."""
+
     code: str
     at: datetime
 
 
 class PromiseRefund(Struct, frozen=True, kw_only=True):
-    """Give so much of what was captured back. `units` and `shipping`: see `RefundPromised`."""
+    """Approve a refund of captured money. For `units` and `shipping`, see `RefundPromised`."""
 
     amount: Money
     reason: RefundReason
@@ -100,25 +115,29 @@ class PromiseRefund(Struct, frozen=True, kw_only=True):
 
 
 class StartRefund(Struct, frozen=True, kw_only=True):
-    """`ordinal` is that of the run; see `Share`."""
+    """Record the intent to pay the refund `Share` that has this run ordinal."""
 
     ordinal: int
     at: datetime
 
 
 class RecordRefunded(Struct, frozen=True, kw_only=True):
+    """Record a successful refund."""
+
     reference: str
     amount: Money
     at: datetime
 
 
 class RecordRefundRefused(Struct, frozen=True, kw_only=True):
+    """Record that the gateway rejected a refund."""
+
     code: str
     at: datetime
 
 
 class RecordBounced(Struct, frozen=True, kw_only=True):
-    """`reference` is what the gateway called the refund."""
+    """Record that a refund failed after it was reported as successful. `reference` is the gateway's refund ID."""
 
     reference: str
     code: str
@@ -126,7 +145,7 @@ class RecordBounced(Struct, frozen=True, kw_only=True):
 
 
 class SettleRefund(Struct, frozen=True, kw_only=True):
-    """A person says that the gateway need not refund this any more; without a `fulfillment_id` all that it has not refunded."""
+    """Mark a refund as paid elsewhere or withdrawn. Without `fulfillment_id`, this covers all its unpaid shares."""
 
     number: int
     how: RefundEnd
@@ -137,7 +156,7 @@ class SettleRefund(Struct, frozen=True, kw_only=True):
 
 
 class RecordDispute(Struct, frozen=True, kw_only=True):
-    """How a dispute is now; `lost` None: not decided yet."""
+    """Record the current status of a dispute. `lost` is None while it is undecided."""
 
     reference: str
     amount: Money
@@ -147,24 +166,26 @@ class RecordDispute(Struct, frozen=True, kw_only=True):
 
 
 class RecordUnknown(Struct, frozen=True, kw_only=True):
+    """Record that the outcome of the pending operation is unknown."""
+
     reason: str
     at: datetime
 
 
 class RecordNotDone(Struct, frozen=True, kw_only=True):
-    """The open operation did not happen; a person says so."""
+    """Record an operator's confirmation that the pending operation had no effect."""
 
     at: datetime
 
 
 class RecordExpiring(Struct, frozen=True, kw_only=True):
-    """The authorization will have expired before the capture, or ended with the last one."""
+    """Record that the authorization will expire before the next capture, or was closed by the previous one."""
 
     at: datetime
 
 
 class AskAgain(Struct, frozen=True, kw_only=True):
-    """A person wants another authorization for what was sent and could not be captured."""
+    """Request a new authorization for shipped goods whose payment could not be captured."""
 
     at: datetime
 

@@ -1,7 +1,8 @@
-"""The payment of one order: one authorization at a time, captures per parcel, a void of what is left.
+"""Business rules for an order's payment: authorize, capture per parcel, and void the remainder.
 
-Before anything is asked of the gateway, a `*Started` event records the idempotency key; it is made from the operation and its
-ordinal, never from the attempt. One operation is open at a time. `captured <= authorized` always.
+Before each gateway call, a `*Started` event records the idempotency key, which is derived from the operation and its
+ordinal, never from the attempt. At most one authorization is active and one operation is pending at a time. The
+captured amount never exceeds the authorized amount.
 """
 
 from collections.abc import Sequence
@@ -58,8 +59,11 @@ from orderwright.domain.payment.state import OpenOperation, Payment, evolve
 from orderwright.domain.values import Money
 
 
-def decide(command: PaymentCommand, payment: Payment) -> Sequence[PaymentEvent]:  # noqa: C901, PLR0911, PLR0912 - one flat case a command
-    """The events that follow from a command. Raises `CommandRefused`; a repeat is no event."""
+def decide(command: PaymentCommand, payment: Payment) -> Sequence[PaymentEvent]:  # noqa: C901, PLR0911, PLR0912 - one case per command
+    """Return the events that `command` produces; none if it was already applied.
+
+    Raises `CommandRefused` if the current state does not allow the command.
+    """
     match command:
         case StartAuthorization():
             return _start_authorization(command, payment)
@@ -70,24 +74,24 @@ def decide(command: PaymentCommand, payment: Payment) -> Sequence[PaymentEvent]:
         case SettleParcel():
             return _settle(command, payment)
         case AskAgain(at=at):
-            return _ask_again(payment, at)
+            return _reauthorize(payment, at)
         case RecordExpiring(at=at):
             return [AuthorizationExpiring(at=at)] if payment.holds_money() and not payment.open else []
         case RecordUnknown() | RecordNotDone():
-            return _record_no_answer(command, payment)
+            return _record_missing_response(command, payment)
         case RecordDispute():
-            return _dispute(command, payment)
+            return _record_dispute(command, payment)
         case PromiseRefund() | StartRefund() | RecordBounced() | SettleRefund():
             return refund.decide(command, payment)
         case _:
-            return _record(command, payment)
+            return _record_result(command, payment)
 
 
 def _start_authorization(command: StartAuthorization, payment: Payment) -> Sequence[PaymentEvent]:
     if payment.open or (payment.authorized and not payment.lapsed):
         return []
     if payment.declined == "hard" and payment.authorized is None:
-        raise CommandRefused("the card was declined for good")
+        raise CommandRefused("the card was permanently declined")
     ordinal = payment.authorizations + 1
     key = f"{command.order_id}:auth:{ordinal}"
     started = AuthorizationStarted(key=key, ordinal=ordinal, amount=command.amount, token=command.token, at=command.at)
@@ -100,11 +104,11 @@ def _start_capture(command: StartCapture, payment: Payment) -> Sequence[PaymentE
     if payment.open:
         if payment.open.fulfillment_id == command.fulfillment_id:
             return []
-        raise CommandRefused(f"another operation is open ({payment.open.key})")
+        raise CommandRefused(f"another payment operation is pending ({payment.open.key}); try again later")
     if command.amount.amount > payment.remainder():
-        raise CommandRefused("more than is authorized", field="amount")
+        raise CommandRefused("the capture exceeds the authorized amount", field="amount")
     if payment.captured_total() + command.amount.amount > command.allowance.amount:
-        raise CommandRefused("more than was handed over", field="amount")
+        raise CommandRefused("the capture exceeds the value of the goods handed over", field="amount")
     ordinal = payment.captures.get(command.fulfillment_id, 0) + 1
     started = CaptureStarted(
         key=f"{command.fulfillment_id}:capture:{ordinal}",
@@ -119,11 +123,11 @@ def _start_capture(command: StartCapture, payment: Payment) -> Sequence[PaymentE
 
 
 def _settle(command: SettleParcel, payment: Payment) -> Sequence[PaymentEvent]:
-    """Only what the gateway has refused, or has no authorization for: what it may still collect is not collected twice."""
+    """Settle a parcel only if the gateway cannot capture its payment, so that the customer never pays twice."""
     if payment.is_paid(command.fulfillment_id):
         return []
     if command.fulfillment_id not in payment.capture_failed and not payment.can_collect_nothing():
-        raise CommandRefused("the payment gateway has not refused the money of this parcel")
+        raise CommandRefused("this parcel cannot be settled manually because its capture has not failed")
     settled = ParcelSettled(
         fulfillment_id=command.fulfillment_id,
         amount=command.amount,
@@ -135,21 +139,21 @@ def _settle(command: SettleParcel, payment: Payment) -> Sequence[PaymentEvent]:
     return [settled]
 
 
-def _ask_again(payment: Payment, at: datetime) -> Sequence[PaymentEvent]:
+def _reauthorize(payment: Payment, at: datetime) -> Sequence[PaymentEvent]:
     if payment.open:
-        raise CommandRefused(f"the payment gateway's answer is awaited ({payment.open.key})")
+        raise CommandRefused(f"waiting for the payment gateway's response to {payment.open.key}; try again later")
     if not payment.capture_failed and not payment.can_collect_nothing():
-        raise CommandRefused("everything that was sent is paid, or will be")
+        raise CommandRefused("the order has no shipped parcel with a failed payment")
     return [] if payment.lapsed else [AuthorizationExpiring(at=at)]
 
 
-def _dispute(command: RecordDispute, payment: Payment) -> Sequence[PaymentEvent]:
-    """Heard of late, it may be decided already."""
+def _record_dispute(command: RecordDispute, payment: Payment) -> Sequence[PaymentEvent]:
+    """Record a dispute, its result, or both: it may already be decided when it is first reported."""
     events: list[PaymentEvent] = []
-    reference, known = command.reference, payment.disputes.get(command.reference)
-    if known is None:
+    reference, existing = command.reference, payment.disputes.get(command.reference)
+    if existing is None:
         events.append(Disputed(reference=reference, amount=command.amount, reason=command.reason, at=command.at))
-    if command.lost is not None and (known is None or known.lost is None):
+    if command.lost is not None and (existing is None or existing.lost is None):
         events.append(DisputeDecided(reference=reference, lost=command.lost, at=command.at))
     return events
 
@@ -160,24 +164,24 @@ def _start_void(command: StartVoid, payment: Payment) -> Sequence[PaymentEvent]:
     if payment.open:
         if payment.open.operation == "void":
             return []
-        raise CommandRefused(f"another operation is open ({payment.open.key})")
+        raise CommandRefused(f"another payment operation is pending ({payment.open.key}); try again later")
     ordinal = payment.voids + 1
     return [VoidStarted(key=f"{command.order_id}:void:{ordinal}", ordinal=ordinal, at=command.at)]
 
 
-def _record_no_answer(command: RecordUnknown | RecordNotDone, payment: Payment) -> Sequence[PaymentEvent]:
-    some = payment.open
-    if some is None:
+def _record_missing_response(command: RecordUnknown | RecordNotDone, payment: Payment) -> Sequence[PaymentEvent]:
+    pending = payment.open
+    if pending is None:
         return []
     if isinstance(command, RecordNotDone):
-        return [OperationNotDone(key=some.key, operation=some.operation, at=command.at)]
-    if some.unknown:
+        return [OperationNotDone(key=pending.key, operation=pending.operation, at=command.at)]
+    if pending.unknown:
         return []
-    return [OutcomeUnknown(key=some.key, operation=some.operation, reason=command.reason, at=command.at)]
+    return [OutcomeUnknown(key=pending.key, operation=pending.operation, reason=command.reason, at=command.at)]
 
 
-def _record(command: Result, payment: Payment) -> Sequence[PaymentEvent]:
-    """The result of the open operation; a result of anything else has been recorded before."""
+def _record_result(command: Result, payment: Payment) -> Sequence[PaymentEvent]:
+    """Record the result of the pending operation. Any other result is a duplicate and is ignored."""
     operation = payment.open
     if operation is None:
         return []
@@ -209,14 +213,14 @@ def _record_authorization(command: Result, operation: OpenOperation) -> Sequence
 def _record_capture(command: Result, operation: OpenOperation) -> Sequence[PaymentEvent]:
     key, parcel = operation.key, operation.fulfillment_id
     match command:
-        case RecordCaptured(fulfillment_id=identity, reference=reference, amount=amount, at=at) if identity == parcel:
+        case RecordCaptured(fulfillment_id=parcel_id, reference=reference, amount=amount, at=at) if parcel_id == parcel:
             operation.insist_on(amount, "captured")
             return [
                 Captured(key=key, fulfillment_id=share.fulfillment_id, reference=reference, amount=share.amount, at=at)
                 for share in operation.shares(amount)
             ]
-        case RecordCaptureRefused(fulfillment_id=identity, code=code, at=at) if identity == parcel:
-            return [CaptureFailed(key=key, fulfillment_id=identity, code=code, at=at)]
+        case RecordCaptureRefused(fulfillment_id=parcel_id, code=code, at=at) if parcel_id == parcel:
+            return [CaptureFailed(key=key, fulfillment_id=parcel_id, code=code, at=at)]
         case _:
             return []
 

@@ -1,4 +1,4 @@
-"""What can happen to a payment, as stored for ever: reshape an event only through an upcaster."""
+"""Events of the payment aggregate. They are stored permanently, so a schema change needs an upcaster."""
 
 from datetime import datetime
 from enum import StrEnum
@@ -19,7 +19,7 @@ RefundEnd = Literal["elsewhere", "withdrawn"]
 
 
 class RefundReason(StrEnum):
-    """Why money goes back."""
+    """The reason for a refund."""
 
     GOODWILL = "goodwill"
     RETURNED = "returned"
@@ -40,12 +40,14 @@ class LedgerEffect(NamedTuple):
 
 
 class BasePaymentEvent(TimelineEvent, frozen=True):
+    """Base class of payment events."""
+
     LEDGER: ClassVar[LedgerEffect | None]
-    """None if the event neither starts nor ends a gateway operation. There is no default: each event must say."""
+    """None if the event neither starts nor ends a gateway operation. Every event must set this explicitly."""
 
 
 class AuthorizationStarted(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
-    """`token` is empty for the means of payment that the order came with."""
+    """An authorization is about to be requested. An empty `token` means the order's original payment method."""
 
     SCHEMA = 2
     LEDGER = LedgerEffect("open", "authorize")
@@ -57,13 +59,14 @@ class AuthorizationStarted(BasePaymentEvent, frozen=True, kw_only=True, omit_def
     token: str = ""
 
     def summary(self) -> str:
-        return f"asks for {money(self.amount)}, key {self.key}"
+        return f"authorization of {money(self.amount)} requested, key {self.key}"
 
 
 class Authorized(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
-    """`one_capture`: the gateway frees the rest of it with the first capture. `one_use`: the means of payment cannot be charged again.
+    """The gateway authorized the payment.
 
-    `taken`: the shop's checkout has captured all of it at once; this is the gateway's reference of that capture.
+    `one_capture` means that the first capture releases the remainder. `one_use` means that the payment method cannot be
+    charged again. If the shop's checkout already captured the full amount, `taken` is the reference of that capture.
     """
 
     SCHEMA = 2
@@ -79,21 +82,23 @@ class Authorized(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True
     taken: str = ""
 
     def summary(self) -> str:
-        return f"{money(self.amount)} until {format_time(self.expires_at)}"
+        return f"{money(self.amount)} authorized until {format_time(self.expires_at)}"
 
 
 class AuthorizationExpiring(BasePaymentEvent, frozen=True, kw_only=True):
-    """It is of no use any more: it is voided, and another takes its place before anything else is handed over."""
+    """The authorization can no longer be used. It is voided and replaced before another parcel is handed over."""
 
     LEDGER = None
 
     at: datetime
 
     def summary(self) -> str:
-        return "the authorization is of no use any more; another is asked for"
+        return "the authorization can no longer be used; a new one is needed"
 
 
 class AuthorizationDeclined(BasePaymentEvent, frozen=True, kw_only=True):
+    """The gateway declined the authorization. A soft decline can be retried with the same payment method."""
+
     LEDGER = LedgerEffect("refused", "authorize")
 
     key: str
@@ -106,14 +111,18 @@ class AuthorizationDeclined(BasePaymentEvent, frozen=True, kw_only=True):
 
 
 class ParcelShare(Struct, frozen=True, kw_only=True, gc=False):
-    """The part of a sum that belongs to one parcel."""
+    """The part of an amount that belongs to one parcel."""
 
     fulfillment_id: str
     amount: Money
 
 
 class CaptureStarted(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
-    """`last`: nothing more will be captured from this authorization. `along`: what of the amount is for other parcels."""
+    """A capture is about to be requested for a shipped parcel.
+
+    `last` marks the final capture from this authorization. `along` lists the parts of `amount` that pay for other
+    parcels.
+    """
 
     SCHEMA = 2
     LEDGER = LedgerEffect("open", "capture")
@@ -127,11 +136,11 @@ class CaptureStarted(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=
     along: tuple[ParcelShare, ...] = ()
 
     def summary(self) -> str:
-        return f"asks for {money(self.amount)} for {decode_id(self.fulfillment_id)}, key {self.key}"
+        return f"capture of {money(self.amount)} requested for {decode_id(self.fulfillment_id)}, key {self.key}"
 
 
 class Captured(BasePaymentEvent, frozen=True, kw_only=True):
-    """The money of one parcel. Those that were paid together have one key and one reference."""
+    """Payment for one parcel was captured. Parcels captured together share a key and a reference."""
 
     LEDGER = LedgerEffect("done", "capture")
 
@@ -142,10 +151,12 @@ class Captured(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"{money(self.amount)} for {decode_id(self.fulfillment_id)}"
+        return f"{money(self.amount)} captured for {decode_id(self.fulfillment_id)}"
 
 
 class CaptureFailed(BasePaymentEvent, frozen=True, kw_only=True):
+    """The gateway rejected the capture for a shipped parcel with the error `code`."""
+
     LEDGER = LedgerEffect("refused", "capture")
 
     key: str
@@ -154,11 +165,11 @@ class CaptureFailed(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"capture for {decode_id(self.fulfillment_id)} refused ({self.code})"
+        return f"capture for {decode_id(self.fulfillment_id)} rejected ({self.code})"
 
 
 class ParcelSettled(BasePaymentEvent, frozen=True, kw_only=True):
-    """The gateway will not collect the money of a parcel that was sent: it came `elsewhere`, or it is `written_off`."""
+    """An operator marked a shipped, unpaid parcel as paid `elsewhere` or `written_off`."""
 
     LEDGER = None
 
@@ -170,11 +181,13 @@ class ParcelSettled(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        how = "written off" if self.how == "written_off" else "came in another way"
+        how = "written off" if self.how == "written_off" else "paid outside the gateway"
         return f"{money(self.amount)} for {decode_id(self.fulfillment_id)} {how}"
 
 
 class VoidStarted(BasePaymentEvent, frozen=True, kw_only=True):
+    """A void of the authorization's uncaptured remainder is about to be requested."""
+
     LEDGER = LedgerEffect("open", "void")
 
     key: str
@@ -182,10 +195,12 @@ class VoidStarted(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"asks to void the rest, key {self.key}"
+        return f"void of the remaining authorization requested, key {self.key}"
 
 
 class Voided(BasePaymentEvent, frozen=True, kw_only=True):
+    """The uncaptured remainder of the authorization was released."""
+
     LEDGER = LedgerEffect("done", "void")
 
     key: str
@@ -194,10 +209,12 @@ class Voided(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"{money(self.amount)} given back"
+        return f"{money(self.amount)} voided"
 
 
 class VoidFailed(BasePaymentEvent, frozen=True, kw_only=True):
+    """The gateway rejected the void with the error `code`. The authorization is left to expire."""
+
     LEDGER = LedgerEffect("refused", "void")
 
     key: str
@@ -205,11 +222,15 @@ class VoidFailed(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"void refused ({self.code})"
+        return f"void rejected ({self.code})"
 
 
 class RefundPromised(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
-    """The money is reserved before the gateway is asked; each share goes back through the capture of its parcel. `units` and `shipping` (minor units) say what it is for, if it is for something."""
+    """A refund was approved. Its amount is reserved before the gateway is called.
+
+    Each share is refunded against the capture of its parcel. `units` and `shipping` (in minor units) optionally record
+    what the refund covers.
+    """
 
     LEDGER = None
 
@@ -231,7 +252,7 @@ class RefundPromised(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=
 
 
 class RefundStarted(BasePaymentEvent, frozen=True, kw_only=True):
-    """`number` is that of the promise."""
+    """One share of a refund is about to be requested. `number` refers to the `RefundPromised` event."""
 
     LEDGER = LedgerEffect("open", "refund")
 
@@ -242,10 +263,12 @@ class RefundStarted(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"asks to refund {money(self.amount)}, key {self.key}"
+        return f"refund of {money(self.amount)} requested, key {self.key}"
 
 
 class Refunded(BasePaymentEvent, frozen=True, kw_only=True):
+    """The gateway paid one share of a refund."""
+
     LEDGER = LedgerEffect("done", "refund")
 
     key: str
@@ -260,6 +283,8 @@ class Refunded(BasePaymentEvent, frozen=True, kw_only=True):
 
 
 class RefundRefused(BasePaymentEvent, frozen=True, kw_only=True):
+    """The gateway rejected a refund with the error `code`. The customer is still owed the money."""
+
     LEDGER = LedgerEffect("refused", "refund")
 
     key: str
@@ -269,11 +294,14 @@ class RefundRefused(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"refund refused ({self.code})"
+        return f"refund rejected ({self.code})"
 
 
 class RefundBounced(BasePaymentEvent, frozen=True, kw_only=True):
-    """The gateway had refunded it, and the money came back to us, days later perhaps: the customer's account is closed."""
+    """A refund failed after it was reported as successful.
+
+    This can happen days later, for example if the customer's account is closed.
+    """
 
     LEDGER = LedgerEffect("bounced", "refund")
 
@@ -285,11 +313,11 @@ class RefundBounced(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"a refund of {money(self.amount)} came back ({self.code})"
+        return f"refund of {money(self.amount)} failed after it was issued ({self.code})"
 
 
 class RefundSettled(BasePaymentEvent, frozen=True, kw_only=True):
-    """The gateway need not refund it: the customer got it `elsewhere`, or the promise is `withdrawn`."""
+    """An operator marked a share of a refund as paid `elsewhere` or `withdrawn`."""
 
     LEDGER = None
 
@@ -302,11 +330,16 @@ class RefundSettled(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"{money(self.amount)} {'given back in another way' if self.how == 'elsewhere' else 'not refunded after all'}"
+        return (
+            f"refund of {money(self.amount)} {'paid outside the gateway' if self.how == 'elsewhere' else 'withdrawn'}"
+        )
 
 
 class Disputed(BasePaymentEvent, frozen=True, kw_only=True):
-    """The customer has asked his bank for the money, and not us. `reference` is what the gateway calls the dispute, `reason` the bank's word."""
+    """The customer disputed the payment with their bank (a chargeback).
+
+    `reference` is the gateway's dispute ID and `reason` is the bank's reason code.
+    """
 
     LEDGER = None
 
@@ -316,11 +349,11 @@ class Disputed(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"the customer's bank wants {money(self.amount)} back ({self.reason}), {self.reference}"
+        return f"{money(self.amount)} disputed ({self.reason}), {self.reference}"
 
 
 class DisputeDecided(BasePaymentEvent, frozen=True, kw_only=True):
-    """The bank has decided. `lost`: the money is the customer's."""
+    """The bank decided a dispute. If `lost` is true, the customer keeps the money."""
 
     LEDGER = None
 
@@ -329,11 +362,11 @@ class DisputeDecided(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"{'lost, the customer has the money' if self.lost else 'won'}: {self.reference}"
+        return f"dispute {'lost' if self.lost else 'won'}: {self.reference}"
 
 
 class OutcomeUnknown(BasePaymentEvent, frozen=True, kw_only=True):
-    """The gateway may have acted on `key` and did not say; an inquiry comes before any repeat."""
+    """The gateway may have processed the request `key` but did not confirm it. A status lookup precedes any retry."""
 
     LEDGER = None
 
@@ -343,11 +376,11 @@ class OutcomeUnknown(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"no answer about {self.operation}, key {self.key}"
+        return f"outcome of {self.operation} unknown, key {self.key}"
 
 
 class OperationNotDone(BasePaymentEvent, frozen=True, kw_only=True):
-    """A person found out that the open operation never happened: it may be begun again, under the next ordinal."""
+    """An operator confirmed that the pending operation had no effect. A retry uses a new idempotency key."""
 
     LEDGER = LedgerEffect("concluded as not done")
 
@@ -356,7 +389,7 @@ class OperationNotDone(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"{self.operation} did not happen, as a person found out, key {self.key}"
+        return f"an operator confirmed that the {self.operation} call had no effect, key {self.key}"
 
 
 PaymentEvent = (

@@ -1,12 +1,14 @@
-"""Money that goes back to the customer: promised first, then asked of the gateway, share by share.
+"""Business rules for refunds. A refund is approved first, then paid through the gateway in one share per parcel.
 
-What is promised and not withdrawn never exceeds what was captured, so nobody is refunded twice, whoever asks, and however often.
+Approved refunds, excluding withdrawn ones, never exceed the captured amount, so repeated or concurrent requests cannot
+refund the same money twice.
 """
 
 from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from orderwright.domain.amounts import money
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment.commands import (
     PromiseRefund,
@@ -33,20 +35,23 @@ from orderwright.domain.values import Money
 
 
 def decide(command: RefundCommand, payment: Payment) -> Sequence[PaymentEvent]:
-    """The events that follow from a command. Raises `CommandRefused`; a repeat is no event."""
+    """Return the events that `command` produces; none if it was already applied.
+
+    Raises `CommandRefused` if the current state does not allow the command.
+    """
     match command:
         case PromiseRefund():
-            return _promise(command, payment)
+            return _approve(command, payment)
         case StartRefund():
             return _start(command, payment)
         case RecordBounced():
-            return _bounce(command, payment)
+            return _record_late_failure(command, payment)
         case SettleRefund():
             return _settle(command, payment)
 
 
 def record(command: Result, operation: OpenOperation, payment: Payment) -> Sequence[PaymentEvent]:
-    """The gateway's answer to the refund that is open."""
+    """Record the gateway's response to the pending refund."""
     key = operation.key
     number, parcel, _ = payment.share_of(operation.ordinal)
     match command:
@@ -62,26 +67,26 @@ def record(command: Result, operation: OpenOperation, payment: Payment) -> Seque
             return []
 
 
-def _promise(command: PromiseRefund, payment: Payment) -> Sequence[PaymentEvent]:
-    """The last parcels that were paid give first: their captures can be refunded for the longest time."""
-    wanted = command.amount.amount
-    if wanted <= 0:
+def _approve(command: PromiseRefund, payment: Payment) -> Sequence[PaymentEvent]:
+    """Split a refund over the captures, newest first, because those stay refundable the longest."""
+    remaining = command.amount.amount
+    if remaining <= 0:
         raise CommandRefused("there is nothing to refund", field="amount")
-    room = {parcel: payment.refundable(parcel) for parcel in payment.captured}
-    most = payment.most_refundable()
-    if wanted > most:
+    refundable_by_parcel = {parcel: payment.refundable(parcel) for parcel in payment.captured}
+    limit = payment.most_refundable()
+    if remaining > limit:
         raise CommandRefused(
-            f"the gateway has captured only {most} {command.amount.currency} (minor units) that the customer does not "
-            f"have back yet, and {wanted} are asked for; what was paid elsewhere is given back there",
+            f"cannot refund {money(command.amount)}: only {money(replace(command.amount, amount=limit))} is captured "
+            "and not yet refunded; refund amounts paid outside the gateway where they were paid",
             field="amount",
         )
     shares = []
-    for parcel, left in reversed(room.items()):
-        if wanted and left:
-            share = Money(amount=min(left, wanted), currency=command.amount.currency)
+    for parcel, refundable in reversed(refundable_by_parcel.items()):
+        if remaining and refundable:
+            share = Money(amount=min(refundable, remaining), currency=command.amount.currency)
             shares.append(ParcelShare(fulfillment_id=parcel, amount=share))
-            wanted -= share.amount
-    promised = RefundPromised(
+            remaining -= share.amount
+    approved = RefundPromised(
         number=len(payment.refunds) + 1,
         shares=tuple(shares),
         reason=command.reason,
@@ -91,31 +96,31 @@ def _promise(command: PromiseRefund, payment: Payment) -> Sequence[PaymentEvent]
         units=command.units,
         shipping=command.shipping,
     )
-    return [promised]
+    return [approved]
 
 
 def _start(command: StartRefund, payment: Payment) -> Sequence[PaymentEvent]:
-    """What bounced is not asked for again until a person wants it."""
+    """Start paying a share. One that failed after it was issued is not sent again until an operator retries it."""
     number, parcel, share = payment.share_of(command.ordinal)
     if payment.open:
         if (payment.open.operation, payment.open.ordinal) == ("refund", command.ordinal):
             return []
-        raise CommandRefused(f"another operation is open ({payment.open.key})")
+        raise CommandRefused(f"another payment operation is pending ({payment.open.key}); try again later")
     if share.state == "bounced":
-        key = _key(parcel, share)
+        key = _idempotency_key(parcel, share)
         return [RefundRefused(key=key, number=number, fulfillment_id=parcel, code=share.code, at=command.at)]
     if not share.is_owed():
         return []
-    key = _key(parcel, replace(share, tries=share.tries + 1))
+    key = _idempotency_key(parcel, replace(share, tries=share.tries + 1))
     return [RefundStarted(key=key, number=number, fulfillment_id=parcel, amount=share.amount, at=command.at)]
 
 
-def _key(parcel: str, share: Share) -> str:
+def _idempotency_key(parcel: str, share: Share) -> str:
     return f"{parcel}:refund:{share.ordinal}:{share.tries}"
 
 
-def _bounce(command: RecordBounced, payment: Payment) -> Sequence[PaymentEvent]:
-    """Heard of twice, it bounced once."""
+def _record_late_failure(command: RecordBounced, payment: Payment) -> Sequence[PaymentEvent]:
+    """Record that an issued refund failed. Duplicate reports are ignored."""
     for number, refund in payment.refunds.items():
         for parcel, share in refund.shares.items():
             if not share.reference or share.reference != command.reference:
@@ -123,7 +128,7 @@ def _bounce(command: RecordBounced, payment: Payment) -> Sequence[PaymentEvent]:
             if share.state != "refunded":
                 return []
             bounced = RefundBounced(
-                key=_key(parcel, share),
+                key=_idempotency_key(parcel, share),
                 number=number,
                 fulfillment_id=parcel,
                 amount=share.amount,
@@ -131,7 +136,7 @@ def _bounce(command: RecordBounced, payment: Payment) -> Sequence[PaymentEvent]:
                 at=command.at,
             )
             return [bounced]
-    raise CommandRefused("the gateway has made no refund with this reference", field="reference")
+    raise CommandRefused("the order has no refund with this reference", field="reference")
 
 
 def _settle(command: SettleRefund, payment: Payment) -> Sequence[PaymentEvent]:
@@ -140,7 +145,7 @@ def _settle(command: SettleRefund, payment: Payment) -> Sequence[PaymentEvent]:
         raise CommandRefused(f"there is no refund {command.number}", field="refund")
     open_run = payment.open.ordinal if payment.open and payment.open.operation == "refund" else 0
     if payment.open and open_run in {share.ordinal for share in refund.shares.values()}:
-        raise CommandRefused(f"the payment gateway's answer is awaited ({payment.open.key})")
+        raise CommandRefused(f"waiting for the payment gateway's response to {payment.open.key}; try again later")
     return [
         RefundSettled(
             number=command.number,

@@ -1,4 +1,4 @@
-"""The state of a payment, folded from its events."""
+"""The state of an order's payment, rebuilt from its events."""
 
 from collections.abc import Iterator, Mapping
 from datetime import datetime, timedelta
@@ -7,6 +7,7 @@ from typing import Literal, assert_never
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from orderwright.domain.amounts import money
 from orderwright.domain.errors import Incident
 from orderwright.domain.payment.events import (
     AuthorizationDeclined,
@@ -38,7 +39,7 @@ from orderwright.domain.values import Money, Units
 
 
 class OpenOperation(Struct, frozen=True, kw_only=True):
-    """What was started and has no result yet. `unknown` is set when the gateway may have acted without saying so."""
+    """A gateway operation with no result yet. `unknown` means that it may have been processed without confirmation."""
 
     operation: Operation
     key: str
@@ -52,7 +53,7 @@ class OpenOperation(Struct, frozen=True, kw_only=True):
     unknown: bool = False
 
     def shares(self, amount: Money) -> Iterator[ParcelShare]:
-        """What of a captured amount belongs to each parcel."""
+        """Split a captured amount by parcel."""
         others = sum([share.amount.amount for share in self.along])
         yield ParcelShare(
             fulfillment_id=self.fulfillment_id or "", amount=replace(amount, amount=amount.amount - others)
@@ -60,27 +61,28 @@ class OpenOperation(Struct, frozen=True, kw_only=True):
         yield from self.along
 
     def insist_on(self, amount: Money, done: str) -> None:
-        """A gateway that does something else than it was asked for is not believed. Raises `Incident`."""
+        """Raise `Incident` if the gateway's `amount` differs from the requested one. `done` is the message's verb."""
         if amount == self.amount:
             return
-        asked = f"{self.amount.amount} {self.amount.currency}" if self.amount else "nothing"
+        requested = money(self.amount) if self.amount else "nothing"
         raise Incident(
-            f"the gateway says that it {done} another amount than was asked: "
-            f"{amount.amount} {amount.currency} instead of {asked} (minor units, key {self.key})"
+            f"the gateway {done} a different amount than requested: "
+            f"{money(amount)} instead of {requested} (key {self.key})"
         )
 
 
 class Receipt(Struct, frozen=True, kw_only=True, gc=False):
-    """What the gateway calls a capture, and the authorization that it was made from."""
+    """The gateway's references for a capture and its authorization."""
 
     capture: str
     authorization: str
 
 
 class Share(Struct, frozen=True, kw_only=True, gc=False):
-    """A part of a refund, and how far it is. `reference` is the gateway's, `code` says why it was refused or bounced.
+    """The part of a refund that is paid against one parcel's capture.
 
-    `ordinal` is that of its run. Who finds out that the gateway never heard of it gets another one.
+    `reference` is the gateway's refund ID and `code` is its error code after a failure. `ordinal` identifies the run
+    that pays the share; it changes when an operator confirms that the gateway never received the request.
     """
 
     amount: Money
@@ -91,44 +93,52 @@ class Share(Struct, frozen=True, kw_only=True, gc=False):
     code: str = ""
 
     def is_owed(self) -> bool:
-        """The customer still waits for it."""
+        """Return whether the customer is still owed this share."""
         return self.state in {"owed", "refused", "bounced"}
 
 
 class Refund(Struct, frozen=True, kw_only=True):
-    """A promise to give money back; its `shares` by the parcel that was paid. `units`, `shipping`: see `RefundPromised`."""
+    """An approved refund, with `shares` by fulfillment ID. For `units` and `shipping`, see `RefundPromised`."""
 
     shares: Mapping[str, Share]
     units: tuple[Units, ...] = ()
     shipping: int = 0
 
     def is_done(self) -> bool:
-        """The customer has all of it that was not withdrawn."""
+        """Return whether at least one share was paid and none is still owed."""
         states = {share.state for share in self.shares.values()}
         return states <= {"refunded", "elsewhere", "withdrawn"} and states != {"withdrawn"}
 
     def kept(self) -> bool:
-        """Something of it was not withdrawn."""
+        """Return whether at least one share was not withdrawn."""
         return any(share.state != "withdrawn" for share in self.shares.values())
 
     def amount(self) -> int:
-        """Minor units that were not withdrawn."""
+        """Return the amount in minor units, excluding withdrawn shares."""
         return sum([share.amount.amount for share in self.shares.values() if share.state != "withdrawn"])
 
 
 class Dispute(Struct, frozen=True, kw_only=True, gc=False):
-    """Money that the customer's bank wants back. `lost` None: not decided yet."""
+    """A chargeback. `lost` is None while it is undecided."""
 
     amount: Money
     lost: bool | None = None
 
 
 class Payment(Struct, frozen=True, kw_only=True):
-    """What the next decision needs. `authorized` and `voided` add up over all authorizations; `reference` is the last one's.
+    """The current state of an order's payment.
 
-    `one_capture`: its first capture is its last. `one_use`: there can be no other one. `taken`: it was captured at once. `lapsed`: the last one will not live until the capture;
-    it is voided, and then another one is needed. `drawn_on`: something was captured from it. `settled`: what the gateway does not collect,
-    by parcel, like the `receipts` of what it did. `refunds` by their numbers, `disputes` by the gateway's names for them.
+    `authorized` and `voided` are totals over all authorizations. These fields describe the latest authorization:
+
+    - `reference`: its ID at the gateway.
+    - `one_capture`: it allows only one capture.
+    - `one_use`: the payment method cannot be authorized again.
+    - `taken`: the capture reference, if the checkout captured it immediately.
+    - `lapsed`: it will not last until the next capture and must be voided and replaced.
+    - `drawn_on`: some of it has been captured.
+
+    `receipts` and `settled` (amounts that the gateway will not collect) are keyed by fulfillment ID, `refunds` by
+    refund number, and `disputes` by gateway reference.
     """
 
     open: OpenOperation | None = None
@@ -157,37 +167,37 @@ class Payment(Struct, frozen=True, kw_only=True):
     void_failed: str | None = None
 
     def captured_total(self) -> int:
-        """Minor units captured so far."""
-        return sum(money.amount for money in self.captured.values())
+        """Return the captured amount in minor units."""
+        return sum(capture.amount for capture in self.captured.values())
 
     def remainder(self) -> int:
-        """Minor units that are authorized and neither captured nor voided."""
+        """Return the amount, in minor units, that is authorized and neither captured nor voided."""
         if self.authorized is None:
             return 0
         return self.authorized.amount - self.captured_total() - (self.voided.amount if self.voided else 0)
 
     def is_paid(self, fulfillment_id: str) -> bool:
-        """There is nothing more to collect for this parcel."""
+        """Return whether the parcel's payment was captured or settled manually."""
         return fulfillment_id in self.captured or fulfillment_id in self.settled
 
     def refundable(self, fulfillment_id: str) -> int:
-        """Minor units that were captured for this parcel and are not promised back to the customer yet."""
+        """Return the parcel's captured amount less approved refunds, in minor units."""
         if fulfillment_id not in self.captured:
             return 0
         shares = [refund.shares.get(fulfillment_id) for refund in self.refunds.values()]
-        promised = sum([share.amount.amount for share in shares if share and share.state != "withdrawn"])
-        return self.captured[fulfillment_id].amount - promised
+        approved = sum([share.amount.amount for share in shares if share and share.state != "withdrawn"])
+        return self.captured[fulfillment_id].amount - approved
 
     def taken_back(self) -> int:
-        """Minor units that banks have given to the customer."""
+        """Return the total of lost disputes in minor units."""
         return sum([dispute.amount.amount for dispute in self.disputes.values() if dispute.lost])
 
     def most_refundable(self) -> int:
-        """Minor units that the customer has paid and does not have back, and that are not promised to him."""
+        """Return the captured amount less approved refunds and lost disputes, in minor units."""
         return max(0, sum(map(self.refundable, self.captured)) - self.taken_back())
 
     def share_of(self, ordinal: int) -> tuple[int, str, Share]:
-        """The share of a refund that the run with this ordinal pays: the refund's number, the parcel, and the share."""
+        """Return the refund number, fulfillment ID and share for a run ordinal. Raises `KeyError` if there is none."""
         for number, refund in self.refunds.items():
             for parcel, share in refund.shares.items():
                 if share.ordinal == ordinal:
@@ -195,22 +205,25 @@ class Payment(Struct, frozen=True, kw_only=True):
         raise KeyError(ordinal)
 
     def last_call(self, margin: timedelta) -> datetime | None:
-        """Until then it can pay for a parcel that leaves. A short life has a short margin."""
+        """Return the latest time to ship under this authorization, or None if nothing remains authorized.
+
+        That is `margin` before it expires. The margin is capped at a tenth of the authorization's lifetime.
+        """
         if self.remainder() <= 0 or self.expires_at is None or self.authorized_at is None:
             return None
         return self.expires_at - min(margin, (self.expires_at - self.authorized_at) / 10)
 
     def can_collect_nothing(self) -> bool:
-        """The authorization was given up, and the customer's means of payment gave no other one yet."""
+        """Return whether the authorization has lapsed and been released, with no replacement yet."""
         return self.lapsed and self.remainder() == 0 and self.open is None
 
     def holds_money(self) -> bool:
-        """There is an authorization that parcels can be captured from."""
+        """Return whether there is a usable authorization to capture from."""
         return self.remainder() > 0 and not self.void_failed and not self.lapsed
 
 
-def evolve(payment: Payment, event: PaymentEvent) -> Payment:  # noqa: C901, PLR0911, PLR0912, PLR0915 - one flat case an event
-    """The payment after one event."""
+def evolve(payment: Payment, event: PaymentEvent) -> Payment:  # noqa: C901, PLR0911, PLR0912, PLR0915 - one case per event
+    """Return the state after applying `event`."""
     match event:
         case AuthorizationStarted(ordinal=ordinal):
             operation = OpenOperation(
@@ -223,16 +236,16 @@ def evolve(payment: Payment, event: PaymentEvent) -> Payment:  # noqa: C901, PLR
             )
             return replace(payment, open=operation, authorizations=ordinal, declined=None)
         case Authorized():
-            return _authorized(payment, event)
+            return _apply_authorized(payment, event)
         case AuthorizationExpiring():
             return replace(payment, lapsed=True)
         case AuthorizationDeclined(code=code, kind=kind):
             codes = {**payment.decline_codes, payment.authorizations: code}
             return replace(payment, open=None, declined=kind, decline_codes=codes)
         case CaptureStarted():
-            return _capturing(payment, event)
+            return _apply_capture_started(payment, event)
         case Captured():
-            return _captured(payment, event)
+            return _apply_captured(payment, event)
         case ParcelSettled():
             failed = {parcel: code for parcel, code in payment.capture_failed.items() if parcel != event.fulfillment_id}
             settled = {**payment.settled, event.fulfillment_id: event.amount}
@@ -248,31 +261,31 @@ def evolve(payment: Payment, event: PaymentEvent) -> Payment:  # noqa: C901, PLR
         case VoidFailed():
             return replace(payment, open=None, void_failed=event.code)
         case RefundPromised():
-            return _promised(payment, event)
+            return _apply_refund_promised(payment, event)
         case RefundStarted():
-            return _refunding(payment, event)
+            return _apply_refund_started(payment, event)
         case Refunded(reference=reference):
-            return _share(replace(payment, open=None), event, state="refunded", reference=reference, code="")
+            return _update_share(replace(payment, open=None), event, state="refunded", reference=reference, code="")
         case RefundRefused(code=code):
-            return _share(replace(payment, open=None), event, state="refused", code=code)
+            return _update_share(replace(payment, open=None), event, state="refused", code=code)
         case RefundBounced(code=code):
-            return _share(payment, event, state="bounced", code=code)
+            return _update_share(payment, event, state="bounced", code=code)
         case RefundSettled(how=how):
-            return _share(payment, event, state=how)
+            return _update_share(payment, event, state=how)
         case Disputed(reference=reference, amount=amount):
             return replace(payment, disputes={**payment.disputes, reference: Dispute(amount=amount)})
         case DisputeDecided(reference=reference, lost=lost):
             decided = replace(payment.disputes[reference], lost=lost)
             return replace(payment, disputes={**payment.disputes, reference: decided})
         case OperationNotDone():
-            return _not_done(payment)
+            return _apply_not_done(payment)
         case OutcomeUnknown():
             return replace(payment, open=replace(payment.open, unknown=True) if payment.open else None)
         case _:
             assert_never(event)
 
 
-def _captured(payment: Payment, event: Captured) -> Payment:
+def _apply_captured(payment: Payment, event: Captured) -> Payment:
     receipt = Receipt(capture=event.reference, authorization=payment.reference or "")
     return replace(
         payment,
@@ -283,7 +296,7 @@ def _captured(payment: Payment, event: Captured) -> Payment:
     )
 
 
-def _promised(payment: Payment, event: RefundPromised) -> Payment:
+def _apply_refund_promised(payment: Payment, event: RefundPromised) -> Payment:
     first = payment.refund_runs + 1
     shares = {
         share.fulfillment_id: Share(amount=share.amount, ordinal=ordinal)
@@ -294,7 +307,7 @@ def _promised(payment: Payment, event: RefundPromised) -> Payment:
     return replace(payment, refunds=refunds, refund_runs=payment.refund_runs + len(shares))
 
 
-def _refunding(payment: Payment, event: RefundStarted) -> Payment:
+def _apply_refund_started(payment: Payment, event: RefundStarted) -> Payment:
     share = payment.refunds[event.number].shares[event.fulfillment_id]
     operation = OpenOperation(
         operation="refund",
@@ -304,10 +317,10 @@ def _refunding(payment: Payment, event: RefundStarted) -> Payment:
         fulfillment_id=event.fulfillment_id,
         started_at=event.at,
     )
-    return _share(replace(payment, open=operation), event, tries=share.tries + 1)
+    return _update_share(replace(payment, open=operation), event, tries=share.tries + 1)
 
 
-def _share(
+def _update_share(
     payment: Payment, event: RefundStarted | Refunded | RefundRefused | RefundBounced | RefundSettled, **changes: object
 ) -> Payment:
     return _with_share(payment, event.number, event.fulfillment_id, **changes)
@@ -320,8 +333,8 @@ def _with_share(payment: Payment, number: int, parcel: str, **changes: object) -
     return replace(payment, refunds={**payment.refunds, number: refund})
 
 
-def _not_done(payment: Payment) -> Payment:
-    """It may begin again: a refund as another run, because a person has concluded this one."""
+def _apply_not_done(payment: Payment) -> Payment:
+    """Clear the pending operation. A refund gets a new run ordinal because an operator resolved the current run."""
     closed = replace(payment, open=None)
     if payment.open is None or payment.open.operation != "refund":
         return closed
@@ -330,7 +343,7 @@ def _not_done(payment: Payment) -> Payment:
     return _with_share(replace(closed, refund_runs=ordinal), number, parcel, ordinal=ordinal, tries=0)
 
 
-def _capturing(payment: Payment, event: CaptureStarted) -> Payment:
+def _apply_capture_started(payment: Payment, event: CaptureStarted) -> Payment:
     operation = OpenOperation(
         operation="capture",
         key=event.key,
@@ -341,20 +354,20 @@ def _capturing(payment: Payment, event: CaptureStarted) -> Payment:
         last=event.last,
         along=event.along,
     )
-    asked = {event.fulfillment_id, *(share.fulfillment_id for share in event.along)}
-    failed = {parcel: code for parcel, code in payment.capture_failed.items() if parcel not in asked}
+    requested = {event.fulfillment_id, *(share.fulfillment_id for share in event.along)}
+    failed = {parcel: code for parcel, code in payment.capture_failed.items() if parcel not in requested}
     captures = {**payment.captures, event.fulfillment_id: event.ordinal}
     return replace(payment, open=operation, captures=captures, capture_failed=failed)
 
 
-def _authorized(payment: Payment, event: Authorized) -> Payment:
-    """A new authorization. What an earlier one still held, because its void was refused, has lapsed."""
-    rest = Money(amount=payment.remainder(), currency=event.amount.currency)
+def _apply_authorized(payment: Payment, event: Authorized) -> Payment:
+    """Apply a new authorization. Any remainder of an earlier one, left by a rejected void, counts as voided."""
+    remainder = Money(amount=payment.remainder(), currency=event.amount.currency)
     return replace(
         payment,
         open=None,
         authorized=_sum(payment.authorized, event.amount),
-        voided=_sum(payment.voided, rest) if rest.amount else payment.voided,
+        voided=_sum(payment.voided, remainder) if remainder.amount else payment.voided,
         lapsed=False,
         drawn_on=False,
         one_capture=event.one_capture,
@@ -367,5 +380,5 @@ def _authorized(payment: Payment, event: Authorized) -> Payment:
     )
 
 
-def _sum(before: Money | None, more: Money) -> Money:
-    return more if before is None else before + more
+def _sum(total: Money | None, amount: Money) -> Money:
+    return amount if total is None else total + amount

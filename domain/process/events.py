@@ -1,6 +1,6 @@
-"""What can happen to the process of an order, as stored for ever: results that no aggregate records, and what people decided.
+"""Events that record step results outside any aggregate, and operators' decisions about failed steps.
 
-Re-exported by `domain.process`, which says what follows from them.
+They are stored permanently, so a schema change needs an upcaster.
 """
 
 from datetime import datetime
@@ -12,6 +12,8 @@ from orderwright.domain.process.runs import Step
 
 
 class StepSucceeded(TimelineEvent, frozen=True, kw_only=True):
+    """A step with no event of its own, such as sending an email, finished. `detail` holds its result."""
+
     step: Step
     part: int
     ordinal: int
@@ -23,9 +25,10 @@ class StepSucceeded(TimelineEvent, frozen=True, kw_only=True):
 
 
 class StepFailed(TimelineEvent, frozen=True, kw_only=True):
-    """The run is a dead letter: a person decides. It stays wanted, so a retry only makes it due again.
+    """A step failed permanently and was moved to the dead-letter queue.
 
-    `unknown`: what was asked of the outside may have happened and may not have. Absent in the oldest events, which meant no.
+    The order still needs the run, so a retry only makes it due again. `unknown` means that the external call may have
+    taken effect; the oldest events lack this field and read as false.
     """
 
     step: Step
@@ -37,10 +40,12 @@ class StepFailed(TimelineEvent, frozen=True, kw_only=True):
     unknown: bool = False
 
     def summary(self) -> str:
-        return f"{_format_run(self)} given up after {format_count(self.attempts, 'attempt')}"
+        return f"{_format_run(self)} failed after {format_count(self.attempts, 'attempt')}"
 
 
 class StepRetried(TimelineEvent, frozen=True, kw_only=True):
+    """An operator retried a dead-lettered step."""
+
     SCHEMA = 2
 
     step: Step
@@ -51,11 +56,14 @@ class StepRetried(TimelineEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"{_format_run(self)} tried again by hand"
+        return f"{_format_run(self)} retried manually"
 
 
 class StepDiscarded(TimelineEvent, frozen=True, kw_only=True):
-    """A person will not try the failed run again. Its order stays stopped: it is cancelled, concluded, or the run is restored."""
+    """An operator discarded a dead-lettered step.
+
+    The order stays blocked until it is cancelled, or the step is resolved manually or restored.
+    """
 
     SCHEMA = 2
 
@@ -67,11 +75,11 @@ class StepDiscarded(TimelineEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"{_format_run(self)} discarded by hand"
+        return f"{_format_run(self)} discarded manually"
 
 
 class StepRestored(TimelineEvent, frozen=True, kw_only=True):
-    """The discard was taken back: the run is a dead letter again."""
+    """An operator returned a discarded step to the dead-letter queue."""
 
     SCHEMA = 2
 
@@ -83,7 +91,7 @@ class StepRestored(TimelineEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"{_format_run(self)} restored by hand"
+        return f"{_format_run(self)} restored manually"
 
 
 ProcessEvent = StepSucceeded | StepFailed | StepRetried | StepDiscarded | StepRestored

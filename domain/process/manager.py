@@ -1,12 +1,12 @@
-"""The process manager: from all that happened to an order, what should be done next.
+"""The process manager: derives the jobs that an order needs next from its current state.
 
-`react(view)` is level-triggered: it looks at the whole order and names every piece of work that should exist now. Whoever appends
-events computes it before and after; what is new becomes rows of the work list, what is no longer wanted is dropped, in the
-append's own transaction. So work cannot be forgotten by a lost message or a crash, a late success after a cancellation starts its
-own compensation (an authorized payment of a cancelled order wants a void), and the list can be derived again from the events.
+`react` is level-triggered: it returns every run that should exist now. Each append evaluates it before and after the
+new events, and inserts and deletes job queue rows in the same transaction. As a result, a lost message or a crash
+cannot lose work, a late success triggers its own compensation (an authorization for a cancelled order schedules a
+void), and the job queue can be rebuilt from the events.
 
 `scheduling.py` has the rules for each step. This module adds one: a dead-lettered run blocks its order until an
-operator retries or resolves it. Cancellations, compensations and open calls continue, and a shipped parcel is still
+operator retries or resolves it. Cancellations, compensations and pending calls continue, and a shipped parcel is still
 tracked and captured, because its authorization would expire.
 """
 
@@ -24,36 +24,39 @@ from orderwright.domain.process.steps.definitions import DEFINITIONS
 
 
 def react(view: OrderView, policy: Policy) -> frozenset[DesiredRun]:
-    """Every piece of work that should exist for this order now."""
-    wants = desired_runs(view, policy)
-    dead = failures(view, policy) if view.process.failed else frozenset()
-    return wants if not dead else dead | {want for want in wants if _goes_on(view, want.key)}
+    """Return every run that should exist for the order now."""
+    runs = desired_runs(view, policy)
+    blocking = failures(view, policy) if view.process.failed else frozenset()
+    return runs if not blocking else blocking | {run for run in runs if _runs_while_blocked(view, run.key)}
 
 
 def failures(view: OrderView, policy: Policy) -> frozenset[DesiredRun]:
-    """The dead runs that stop this order. A hold does not make them go away; what settles their matter does."""
-    places = {place for place in view.process.failed if DEFINITIONS[place[0]].failure_blocks_order}
-    if not places:
+    """Return the dead-lettered runs that block the order. A run blocks as long as it is needed, ignoring holds."""
+    failed = {key for key in view.process.failed if DEFINITIONS[key[0]].failure_blocks_order}
+    if not failed:
         return frozenset()
-    free = replace(view, order=replace(view.order, holds={})) if view.order.holds else view
-    wants = desired_runs(view, policy) | (desired_runs(free, policy) if free is not view else frozenset())
-    return frozenset(want for want in wants if _place(want.key) in places)
+    without_holds = replace(view, order=replace(view.order, holds={})) if view.order.holds else view
+    runs = desired_runs(view, policy) | (
+        desired_runs(without_holds, policy) if without_holds is not view else frozenset()
+    )
+    return frozenset(run for run in runs if _local_key(run.key) in failed)
 
 
 def is_stuck(view: OrderView, policy: Policy) -> bool:
-    """The order is open and nothing will move it but a person who knows of it from nowhere else; an auditor lists such orders.
+    """Return whether the order is open, cannot progress and appears in no operator's queue.
 
-    Orders that are held or have a dead letter are on lists of their own; one whose dead letter was discarded is not.
+    Held orders and dead letters have their own lists, so they do not count as stuck. An order whose dead letter was
+    discarded does.
     """
     if view.order.placed is None or view.order.closed or view.order.holds:
         return False
-    return all(_place(want.key) in view.process.discarded for want in react(view, policy))
+    return all(_local_key(run.key) in view.process.discarded for run in react(view, policy))
 
 
-def _goes_on(view: OrderView, key: RunKey) -> bool:
-    """What a dead run does not stop: letters, the way out (a hold's timer leads there), what the carrier has, and what was asked for."""
+def _runs_while_blocked(view: OrderView, key: RunKey) -> bool:
+    """Return whether a run continues on a blocked order: its step allows that, or its call has already started."""
     return DEFINITIONS[key.step].runs_while_blocked or is_open(view, key)
 
 
-def _place(key: RunKey) -> Place:
+def _local_key(key: RunKey) -> Place:
     return key.step, key.part, key.ordinal

@@ -1,4 +1,4 @@
-"""Which calls to external services have a recorded intent and no recorded result."""
+"""Find an order's pending calls to external services: those that were started and have no recorded result."""
 
 from orderwright.domain.process.order_view import (
     OrderView,
@@ -8,13 +8,13 @@ from orderwright.domain.process.runs import RunKey, Step
 
 
 def awaited(view: OrderView) -> tuple[str, ...]:
-    """The keys of the operations whose answers are not known yet. A cancellation waits for them."""
+    """Return the idempotency keys of the pending calls. A cancellation waits for their results."""
     payment = (view.payment.open.key,) if view.payment.open else ()
     return payment + tuple(parcel.open_key for _, parcel in sorted(view.fulfillments.items()) if parcel.open)
 
 
 def is_open(view: OrderView, key: RunKey) -> bool:
-    """The outside may have been asked by this run: its intent is recorded, its answer is not."""
+    """Return whether this run has started an external call whose result is not recorded."""
     if operation := view.payment.open:
         open_run = RunKey(
             view.order_id, Step(operation.operation), fulfillment_number(operation.fulfillment_id), operation.ordinal

@@ -1,7 +1,4 @@
-"""All streams of one order, folded into one view; and the names of the streams.
-
-Re-exported by `domain.process`, which decides upon it.
-"""
+"""The combined state of an order, its payment, parcels and steps, and the names of their event streams."""
 
 from collections.abc import Mapping, Sequence
 from typing import assert_never
@@ -30,7 +27,7 @@ Place = tuple[Step, int, int]
 
 
 class Process(Struct, frozen=True, kw_only=True):
-    """All by (step, part, ordinal). `failed` holds the reasons; `discarded` are those of them that nobody will try again."""
+    """Step results by (step, part, ordinal). `failed` holds error messages; `discarded` is a subset of its keys."""
 
     done: frozenset[Place] = frozenset()
     failed: Mapping[Place, str] = field(default_factory=dict)
@@ -38,7 +35,7 @@ class Process(Struct, frozen=True, kw_only=True):
 
 
 class OrderView(Struct, frozen=True, kw_only=True):
-    """All streams of one order, folded. `versions` holds the version of each stream as seen, 0 for none."""
+    """The state of all event streams of one order. `versions` holds each stream's version; a missing stream is at 0."""
 
     order_id: str
     order: Order = orders.DECIDER.initial
@@ -48,50 +45,50 @@ class OrderView(Struct, frozen=True, kw_only=True):
     versions: Mapping[str, int] = field(default_factory=dict)
 
     def handed_over(self) -> frozenset[str]:
-        """Ids of the fulfillments that the carrier has, or gets for sure. One that it only may have is waited for, not counted."""
-        gone = [parcel for parcel in self.fulfillments.values() if parcel.handed_over or parcel.leaving]
-        return frozenset(parcel.created.fulfillment_id for parcel in gone if parcel.created)
+        """Return the IDs of fulfillments that have shipped or certainly will. Pending handovers are excluded."""
+        shipped = [parcel for parcel in self.fulfillments.values() if parcel.handed_over or parcel.leaving]
+        return frozenset(parcel.created.fulfillment_id for parcel in shipped if parcel.created)
 
 
 def order_stream(order_id: str) -> str:
-    """The stream of the order itself."""
+    """Return the name of the order's main stream."""
     return f"order-{order_id}"
 
 
 def payment_stream(order_id: str) -> str:
-    """The stream of the order's payment."""
+    """Return the name of the order's payment stream."""
     return f"payment-{order_id}"
 
 
 def process_stream(order_id: str) -> str:
-    """The stream of the order's process."""
+    """Return the name of the order's process stream."""
     return f"process-{order_id}"
 
 
 def fulfillment_id(order_id: str, number: int) -> str:
-    """The id of an order's nth fulfillment."""
+    """Return the ID of the order's nth fulfillment."""
     return f"{order_id}+{number}"
 
 
 def fulfillment_number(fulfillment: str | None) -> int:
-    """The number in a fulfillment id; 0, the whole order, for None."""
+    """Return the number in a fulfillment ID, or 0 (the whole order) for None."""
     return int(fulfillment.rpartition("+")[2]) if fulfillment else 0
 
 
 def fulfillment_stream(order_id: str, number: int) -> str:
-    """The stream of an order's nth fulfillment."""
+    """Return the stream name of the order's nth fulfillment."""
     return f"fulfillment-{order_id}+{number}"
 
 
 def stock_stream(warehouse: str, sku: str) -> str:
-    """The stream of a SKU's stock at a warehouse."""
+    """Return the name of the stock stream for a SKU at a warehouse."""
     return f"stock-{warehouse}+{sku}"
 
 
 def extend(view: OrderView, stream: str, events: Sequence[OrderStreamEvent]) -> OrderView:
-    """The view after `events` were appended to one of its streams."""
+    """Return the view with `events` applied to `stream`. Raises `ValueError` if that is not an order's stream."""
     versions = {**view.versions, stream: view.versions.get(stream, 0) + len(events)}
-    category, _, identity = stream.partition("-")
+    category, _, entity_id = stream.partition("-")
     match category:
         case "order":
             return replace(view, order=orders.DECIDER.fold(events, view.order), versions=versions)  # type: ignore[arg-type]
@@ -100,7 +97,7 @@ def extend(view: OrderView, stream: str, events: Sequence[OrderStreamEvent]) -> 
         case "process":
             return replace(view, process=_fold_process(view.process, events), versions=versions)
         case "fulfillment":
-            number = int(identity.rpartition("+")[2])
+            number = int(entity_id.rpartition("+")[2])
             before = view.fulfillments.get(number, fulfillments.DECIDER.initial)
             after = fulfillments.DECIDER.fold(events, before)  # type: ignore[arg-type]
             return replace(view, fulfillments={**view.fulfillments, number: after}, versions=versions)
@@ -115,7 +112,7 @@ def _fold_process(process: Process, events: Sequence[OrderStreamEvent]) -> Proce
 
 
 def evolve_process(process: Process, event: ProcessEvent) -> Process:
-    """The process after one event."""
+    """Return the state after applying `event`."""
     key = (event.step, event.part, event.ordinal)
     match event:
         case StepSucceeded():

@@ -1,4 +1,4 @@
-"""The settings that the process manager and the steps decide by."""
+"""Timeouts and business settings for order processing."""
 
 from datetime import datetime, timedelta
 
@@ -9,16 +9,20 @@ from orderwright.domain.order.events import MoreLetters
 
 
 class Policy(Struct, frozen=True, kw_only=True):
-    """Durations of the process's timers.
+    """Settings used by the process manager and the steps.
 
-    `key_window`: how long the gateways are sure to remember an idempotency key. The last tenth of it is a margin for what happens
-    between our decision and their clock, so a call is never made, only asked about, once nine tenths have passed. `authorization_life` is
-    assumed of an authorization that only a person knows of. `authorization_margin`: how long one must still live at a hand-over.
-    `one_capture`: the gateway frees the rest of an authorization with its first capture. `cancel_unpaid`: nobody is asked to pay again for
-    what could not be sent within the only authorization. `sender`: who sends what is planned from now on.
-    `letters`: what customers are told of the orders that are placed from now on, beside what everybody is. `pick_within`: so long a warehouse
-    may take. `unheard_of`: after that a parcel is taken for delivered that our carrier does not follow. `paid_before`: how payment tokens begin
-    that stand for money which the checkout has reserved or taken already.
+    - `key_window`: how long services retain an idempotency key. After 90% of it, only status lookups are sent; the rest
+      is a margin for latency and clock skew.
+    - `authorization_life`: the assumed lifetime of an authorization that an operator confirmed manually.
+    - `authorization_margin`: how long an authorization must remain valid at a handover.
+    - `one_capture`: the gateway releases the remainder of an authorization on the first capture.
+    - `cancel_unpaid`: cancel what could not ship under a single-use authorization, instead of asking the customer to
+      pay again.
+    - `sender`: how newly planned parcels are dispatched.
+    - `letters`: the optional customer emails enabled for new orders.
+    - `pick_within`: the time a warehouse has to ship a parcel.
+    - `unheard_of`: the time after which an untracked parcel is assumed to be delivered.
+    - `paid_before`: prefixes of payment tokens that the checkout has already authorized or captured.
     """
 
     backorder_recheck: timedelta = timedelta(hours=1)
@@ -36,8 +40,8 @@ class Policy(Struct, frozen=True, kw_only=True):
     paid_before: tuple[str, ...] = ()
 
     def may_act_for(self, since: datetime, now: datetime) -> timedelta:
-        """So long the gateway is sure to recognize a key that was first used at or after `since`, so a repeat is no second act.
+        """Return how much longer a request whose key was first used at or after `since` can be safely resent.
 
-        Not positive: it may have forgotten.
+        A result of zero or less means that the idempotency key may have expired.
         """
         return self.key_window * 0.9 - (now - since)

@@ -1,8 +1,8 @@
-"""The work list's vocabulary: what an order wants done next, and the run that does it.
+"""Types for the job queue. A run is one job: the execution of one step for one order.
 
-A run is identified by order, step, part and ordinal. `part` is the number of the fulfillment, 0 for the whole order; the ordinal
-tells repeats apart (a second authorization, a plan after new stock) and is derived from the events, so wanting the same thing
-twice is one row. A timer is a run whose due time lies ahead.
+A run is identified by order, step, part and ordinal. `part` is the fulfillment number, or 0 for the whole order.
+`ordinal` distinguishes repetitions, such as a second authorization. It is derived from the events, so scheduling the
+same run twice yields one row. A timer is a run with a future due time.
 
 `Step` holds the stored names; `steps/definitions.py` defines each step.
 """
@@ -15,7 +15,7 @@ from orderwright.domain.keys import decode_id
 
 
 class Step(StrEnum):
-    """Everything that the pipeline does to an order."""
+    """The steps of the order pipeline."""
 
     RISK = "risk"
     AUTHORIZE = "authorize"
@@ -35,11 +35,11 @@ class Step(StrEnum):
     EXPIRE = "expire"
     CLOSE = "close"
 
-    __hash__ = str.__hash__  # Enum's own is written in Python, and steps are hashed all the time
+    __hash__ = str.__hash__  # steps are hashed very often, and Enum.__hash__ is slow pure Python
 
 
 class RunKey(NamedTuple):
-    """The identity of a run. A tuple, because an order's turn hashes a few hundred of them."""
+    """The identity of a run. A tuple for speed: processing an order hashes hundreds of keys."""
 
     order_id: str
     step: Step
@@ -51,16 +51,17 @@ class RunKey(NamedTuple):
 
 
 class DesiredRun(NamedTuple):
-    """Work that should exist. `due` None means now."""
+    """A run that should be in the job queue. If `due` is None, it is due immediately."""
 
     key: RunKey
     due: datetime | None = None
 
 
 class Run(NamedTuple):
-    """A claimed run. `epoch` is the fencing token of the claim; `attempts` counts this one.
+    """A run claimed by a worker.
 
-    `crashes`: how many workers ended in a row while they had it. `failing_since`: its first failed attempt that still counts.
+    `epoch` is the claim's fencing token. `attempts` includes the current attempt. `crashes` counts consecutive workers
+    that died while holding the run. `failing_since` is the first failure that counts toward the retry deadline.
     """
 
     key: RunKey
@@ -70,13 +71,14 @@ class Run(NamedTuple):
     failing_since: datetime | None = None
 
 
-# --- what a person, a test or an auditor sees of the work list, the same from every adapter ---
+# --- records for inspecting the job queue, identical for every storage adapter ---
 
 
 class RunRow(NamedTuple):
-    """A row of the work list. `wake_at`: when somebody should announce the run, or announce it again.
+    """A row of the job queue.
 
-    `parked_on`: the dependency whose breaker sent it back the last time it was claimed.
+    `wake_at` is when the next wake-up should be sent. `parked_on` is the service whose circuit breaker deferred the run
+    when it was last claimed.
     """
 
     key: RunKey
@@ -92,7 +94,7 @@ class RunRow(NamedTuple):
 
 
 class StepWork(NamedTuple):
-    """The runs of one step in numbers. `oldest_due_s`: for how long the longest waiting of them has been due."""
+    """Job queue counts for one step. `oldest_due_s` is how long the oldest due run has waited, in seconds."""
 
     step: Step
     due: int
@@ -103,7 +105,7 @@ class StepWork(NamedTuple):
 
 
 class DeadLetter(NamedTuple):
-    """A run, or a message, that a person has to decide about. It is a record: it stays when the run is tried again."""
+    """A failed run or message for an operator to review. The record is kept after a retry."""
 
     id: int
     kind: str

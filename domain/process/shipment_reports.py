@@ -1,4 +1,4 @@
-"""An operator reports that a parcel was shipped, in whole or in part."""
+"""Apply an operator's report that a parcel was shipped, in whole or in part."""
 
 from collections.abc import Sequence
 
@@ -18,7 +18,7 @@ from orderwright.domain.process.steps.planning import create_parcel
 from orderwright.domain.values import Units, without
 
 
-def shipped(  # noqa: PLR0913 - what a report says
+def shipped(  # noqa: PLR0913 - one argument per report field
     view: OrderView,
     number: int,
     context: Context,
@@ -28,33 +28,38 @@ def shipped(  # noqa: PLR0913 - what a report says
     carrier: str = "",
     units: Sequence[Units] = (),
 ) -> Changes:
-    """The parcel has left, or these `units` of it: the others come in another one. Raises `CommandRefused`."""
+    """Mark the parcel as shipped. With `units`, ship only those and move the rest to a new parcel.
+
+    Raises `CommandRefused` if the report does not match the parcel.
+    """
     parcel = require_parcel(view, number)
     changes: Changes = ()
     units = units_in(parcel, units) if units and not parcel.handed_over else ()
-    if units and (rest := without(parcel.units, units)):
-        changes = _split(view, number, rest, context)
+    if units and (remaining := without(parcel.units, units)):
+        changes = _split(view, number, remaining, context)
         for stream, events in changes:
             if not stream.startswith("stock-"):
                 view = extend(view, stream, events)  # type: ignore[arg-type]
     return changes + record_shipped(view, number, context, by=by, tracking=tracking, carrier=carrier)
 
 
-def _split(view: OrderView, number: int, rest: tuple[Units, ...], context: Context) -> Changes:
-    """The rest becomes a parcel of its own and keeps its goods; where the order is stopped it is planned later."""
-    parcel, identity = view.fulfillments[number], fulfillment_id(view.order_id, number)
+def _split(view: OrderView, number: int, remaining: tuple[Units, ...], context: Context) -> Changes:
+    """Move the remaining units and their stock to a new parcel. If the order is blocked, they are planned later."""
+    parcel, parcel_id = view.fulfillments[number], fulfillment_id(view.order_id, number)
     warehouse = parcel.created.warehouse if parcel.created else ""
-    other = orders.Assignment(
+    new_assignment = orders.Assignment(
         fulfillment_id=fulfillment_id(view.order_id, max(view.fulfillments) + 1),
         warehouse=warehouse,
-        units=rest,
+        units=remaining,
     )
-    reduced = orders.ReduceAssignment(fulfillment_id=identity, units=rest, at=context.now)
-    planned = orders.PlanFulfillment(assignments=(other,), backorders=view.order.backorders, missing=(), at=context.now)
-    waits = view.order.holds or view.order.cancelling or failures(view, context.policy)
-    changes = on_fulfillment(view, number, fulfillments.SplitOff(units=rest, at=context.now))
-    changes += on_order(view, reduced) if waits else on_order(view, reduced, planned)
-    changes += release(warehouse, identity, rest, context)
-    if waits:
+    reduced = orders.ReduceAssignment(fulfillment_id=parcel_id, units=remaining, at=context.now)
+    planned = orders.PlanFulfillment(
+        assignments=(new_assignment,), backorders=view.order.backorders, missing=(), at=context.now
+    )
+    blocked = view.order.holds or view.order.cancelling or failures(view, context.policy)
+    changes = on_fulfillment(view, number, fulfillments.SplitOff(units=remaining, at=context.now))
+    changes += on_order(view, reduced) if blocked else on_order(view, reduced, planned)
+    changes += release(warehouse, parcel_id, remaining, context)
+    if blocked:
         return changes
-    return changes + create_parcel(view, other, parcel.created.sender if parcel.created else "person", context)
+    return changes + create_parcel(view, new_assignment, parcel.created.sender if parcel.created else "person", context)

@@ -1,7 +1,7 @@
-"""Payments as a gateway's dashboard exports them, one line a payment, against our events.
+"""Reconcile payment events with an export from the payment provider's dashboard (one row per payment).
 
-Such a line has no idempotency key, so a payment is known by the reference that the gateway gave us. What was given back there stands in one sum,
-be it the part that was never captured or a refund by hand: what we captured must lie between the amount with and without it.
+The rows have no idempotency keys, so payments are matched by gateway reference. The export combines uncaptured and
+refunded money in one `returned` amount, so the recorded captures must lie between `amount - returned` and `amount`.
 """
 
 from collections.abc import Iterable, Iterator
@@ -9,13 +9,14 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from orderwright.domain import payment as payments
-from orderwright.domain.reconciliation.ledgers import Difference, difference, in_units, in_utc
+from orderwright.domain.amounts import money
+from orderwright.domain.reconciliation.ledgers import Difference, difference, in_utc
 from orderwright.domain.values import Money
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ExportedPayment:
-    """`references`: by any of them the gateway may have told us of it. `took`: money was captured; `holds`: it is still authorized."""
+    """One row of the export. `references` are all gateway IDs that may identify the payment in the events."""
 
     references: tuple[str, ...]
     amount: Money
@@ -26,20 +27,22 @@ class ExportedPayment:
     words: str = ""
 
     def has_money(self) -> bool:
-        """Some of the customer's is there, or held for us."""
+        """Return whether any money is still captured or authorized."""
         return (self.took or self.holds) and self.returned < self.amount.amount
 
     def told(self) -> str:
-        """What the other side says."""
+        """Describe the payment as the export reports it."""
         state = "captured" if self.took else "authorized" if self.holds else "not paid"
-        back = f", {self.returned} given back" if self.returned else ""
-        words = f", {self.words}" if self.words else ""
-        return f"{in_units(self.amount)} {state}{back}, of {in_utc(self.at)} ({self.references[0]}{words})"
+        returned = (
+            f", {money(Money(amount=self.returned, currency=self.amount.currency))} returned" if self.returned else ""
+        )
+        description = f", {self.words}" if self.words else ""
+        return f"{money(self.amount)} {state}{returned}, dated {in_utc(self.at)} ({self.references[0]}{description})"
 
 
 @dataclass(slots=True)
 class Held:
-    """One authorization of ours; `captures` with the moments when we heard of them."""
+    """A recorded authorization and its captures."""
 
     authorized: payments.Authorized
     captures: list[payments.Captured] = field(default_factory=list)
@@ -49,45 +52,46 @@ class Held:
         yield from (capture.reference for capture in self.captures)
 
     def captured(self, until: datetime | None = None) -> int:
-        return sum(one.amount.amount for one in self.captures if until is None or one.at <= until)
+        return sum(capture.amount.amount for capture in self.captures if until is None or capture.at <= until)
 
     def told(self) -> str:
-        """What we say."""
-        of = in_units(self.authorized.amount)
+        """Describe the payment as the events record it."""
+        captured = Money(amount=self.captured(), currency=self.authorized.amount.currency)
         return (
-            f"{self.captured()} of {of} captured, authorized {in_utc(self.authorized.at)} ({self.authorized.reference})"
+            f"{money(captured)} of {money(self.authorized.amount)} captured, "
+            f"authorized {in_utc(self.authorized.at)} ({self.authorized.reference})"
         )
 
 
 def held_by(events: Iterable[payments.PaymentEvent]) -> list[Held]:
-    """The authorizations of one payment that the gateway knows of."""
-    found: list[Held] = []
+    """Return a payment's authorizations that have a gateway reference."""
+    authorizations: list[Held] = []
     for event in events:
         if isinstance(event, payments.Authorized):
-            found.append(Held(event))
-        elif isinstance(event, payments.Captured) and found:
-            found[-1].captures.append(event)
-    return [held for held in found if held.authorized.reference]
+            authorizations.append(Held(event))
+        elif isinstance(event, payments.Captured) and authorizations:
+            authorizations[-1].captures.append(event)
+    return [recorded for recorded in authorizations if recorded.authorized.reference]
 
 
-def judge(exported: ExportedPayment, held: Held, *, newest: datetime) -> Difference | None:
-    """What we captured after the newest line of the export may be missing there."""
-    fits = exported.amount.currency == held.authorized.amount.currency and any(
+def judge(exported: ExportedPayment, recorded: Held, *, newest: datetime) -> Difference | None:
+    """Compare amounts, allowing for captures made after the export's `newest` row. Return None if they match."""
+    matches = exported.amount.currency == recorded.authorized.amount.currency and any(
         exported.amount.amount - exported.returned <= captured <= exported.amount.amount
         if exported.took
         else captured == 0
-        for captured in (held.captured(), held.captured(newest))
+        for captured in (recorded.captured(), recorded.captured(newest))
     )
-    return None if fits else difference("another amount", held.authorized.key, held.told(), exported.told())
+    return None if matches else difference("another amount", recorded.authorized.key, recorded.told(), exported.told())
 
 
-def unheard(held: Held) -> Difference:
-    """The export should have it, by its time, and does not."""
-    return difference("unknown there", held.authorized.key, held.told(), "nothing under this reference")
+def unheard(recorded: Held) -> Difference:
+    """Report a payment that falls in the export's period but is missing from it."""
+    return difference("unknown there", recorded.authorized.key, recorded.told(), "no record with this reference")
 
 
 def unknown(exported: ExportedPayment) -> Difference:
-    """Money that no event of ours tells of."""
+    """Report an exported payment that has no matching events."""
     here = "no payment has this reference"
     return Difference(
         kind="unknown here", order_id="", subject=exported.references[0], here=here, there=exported.told()

@@ -1,8 +1,7 @@
-"""Whether our events agree with the books of others: the gateway's movements of money, the goods that parcels and stock speak of.
+"""Reconcile payment events with the gateway's ledger, and orders with stock allocations and counts.
 
-Pure: whoever reads the books (page by page) hands them in. A `Difference` says in words what we hold and what the other side holds; it
-is for a person. Nothing here proposes to move money: after an unknown outcome only an inquiry may, and after a loss on either side
-only a person can know.
+These functions are pure; the caller reads the ledgers page by page. Differences are reported to an operator and never
+corrected automatically: an unknown outcome needs a status lookup, and data loss on either side needs investigation.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -15,6 +14,7 @@ from msgspec import structs
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
+from orderwright.domain.amounts import money
 from orderwright.domain.keys import decode_id
 from orderwright.domain.order import FulfillmentPlanned, LinesCancelled, OrderClosed
 from orderwright.domain.payment import Operation
@@ -24,7 +24,7 @@ from orderwright.domain.values import Money, without
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Movement:
-    """A line of the gateway's books: under `key` it authorized, captured, voided or refunded `amount`."""
+    """An entry in the gateway's ledger: an authorization, capture, void or refund under the idempotency `key`."""
 
     key: str
     operation: Operation
@@ -35,7 +35,11 @@ class Movement:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Difference:
-    """`subject` is an idempotency key as the gateway has it, or a stock and who is concerned; `here` and `there` are sentences."""
+    """A mismatch found by reconciliation.
+
+    `subject` is an idempotency key, or a stock stream with the affected order or parcel. `here` describes the recorded
+    state and `there` the state it was compared with.
+    """
 
     kind: str
     order_id: str
@@ -46,7 +50,7 @@ class Difference:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fact:
-    """What our events hold about one key. `amount` None: begun without an amount (a void frees what is left)."""
+    """The recorded state of one gateway operation. `amount` is None for a void that has not completed."""
 
     operation: Operation
     state: str  # see `LedgerEffect`
@@ -56,7 +60,7 @@ class Fact:
 
 
 def order_of(key: str) -> str:
-    """The order that a key of ours belongs to; order ids hold neither colon nor plus."""
+    """Return the order ID in an idempotency key. Encoded order IDs contain no colon or plus sign."""
     return key.partition(":")[0].partition("+")[0]
 
 
@@ -68,108 +72,105 @@ COMPLETED = {event: effect.operation for event, effect in _EFFECTS.items() if ef
 
 
 def facts_of(events: Iterable[payments.PaymentEvent]) -> dict[str, Fact]:
-    """All keys of one payment that the gateway was asked about. What was free of charge has no reference; parcels may share a capture.
+    """Return a payment's gateway operations by idempotency key.
 
-    Money that was taken at once is a capture under the key of its authorization; the captures of parcels out of it are our own affair.
+    Zero-amount operations have no reference, and several parcels may share one capture. A payment captured at checkout
+    appears as a capture under its authorization key; its per-parcel captures are internal and are omitted.
     """
-    facts: dict[str, Fact] = {}
-    taken: set[str] = set()
+    operations: dict[str, Fact] = {}
+    prepaid: set[str] = set()
     event: Any  # its fields depend on its `LEDGER`
     for event in events:
         kind: type[Any] = type(event)
         if kind in _STARTED:
             amount = getattr(event, "amount", None)
-            facts[event.key] = Fact(operation=_STARTED[kind], state="open", amount=amount, since=event.at)
+            operations[event.key] = Fact(operation=_STARTED[kind], state="open", amount=amount, since=event.at)
         elif isinstance(event, payments.Authorized) and event.taken:
-            taken.add(event.taken)
-            done = replace(facts[event.key], operation="capture", state="done", since=event.at)
-            facts[event.key] = replace(done, reference=event.taken)
-        elif isinstance(event, payments.Captured) and event.reference in taken:
-            del facts[event.key]
+            prepaid.add(event.taken)
+            done = replace(operations[event.key], operation="capture", state="done", since=event.at)
+            operations[event.key] = replace(done, reference=event.taken)
+        elif isinstance(event, payments.Captured) and event.reference in prepaid:
+            del operations[event.key]
         elif kind in COMPLETED:
-            asked = facts[event.key]
-            whole = asked.amount if isinstance(event, payments.Captured) else event.amount
-            facts[event.key] = replace(asked, state="done", amount=whole, since=event.at, reference=event.reference)
+            started = operations[event.key]
+            total = started.amount if isinstance(event, payments.Captured) else event.amount
+            operations[event.key] = replace(
+                started, state="done", amount=total, since=event.at, reference=event.reference
+            )
         elif kind in _ENDED:
-            facts[event.key] = replace(facts[event.key], state=_ENDED[kind], since=event.at)
-    return facts
+            operations[event.key] = replace(operations[event.key], state=_ENDED[kind], since=event.at)
+    return operations
 
 
-def judge(movement: Movement, fact: Fact | None, *, now: datetime, patience: timedelta) -> Difference | None:
-    """One line of the gateway's books against our events. What was begun within `patience` may still be under way."""
-    there = f"{movement.operation} of {in_units(movement.amount)} done at {in_utc(movement.at)} ({movement.reference})"
-    if fact is None:
-        return difference("unknown here", movement.key, "no such operation was ever begun", there)
-    here = _told(fact)
-    if fact.operation != movement.operation:
+def judge(movement: Movement, recorded: Fact | None, *, now: datetime, patience: timedelta) -> Difference | None:
+    """Compare a ledger entry with the recorded operation. A recently started operation may still be pending."""
+    there = f"{movement.operation} of {money(movement.amount)} done at {in_utc(movement.at)} ({movement.reference})"
+    if recorded is None:
+        return difference("unknown here", movement.key, "no record of this operation", there)
+    here = _describe(recorded)
+    if recorded.operation != movement.operation:
         return difference("another operation", movement.key, here, there)
-    match fact.state:
+    match recorded.state:
         case "refused":
             return difference("refused here", movement.key, here, there)
         case "concluded as not done":
             return difference("concluded here as not done", movement.key, here, there)
         case "open":
-            late = now - fact.since > patience
+            late = now - recorded.since > patience
             return difference("unanswered here", movement.key, here, there) if late else None
         case _:
-            same = fact.amount == movement.amount and fact.reference == movement.reference
+            same = recorded.amount == movement.amount and recorded.reference == movement.reference
             return None if same else difference("another amount or reference", movement.key, here, there)
 
 
 def doubled(movement: Movement) -> Difference:
-    """The gateway acted twice under one key, so it had forgotten the first time."""
-    there = (
-        f"{movement.operation} of {in_units(movement.amount)} once more at {in_utc(movement.at)} ({movement.reference})"
-    )
-    return difference("done twice", movement.key, "begun once", there)
+    """Report an operation that the gateway executed twice, which means that it had dropped the idempotency key."""
+    there = f"{movement.operation} of {money(movement.amount)} repeated at {in_utc(movement.at)} ({movement.reference})"
+    return difference("done twice", movement.key, "requested once", there)
 
 
-def unheard(key: str, fact: Fact) -> Difference:
-    """We hold a result that the gateway's books do not."""
-    return difference("unknown there", key, _told(fact), "nothing under this key")
+def unheard(key: str, recorded: Fact) -> Difference:
+    """Report a recorded result that is missing from the gateway's ledger."""
+    return difference("unknown there", key, _describe(recorded), "no record with this key")
 
 
 def difference(kind: str, key: str, here: str, there: str) -> Difference:
-    """Of one operation or payment, known by our idempotency key."""
+    """Build a `Difference` for the operation with this idempotency key."""
     return Difference(kind=kind, order_id=decode_id(order_of(key)), subject=key, here=here, there=there)
 
 
-def _told(fact: Fact) -> str:
-    amount = f" of {in_units(fact.amount)}" if fact.amount else ""
-    reference = f" ({fact.reference})" if fact.reference else ""
-    return f"{fact.operation}{amount} {fact.state} since {in_utc(fact.since)}{reference}"
+def _describe(recorded: Fact) -> str:
+    amount = f" of {money(recorded.amount)}" if recorded.amount else ""
+    reference = f" ({recorded.reference})" if recorded.reference else ""
+    return f"{recorded.operation}{amount} {recorded.state} since {in_utc(recorded.since)}{reference}"
 
 
 def in_utc(at: datetime) -> str:
-    """A moment for people who compare; others have clocks in other zones."""
+    """Format a time in UTC, so that records from different time zones can be compared."""
     return f"{at.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
 
 
-def in_units(money: Money) -> str:
-    """In minor units, as it stands in both books."""
-    return f"{money.amount} {money.currency}"
+# --- stock: every allocation must match an unshipped parcel, and vice versa ---
 
-
-# --- goods: every promise of a stock belongs to a parcel that still needs it, and the other way round ---
-
-Promises = dict[tuple[str, str], int]
+Quantities = dict[tuple[str, str], int]
 
 
 @dataclass(slots=True)
 class GoodsBook:
-    """Folds the global order; at any position stock and orders must say the same, since one transaction writes both.
+    """Replays all events to check that stock allocations and backorders match the orders.
 
-    `promised` and `queued` map (stock stream, fulfillment or order id) to units, as the orders' streams tell it.
+    They must match at every position, because one transaction writes both. `queued` holds each order's backordered
+    units by (stock stream, order ID), according to the order's events.
     """
 
     stock: dict[str, list[stocks.StockEvent]] = field(default_factory=dict)
     states: dict[str, stocks.Stock] = field(default_factory=dict)
     parcels: dict[str, fulfillments.FulfillmentCreated] = field(default_factory=dict)
-    queued: dict[str, Promises] = field(default_factory=dict)
+    queued: dict[str, Quantities] = field(default_factory=dict)
 
-    def read(self, stream: str, event: Any) -> None:  # noqa: ANN401 - the category tells the type
-        """The next event of the global order."""
-        category, _, identity = stream.partition("-")
+    def read(self, stream: str, event: Any) -> None:  # noqa: ANN401 - the category determines the type
+        """Process the next event in global order."""
+        category, _, entity_id = stream.partition("-")
         if category == "stock":
             self.stock.setdefault(stream, []).append(event)
             return
@@ -177,36 +178,36 @@ class GoodsBook:
             case fulfillments.FulfillmentCreated():
                 self.parcels[event.fulfillment_id] = event
             case fulfillments.StoodDown() | fulfillments.HandedOver():
-                self.parcels.pop(identity, None)
+                self.parcels.pop(entity_id, None)
             case (
                 fulfillments.UnitsTakenOut(units=units)
                 | fulfillments.ShortPicked(units=units)
                 | fulfillments.UnitsSplitOff(units=units)
             ):
-                parcel = self.parcels[identity]
-                self.parcels[identity] = structs.replace(parcel, units=without(parcel.units, units))
+                parcel = self.parcels[entity_id]
+                self.parcels[entity_id] = structs.replace(parcel, units=without(parcel.units, units))
             case FulfillmentPlanned() | LinesCancelled():
-                self._queue(identity, event)
+                self._set_backorders(entity_id, event)
             case OrderClosed():
-                self.queued.pop(identity, None)
+                self.queued.pop(entity_id, None)
             case _:
                 pass
 
     def turn_page(self) -> None:
-        """Fold what was read since; a stock is copied once a page instead of once an event."""
+        """Apply the buffered stock events. Buffering copies each stock once per page instead of once per event."""
         for stream, events in self.stock.items():
             self.states[stream] = stocks.fold(events, self.states.get(stream))
         self.stock.clear()
 
-    def _queue(self, order_id: str, planned: FulfillmentPlanned | LinesCancelled) -> None:
-        waiting: Promises = {}
+    def _set_backorders(self, order_id: str, planned: FulfillmentPlanned | LinesCancelled) -> None:
+        waiting: Quantities = {}
         for backorder in planned.backorders:
-            place = (stock_stream(backorder.warehouse, backorder.units.sku), order_id)
-            waiting[place] = waiting.get(place, 0) + backorder.units.quantity
+            key = (stock_stream(backorder.warehouse, backorder.units.sku), order_id)
+            waiting[key] = waiting.get(key, 0) + backorder.units.quantity
         self.queued[order_id] = waiting
 
     def differences(self, counted: Mapping[str, int] | None = None) -> Iterator[Difference]:
-        """All of them; `counted` holds units on hand by stock stream, as somebody has counted them."""
+        """Yield all mismatches. `counted` holds physical inventory counts by stock stream."""
         self.turn_page()
         allocated = {
             (stream, parcel): units for stream, s in self.states.items() for parcel, units in s.allocations.items()
@@ -214,52 +215,56 @@ class GoodsBook:
         backordered = {
             (stream, order): units for stream, s in self.states.items() for order, units in s.backorders.items()
         }
-        queued = {place: units for waiting in self.queued.values() for place, units in waiting.items()}
-        yield from _compare("allocation", self._promised(), allocated)
+        queued = {key: units for waiting in self.queued.values() for key, units in waiting.items()}
+        yield from _compare("allocation", self._required_allocations(), allocated)
         yield from _compare("backorder", queued, backordered)
-        yield from _uncountable(self.states)
-        yield from _counted(self.states, counted or {})
+        yield from _overallocations(self.states)
+        yield from _count_differences(self.states, counted or {})
 
-    def _promised(self) -> Promises:
-        promised: Promises = {}
+    def _required_allocations(self) -> Quantities:
+        required: Quantities = {}
         for parcel in self.parcels.values():
             for units in parcel.units:
-                place = (stock_stream(parcel.warehouse, units.sku), parcel.fulfillment_id)
-                promised[place] = promised.get(place, 0) + units.quantity
-        return promised
+                key = (stock_stream(parcel.warehouse, units.sku), parcel.fulfillment_id)
+                required[key] = required.get(key, 0) + units.quantity
+        return required
 
 
-def _compare(kind: str, orders: Promises, stock: Promises) -> Iterable[Difference]:
-    for place in sorted({*orders, *stock}):
-        ours, theirs = orders.get(place, 0), stock.get(place, 0)
-        if ours != theirs:
-            stream, owner = place
+def _compare(kind: str, orders: Quantities, stock: Quantities) -> Iterable[Difference]:
+    for key in sorted({*orders, *stock}):
+        required, reserved = orders.get(key, 0), stock.get(key, 0)
+        if required != reserved:
+            stream, owner = key
             yield Difference(
                 kind=kind,
                 order_id=decode_id(order_of(owner)),
                 subject=decode_id(f"{stream} {owner}"),
-                here=f"the order's streams need {ours}",
-                there=f"the stock's stream promises {theirs}",
+                here=f"the order needs {required}",
+                there=f"the stock ledger reserves {reserved}",
             )
 
 
-def _uncountable(states: Mapping[str, stocks.Stock]) -> Iterable[Difference]:
+def _overallocations(states: Mapping[str, stocks.Stock]) -> Iterable[Difference]:
     for stream, state in sorted(states.items()):
         if state.on_hand < 0 or state.allocated > state.on_hand:
-            there = f"{state.on_hand} on hand, {state.allocated} promised"
+            there = f"{state.on_hand} on hand, {state.allocated} allocated"
             yield Difference(
                 kind="more promised than there is",
                 order_id="",
                 subject=decode_id(stream),
-                here="never allowed",
+                here="allocations must not exceed the stock on hand",
                 there=there,
             )
 
 
-def _counted(states: Mapping[str, stocks.Stock], counted: Mapping[str, int]) -> Iterable[Difference]:
+def _count_differences(states: Mapping[str, stocks.Stock], counted: Mapping[str, int]) -> Iterable[Difference]:
     for stream, units in sorted(counted.items()):
-        held = states.get(stream, stocks.Stock()).on_hand
-        if held != units:
+        on_hand = states.get(stream, stocks.Stock()).on_hand
+        if on_hand != units:
             yield Difference(
-                kind="count", order_id="", subject=decode_id(stream), here=f"{held} on hand", there=f"{units} counted"
+                kind="count",
+                order_id="",
+                subject=decode_id(stream),
+                here=f"{on_hand} on hand",
+                there=f"{units} counted",
             )

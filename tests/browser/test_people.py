@@ -83,7 +83,7 @@ def test_the_order_that_does_not_move_is_found_and_mended(shop: Shop, person: Pe
     person.presses("Show")
     assert "WEB-1" not in person.awaits("dead letter of risk")
     person.follows("WEB-2")
-    person.awaits("It stands still: to judge the risk has failed once, and a person has to decide.")
+    person.awaits("It stands still: to assess the fraud risk has failed once, and a person has to decide.")
     person.follows("Decide about it")
     person.types("their service is back", "What has changed")
     person.presses("Try again")

@@ -121,7 +121,7 @@ def test_a_stranger_hears_what_became_of_each_order(site: Site) -> None:
             "three": ["accepted", "refused", "refused"],
         }
         assert answers["three"][1]["errors"][0]["field"] == "total"
-        assert "other content" in answers["changed"][0]["errors"][0]["reason"]
+        assert "different content" in answers["changed"][0]["errors"][0]["reason"]
         assert intake.end().code == 0
     assert site.placed() == {"A-1": 1, "A-2": 1}
     assert site.ask(LETTERS) == []

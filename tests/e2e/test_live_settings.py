@@ -133,7 +133,7 @@ def test_a_closed_intake_refuses_orders_for_the_time_being(program: Program, tmp
     put(database, intake_open=False)
     refused = program.call("submit", "o.jsonl", "--json")
     assert (refused.code, refused.json()["accepted"]) == (5, 0)
-    assert "no new orders are taken in for now" in refused.err
+    assert "order intake is closed" in refused.err
     assert "intake" in {one["check"] for one in program.call("doctor", "--json").json() if one["state"] == "warn"}
     put(database)
     assert program.call("submit", "o.jsonl", "--json").json()["accepted"] == 3

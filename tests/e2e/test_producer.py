@@ -57,7 +57,7 @@ def test_a_program_submits_with_a_url_and_nothing_else(
 ) -> None:
     with intake_behind(url, program), OrderProducer.connect(url) as producer:
         assert producer.submit(document(order_id="P-1")) == "P-1"
-        with pytest.raises(Refusal, match="other content"):
+        with pytest.raises(Refusal, match="different content"):
             producer.submit(document(order_id="P-1", note="other"))
         many = [document(order_id=f"P-{number}") for number in range(1, 151)]
         outcomes = list(producer.submit_many([*many, document(order_id="P-0", total=1)]))

@@ -143,7 +143,7 @@ def test_many_at_once_come_from_a_table_and_a_repeat_changes_nothing(program: Pr
     (tmp_path / "gone.csv").write_text("warehouse,sku,quantity,reason\nMAIN,TEA,-1,broken\nMAIN,CUP,-5,stolen\n")
     assert "--file needs --key" in program.call("stock", "adjust", "--file", "gone.csv").err
     gone = program.call("stock", "adjust", "--file", "gone.csv", "--command-id", "count-1")
-    assert (gone.code, "gone.csv line 3: quantity: only 1 are there" in gone.err) == (4, True)
+    assert (gone.code, "gone.csv line 3: quantity: cannot remove 5 unit(s): only 1 on hand" in gone.err) == (4, True)
     assert "already done" in program.call("stock", "adjust", "--file", "gone.csv", "--command-id", "count-1").err
     (tmp_path / "cancel.csv").write_text(
         "order_id,line,quantity,note\nA-1,,,\nA-2,1,1,one too many\nA-2,2,1,\nA-9,,,\n"

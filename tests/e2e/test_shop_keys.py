@@ -45,7 +45,7 @@ def test_an_order_goes_all_the_way_under_the_shops_own_keys(
     shown = program.call("orders", "show", "A", "--json").json()
     assert {event["stream"] for event in shown["events"]} == {"order-A", "payment-A", "process-A", "fulfillment-A+1"}
     assert "fulfillment-#2047+1" in program.call("orders", "show", "#2047").out
-    assert "1 of PO EARTH 12 from MAIN" in program.call("orders", "timeline", "2026/0815").out
+    assert "1 x PO EARTH 12 from MAIN" in program.call("orders", "timeline", "2026/0815").out
     assert "there is no order #2048" in program.call("orders", "show", "#2048").err
 
     assert {name for (name,) in simulator.rows("SELECT order_id FROM captures")} == set(ARTICLES)
@@ -69,7 +69,7 @@ def failures(program: Program, simulator: Simulator) -> list[dict[str, str]]:
 
 
 def test_what_is_no_key_is_refused_in_the_same_words_at_every_door(program: Program, tmp_path: Path) -> None:
-    rule = "must be 1 to 64 printable characters, and neither begin nor end with a blank"
+    rule = "must be 1 to 64 printable characters, without leading or trailing spaces"
     (tmp_path / "o.jsonl").write_bytes(order_line(0, lines=[{"sku": "CUP ", "quantity": 1, "amount": 500}]))
     assert f"lines[0].sku {rule}" in program.call("submit", "o.jsonl").err
     assert f"SKU: {rule}" in program.call("stock", "receive", "MAIN", "CUP ", "1", "--delivery", "D-1").err

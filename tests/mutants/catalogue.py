@@ -107,7 +107,7 @@ MUTANTS: tuple[Mutant, ...] = (
         *("M12", "a cancellation does not release the goods", "cancelled", "K13 K14"),
         Edit(
             "domain/process/steps/termination.py",
-            "                changes += on_stock(context, stream, stocks.Release(fulfillment_id=identity))",
+            "                changes += on_stock(context, stream, stocks.Release(fulfillment_id=parcel_id))",
             "                pass",
         ),
     ),
@@ -214,15 +214,15 @@ MUTANTS: tuple[Mutant, ...] = (
         *("M24", "a refund is begun again under a new key after a time-out", "given_back", "K40"),
         Edit(
             "domain/process/steps/refunds.py",
-            "key=intent(changes, asked.key if asked else None),",
-            "key=intent(changes, f'{asked.key}:{context.now.timestamp()}' if asked else None),",
+            "key=intent(changes, pending.key if pending else None),",
+            "key=intent(changes, f'{pending.key}:{context.now.timestamp()}' if pending else None),",
         ),
     ),
     _mutant(
         *("M25", "a promised refund reserves nothing", "given_back", "K40"),
         Edit(
             "domain/payment/state.py",
-            "return self.captured[fulfillment_id].amount - promised",
+            "return self.captured[fulfillment_id].amount - approved",
             "return self.captured[fulfillment_id].amount",
         ),
     ),
@@ -230,17 +230,19 @@ MUTANTS: tuple[Mutant, ...] = (
         *("M26", "an answer that is pending counts as a success", "given_back", "K10 K40"),
         Edit(
             "domain/process/steps/__init__.py",
-            "return StepResult(again_after=min(max(answer.after, _SOONEST), _LATEST))",
-            "return by_hand(view, run.key, True, answer.reference, context)",
+            "return StepResult(again_after=min(max(response.after, _MIN_POLL_DELAY), _MAX_POLL_DELAY))",
+            "return by_hand(view, run.key, True, response.reference, context)",
         ),
     ),
     _mutant(
         *("M27", "a cancellation does not wait for the warehouse's word", "sent_by_a_warehouse", "K41"),
-        Edit("domain/process/scheduling.py", "any(f.open or _must_stand_down(view, f) for f in", "any(f.open for f in"),
+        Edit(
+            "domain/process/scheduling.py", "any(f.open or _must_cancel_pick(view, f) for f in", "any(f.open for f in"
+        ),
         Edit(
             "domain/process/scheduling.py",
-            "    if _must_stand_down(view, parcel):\n        return _want(view, Step.STAND_DOWN",
-            "    if view.order.holds:\n        return _want(view, Step.STAND_DOWN",
+            "    if _must_cancel_pick(view, parcel):\n        return _run(view, Step.STAND_DOWN",
+            "    if view.order.holds:\n        return _run(view, Step.STAND_DOWN",
         ),
     ),
     _mutant(
@@ -255,8 +257,8 @@ MUTANTS: tuple[Mutant, ...] = (
         *("M29", "goods that are not on the shelf stay in stock", "sent_by_a_warehouse", "K13"),
         Edit(
             "domain/process/steps/picking.py",
-            "        changes += on_stock(context, stream, gone)",
-            "        del gone",
+            "        changes += on_stock(context, stream, write_off)",
+            "        del write_off",
         ),
     ),
     _mutant(

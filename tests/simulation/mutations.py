@@ -118,7 +118,7 @@ MUTATIONS: Mapping[str, Mutation] = {
         frozenset({"refund"}),
     ),
     "nobody tells the warehouse of a cancellation": Mutation(
-        ((scheduling, "_must_stand_down", lambda _: lambda *_: False),),
+        ((scheduling, "_must_cancel_pick", lambda _: lambda *_: False),),
         frozenset({"cancel"}),
         sender="service",
     ),

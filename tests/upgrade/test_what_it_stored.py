@@ -41,9 +41,7 @@ def environment(empty_database: str, simulator: Simulator) -> dict[str, str]:
 def shown(program: Program) -> dict[str, Any]:
     """All that a person can see of the orders."""
     orders = {order_id: program.call("orders", "show", order_id, "--json").json() for order_id in ORDERS}
-    events = [
-        (event["type"], event["summary"], event["actor"]) for order in orders.values() for event in order["events"]
-    ]
+    events = [(event["type"], event["actor"]) for order in orders.values() for event in order["events"]]
     details = {order_id: {k: v for k, v in order.items() if k not in MOVED} for order_id, order in orders.items()}
     return {"orders": details, "events": events, "list": program.call("orders", "list", "--json").json()}
 

@@ -1,11 +1,11 @@
-"""What each step does, purely: `begin` a claimed run, then `conclude` it with the answer of the outside.
+"""The steps of the order pipeline as pure functions: `begin` builds a request and `conclude` records the response.
 
-A step returns a `StepResult`: the events to append, by stream, and, where the outside has to be asked, the request. Nothing here calls
-anything; the shell appends the events (the intent among them) before it makes the request. A run is finished when the process
-manager no longer wants it, so a step never says "done".
+Both return a `StepResult` with the events to append and, optionally, a request to an external service. The worker
+appends the events, including the intent, before it sends the request. A step never reports completion: its run is
+finished when the process manager no longer schedules it.
 
-Steps that move stock (plan, hand over, cancel) say by `stock_to_begin` and `stock_to_conclude` which stock streams must be at hand;
-the shell locks and loads them into the `StockBook` of the batch.
+Steps that change stock declare their streams through `stock_to_begin` and `stock_to_conclude`. The worker locks them
+and loads them into the batch's `StockBook`.
 """
 
 from collections.abc import Sequence
@@ -49,22 +49,22 @@ __all__ = [
 
 
 def begin(view: OrderView, run: Run, context: Context) -> StepResult:
-    """The first half of a step."""
+    """Start a step and return its events and its request, if any."""
     return DEFINITIONS[run.key.step].begin(view, run.key, context)
 
 
-def conclude(view: OrderView, run: Run, answer: outside.Answer, context: Context) -> StepResult:
-    """The second half, with the answer to the request of the first. What is decided later is asked about again."""
+def conclude(view: OrderView, run: Run, response: outside.Answer, context: Context) -> StepResult:
+    """Process the response to a step's request. A `Pending` response schedules another poll."""
     handler = DEFINITIONS[run.key.step].conclude
     if handler is None:
-        raise unexpected_response(run.key, answer)
-    if isinstance(answer, outside.Pending):
-        return StepResult(again_after=min(max(answer.after, _SOONEST), _LATEST))
-    return handler(view, run.key, answer, context)
+        raise unexpected_response(run.key, response)
+    if isinstance(response, outside.Pending):
+        return StepResult(again_after=min(max(response.after, _MIN_POLL_DELAY), _MAX_POLL_DELAY))
+    return handler(view, run.key, response, context)
 
 
 def unknown(view: OrderView, run: Run, reason: str, now: datetime) -> StepResult:
-    """The outside may have acted and did not say: record it where money is concerned."""
+    """Record that the outcome of a payment call is unknown. Other steps record nothing."""
     if not is_payment(run.key.step):
         return StepResult()
     command = RecordUnknown(reason=reason, at=now)
@@ -72,7 +72,7 @@ def unknown(view: OrderView, run: Run, reason: str, now: datetime) -> StepResult
 
 
 def doubtful(view: OrderView, run: Run) -> bool:
-    """What this run asked for may have happened, although its last error alone does not say so."""
+    """Return whether the run's call may have taken effect, regardless of its latest error."""
     if not is_open(view, run.key):
         return False
     if view.payment.open and is_payment(run.key.step):
@@ -81,15 +81,15 @@ def doubtful(view: OrderView, run: Run) -> bool:
 
 
 def stock_to_begin(view: OrderView, key: RunKey, warehouses: Sequence[Warehouse]) -> set[str]:
-    """The stock streams that `begin` of this run decides upon."""
+    """Return the stock streams that `begin` needs for this run."""
     streams = DEFINITIONS[key.step].stock_to_begin
     return streams(view, warehouses) if streams else set()
 
 
 def stock_to_conclude(view: OrderView, key: RunKey) -> set[str]:
-    """The stock streams that `conclude` of this run decides upon."""
+    """Return the stock streams that `conclude` needs for this run."""
     streams = DEFINITIONS[key.step].stock_to_conclude
     return streams(view, key.part) if streams else set()
 
 
-_SOONEST, _LATEST = timedelta(seconds=1), timedelta(days=1)
+_MIN_POLL_DELAY, _MAX_POLL_DELAY = timedelta(seconds=1), timedelta(days=1)

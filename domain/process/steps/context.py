@@ -1,7 +1,6 @@
-"""What every step is made of: its surroundings, its result, and the commands on single streams that it is composed of.
+"""Input and result types of pipeline steps, and helpers shared by the steps.
 
-A `StepResult` is a value: the events to append, by stream, and the request to make of the outside. The helpers decide one command on
-one stream of an order and return the changes of that stream, none when there is nothing to do.
+Each `on_*` helper decides commands against one stream and returns its new events, or nothing if there is no change.
 """
 
 from collections import Counter
@@ -35,72 +34,75 @@ Changes = tuple[tuple[str, tuple[StreamEvent, ...]], ...]
 
 
 class StockBook:
-    """The stock streams of a batch: each decision sees what the decisions before it in the batch did.
+    """The stock state for one batch of runs. Each decision sees the effects of earlier ones in the batch.
 
-    Given ledgers are used and changed as they are; so whoever keeps them has to settle them, or to forget them.
+    Ledgers passed in are modified in place, so a caller that caches them must settle or discard them afterwards.
     """
 
     def __init__(self, loaded: Mapping[str, tuple[stocks.Stock, int] | stocks.Ledger]) -> None:
         self._ledgers = {
-            stream: one if isinstance(one, stocks.Ledger) else stocks.Ledger(*one) for stream, one in loaded.items()
+            stream: entry if isinstance(entry, stocks.Ledger) else stocks.Ledger(*entry)
+            for stream, entry in loaded.items()
         }
         self._applied: list[str] = []
 
     def __getitem__(self, stream: str) -> stocks.Stock:
-        """To be looked at before the next `apply`."""
+        """Return the current stock. The result is valid only until the next `apply`."""
         return self._ledgers[stream].stock()
 
     def version(self, stream: str) -> int:
-        """The version that the next event of the stream follows."""
+        """Return the stream's version, including uncommitted events."""
         return self._ledgers[stream].version
 
     def __contains__(self, stream: str) -> bool:
         return stream in self._ledgers
 
     def apply(self, stream: str, events: Sequence[stocks.StockEvent]) -> None:
-        """Move on by events that will be appended."""
+        """Apply events that are not committed yet."""
         for event in events:
             self._ledgers[stream].propose(event)
             self._applied.append(stream)
 
     def entries(self) -> dict[str, tuple[stocks.Stock, int]]:
-        """A copy of all states and versions."""
-        return {stream: (stocks.fold((), one.stock()), one.version) for stream, one in self._ledgers.items()}
+        """Return a copy of each stream's state and version."""
+        return {stream: (stocks.fold((), ledger.stock()), ledger.version) for stream, ledger in self._ledgers.items()}
 
     def mark(self) -> int:
-        """This moment, to go back to or to compare with."""
+        """Return a savepoint to roll back to or compare with."""
         return len(self._applied)
 
     def go_back(self, mark: int) -> None:
-        """Forget what was applied since then."""
+        """Undo the events applied since the savepoint."""
         while len(self._applied) > mark:
             self._ledgers[self._applied.pop()].take_back()
 
     def gainers(self, mark: int) -> list[str]:
-        """The waiting orders that can have more than at that moment, the longest waiting of each stock first."""
+        """Return the backordered orders that can get more units than at the savepoint, oldest first per stream."""
         if len(self._applied) == mark:
             return []
         changed = Counter(self._applied[mark:])
         ledgers = [(self._ledgers[stream], count) for stream, count in sorted(changed.items())]
-        return list(dict.fromkeys(one for ledger, count in ledgers for one in ledger.gainers(ledger.version - count)))
+        return list(
+            dict.fromkeys(order_id for ledger, count in ledgers for order_id in ledger.gainers(ledger.version - count))
+        )
 
 
 def waiting_elsewhere(book: StockBook, stream: str, others: Sequence[str]) -> list[str]:
-    """Orders that wait for the same article at other warehouses, as many as what is left at this one suffices for."""
-    left = book[stream].available()
+    """Return orders that backordered this SKU at other warehouses, as many as the stock in `stream` can serve."""
+    remaining = book[stream].available()
     waiting: list[str] = []
     for other in others:
         for order_id, quantity in book[other].backorders.items():
-            if left <= 0:
+            if remaining <= 0:
                 return waiting
             if quantity:
                 waiting.append(order_id)
-                left -= quantity
+                remaining -= quantity
     return waiting
 
 
 class Context(Struct, frozen=True, kw_only=True):
-    """What a step may know besides the order: the time (of the database), the rules, the warehouses, the stock."""
+    """A step's inputs besides the order: the database time, policy, warehouses and stock."""
 
     now: datetime
     policy: Policy = field(default_factory=Policy)
@@ -109,11 +111,13 @@ class Context(Struct, frozen=True, kw_only=True):
 
 
 class StepResult(Struct, frozen=True, kw_only=True):
-    """`inquire`: the request may have been made before, so ask what became of it first. `again_after`: look again later.
+    """The events that a step produced and what the worker should do next.
 
-    `act` False: only ask. The gateway may have forgotten the key by now, so making the request could do the same thing twice; it may
-    have done so, too, when the answer to the question comes later than `act_within`. `failed`: what changed stands, and a person has to
-    decide how it goes on; the run is a dead letter for this reason.
+    - `inquire`: the request may have been sent before, so look up its status first.
+    - `act`: if false, only look up the status. The idempotency key may have expired, so resending could duplicate the
+      operation. The same applies if the lookup takes longer than `act_within`.
+    - `again_after`: run the step again after this delay.
+    - `failed`: append the changes, then dead-letter the run with this reason.
     """
 
     changes: Changes = ()
@@ -126,20 +130,24 @@ class StepResult(Struct, frozen=True, kw_only=True):
 
 
 def ask(changes: Changes, request: outside.Request, since: datetime | None, context: Context) -> StepResult:
-    """The turn of an operation: made at once if its intent is new (`changes`); inquired first if that was recorded at `since`."""
+    """Build the result for an external call.
+
+    A new call, whose intent is in `changes`, is sent directly. A call started earlier, at `since`, needs a status
+    lookup first.
+    """
     if changes or since is None:
         return StepResult(changes=changes, request=request, inquire=not changes)
-    left = context.policy.may_act_for(since, context.now)
-    act = left > timedelta(0)
-    return StepResult(request=request, inquire=True, act=act, act_within=left if act else None)
+    remaining = context.policy.may_act_for(since, context.now)
+    act = remaining > timedelta(0)
+    return StepResult(request=request, inquire=True, act=act, act_within=remaining if act else None)
 
 
 def intent(changes: Changes, recorded: str | None) -> str:
-    """The idempotency key of an operation: that of its intent event, which is in these changes or was recorded before."""
+    """Return the idempotency key of the intent event in `changes`, or else the previously `recorded` key."""
     started: Any = changes[0][1][0] if changes else None
     key = started.key if started else recorded
     if not key:
-        raise Poison("an operation without an intent")
+        raise Poison("the operation has no recorded intent, so it has no idempotency key")
     return str(key)
 
 
@@ -162,9 +170,9 @@ def on_fulfillment(view: OrderView, number: int, *commands: fulfillments.Fulfill
 def on_stock(context: Context, stream: str, *commands: stocks.StockCommand) -> Changes:
     events: list[stocks.StockEvent] = []
     for command in commands:
-        new = stocks.decide(command, context.stock[stream])
-        context.stock.apply(stream, new)
-        events += new
+        new_events = stocks.decide(command, context.stock[stream])
+        context.stock.apply(stream, new_events)
+        events += new_events
     return ((stream, tuple(events)),) if events else ()
 
 
@@ -174,19 +182,19 @@ def accepted(view: OrderView) -> orders.OrderPlaced:
     return view.order.placed
 
 
-def unexpected_response(key: RunKey, answer: outside.Answer) -> Poison:
-    return Poison(f"{key}: {type(answer).__name__} is no answer to this step")
+def unexpected_response(key: RunKey, response: outside.Answer) -> Poison:
+    return Poison(f"{key}: {type(response).__name__} is not a valid response for this step")
 
 
-def held_by(view: OrderView, refusal: Changes, hold: orders.PlaceHold) -> Changes:
-    """A refusal and the hold that follows from it: none if the refusal was known, or if the order is ending anyway."""
-    if not refusal or view.order.is_ending():
-        return refusal
-    return refusal + on_order(view, hold)
+def held_by(view: OrderView, rejection: Changes, hold: orders.PlaceHold) -> Changes:
+    """Add a hold to a rejection, unless the rejection is a duplicate or the order is being cancelled or is closed."""
+    if not rejection or view.order.is_ending():
+        return rejection
+    return rejection + on_order(view, hold)
 
 
 def release(warehouse: str, fulfillment_id: str, units: Sequence[Units], context: Context) -> Changes:
-    """The goods of some units of a fulfillment are free for others."""
+    """Release the stock allocated to these units of a fulfillment."""
     changes: Changes = ()
     for sku, quantity in sorted(by_sku(units).items()):
         stream = stock_stream(warehouse, sku)
@@ -195,14 +203,15 @@ def release(warehouse: str, fulfillment_id: str, units: Sequence[Units], context
 
 
 def by_sku(units: Sequence[Units]) -> dict[str, int]:
-    """How many units of each article."""
+    """Return the total quantity per SKU."""
     total: dict[str, int] = {}
-    for some in units:
-        total[some.sku] = total.get(some.sku, 0) + some.quantity
+    for item in units:
+        total[item.sku] = total.get(item.sku, 0) + item.quantity
     return total
 
 
 def parcel_stock(view: OrderView, number: int) -> set[str]:
+    """Return the stock streams of a parcel's SKUs."""
     parcel = view.fulfillments.get(number)
     if parcel is None or parcel.created is None:
         return set()

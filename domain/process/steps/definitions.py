@@ -1,4 +1,4 @@
-"""One definition per step. Dispatch, circuit breakers, retry policies, labels and manual resolution all read it."""
+"""Registry of pipeline steps, used for dispatch, circuit breakers, retry policies, labels and manual resolution."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -25,7 +25,7 @@ class ManualResolution:
     """How an operator resolves a call whose outcome is unknown. `if_happened` and `if_not` explain the two cases."""
 
     answer: Callable[[OrderView, RunKey, str, Context], Answer]
-    """Builds the service's answer from the reference that the operator entered."""
+    """Builds the service's response from the reference that the operator entered."""
     if_happened: str
     if_not: str
     needs_reference: bool = True
@@ -41,7 +41,7 @@ class StepDefinition:
     """The external service that it calls. Selects the circuit breaker, the call pool and the default retry policy."""
     begin: Callable[[OrderView, RunKey, Context], StepResult]
     conclude: Callable[[OrderView, RunKey, Answer, Context], StepResult] | None = None
-    """Records the service's answer. Required with a `dependency`."""
+    """Records the service's response. Required with a `dependency`."""
     stock_to_begin: Callable[[OrderView, Sequence[Warehouse]], set[str]] | None = None
     """The stock streams that the worker locks and loads for `begin`."""
     stock_to_conclude: Callable[[OrderView, int], set[str]] | None = None
@@ -56,32 +56,32 @@ class StepDefinition:
 
 DEFINITIONS: Mapping[Step, StepDefinition] = {
     Step.RISK: StepDefinition(
-        description="judge the risk",
+        description="assess the fraud risk",
         dependency="risk",
         begin=payments.begin_risk,
         conclude=payments.conclude_risk,
         runs_while_blocked=False,
     ),
     Step.AUTHORIZE: StepDefinition(
-        description="reserve the money",
+        description="authorize the payment",
         dependency="payment",
         begin=payments.begin_authorize,
         conclude=payments.conclude_authorize,
         runs_while_blocked=False,
         manual=ManualResolution(
             answer=manual_answers.authorized,
-            if_happened="the customer's money is reserved",
-            if_not="no money is reserved",
+            if_happened="the payment was authorized",
+            if_not="the payment was not authorized",
         ),
     ),
     Step.ALLOCATE: StepDefinition(
-        description="plan which warehouse sends what",
+        description="allocate stock",
         begin=planning.begin_allocate,
         stock_to_begin=planning.stock_to_allocate,
         runs_while_blocked=False,
     ),
     Step.LABEL: StepDefinition(
-        description="buy a label",
+        description="buy a shipping label",
         dependency="carrier",
         begin=parcels.begin_label,
         conclude=parcels.conclude_label,
@@ -89,11 +89,11 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         manual=ManualResolution(
             answer=manual_answers.label_bought,
             if_happened="the carrier sold a label and will bill it",
-            if_not="there is no label",
+            if_not="no label was purchased",
         ),
     ),
     Step.PICK: StepDefinition(
-        description="ask the warehouse to send a parcel",
+        description="ask the warehouse to ship a parcel",
         dependency="warehouse",
         begin=picking.begin_pick,
         conclude=picking.conclude_pick,
@@ -101,12 +101,12 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         runs_while_blocked=False,
         manual=ManualResolution(
             answer=manual_answers.pick_accepted,
-            if_happened="the warehouse sends the parcel",
-            if_not="the warehouse knows nothing of it",
+            if_happened="the warehouse will ship the parcel",
+            if_not="the warehouse did not receive the request",
         ),
     ),
     Step.SHIP: StepDefinition(
-        description="ask whether the warehouse has sent a parcel",
+        description="check whether the warehouse has shipped a parcel",
         dependency="warehouse",
         begin=picking.begin_ship,
         conclude=picking.conclude_ship,
@@ -114,20 +114,20 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         runs_while_blocked=True,
     ),
     Step.STAND_DOWN: StepDefinition(
-        description="take a parcel out of work",
+        description="cancel a pick",
         dependency="warehouse",
         begin=picking.begin_stand_down,
         conclude=picking.conclude_stand_down,
         runs_while_blocked=True,
         manual=ManualResolution(
             answer=manual_answers.stood_down,
-            if_happened="the warehouse does not send the parcel",
-            if_not="the warehouse may still send it",
+            if_happened="the warehouse will not ship the parcel",
+            if_not="the warehouse may still ship the parcel",
             needs_reference=False,
         ),
     ),
     Step.HAND_OVER: StepDefinition(
-        description="give a parcel to the carrier",
+        description="hand a parcel over to the carrier",
         dependency="carrier",
         begin=parcels.begin_hand_over,
         conclude=parcels.conclude_hand_over,
@@ -140,7 +140,7 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         ),
     ),
     Step.CAPTURE: StepDefinition(
-        description="take the money for a parcel",
+        description="capture the payment for a parcel",
         dependency="payment",
         begin=payments.begin_capture,
         conclude=payments.conclude_capture,
@@ -152,7 +152,7 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         ),
     ),
     Step.DELIVER: StepDefinition(
-        description="ask whether a parcel has arrived",
+        description="track a parcel",
         dependency="carrier",
         begin=parcels.begin_deliver,
         conclude=parcels.conclude_deliver,
@@ -160,12 +160,12 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         manual=ManualResolution(
             answer=manual_answers.delivered,
             if_happened="the parcel arrived",
-            if_not="it is still under way",
+            if_not="the parcel is still in transit",
             needs_reference=False,
         ),
     ),
     Step.NOTIFY: StepDefinition(
-        description="write to the customer",
+        description="email the customer",
         dependency="mail",
         begin=notifications.begin_notify,
         conclude=notifications.conclude_notify,
@@ -173,25 +173,25 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         failure_blocks_order=False,
     ),
     Step.CANCEL: StepDefinition(
-        description="carry out the cancellation",
+        description="process the cancellation",
         begin=termination.begin_cancel,
         stock_to_begin=termination.stock_to_cancel,
         runs_while_blocked=True,
     ),
     Step.VOID: StepDefinition(
-        description="give back the reserved money",
+        description="void the authorization",
         dependency="payment",
         begin=payments.begin_void,
         conclude=payments.conclude_void,
         runs_while_blocked=True,
         manual=ManualResolution(
             answer=manual_answers.voided,
-            if_happened="the reserved money was given back",
-            if_not="the money is still reserved",
+            if_happened="the authorization was voided",
+            if_not="the authorization is still active",
         ),
     ),
     Step.REFUND: StepDefinition(
-        description="give money back",
+        description="refund the customer",
         dependency="payment",
         begin=refunds.begin_refund,
         conclude=refunds.conclude_refund,
@@ -199,12 +199,12 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         failure_blocks_order=False,
         manual=ManualResolution(
             answer=manual_answers.refunded,
-            if_happened="the customer has the money back",
-            if_not="the customer still waits for it",
+            if_happened="the customer was refunded",
+            if_not="the customer is still owed the refund",
         ),
     ),
     Step.REFUND_LABEL: StepDefinition(
-        description="get the price of a label back",
+        description="refund a shipping label",
         dependency="carrier",
         begin=parcels.begin_refund_label,
         conclude=parcels.conclude_refund_label,
@@ -212,12 +212,12 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         manual=ManualResolution(
             answer=manual_answers.label_refunded,
             if_happened="the label was refunded",
-            if_not="the label is still to be paid",
+            if_not="the label was not refunded",
             needs_reference=False,
         ),
     ),
     Step.EXPIRE: StepDefinition(
-        description="end a wait",
+        description="expire a hold or an authorization",
         begin=termination.begin_expire,
         runs_while_blocked=True,
     ),
@@ -228,10 +228,12 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
     ),
 }
 
-DEPENDENCY: Mapping[Step, str] = {step: one.dependency for step, one in DEFINITIONS.items() if one.dependency}
+DEPENDENCY: Mapping[Step, str] = {
+    step: definition.dependency for step, definition in DEFINITIONS.items() if definition.dependency
+}
 """The external service that each step calls; steps that call none are absent."""
 
 
 def is_payment(step: Step) -> bool:
-    """Whether the step calls the payment gateway."""
+    """Return whether the step calls the payment gateway."""
     return DEFINITIONS[step].dependency == "payment"

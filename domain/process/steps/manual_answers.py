@@ -1,4 +1,4 @@
-"""Builds the answer that a service would have given, when an operator confirms that an operation happened."""
+"""Build an external service's success response when an operator confirms manually that a call succeeded."""
 
 from orderwright.domain import outside
 from orderwright.domain.process.order_view import OrderView
@@ -10,8 +10,8 @@ BY_HAND = "by hand"
 
 
 def authorized(view: OrderView, _key: RunKey, reference: str, context: Context) -> outside.Answer:
-    asked = view.payment.open
-    since = asked.started_at if asked else context.now
+    pending = view.payment.open
+    since = pending.started_at if pending else context.now
     expires_at = since + context.policy.authorization_life
     return outside.PaymentAuthorized(reference=reference, amount=_amount(view), expires_at=expires_at)
 
@@ -54,5 +54,5 @@ def delivered(_view: OrderView, _key: RunKey, _reference: str, context: Context)
 
 
 def _amount(view: OrderView) -> Money:
-    asked = view.payment.open
-    return asked.amount if asked and asked.amount else accepted(view).total
+    pending = view.payment.open
+    return pending.amount if pending and pending.amount else accepted(view).total

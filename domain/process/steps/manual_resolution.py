@@ -1,7 +1,7 @@
-"""What a person found out about an operation whose outcome nobody knew: it happened, or it did not.
+"""Let an operator resolve an external call whose outcome is unknown, or a parcel that is stuck in transit.
 
-What happened is recorded as if the gateway had answered now. What did not is closed without effect: it may begin again, with the next
-ordinal and so under a key that no gateway has seen, or the order may be cancelled. A parcel that is under way can be concluded, too.
+A call that succeeded is recorded as if the service had just responded. A call that did not is closed without effect; it
+can then be retried with the next ordinal, and so a new idempotency key, or the order can be cancelled.
 """
 
 from typing import cast, get_args
@@ -20,37 +20,38 @@ from orderwright.domain.process.steps.manual_answers import BY_HAND, captured
 def by_hand(
     view: OrderView,
     key: RunKey,
-    happened: bool,  # noqa: FBT001 - the one question
+    happened: bool,  # noqa: FBT001 - the operator's yes/no decision
     reference: str,
     context: Context,
     *,
     taken: bool = False,
 ) -> StepResult:
-    """The turn of a conclusion; `reference` is what the other side calls its act. Raises `CommandRefused`.
+    """Record whether a call succeeded. Raises `CommandRefused` if the run cannot be resolved this way.
 
-    `taken`: the money of an authorization is not only reserved, it was captured at once.
+    `reference` is the service's ID for the operation. `taken` means that an authorization was also captured
+    immediately.
     """
     if taken and key.step is not Step.AUTHORIZE:
-        raise CommandRefused("only an authorization can turn out to have taken the money", field="taken")
+        raise CommandRefused("only an authorization can be resolved as already captured", field="taken")
     if refused_refund(view, key):
-        return _paid_elsewhere(view, key, happened, reference, context)
+        return _settle_refund(view, key, happened, reference, context)
     step = DEFINITIONS[key.step]
     if step.manual is None or step.conclude is None or not can_conclude(view, key):
-        raise CommandRefused(f"{key}: nothing was asked of the outside that waits for its outcome")
+        raise CommandRefused(f"{key}: this step has no pending external call to resolve")
     if happened:
         if not reference.strip() and step.manual.needs_reference:
-            raise CommandRefused("what happened has a reference at the other side", field="reference")
-        answer = captured if taken else step.manual.answer
-        return step.conclude(view, key, answer(view, key, reference.strip(), context), context)
+            raise CommandRefused("enter the external service's reference for the operation", field="reference")
+        build_response = captured if taken else step.manual.answer
+        return step.conclude(view, key, build_response(view, key, reference.strip(), context), context)
     if key.step is Step.DELIVER:
-        return _not_arrived(view, key, reference.strip(), context)
+        return _record_undelivered(view, key, reference.strip(), context)
     if is_payment(key.step):
         return StepResult(changes=on_payment(view, payments.RecordNotDone(at=context.now)))
     return StepResult(changes=on_fulfillment(view, key.part, fulfillments.RecordNotDone(at=context.now)))
 
 
 def refused_refund(view: OrderView, key: RunKey) -> bool:
-    """The gateway has said no, or the money came back: the customer still waits for it."""
+    """Return whether the run is for a refund that is still owed and has no pending call, as after a rejection."""
     if key.step is not Step.REFUND or is_open(view, key):
         return False
     owed = {
@@ -59,10 +60,10 @@ def refused_refund(view: OrderView, key: RunKey) -> bool:
     return key.ordinal in owed
 
 
-def _paid_elsewhere(view: OrderView, key: RunKey, happened: bool, reference: str, context: Context) -> StepResult:  # noqa: FBT001 - see above
-    """The customer got it by bank transfer, say."""
+def _settle_refund(view: OrderView, key: RunKey, happened: bool, reference: str, context: Context) -> StepResult:  # noqa: FBT001 - see above
+    """Record that the refund was paid outside the gateway, for example by bank transfer."""
     if not happened:
-        raise CommandRefused("the gateway has refused it; retry the letter, or withdraw the refund")
+        raise CommandRefused("the gateway rejected the refund; retry the dead letter or withdraw the refund")
     number, parcel, _ = view.payment.share_of(key.ordinal)
     settle = payments.SettleRefund(
         number=number, fulfillment_id=parcel, how="elsewhere", by=BY_HAND, note=reference, at=context.now
@@ -70,14 +71,16 @@ def _paid_elsewhere(view: OrderView, key: RunKey, happened: bool, reference: str
     return StepResult(changes=on_payment(view, settle))
 
 
-def _not_arrived(view: OrderView, key: RunKey, fate: str, context: Context) -> StepResult:
+def _record_undelivered(view: OrderView, key: RunKey, fate: str, context: Context) -> StepResult:
     if fate not in get_args(fulfillments.Fate):
-        raise CommandRefused("a parcel that did not arrive is lost, returned, or still under way", field="reference")
-    ended = fulfillments.RecordUndelivered(fate=cast("fulfillments.Fate", fate), at=context.now)
-    return StepResult(changes=on_fulfillment(view, key.part, ended))
+        raise CommandRefused(
+            "must be 'lost' or 'returned'; a parcel still in transit needs no resolution", field="reference"
+        )
+    command = fulfillments.RecordUndelivered(fate=cast("fulfillments.Fate", fate), at=context.now)
+    return StepResult(changes=on_fulfillment(view, key.part, command))
 
 
 def can_conclude(view: OrderView, key: RunKey) -> bool:
-    """The outside was asked by this run and its answer is not known; or the carrier has the parcel and it has not arrived."""
+    """Return whether the run has a pending external call or tracks a parcel in transit."""
     parcel = view.fulfillments.get(key.part)
     return is_open(view, key) or (key.step is Step.DELIVER and parcel is not None and parcel.under_way())

@@ -1,4 +1,4 @@
-"""The steps of one parcel: label, hand-over, delivery, and the refund of a label that is not needed any more."""
+"""The steps that call the carrier: buy a label, hand over the parcel, track it, and refund an unused label."""
 
 from datetime import datetime, timedelta
 
@@ -26,130 +26,131 @@ from orderwright.domain.process.steps.context import (
 from orderwright.domain.process.steps.payments import expires_too_soon
 
 
-def _since(view: OrderView, key: RunKey) -> datetime | None:
+def _pending_since(view: OrderView, key: RunKey) -> datetime | None:
     parcel = view.fulfillments[key.part]
     return parcel.open_since if parcel.open else None
 
 
 def begin_label(view: OrderView, key: RunKey, context: Context) -> StepResult:
-    """A repeated call is about the address that the first one was about."""
+    """Request a label. A retry uses the same address as the first attempt."""
     parcel, order, placed = view.fulfillments[key.part], view.order, accepted(view)
     address = parcel.address if parcel.open else order.address
     changes = on_fulfillment(view, key.part, fulfillments.StartLabel(at=context.now, address=address))
-    identity = fulfillment_id(key.order_id, key.part)
+    parcel_id = fulfillment_id(key.order_id, key.part)
     request = outside.BuyLabel(
         key=intent(changes, parcel.open_key),
-        fulfillment_id=identity,
+        fulfillment_id=parcel_id,
         warehouse=parcel.created.warehouse if parcel.created else "",
         person=(*order.former_people, placed.person)[address],
         units=sum(units.quantity for units in parcel.units),
     )
-    return ask(changes, request, _since(view, key), context)
+    return ask(changes, request, _pending_since(view, key), context)
 
 
-def conclude_label(view: OrderView, key: RunKey, answer: outside.Answer, context: Context) -> StepResult:
-    match answer:
+def conclude_label(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+    match response:
         case outside.LabelBought():
             bought = fulfillments.RecordLabel(
-                tracking=answer.tracking,
-                carrier=answer.carrier,
-                cost=answer.cost,
+                tracking=response.tracking,
+                carrier=response.carrier,
+                cost=response.cost,
                 at=context.now,
-                followed=answer.followed,
+                followed=response.followed,
             )
             return StepResult(changes=on_fulfillment(view, key.part, bought))
         case outside.Refused(code=code):
-            refused = fulfillments.RecordLabelRefused(code=code, at=context.now)
+            rejected = fulfillments.RecordLabelRefused(code=code, at=context.now)
             hold = PlaceHold(
                 reason=HoldReason.INCORRECT_ADDRESS, note=f"label refused ({code})", by="carrier", at=context.now
             )
-            return StepResult(changes=held_by(view, on_fulfillment(view, key.part, refused), hold))
+            return StepResult(changes=held_by(view, on_fulfillment(view, key.part, rejected), hold))
         case _:
-            raise unexpected_response(key, answer)
+            raise unexpected_response(key, response)
 
 
 def begin_hand_over(view: OrderView, key: RunKey, context: Context) -> StepResult:
-    if not view.fulfillments[key.part].open and (waits := may_leave(view, context)) is not None:
-        return waits
+    if not view.fulfillments[key.part].open and (deferral := may_leave(view, context)) is not None:
+        return deferral
     changes = on_fulfillment(view, key.part, fulfillments.StartHandOver(at=context.now))
     request = outside.HandOverParcel(
         key=intent(changes, view.fulfillments[key.part].open_key), tracking=view.fulfillments[key.part].tracking or ""
     )
-    return ask(changes, request, _since(view, key), context)
+    return ask(changes, request, _pending_since(view, key), context)
 
 
 def may_leave(view: OrderView, context: Context) -> StepResult | None:
-    """None, unless the authorization cannot pay for this parcel; then what is done about that.
+    """Return a result that defers shipping if the authorization cannot pay for the parcel, otherwise None.
 
-    Of an authorization that came before `Authorized.one_capture` was recorded, the process manager does not know that a parcel has to wait.
+    The policy's `one_capture` is checked here because older authorizations lack `Authorized.one_capture`, so the
+    process manager does not know that their parcels must wait.
     """
     if expires_too_soon(view, context):
         changes = on_payment(view, payments.RecordExpiring(at=context.now))
-        return StepResult(changes=changes, again_after=None if changes else _until_money_moves(view, context))
-    is_short_of_money = view.payment.remainder() > 0 and not view.payment.taken
-    if context.policy.one_capture and is_short_of_money and awaits_capture(view):
-        return StepResult(again_after=_until_money_moves(view, context))
+        return StepResult(changes=changes, again_after=None if changes else _payment_poll_delay(view, context))
+    needs_capture = view.payment.remainder() > 0 and not view.payment.taken
+    if context.policy.one_capture and needs_capture and awaits_capture(view):
+        return StepResult(again_after=_payment_poll_delay(view, context))
     return None
 
 
-def _until_money_moves(view: OrderView, context: Context) -> timedelta:
-    """A gateway may take days for an answer: the longer it has taken already, the more seldom we look."""
-    asked = view.payment.open.started_at if view.payment.open else context.now
-    return min(max((context.now - asked) / 10, _SOONEST), _LATEST)
+def _payment_poll_delay(view: OrderView, context: Context) -> timedelta:
+    """Return a delay that grows with the age of the pending payment operation, which can take days."""
+    started_at = view.payment.open.started_at if view.payment.open else context.now
+    return min(max((context.now - started_at) / 10, _MIN_POLL_DELAY), _MAX_POLL_DELAY)
 
 
-def conclude_hand_over(view: OrderView, key: RunKey, answer: outside.Answer, context: Context) -> StepResult:
-    identity = fulfillment_id(key.order_id, key.part)
-    match answer:
+def conclude_hand_over(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+    parcel_id = fulfillment_id(key.order_id, key.part)
+    match response:
         case outside.ParcelAccepted(scan_id=scan_id):
             accepted = fulfillments.RecordHandOver(scan_id=scan_id, at=context.now)
             changes = on_fulfillment(view, key.part, accepted)
             if changes:
                 for stream in sorted(parcel_stock(view, key.part)):
-                    changes += on_stock(context, stream, stocks.ConfirmShipped(fulfillment_id=identity))
+                    changes += on_stock(context, stream, stocks.ConfirmShipped(fulfillment_id=parcel_id))
             return StepResult(changes=changes)
         case outside.Refused(code=code):
-            refused = fulfillments.RecordHandOverRefused(code=code, at=context.now)
+            rejected = fulfillments.RecordHandOverRefused(code=code, at=context.now)
             hold = PlaceHold(reason=HoldReason.OTHER, note=f"hand-over refused ({code})", by="carrier", at=context.now)
-            return StepResult(changes=held_by(view, on_fulfillment(view, key.part, refused), hold))
+            return StepResult(changes=held_by(view, on_fulfillment(view, key.part, rejected), hold))
         case _:
-            raise unexpected_response(key, answer)
+            raise unexpected_response(key, response)
 
 
-_SOONEST, _LATEST = timedelta(seconds=1), timedelta(hours=1)
+_MIN_POLL_DELAY, _MAX_POLL_DELAY = timedelta(seconds=1), timedelta(hours=1)
 TRACKING_INTERVALS = (timedelta(milliseconds=200), timedelta(seconds=1), timedelta(minutes=1), timedelta(hours=1))
 
 
 def begin_deliver(view: OrderView, key: RunKey, context: Context) -> StepResult:
-    """What went by another carrier than ours is taken for delivered in the end, if nobody says anything else."""
+    """Request the tracking status. An untracked parcel is assumed to be delivered after `Policy.unheard_of`."""
     parcel = view.fulfillments[key.part]
     if parcel.followed or parcel.left_at is None:
         return StepResult(request=outside.TrackParcel(tracking=parcel.tracking or ""))
-    left = parcel.left_at + context.policy.unheard_of - context.now
-    if left > timedelta(0):
-        return StepResult(again_after=left)
+    remaining = parcel.left_at + context.policy.unheard_of - context.now
+    if remaining > timedelta(0):
+        return StepResult(again_after=remaining)
     return StepResult(changes=on_fulfillment(view, key.part, fulfillments.RecordDelivered(at=context.now)))
 
 
-def conclude_deliver(view: OrderView, key: RunKey, answer: outside.Answer, context: Context) -> StepResult:
-    if not isinstance(answer, outside.ParcelStatus):
-        raise unexpected_response(key, answer)
-    match answer.status:
+def conclude_deliver(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+    if not isinstance(response, outside.ParcelStatus):
+        raise unexpected_response(key, response)
+    match response.status:
         case "in_transit":
-            since = min(answer.at, view.fulfillments[key.part].left_at or answer.at)
+            since = min(response.at, view.fulfillments[key.part].left_at or response.at)
             return StepResult(again_after=tracking_interval(context.now - since))
         case "delivered":
-            return StepResult(changes=on_fulfillment(view, key.part, fulfillments.RecordDelivered(at=answer.at)))
+            return StepResult(changes=on_fulfillment(view, key.part, fulfillments.RecordDelivered(at=response.at)))
         case fate:
             return StepResult(
-                changes=on_fulfillment(view, key.part, fulfillments.RecordUndelivered(fate=fate, at=answer.at))
+                changes=on_fulfillment(view, key.part, fulfillments.RecordUndelivered(fate=fate, at=response.at))
             )
 
 
-def tracking_interval(under_way: timedelta) -> timedelta:
-    """How long to wait before asking again: the longer a parcel travels, the more seldom."""
+def tracking_interval(in_transit: timedelta) -> timedelta:
+    """Return the polling interval, which grows with the time in transit."""
     for interval in TRACKING_INTERVALS:
-        if under_way < interval * 20:
+        if in_transit < interval * 20:
             return interval
     return TRACKING_INTERVALS[-1]
 
@@ -159,15 +160,15 @@ def begin_refund_label(view: OrderView, key: RunKey, context: Context) -> StepRe
     changes = on_fulfillment(view, key.part, refund)
     parcel = view.fulfillments[key.part]
     request = outside.RefundLabel(key=intent(changes, parcel.open_key), tracking=parcel.spare or parcel.tracking or "")
-    return ask(changes, request, _since(view, key), context)
+    return ask(changes, request, _pending_since(view, key), context)
 
 
-def conclude_refund_label(view: OrderView, key: RunKey, answer: outside.Answer, context: Context) -> StepResult:
-    match answer:
+def conclude_refund_label(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+    match response:
         case outside.LabelRefunded():
             command = fulfillments.RecordLabelRefund(at=context.now)
         case outside.Refused(code=code):
             command = fulfillments.RecordLabelRefund(at=context.now, refused=code)
         case _:
-            raise unexpected_response(key, answer)
+            raise unexpected_response(key, response)
     return StepResult(changes=on_fulfillment(view, key.part, command))

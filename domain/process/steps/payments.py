@@ -1,7 +1,7 @@
-"""The steps that judge and move money: risk, authorization, capture and void.
+"""The risk assessment, payment authorization, capture and void steps.
 
-Each is `begin` (record the intent, name the request) and `conclude` (record the answer). A begin that finds its intent recorded
-already asks for an inquiry instead of a second try. Where nothing is to be paid, nothing is asked: gateways refuse an amount of 0.
+`begin_*` records the intent and builds the request; `conclude_*` records the response. If the intent is already
+recorded, the step asks for a status lookup first. Zero amounts skip the gateway, which would reject them.
 """
 
 from collections.abc import Sequence
@@ -42,16 +42,18 @@ def begin_risk(view: OrderView, key: RunKey, _context: Context) -> StepResult:
     return StepResult(request=request)
 
 
-def conclude_risk(view: OrderView, key: RunKey, answer: outside.Answer, context: Context) -> StepResult:
-    if not isinstance(answer, outside.RiskVerdict):
-        raise unexpected_response(key, answer)
+def conclude_risk(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+    if not isinstance(response, outside.RiskVerdict):
+        raise unexpected_response(key, response)
     if key.ordinal != view.order.address + 1:
-        return StepResult()  # of an address that it does not go to any more
-    command = orders.RecordRisk(decision=answer.decision, score=answer.score, reasons=answer.reasons, at=context.now)
+        return StepResult()  # stale result: the address has changed
+    command = orders.RecordRisk(
+        decision=response.decision, score=response.score, reasons=response.reasons, at=context.now
+    )
     return StepResult(changes=on_order(view, command))
 
 
-def _since(view: OrderView) -> datetime | None:
+def _pending_since(view: OrderView) -> datetime | None:
     return view.payment.open.started_at if view.payment.open else None
 
 
@@ -60,15 +62,17 @@ def _open_key(view: OrderView) -> str | None:
 
 
 def begin_authorize(view: OrderView, key: RunKey, context: Context) -> StepResult:
-    placed, already = accepted(view), view.payment.open
-    amount = already.amount if already and already.amount else value_to_come(view)
+    placed, pending = accepted(view), view.payment.open
+    amount = pending.amount if pending and pending.amount else value_to_come(view)
     if ended_unseen(view, context.policy):
         amount = value_ordered(view)
-    token = already.token if already else view.order.payment_token
+    token = pending.token if pending else view.order.payment_token
     command = payments.StartAuthorization(order_id=key.order_id, amount=amount, token=token, at=context.now)
     if amount.amount == 0:
-        free = payments.RecordAuthorized(reference="", amount=amount, expires_at=context.now, at=context.now)
-        return StepResult(changes=on_payment(view, command, free))
+        zero_authorization = payments.RecordAuthorized(
+            reference="", amount=amount, expires_at=context.now, at=context.now
+        )
+        return StepResult(changes=on_payment(view, command, zero_authorization))
     changes = on_payment(view, command)
     request = outside.AuthorizePayment(
         key=intent(changes, _open_key(view)),
@@ -76,194 +80,199 @@ def begin_authorize(view: OrderView, key: RunKey, context: Context) -> StepResul
         amount=amount,
         token=token or placed.payment_token,
     )
-    return ask(changes, request, _since(view), context)
+    return ask(changes, request, _pending_since(view), context)
 
 
-def conclude_authorize(view: OrderView, key: RunKey, answer: outside.Answer, context: Context) -> StepResult:
+def conclude_authorize(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
     now = context.now
-    match answer:
+    match response:
         case outside.PaymentAuthorized():
             command = payments.RecordAuthorized(
-                reference=answer.reference,
-                amount=answer.amount,
-                expires_at=answer.expires_at,
+                reference=response.reference,
+                amount=response.amount,
+                expires_at=response.expires_at,
                 at=now,
-                one_capture=answer.one_capture or context.policy.one_capture,
-                one_use=answer.one_use,
+                one_capture=response.one_capture or context.policy.one_capture,
+                one_use=response.one_use,
             )
             return StepResult(changes=on_payment(view, command))
         case outside.PaymentCaptured(reference=reference, amount=amount):
-            taken = payments.RecordAuthorized(
+            prepaid = payments.RecordAuthorized(
                 reference=reference, amount=amount, expires_at=now, at=now, taken=reference
             )
-            return StepResult(changes=on_payment(view, taken))
+            return StepResult(changes=on_payment(view, prepaid))
         case outside.PaymentDeclined(code=code, hard=hard):
             changes = on_payment(view, payments.RecordDeclined(code=code, hard=hard, at=now))
             nothing_left = not (view.order.to_plan() or view.order.assignments)
             if not changes or view.order.is_ending() or nothing_left:
                 return StepResult(changes=changes)
-            return StepResult(changes=changes + _after_decline(view, answer, context))
+            return StepResult(changes=changes + _after_decline(view, response, context))
         case _:
-            raise unexpected_response(key, answer)
+            raise unexpected_response(key, response)
 
 
-def _gives_up(view: OrderView, answer: outside.PaymentDeclined, context: Context) -> bool:
+def _should_cancel(view: OrderView, response: outside.PaymentDeclined, context: Context) -> bool:
     if view.payment.authorized is None:
-        return answer.hard
-    return context.policy.cancel_unpaid and view.payment.one_use and not _is_owed(view)
+        return response.hard
+    return context.policy.cancel_unpaid and view.payment.one_use and not _has_unpaid_shipment(view)
 
 
-def _is_owed(view: OrderView) -> bool:
-    """Something was sent and is not paid."""
+def _has_unpaid_shipment(view: OrderView) -> bool:
     return any(
         parcel.handed_over and not view.payment.is_paid(fulfillment_id(view.order_id, number))
         for number, parcel in view.fulfillments.items()
     )
 
 
-def _after_decline(view: OrderView, answer: outside.PaymentDeclined, context: Context) -> Changes:
-    """Only who has never paid anything is cancelled at once: whoever has waited for his goods may name another means of payment.
+def _after_decline(view: OrderView, response: outside.PaymentDeclined, context: Context) -> Changes:
+    """Cancel the order or put it on hold after a declined authorization.
 
-    For what was sent nobody's patience ends.
+    A hard decline cancels only if it was the first authorization; a customer who has been waiting for goods can supply
+    another payment method, unless `Policy.cancel_unpaid` applies. The hold never expires if shipped goods are unpaid.
     """
-    note, now = f"payment declined ({answer.code})", context.now
-    if _gives_up(view, answer, context):
+    note, now = f"payment declined ({response.code})", context.now
+    if _should_cancel(view, response, context):
         return on_order(view, orders.RequestCancellation(reason=CancelReason.DECLINED, note=note, by="payment", at=now))
-    until = None if _is_owed(view) else now + context.policy.payment_answer
+    until = None if _has_unpaid_shipment(view) else now + context.policy.payment_answer
     return on_order(
         view, orders.PlaceHold(reason=HoldReason.AWAITING_PAYMENT, note=note, by="payment", at=now, until=until)
     )
 
 
 def expires_too_soon(view: OrderView, context: Context) -> bool:
-    """The authorization will not live long enough to be captured after a hand-over now.
+    """Return whether the authorization would be unusable by the time a parcel shipped now is captured.
 
-    With gateways that free the rest after the first capture, it has ended with that.
+    With a single-capture gateway, it is unusable after the first capture.
     """
     payment = view.payment
     if payment.taken:
         return False
     if payment.remainder() > 0 and payment.drawn_on and (payment.one_capture or context.policy.one_capture):
         return True
-    last_call = payment.last_call(context.policy.authorization_margin)
-    return last_call is not None and context.now >= last_call
+    deadline = payment.last_call(context.policy.authorization_margin)
+    return deadline is not None and context.now >= deadline
 
 
 def begin_capture(view: OrderView, key: RunKey, context: Context) -> StepResult:
-    identity = fulfillment_id(key.order_id, key.part)
-    already = view.payment.open
-    if already and already.amount:
-        amount, along, last = already.amount, already.along, already.last
+    parcel_id = fulfillment_id(key.order_id, key.part)
+    pending = view.payment.open
+    if pending and pending.amount:
+        amount, other_shares, last = pending.amount, pending.along, pending.last
     else:
-        own = parcel_value(view, key.part)
-        along = _along(view, key.part, own)
-        amount, last = _sum(own, along), _is_last(view, key.part, along)
+        parcel_amount = parcel_value(view, key.part)
+        other_shares = _combined_shares(view, key.part, parcel_amount)
+        amount, last = _sum(parcel_amount, other_shares), _is_final_capture(view, key.part, other_shares)
     command = payments.StartCapture(
-        fulfillment_id=identity,
+        fulfillment_id=parcel_id,
         amount=amount,
         allowance=value_handed_over(view),
         at=context.now,
         last=last,
-        along=along,
+        along=other_shares,
     )
     if amount.amount == 0 or view.payment.taken:
         reference = view.payment.taken if amount.amount else ""
-        done = payments.RecordCaptured(fulfillment_id=identity, reference=reference, amount=amount, at=context.now)
-        return StepResult(changes=on_payment(view, command, done))
+        record = payments.RecordCaptured(fulfillment_id=parcel_id, reference=reference, amount=amount, at=context.now)
+        return StepResult(changes=on_payment(view, command, record))
     changes = on_payment(view, command)
     request = outside.CapturePayment(
         key=intent(changes, _open_key(view)), authorization=view.payment.reference or "", amount=amount, last=last
     )
-    return ask(changes, request, _since(view), context)
+    return ask(changes, request, _pending_since(view), context)
 
 
-def _along(view: OrderView, number: int, amount: Money) -> tuple[payments.ParcelShare, ...]:
-    """What else has left is paid by the same capture where there is but one, as far as the authorization reaches.
+def _combined_shares(view: OrderView, number: int, amount: Money) -> tuple[payments.ParcelShare, ...]:
+    """Return the other shipped parcels to include when only one capture is allowed, up to the authorized amount.
 
-    Parcels that cost nothing are left out: of them the gateway is told nothing.
+    Free parcels are omitted because they never reach the gateway.
     """
     payment = view.payment
     if not payment.one_capture or payment.taken or amount.amount == 0:
         return ()
     shares: list[payments.ParcelShare] = []
-    total, together = amount.amount, [number]
+    total, included = amount.amount, [number]
     for other in to_capture(view):
-        share = parcel_value(view, other, after=together) if other != number else None
+        share = parcel_value(view, other, after=included) if other != number else None
         if share and share.amount and total + share.amount <= payment.remainder():
             shares.append(payments.ParcelShare(fulfillment_id=fulfillment_id(view.order_id, other), amount=share))
             total += share.amount
-            together.append(other)
+            included.append(other)
     return tuple(shares)
 
 
-def _sum(amount: Money, along: Sequence[payments.ParcelShare]) -> Money:
-    return Money(amount=amount.amount + sum([share.amount.amount for share in along]), currency=amount.currency)
+def _sum(amount: Money, other_shares: Sequence[payments.ParcelShare]) -> Money:
+    return Money(amount=amount.amount + sum([share.amount.amount for share in other_shares]), currency=amount.currency)
 
 
-def _is_last(view: OrderView, number: int, along: Sequence[payments.ParcelShare]) -> bool:
-    """Everything else is paid, cancelled or written off."""
-    these = {fulfillment_id(view.order_id, number), *(share.fulfillment_id for share in along)}
-    others = [parcel for parcel in view.order.assignments if parcel.fulfillment_id not in these]
+def _is_final_capture(view: OrderView, number: int, other_shares: Sequence[payments.ParcelShare]) -> bool:
+    """Return whether everything outside this capture is paid, cancelled or written off."""
+    included = {fulfillment_id(view.order_id, number), *(share.fulfillment_id for share in other_shares)}
+    others = [parcel for parcel in view.order.assignments if parcel.fulfillment_id not in included]
     return not view.order.to_plan() and all(view.payment.is_paid(parcel.fulfillment_id) for parcel in others)
 
 
-def conclude_capture(view: OrderView, key: RunKey, answer: outside.Answer, context: Context) -> StepResult:
-    identity, now = fulfillment_id(key.order_id, key.part), context.now
-    match answer:
+def conclude_capture(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+    parcel_id, now = fulfillment_id(key.order_id, key.part), context.now
+    match response:
         case outside.PaymentCaptured(reference=reference, amount=amount):
-            done = payments.RecordCaptured(fulfillment_id=identity, reference=reference, amount=amount, at=now)
-            return StepResult(changes=on_payment(view, done))
+            record = payments.RecordCaptured(fulfillment_id=parcel_id, reference=reference, amount=amount, at=now)
+            return StepResult(changes=on_payment(view, record))
         case outside.Refused(code=code):
-            refused = payments.RecordCaptureRefused(fulfillment_id=identity, code=code, at=now)
-            note = f"capture refused ({code}){_too_late(view, now)}"
+            rejected = payments.RecordCaptureRefused(fulfillment_id=parcel_id, code=code, at=now)
+            note = f"capture refused ({code}){_expiry_note(view, now)}"
             hold = PlaceHold(reason=HoldReason.AWAITING_PAYMENT, note=note, by="payment", at=now)
-            return StepResult(changes=held_by(view, on_payment(view, refused), hold))
+            return StepResult(changes=held_by(view, on_payment(view, rejected), hold))
         case _:
-            raise unexpected_response(key, answer)
+            raise unexpected_response(key, response)
 
 
-def _too_late(view: OrderView, now: datetime) -> str:
-    """What the person who looks at a refused capture must know: a further try at a dead authorization is refused as well."""
-    ended = view.payment.expires_at
-    if ended is None or now < ended:
+def _expiry_note(view: OrderView, now: datetime) -> str:
+    """Return a note for the operator if the authorization has expired, because retrying the capture cannot succeed."""
+    expires_at = view.payment.expires_at
+    if expires_at is None or now < expires_at:
         return ""
-    return f": the authorization ended at {ended:%Y-%m-%d %H:%M} UTC, the goods are handed over; collect the money in another way"
+    return (
+        f": the authorization expired at {expires_at:%Y-%m-%d %H:%M} UTC and the goods have shipped; "
+        "collect the payment another way"
+    )
 
 
 def begin_void(view: OrderView, key: RunKey, context: Context) -> StepResult:
     if view.payment.taken:
-        return StepResult(changes=_give_back(view, context))
+        return StepResult(changes=_refund_unshipped(view, context))
     start = payments.StartVoid(order_id=key.order_id, at=context.now)
-    once = view.payment.one_capture or context.policy.one_capture
-    if once and view.payment.drawn_on and view.payment.open is None:
+    single_capture = view.payment.one_capture or context.policy.one_capture
+    if single_capture and view.payment.drawn_on and view.payment.open is None:
         return StepResult(changes=on_payment(view, start, payments.RecordVoided(reference="", at=context.now)))
     changes = on_payment(view, start)
     request = outside.VoidPayment(key=intent(changes, _open_key(view)), authorization=view.payment.reference or "")
-    return ask(changes, request, _since(view), context)
+    return ask(changes, request, _pending_since(view), context)
 
 
-def _give_back(view: OrderView, context: Context) -> Changes:
-    """What was taken for goods that will not be sent belongs to no parcel: it is booked under number 0, and refunded."""
-    rest = Money(amount=view.payment.remainder(), currency=accepted(view).total.currency)
-    nothing = fulfillment_id(view.order_id, 0)
+def _refund_unshipped(view: OrderView, context: Context) -> Changes:
+    """Refund a prepayment for goods that will not ship. It belongs to no parcel, so it is booked as parcel 0."""
+    remainder = Money(amount=view.payment.remainder(), currency=accepted(view).total.currency)
+    placeholder_id = fulfillment_id(view.order_id, 0)
     captured = payments.StartCapture(
-        fulfillment_id=nothing,
-        amount=rest,
-        allowance=view.payment.authorized or rest,
+        fulfillment_id=placeholder_id,
+        amount=remainder,
+        allowance=view.payment.authorized or remainder,
         at=context.now,
     )
-    done = payments.RecordCaptured(fulfillment_id=nothing, reference=view.payment.taken, amount=rest, at=context.now)
-    back = payments.PromiseRefund(
-        amount=rest, reason=payments.RefundReason.NOT_SENT, by="payment", note="", at=context.now
+    record = payments.RecordCaptured(
+        fulfillment_id=placeholder_id, reference=view.payment.taken, amount=remainder, at=context.now
     )
-    return on_payment(view, captured, done, back)
+    refund = payments.PromiseRefund(
+        amount=remainder, reason=payments.RefundReason.NOT_SENT, by="payment", note="", at=context.now
+    )
+    return on_payment(view, captured, record, refund)
 
 
-def conclude_void(view: OrderView, key: RunKey, answer: outside.Answer, context: Context) -> StepResult:
-    match answer:
+def conclude_void(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+    match response:
         case outside.PaymentVoided(reference=reference):
             return StepResult(changes=on_payment(view, payments.RecordVoided(reference=reference, at=context.now)))
         case outside.Refused(code=code):
             return StepResult(changes=on_payment(view, payments.RecordVoidRefused(code=code, at=context.now)))
         case _:
-            raise unexpected_response(key, answer)
+            raise unexpected_response(key, response)

@@ -1,6 +1,7 @@
-"""The steps of a parcel at a warehouse: on its list, off it again, sent. Where a person is the warehouse, nobody is asked.
+"""The warehouse steps: request a pick, poll until the parcel ships, and cancel a pick.
 
-What a service tells, and what a person reports, goes the same way: `record_shipped` and `short`.
+Manual picking makes no external calls. Shipments and short picks use the same code whether a warehouse service or an
+operator reports them.
 """
 
 from collections.abc import Sequence
@@ -40,14 +41,14 @@ from orderwright.domain.process.steps.payments import expires_too_soon
 from orderwright.domain.values import Units
 
 WAREHOUSE = "warehouse"
-ASKED = (timedelta(seconds=1), timedelta(seconds=10), timedelta(minutes=1), timedelta(minutes=10))
+POLL_INTERVALS = (timedelta(seconds=1), timedelta(seconds=10), timedelta(minutes=1), timedelta(minutes=10))
 
 
 def begin_pick(view: OrderView, key: RunKey, context: Context) -> StepResult:
-    """Ask the warehouse to send the parcel; a person finds it on the list."""
+    """Ask the warehouse service to ship the parcel, or add it to the pick list."""
     parcel, placed = view.fulfillments[key.part], accepted(view)
-    if not parcel.open and (waits := may_leave(view, context)) is not None:
-        return waits
+    if not parcel.open and (deferral := may_leave(view, context)) is not None:
+        return deferral
     due = context.now + context.policy.pick_within
     start = fulfillments.StartPick(due=due, at=context.now)
     if parcel.created and parcel.created.sender == "person":
@@ -66,56 +67,56 @@ def begin_pick(view: OrderView, key: RunKey, context: Context) -> StepResult:
     return ask(changes, request, parcel.open_since, context)
 
 
-def conclude_pick(view: OrderView, key: RunKey, answer: outside.Answer, context: Context) -> StepResult:
-    match answer:
+def conclude_pick(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+    match response:
         case outside.PickAccepted(reference=reference):
-            taken = fulfillments.RecordPick(reference=reference, at=context.now)
-            return StepResult(changes=on_fulfillment(view, key.part, taken))
+            command = fulfillments.RecordPick(reference=reference, at=context.now)
+            return StepResult(changes=on_fulfillment(view, key.part, command))
         case outside.PickShort(missing=missing):
-            refused = fulfillments.RecordPick(refused="short", at=context.now)
-            return StepResult(changes=_told_short(view, key.part, missing, refused, context))
+            rejected = fulfillments.RecordPick(refused="short", at=context.now)
+            return StepResult(changes=_apply_reported_shortage(view, key.part, missing, rejected, context))
         case outside.Refused(code=code):
-            refused = fulfillments.RecordPick(refused=code, at=context.now)
+            rejected = fulfillments.RecordPick(refused=code, at=context.now)
             hold = PlaceHold(reason=HoldReason.OTHER, note=f"pick refused ({code})", by=WAREHOUSE, at=context.now)
-            return StepResult(changes=held_by(view, on_fulfillment(view, key.part, refused), hold))
+            return StepResult(changes=held_by(view, on_fulfillment(view, key.part, rejected), hold))
         case _:
-            raise unexpected_response(key, answer)
+            raise unexpected_response(key, response)
 
 
 def begin_ship(view: OrderView, key: RunKey, context: Context) -> StepResult:
-    """Has it left? A person says so without being asked. Meanwhile the authorization must stay fit to pay for it."""
+    """Replace an expiring authorization, or poll the warehouse service. Manual shipments are reported by staff."""
     parcel = view.fulfillments[key.part]
     if expires_too_soon(view, context) and (changes := on_payment(view, payments.RecordExpiring(at=context.now))):
-        return StepResult(changes=changes, again_after=ASKED[0])
+        return StepResult(changes=changes, again_after=POLL_INTERVALS[0])
     if parcel.pick:
         return StepResult(request=outside.FollowPick(reference=parcel.pick))
     return StepResult(again_after=LIST_RECHECK)
 
 
-def conclude_ship(view: OrderView, key: RunKey, answer: outside.Answer, context: Context) -> StepResult:
-    if not isinstance(answer, outside.PickStatus):
-        raise unexpected_response(key, answer)
+def conclude_ship(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+    if not isinstance(response, outside.PickStatus):
+        raise unexpected_response(key, response)
     parcel = view.fulfillments[key.part]
     if parcel.open:
-        return StepResult()  # the warehouse is asked to stand down: its word on that counts
-    match answer.status:
+        return StepResult()  # a pick cancellation is pending, and its response takes precedence
+    match response.status:
         case "picking":
             since = parcel.picking_since or context.now
-            return StepResult(again_after=_interval(context.now - since))
+            return StepResult(again_after=_poll_interval(context.now - since))
         case "shipped":
             return StepResult(
                 changes=record_shipped(
-                    view, key.part, context, tracking=answer.tracking, carrier=answer.carrier, by=WAREHOUSE
+                    view, key.part, context, tracking=response.tracking, carrier=response.carrier, by=WAREHOUSE
                 )
             )
         case "short":
             withdrawn = fulfillments.WithdrawPick(at=context.now)
-            return StepResult(changes=_told_short(view, key.part, answer.missing, withdrawn, context))
+            return StepResult(changes=_apply_reported_shortage(view, key.part, response.missing, withdrawn, context))
 
 
-def _interval(waiting: timedelta) -> timedelta:
-    """The longer it takes, the more seldom it is asked."""
-    return next((interval for interval in ASKED if waiting < interval * 20), ASKED[-1])
+def _poll_interval(waiting: timedelta) -> timedelta:
+    """Return the polling interval, which grows with the time spent waiting."""
+    return next((interval for interval in POLL_INTERVALS if waiting < interval * 20), POLL_INTERVALS[-1])
 
 
 def begin_stand_down(view: OrderView, key: RunKey, context: Context) -> StepResult:
@@ -128,61 +129,63 @@ def begin_stand_down(view: OrderView, key: RunKey, context: Context) -> StepResu
     return ask(changes, request, parcel.open_since if parcel.open else None, context)
 
 
-def conclude_stand_down(view: OrderView, key: RunKey, answer: outside.Answer, context: Context) -> StepResult:
-    match answer:
+def conclude_stand_down(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+    match response:
         case outside.PickStoodDown():
             command = fulfillments.RecordStandDown(at=context.now)
         case outside.Refused(code=code):
             command = fulfillments.RecordStandDown(refused=code, at=context.now)
         case _:
-            raise unexpected_response(key, answer)
+            raise unexpected_response(key, response)
     return StepResult(changes=on_fulfillment(view, key.part, command))
 
 
 def record_shipped(view: OrderView, number: int, context: Context, *, by: str, tracking: str, carrier: str) -> Changes:
-    """The whole parcel has left the warehouse. Raises `CommandRefused`."""
+    """Mark the whole parcel as shipped and deduct its stock. Raises `CommandRefused`."""
     parcel = require_parcel(view, number)
     report = fulfillments.ReportShipped(tracking=tracking, carrier=carrier, by=by, at=context.now)
-    left = on_fulfillment(view, number, report)
-    if left and not parcel.stood_down:
-        identity = fulfillment_id(view.order_id, number)
-        for stream in sorted(parcel_stock(view, number)):
-            left += on_stock(context, stream, stocks.ConfirmShipped(fulfillment_id=identity))
-    return left
-
-
-def short(view: OrderView, number: int, missing: Sequence[Units], by: str, context: Context) -> Changes:
-    """These units are not on the shelf, and so no others of the article either that nobody was promised: the stock is corrected.
-
-    The order plans them anew. Raises `CommandRefused`.
-    """
-    parcel = require_parcel(view, number)
-    missing = units_in(parcel, missing)
-    identity = fulfillment_id(view.order_id, number)
-    warehouse = parcel.created.warehouse if parcel.created else ""
-    report = fulfillments.ReportShortPick(units=missing, cause="short pick", by=by, at=context.now)
     changes = on_fulfillment(view, number, report)
-    changes += on_order(view, orders.ReduceAssignment(fulfillment_id=identity, units=missing, at=context.now))
-    changes += release(warehouse, identity, missing, context)
-    for sku in sorted(by_sku(missing)):
-        stream = stock_stream(warehouse, sku)
-        free = context.stock[stream].on_hand - context.stock[stream].allocated
-        gone = stocks.Adjust(quantity=-free, reason="short pick", by=by, at=context.now)
-        changes += on_stock(context, stream, gone)
+    if changes and not parcel.stood_down:
+        parcel_id = fulfillment_id(view.order_id, number)
+        for stream in sorted(parcel_stock(view, number)):
+            changes += on_stock(context, stream, stocks.ConfirmShipped(fulfillment_id=parcel_id))
     return changes
 
 
-def _told_short(
-    view: OrderView, number: int, missing: Sequence[Units], heard: fulfillments.FulfillmentCommand, context: Context
+def short(view: OrderView, number: int, missing: Sequence[Units], by: str, context: Context) -> Changes:
+    """Record a short pick, so that the order allocates the missing units again. Raises `CommandRefused`.
+
+    An empty shelf means that the SKU's unallocated stock is missing too, so that is also written off.
+    """
+    parcel = require_parcel(view, number)
+    missing = units_in(parcel, missing)
+    parcel_id = fulfillment_id(view.order_id, number)
+    warehouse = parcel.created.warehouse if parcel.created else ""
+    report = fulfillments.ReportShortPick(units=missing, cause="short pick", by=by, at=context.now)
+    changes = on_fulfillment(view, number, report)
+    changes += on_order(view, orders.ReduceAssignment(fulfillment_id=parcel_id, units=missing, at=context.now))
+    changes += release(warehouse, parcel_id, missing, context)
+    for sku in sorted(by_sku(missing)):
+        stream = stock_stream(warehouse, sku)
+        free = context.stock[stream].on_hand - context.stock[stream].allocated
+        write_off = stocks.Adjust(quantity=-free, reason="short pick", by=by, at=context.now)
+        changes += on_stock(context, stream, write_off)
+    return changes
+
+
+def _apply_reported_shortage(
+    view: OrderView, number: int, missing: Sequence[Units], command: fulfillments.FulfillmentCommand, context: Context
 ) -> Changes:
-    """By a service, which speaks of the parcel as it was asked for; some of it may have been taken out since."""
-    changes = on_fulfillment(view, number, heard)
+    """Apply a warehouse service's short pick, ignoring units removed from the parcel since the request."""
+    changes = on_fulfillment(view, number, command)
     for stream, events in changes:
         view = extend(view, stream, events)  # type: ignore[arg-type]
     parcel = view.fulfillments[number]
-    has = {units.line: units.quantity for units in parcel.units}
-    still = [replace(one, quantity=min(one.quantity, has[one.line])) for one in missing if one.line in has]
-    return changes + short(view, number, still, WAREHOUSE, context) if changes and still else changes
+    contents = {units.line: units.quantity for units in parcel.units}
+    still_missing = [
+        replace(item, quantity=min(item.quantity, contents[item.line])) for item in missing if item.line in contents
+    ]
+    return changes + short(view, number, still_missing, WAREHOUSE, context) if changes and still_missing else changes
 
 
 def require_parcel(view: OrderView, number: int) -> fulfillments.Fulfillment:
@@ -192,11 +195,13 @@ def require_parcel(view: OrderView, number: int) -> fulfillments.Fulfillment:
     return parcel
 
 
-def units_in(parcel: fulfillments.Fulfillment, some: Sequence[Units]) -> tuple[Units, ...]:
-    """The units with their articles. Raises `CommandRefused` if the parcel does not have so many."""
-    has = {units.line: units for units in parcel.units}
-    for units in some:
-        if units.line not in has or units.quantity > has[units.line].quantity:
-            there = has[units.line].quantity if units.line in has else 0
-            raise CommandRefused(f"of line {units.line} {there or 'nothing'} is in this parcel", field="line")
-    return tuple([Units(line=one.line, sku=has[one.line].sku, quantity=one.quantity) for one in some])
+def units_in(parcel: fulfillments.Fulfillment, requested: Sequence[Units]) -> tuple[Units, ...]:
+    """Return the requested units with their SKUs. Raises `CommandRefused` if the parcel contains fewer."""
+    contents = {units.line: units for units in parcel.units}
+    for units in requested:
+        if units.line not in contents or units.quantity > contents[units.line].quantity:
+            quantity = contents[units.line].quantity if units.line in contents else 0
+            raise CommandRefused(
+                f"the parcel contains {quantity} unit(s) of line {units.line}, not {units.quantity}", field="line"
+            )
+    return tuple([Units(line=item.line, sku=contents[item.line].sku, quantity=item.quantity) for item in requested])

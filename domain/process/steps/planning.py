@@ -1,6 +1,6 @@
-"""The step that plans: it splits an order over the warehouses, promises the stock and queues up for the rest.
+"""The allocation step: split an order across warehouses, allocate stock and backorder the rest.
 
-Digital lines need none of it: with the first plan they are a fulfillment of their own, without a warehouse, which the customer has at once.
+Digital lines need no stock. The first plan puts them in a separate fulfillment that is delivered immediately.
 """
 
 from collections import Counter
@@ -29,20 +29,20 @@ from orderwright.domain.values import Units
 
 
 def stock_to_allocate(view: OrderView, warehouses: Sequence[routing.Warehouse]) -> set[str]:
-    """The stock streams of the order's backorders, and of its unplanned SKUs at every warehouse."""
+    """Return the stock streams of the order's backorders, and of its unplanned SKUs at every warehouse."""
     skus = {units.sku for units in by_kind(view.order)[0]}
     return backordered_stock(view) | {stock_stream(warehouse.id, sku) for warehouse in warehouses for sku in skus}
 
 
 def backordered_stock(view: OrderView) -> set[str]:
-    """The stock streams in whose backorder queues the order waits."""
+    """Return the stock streams in which the order has backorders."""
     return {stock_stream(backorder.warehouse, backorder.units.sku) for backorder in view.order.backorders}
 
 
 def begin_allocate(view: OrderView, key: RunKey, context: Context) -> StepResult:
     placed, order = accepted(view), view.order
     if order.holds:
-        return _let_others_pass(view, context)
+        return _pause_backorders(view, context)
     demand, digital = by_kind(order)
     warehouses = routing.ranked(context.warehouses, placed.country)
     available = {
@@ -56,8 +56,10 @@ def begin_allocate(view: OrderView, key: RunKey, context: Context) -> StepResult
     parts = (*plan.parcels, ("", digital)) if digital else plan.parcels
     number = max(view.fulfillments, default=0)
     assignments = tuple(
-        orders.Assignment(fulfillment_id=fulfillment_id(key.order_id, number + place), warehouse=warehouse, units=units)
-        for place, (warehouse, units) in enumerate(parts, start=1)
+        orders.Assignment(
+            fulfillment_id=fulfillment_id(key.order_id, number + offset), warehouse=warehouse, units=units
+        )
+        for offset, (warehouse, units) in enumerate(parts, start=1)
     )
     command = orders.PlanFulfillment(
         assignments=assignments, backorders=plan.backorders, missing=plan.missing, at=context.now
@@ -70,21 +72,21 @@ def begin_allocate(view: OrderView, key: RunKey, context: Context) -> StepResult
     return StepResult(changes=changes + queue_up(view, plan.backorders, context))
 
 
-def _let_others_pass(view: OrderView, context: Context) -> StepResult:
-    """Who is held keeps his places in the queues, and takes nothing from those behind him."""
-    kept = tuple(replace(b, units=replace(b.units, quantity=0)) for b in view.order.backorders)
-    command = orders.PlanFulfillment(assignments=(), backorders=kept, missing=(), at=context.now)
-    return StepResult(changes=on_order(view, command) + queue_up(view, kept, context))
+def _pause_backorders(view: OrderView, context: Context) -> StepResult:
+    """Keep a held order's queue positions, but let later orders use the stock."""
+    paused = tuple(replace(b, units=replace(b.units, quantity=0)) for b in view.order.backorders)
+    command = orders.PlanFulfillment(assignments=(), backorders=paused, missing=(), at=context.now)
+    return StepResult(changes=on_order(view, command) + queue_up(view, paused, context))
 
 
 def by_kind(order: Order) -> tuple[tuple[Units, ...], tuple[Units, ...]]:
-    """What is to plan: the units that a warehouse has to send, and the digital ones."""
+    """Split the units to plan into physical and digital units."""
     units = order.to_plan()
     digital = {line.number for line in order.placed.lines if line.digital} if order.placed else ()
     if not digital:
         return units, ()
-    return tuple([some for some in units if some.line not in digital]), tuple(
-        [some for some in units if some.line in digital]
+    return tuple([item for item in units if item.line not in digital]), tuple(
+        [item for item in units if item.line in digital]
     )
 
 
@@ -105,7 +107,7 @@ def _wait_for_stock(view: OrderView, context: Context) -> StepResult:
 def create_parcel(
     view: OrderView, assignment: orders.Assignment, sender: fulfillments.Sender, context: Context
 ) -> Changes:
-    """With the goods that it needs."""
+    """Create a fulfillment and allocate its stock."""
     number = int(assignment.fulfillment_id.rpartition("+")[2])
     create = fulfillments.Create(
         fulfillment_id=assignment.fulfillment_id,
@@ -125,13 +127,13 @@ def create_parcel(
 
 
 def queue_up(view: OrderView, backorders: Sequence[orders.Backorder], context: Context) -> Changes:
-    """Enter, change or leave the queues, so that they say what the plan says."""
-    places = Counter[str]()
+    """Update the stock's backorder queues to match the plan."""
+    quantities = Counter[str]()
     for backorder in backorders:
-        places[stock_stream(backorder.warehouse, backorder.units.sku)] += backorder.units.quantity
-    left = {stock_stream(b.warehouse, b.units.sku) for b in view.order.backorders} - places.keys()
+        quantities[stock_stream(backorder.warehouse, backorder.units.sku)] += backorder.units.quantity
+    withdrawn = {stock_stream(b.warehouse, b.units.sku) for b in view.order.backorders} - quantities.keys()
     changes: Changes = ()
-    for stream in sorted(left | places.keys()):
-        place = stocks.Backorder(order_id=view.order_id, quantity=places[stream])
-        changes += on_stock(context, stream, stocks.Leave(order_id=view.order_id) if stream in left else place)
+    for stream in sorted(withdrawn | quantities.keys()):
+        command = stocks.Backorder(order_id=view.order_id, quantity=quantities[stream])
+        changes += on_stock(context, stream, stocks.Leave(order_id=view.order_id) if stream in withdrawn else command)
     return changes

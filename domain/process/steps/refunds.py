@@ -1,7 +1,7 @@
-"""Refunds: what a person may promise to a customer, and the step that pays it back.
+"""Calculate and approve refunds, and pay them through the gateway.
 
-A refund that the gateway refuses, or that bounces, is a dead letter: a person tries again, or says that the customer got the money elsewhere.
-It stops nothing else of its order.
+A refund that is rejected, or fails after it was issued, is dead-lettered without blocking the order. An operator
+retries it or marks it as paid elsewhere.
 """
 
 from collections import Counter
@@ -29,7 +29,7 @@ from orderwright.domain.process.steps.context import (
 from orderwright.domain.values import Money, Units
 
 
-def promise(  # noqa: PLR0913 - what a refund says
+def promise(  # noqa: PLR0913 - one argument per refund field
     view: OrderView,
     *,
     lines: Sequence[tuple[int, int]] = (),
@@ -40,17 +40,17 @@ def promise(  # noqa: PLR0913 - what a refund says
     note: Note,
     now: datetime,
 ) -> Changes:
-    """So many units of some lines (by number), the shipping, an amount in minor units; of none of these, all that is left.
+    """Approve a refund of `lines` (line number, quantity) and `shipping`, or of an `amount` in minor units.
 
-    Raises `CommandRefused`.
+    If none is given, refund everything refundable. Raises `CommandRefused` if the request is invalid or exceeds that.
     """
     placed = accepted(view)
     if amount is not None and (lines or shipping):
-        raise CommandRefused("an amount is refunded by itself, without lines and shipping", field="amount")
-    units = _units(view, placed, lines)
-    fee = _shipping_left(view, placed) if shipping else 0
+        raise CommandRefused("specify either an amount, or lines and shipping, but not both", field="amount")
+    units = _validate_units(view, placed, lines)
+    fee = _refundable_shipping(view, placed) if shipping else 0
     if amount is None:
-        goods = sum([_price(view, placed, some) for some in units])
+        goods = sum([_price(view, placed, item) for item in units])
         amount = goods + fee if lines or shipping else view.payment.most_refundable()
     command = payments.PromiseRefund(
         amount=Money(amount=amount, currency=placed.total.currency),
@@ -64,72 +64,75 @@ def promise(  # noqa: PLR0913 - what a refund says
     return on_payment(view, command)
 
 
-def _units(view: OrderView, placed: OrderPlaced, lines: Sequence[tuple[int, int]]) -> tuple[Units, ...]:
-    """Only what was paid, and each unit once."""
+def _validate_units(view: OrderView, placed: OrderPlaced, lines: Sequence[tuple[int, int]]) -> tuple[Units, ...]:
+    """Return the requested units, checking that they are paid and not yet refunded."""
     paid: Counter[int] = Counter()
     for number, parcel in view.fulfillments.items():
         if fulfillment_id(view.order_id, number) in view.payment.captured:
             paid += units_of(parcel)
-    wanted: Counter[int] = Counter()
+    requested: Counter[int] = Counter()
     for line, quantity in lines:
-        wanted[line] += quantity
-    back = _refunded(view)
+        requested[line] += quantity
+    refunded = _refunded_units(view)
     skus = {line.number: line.sku for line in placed.lines}
-    for line, quantity in wanted.items():
+    for line, quantity in requested.items():
         if line not in skus:
             raise CommandRefused(f"there is no line {line}", field="lines")
-        if quantity > (left := paid[line] - back[line]):
-            raise CommandRefused(f"of line {line} {left} units are paid and not refunded yet", field="lines")
-    return tuple([Units(line=line, sku=skus[line], quantity=quantity) for line, quantity in sorted(wanted.items())])
+        if quantity > (refundable := paid[line] - refunded[line]):
+            raise CommandRefused(
+                f"line {line} has {refundable} paid unit(s) left to refund, not {quantity}", field="lines"
+            )
+    return tuple([Units(line=line, sku=skus[line], quantity=quantity) for line, quantity in sorted(requested.items())])
 
 
-def _refunded(view: OrderView) -> Counter[int]:
+def _refunded_units(view: OrderView) -> Counter[int]:
     units: Counter[int] = Counter()
     for refund in view.payment.refunds.values():
-        for some in refund.units if refund.kept() else ():
-            units[some.line] += some.quantity
+        for item in refund.units if refund.kept() else ():
+            units[item.line] += item.quantity
     return units
 
 
-def _price(view: OrderView, placed: OrderPlaced, some: Units) -> int:
-    """The units of a line add up to its amount to the last cent, however they are refunded."""
-    before = _refunded(view)[some.line]
-    line = next(line for line in placed.lines if line.number == some.line)
-    return line.amount * (before + some.quantity) // line.quantity - line.amount * before // line.quantity
+def _price(view: OrderView, placed: OrderPlaced, item: Units) -> int:
+    """Return the refund for these units, rounded so that partial refunds add up exactly to the line's amount."""
+    before = _refunded_units(view)[item.line]
+    line = next(line for line in placed.lines if line.number == item.line)
+    return line.amount * (before + item.quantity) // line.quantity - line.amount * before // line.quantity
 
 
-def _shipping_left(view: OrderView, placed: OrderPlaced) -> int:
-    refunded = sum([one.shipping for one in view.payment.refunds.values() if one.kept()])
-    left = placed.shipping.amount - refunded
-    if not left:
-        raise CommandRefused("no shipping was charged, or it is refunded already", field="shipping")
-    return left
+def _refundable_shipping(view: OrderView, placed: OrderPlaced) -> int:
+    refunded = sum([refund.shipping for refund in view.payment.refunds.values() if refund.kept()])
+    refundable = placed.shipping.amount - refunded
+    if not refundable:
+        raise CommandRefused("shipping was not charged or is already refunded", field="shipping")
+    return refundable
 
 
 def begin_refund(view: OrderView, key: RunKey, context: Context) -> StepResult:
     _, parcel, share = view.payment.share_of(key.ordinal)
-    receipt, asked = view.payment.receipts[parcel], view.payment.open
+    receipt, pending = view.payment.receipts[parcel], view.payment.open
     changes = on_payment(view, payments.StartRefund(ordinal=key.ordinal, at=context.now))
     if share.state == "bounced":
         return StepResult(
-            changes=changes, failed=f"the refund came back ({share.code}): the customer does not have the money"
+            changes=changes,
+            failed=f"the refund failed after it was issued ({share.code}): the customer is still owed the money",
         )
     request = outside.RefundPayment(
-        key=intent(changes, asked.key if asked else None),
+        key=intent(changes, pending.key if pending else None),
         authorization=receipt.authorization,
         capture=receipt.capture,
         amount=share.amount,
     )
-    return ask(changes, request, asked.started_at if asked else None, context)
+    return ask(changes, request, pending.started_at if pending else None, context)
 
 
-def conclude_refund(view: OrderView, key: RunKey, answer: outside.Answer, context: Context) -> StepResult:
-    match answer:
+def conclude_refund(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+    match response:
         case outside.PaymentRefunded(reference=reference, amount=amount):
-            done = payments.RecordRefunded(reference=reference, amount=amount, at=context.now)
-            return StepResult(changes=on_payment(view, done))
+            record = payments.RecordRefunded(reference=reference, amount=amount, at=context.now)
+            return StepResult(changes=on_payment(view, record))
         case outside.Refused(code=code):
-            refused = payments.RecordRefundRefused(code=code, at=context.now)
-            return StepResult(changes=on_payment(view, refused), failed=f"the gateway refused the refund ({code})")
+            rejected = payments.RecordRefundRefused(code=code, at=context.now)
+            return StepResult(changes=on_payment(view, rejected), failed=f"the gateway rejected the refund ({code})")
         case _:
-            raise unexpected_response(key, answer)
+            raise unexpected_response(key, response)

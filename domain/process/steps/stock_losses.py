@@ -1,7 +1,7 @@
-"""Goods that are gone although they are promised: who goes without them, and what becomes of these orders.
+"""Remove allocations from orders when lost or damaged stock exceeds the unallocated quantity.
 
-Whoever was promised his goods last gives them up, and is planned anew. A parcel that
-the carrier is just asked about, or that a warehouse service packs, is left out: it may have left.
+The newest allocations are removed first and their units are planned again. Parcels with a pending carrier call, or at a
+warehouse service, are skipped because they may already have shipped.
 """
 
 from collections.abc import Collection
@@ -16,48 +16,53 @@ from orderwright.domain.values import Units
 
 
 def losers(stock: Stock, loss: Adjust, spared: Collection[str]) -> dict[str, int]:
-    """How many units each fulfillment gives up, the newest first. Raises `CommandRefused` if more are gone than can be taken."""
+    """Return the units that each fulfillment loses, newest first, skipping those in `spared`.
+
+    Raises `CommandRefused` if the loss exceeds the stock that can be removed.
+    """
     if stock.on_hand + loss.quantity < 0:
-        raise CommandRefused(f"only {stock.on_hand} are there", field="quantity")
+        raise CommandRefused(f"cannot remove {-loss.quantity} unit(s): only {stock.on_hand} on hand", field="quantity")
     missing = stock.allocated - (stock.on_hand + loss.quantity)
-    given_up: dict[str, int] = {}
-    for identity, quantity in reversed(list(stock.allocations.items())):
+    removed: dict[str, int] = {}
+    for parcel_id, quantity in reversed(list(stock.allocations.items())):
         if missing <= 0:
             break
-        if identity not in spared:
-            given_up[identity] = min(quantity, missing)
-            missing -= given_up[identity]
+        if parcel_id not in spared:
+            removed[parcel_id] = min(quantity, missing)
+            missing -= removed[parcel_id]
     if missing > 0:
         raise CommandRefused(
-            f"{missing} of them are in parcels that the carrier is being asked about; try again when it has answered",
+            f"{missing} unit(s) are in parcels awaiting a response from the carrier or warehouse; try again later",
             field="quantity",
         )
-    return given_up
+    return removed
 
 
 def is_spared(view: OrderView, number: int) -> bool:
-    """Nothing can be taken out of this parcel now."""
+    """Return whether the parcel's contents cannot be changed now."""
     parcel = view.fulfillments.get(number)
     return parcel is None or parcel.open is not None or parcel.handed_over or bool(parcel.pick)
 
 
 def short_pick(view: OrderView, number: int, sku: str, quantity: int, loss: Adjust, context: Context) -> Changes:
-    """So many units of an article are not in this parcel; its order plans them anew."""
+    """Remove lost units of a SKU from a parcel, so that the order allocates them again."""
     parcel = view.fulfillments[number]
-    units = _last_of(parcel.units, sku, quantity)
-    identity = fulfillment_id(view.order_id, number)
-    short = fulfillments.ReportShortPick(units=units, cause=loss.reason, by=loss.by, at=loss.at)
-    reduced = orders.ReduceAssignment(fulfillment_id=identity, units=units, at=loss.at)
+    units = _take_from_last_lines(parcel.units, sku, quantity)
+    parcel_id = fulfillment_id(view.order_id, number)
+    report = fulfillments.ReportShortPick(units=units, cause=loss.reason, by=loss.by, at=loss.at)
+    reduced = orders.ReduceAssignment(fulfillment_id=parcel_id, units=units, at=loss.at)
     warehouse = parcel.created.warehouse if parcel.created else ""
-    return on_fulfillment(view, number, short) + on_order(view, reduced) + release(warehouse, identity, units, context)
+    return (
+        on_fulfillment(view, number, report) + on_order(view, reduced) + release(warehouse, parcel_id, units, context)
+    )
 
 
-def _last_of(units: tuple[Units, ...], sku: str, quantity: int) -> tuple[Units, ...]:
-    """Of several lines with the article the last ones."""
+def _take_from_last_lines(units: tuple[Units, ...], sku: str, quantity: int) -> tuple[Units, ...]:
+    """Select `quantity` units of a SKU, starting with the last line that has it."""
     taken = []
-    for some in reversed(units):
-        if some.sku == sku and quantity:
-            fewer = min(some.quantity, quantity)
-            taken.append(Units(line=some.line, sku=sku, quantity=fewer))
-            quantity -= fewer
+    for item in reversed(units):
+        if item.sku == sku and quantity:
+            count = min(item.quantity, quantity)
+            taken.append(Units(line=item.line, sku=sku, quantity=count))
+            quantity -= count
     return tuple(taken)

@@ -1,4 +1,4 @@
-"""The steps that end: the cancellation, the timers of holds and authorizations, the close."""
+"""The steps that cancel an order, expire its holds and authorizations, and close it."""
 
 from collections.abc import Sequence
 
@@ -26,7 +26,7 @@ from orderwright.domain.values import without
 
 
 def stock_to_cancel(view: OrderView, _warehouses: Sequence[Warehouse]) -> set[str]:
-    """The stock streams of the order's backorders and of its parcels that have not left."""
+    """Return the stock streams of the order's backorders and unshipped parcels."""
     open_parcels = [n for n, parcel in view.fulfillments.items() if not (parcel.handed_over or parcel.stood_down)]
     return backordered_stock(view).union(*(parcel_stock(view, number) for number in open_parcels))
 
@@ -37,32 +37,32 @@ def begin_cancel(view: OrderView, _key: RunKey, context: Context) -> StepResult:
     if not isinstance(cancelled, orders.LinesCancelled):
         return StepResult(changes=changes)
     for number, parcel in sorted(view.fulfillments.items()):
-        identity = fulfillment_id(view.order_id, number)
-        if identity in cancelled.stood_down and not parcel.stood_down:
+        parcel_id = fulfillment_id(view.order_id, number)
+        if parcel_id in cancelled.stood_down and not parcel.stood_down:
             changes += on_fulfillment(view, number, fulfillments.StandDown(reason="cancelled", at=context.now))
             for stream in sorted(parcel_stock(view, number)):
-                changes += on_stock(context, stream, stocks.Release(fulfillment_id=identity))
-    for smaller in cancelled.reduced:
-        number = int(smaller.fulfillment_id.rpartition("+")[2])
-        fewer = without(view.fulfillments[number].units, smaller.units)
-        changes += on_fulfillment(view, number, fulfillments.TakeOut(units=fewer, at=context.now))
-        changes += release(smaller.warehouse, smaller.fulfillment_id, fewer, context)
+                changes += on_stock(context, stream, stocks.Release(fulfillment_id=parcel_id))
+    for reduced in cancelled.reduced:
+        number = int(reduced.fulfillment_id.rpartition("+")[2])
+        removed = without(view.fulfillments[number].units, reduced.units)
+        changes += on_fulfillment(view, number, fulfillments.TakeOut(units=removed, at=context.now))
+        changes += release(reduced.warehouse, reduced.fulfillment_id, removed, context)
     return StepResult(changes=changes + queue_up(view, cancelled.backorders, context))
 
 
 def begin_expire(view: OrderView, key: RunKey, context: Context) -> StepResult:
     if key.part == AUTHORIZATION:
         return StepResult(changes=on_payment(view, payments.RecordExpiring(at=context.now)))
-    held = [reason for reason, hold in view.order.holds.items() if hold.ordinal == key.ordinal]
-    if not held:
+    expired = [reason for reason, hold in view.order.holds.items() if hold.ordinal == key.ordinal]
+    if not expired:
         return StepResult()
     if not view.order.to_plan() and len(view.handed_over()) == len(view.order.assignments):
-        release = orders.ReleaseHold(reason=held[0], note="nothing is left to hold", by="timer", at=context.now)
+        release = orders.ReleaseHold(reason=expired[0], note="nothing is left to hold", by="timer", at=context.now)
         return StepResult(changes=on_order(view, release))
-    reason = CancelReason.DECLINED if held[0] is HoldReason.AWAITING_PAYMENT else CancelReason.EXPIRED
+    reason = CancelReason.DECLINED if expired[0] is HoldReason.AWAITING_PAYMENT else CancelReason.EXPIRED
     command = orders.RequestCancellation(
         reason=reason,
-        note=f"nobody released the hold {held[0]}",
+        note=f"the hold {expired[0]} expired",
         by="timer",
         at=context.now,
         handed_over=view.handed_over(),

@@ -1,6 +1,6 @@
-"""Parcels that were sent and are not paid: the gateway refused the capture, or there is no authorization any more.
+"""Resolve parcels that shipped but are unpaid because the capture was rejected or the authorization lapsed.
 
-A person decides how the money comes, or that it does not.
+An operator requests a new authorization, records a payment made elsewhere, or writes off the amount.
 """
 
 from datetime import datetime
@@ -13,11 +13,11 @@ from orderwright.domain.process.order_view import OrderView, extend, fulfillment
 from orderwright.domain.process.pricing import parcel_value
 from orderwright.domain.process.steps.context import Changes, on_order, on_payment
 
-_NOTHING = "everything that was sent is paid, or will be"
+_NO_UNPAID_PARCELS = "the order has no shipped parcel with a failed payment"
 
 
 def unpaid(view: OrderView) -> list[int]:
-    """The numbers of these parcels."""
+    """Return the numbers of the shipped parcels whose payment failed."""
     payment = view.payment
     return [
         number
@@ -28,17 +28,17 @@ def unpaid(view: OrderView) -> list[int]:
 
 
 def ask_again(view: OrderView, *, by: str, note: Note, now: datetime) -> Changes:
-    """Another authorization, for all that is still to be paid. Raises `CommandRefused`."""
+    """Request a new authorization for the outstanding amount. Raises `CommandRefused` if no payment failed."""
     changes = on_payment(view, payments.AskAgain(at=now))
     if not unpaid(view):
-        raise CommandRefused(_NOTHING)
-    return changes + _released(view, by, note, now)
+        raise CommandRefused(_NO_UNPAID_PARCELS)
+    return changes + _release_payment_hold(view, by, note, now)
 
 
 def settle(view: OrderView, how: payments.Settlement, *, by: str, note: Note, now: datetime) -> Changes:
-    """The gateway need not collect it any more. Raises `CommandRefused` if it has not refused to."""
+    """Mark the unpaid parcels as paid elsewhere or written off. Raises `CommandRefused` if no payment failed."""
     if not unpaid(view) and not view.payment.settled:
-        raise CommandRefused(_NOTHING)
+        raise CommandRefused(_NO_UNPAID_PARCELS)
     changes: Changes = ()
     for number in unpaid(view):
         settled = payments.SettleParcel(
@@ -52,9 +52,8 @@ def settle(view: OrderView, how: payments.Settlement, *, by: str, note: Note, no
         for stream, events in on_payment(view, settled):
             view = extend(view, stream, events)  # type: ignore[arg-type]
             changes += ((stream, events),)
-    return changes + _released(view, by, note, now)
+    return changes + _release_payment_hold(view, by, note, now)
 
 
-def _released(view: OrderView, by: str, note: Note, now: datetime) -> Changes:
-    """Nobody has to answer any more."""
+def _release_payment_hold(view: OrderView, by: str, note: Note, now: datetime) -> Changes:
     return on_order(view, ReleaseHold(reason=HoldReason.AWAITING_PAYMENT, note=note, by=by, at=now))

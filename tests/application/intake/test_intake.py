@@ -61,7 +61,7 @@ def test_another_order_under_the_same_key_is_refused() -> None:
     intake.accept([order("A")])
     (outcome,) = intake.accept([order("A", customer_id="C-2")])
     (error,) = refused(outcome).errors
-    assert (error.field, error.reason) == ("order_id", "an order with this key and other content was accepted before")
+    assert (error.field, error.reason) == ("order_id", "an order with this ID already exists with different content")
     assert store.orders() == ["A"]
 
 

@@ -95,7 +95,7 @@ def test_the_whole_corpus_goes_through_a_file() -> None:
     for number, case in enumerate(cases, start=1):
         errors = refused.get(number, [])
         if case.field is None:
-            assert all("other content" in error["reason"] for error in errors), case.id
+            assert all("different content" in error["reason"] for error in errors), case.id
         else:
             assert case.field in {error["field"] for error in errors}, case.id
 

@@ -45,17 +45,17 @@ def said(*runs: RunRow, order: Standing | None = None, breaker: BreakerView = OP
 
 
 def test_what_nobody_has_taken_on_waits_for_the_service_that_is_left_alone() -> None:
-    waits = "It waits to buy a label: the carrier is left alone (its breaker is open), and 7 runs wait for it."
+    waits = "It waits to buy a shipping label: the carrier is left alone (its breaker is open), and 7 runs wait for it."
     assert said(LABEL) == ("waits", waits)
     assert said(LABEL._replace(due_at=NOW + timedelta(hours=1), parked_on="carrier")) == ("waits", waits)
     well = replace(OPEN, state=State.CLOSED)
-    assert said(LABEL, breaker=well) == ("moves", "It is about to buy a label: the next free worker does it.")
+    assert said(LABEL, breaker=well) == ("moves", "It is about to buy a shipping label: the next free worker does it.")
 
 
 def test_what_is_due_later_does_not_wait_for_a_service() -> None:
     later = NOW + timedelta(hours=1)
     found = why(Standing(), [LABEL._replace(due_at=later)], {"carrier": OPEN}, now=NOW)
-    assert (found.tone, found.words, found.at) == ("waits", "It will buy a label. Not before", later)
+    assert (found.tone, found.words, found.at) == ("waits", "It will buy a shipping label. Not before", later)
 
 
 def test_what_was_sent_and_is_not_paid_is_for_a_person_to_decide() -> None:
@@ -65,5 +65,5 @@ def test_what_was_sent_and_is_not_paid_is_for_a_person_to_decide() -> None:
 
 def test_a_person_is_needed_before_anything_else() -> None:
     dead = LABEL._replace(state="dead", attempts=3)
-    assert said(LABEL, dead)[1].startswith("It stands still: to buy a label has failed 3 times")
+    assert said(LABEL, dead)[1].startswith("It stands still: to buy a shipping label has failed 3 times")
     assert said(LABEL, order=Standing(holds=["OTHER"]))[0] == "stuck"

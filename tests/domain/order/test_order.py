@@ -48,7 +48,7 @@ def test_an_order_is_placed_once() -> None:
 
 def test_the_same_key_with_other_content_is_refused() -> None:
     other = orders.PlaceOrder(placed=replace(PLACED, content_hash="h2"))
-    ORDER.given(PLACED).when(other).then_refused("other content")
+    ORDER.given(PLACED).when(other).then_refused("different content")
 
 
 @pytest.mark.parametrize(

@@ -348,7 +348,7 @@ def test_a_refused_order_is_refused_before_it_travels(hall: Hall, producer: Orde
 
 def test_another_content_under_the_same_key_is_refused_by_the_other_side(producer: OrderProducer) -> None:
     producer.submit(document())
-    with pytest.raises(Refusal, match="other content"):
+    with pytest.raises(Refusal, match="different content"):
         producer.submit(document(note="other"))
 
 

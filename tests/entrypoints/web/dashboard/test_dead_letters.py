@@ -27,7 +27,7 @@ def test_a_letter_tells_what_a_retry_would_do_and_does_it(shop: PostgresShop, he
     assert "None match" in here.page("/letters?q=step%3Dcapture").text
     assert "there is no such field" in here.page("/letters?q=colour%3Dred", 409).text
     page = here.page("/letter/1").text
-    assert "It would try again to judge the risk" in page
+    assert "It would try again to assess the fraud risk" in page
     assert "would make the request AssessRisk" in page
     assert here.send("/letter/1", "/retry/").status_code == 409
     assert "It was tried again" in here.said(here.send("/letter/1", "/retry/", note="mended"))

@@ -77,18 +77,20 @@ def test_an_order_tells_what_stops_it(shop: PostgresShop, here: Browser) -> None
     shop.wake(shop.worker(), "dead")
     drive(shop, lambda: bool(shop.store.dead_letters()))
     page = here.page("/order/dead").text
-    assert "It stands still: to judge the risk has failed once" in page
+    assert "It stands still: to assess the fraud risk has failed once" in page
     assert "nonsense" in page
-    assert "It is about to judge the risk" in here.page("/order/new").text
+    assert "It is about to assess the fraud risk" in here.page("/order/new").text
     shop.store.sql("UPDATE step_runs SET due_at = due_at - interval '1 h'")
-    assert "It has waited for 1 h to judge the risk, and no worker has taken it on" in here.page("/order/new").text
+    assert (
+        "It has waited for 1 h to assess the fraud risk, and no worker has taken it on" in here.page("/order/new").text
+    )
 
 
 def test_an_order_says_that_its_service_is_left_alone(shop: PostgresShop, runtime: Runtime, here: Browser) -> None:
     shop.place("o1")
     runtime.breaking.control().force("risk", State.OPEN, lasting=None, who="cli:ada", why="they called")
     page = here.page("/order/o1").text
-    assert "It waits to judge the risk: the risk service is left alone" in page
+    assert "It waits to assess the fraud risk: the risk service is left alone" in page
     assert "they called" in page
 
 
