@@ -256,7 +256,7 @@ def _allocate(command: Allocate, stock: Stock) -> Sequence[StockEvent]:
     return [StockAllocated(fulfillment_id=command.fulfillment_id, order_id=command.order_id, quantity=command.quantity)]
 
 
-def _may_fill_more(before: "Stock | _Change", after: Stock) -> bool:
+def _may_fill_more(before: "Stock | _UndoRecord", after: Stock) -> bool:
     """Check from the totals alone whether any backordered order might now get more units."""
     freed = (after.on_hand - after.allocated) - (before.on_hand - before.allocated)
     return freed + max(0, before.backordered - after.backordered) > 0

@@ -102,7 +102,7 @@ def test_more_than_is_there_cannot_ship() -> None:
 
 
 def test_a_count_cannot_take_away_what_is_promised() -> None:
-    STOCK.given(TEN, FOUR_GONE).when(adjust(-7)).then_refused("promised")
+    STOCK.given(TEN, FOUR_GONE).when(adjust(-7)).then_refused("allocated")
     assert STOCK.given(TEN, FOUR_GONE).when(adjust(-6)).state().available() == 0
 
 

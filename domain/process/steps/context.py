@@ -114,8 +114,8 @@ class StepResult(Struct, frozen=True, kw_only=True):
     """The events that a step produced and what the worker should do next.
 
     - `inquire`: the request may have been sent before, so look up its status first.
-    - `act`: if false, only look up the status. The idempotency key may have expired, so resending could duplicate the
-      operation. The same applies if the lookup takes longer than `act_within`.
+    - `may_resend`: if false, only look up the status. The key may have expired, so resending could duplicate the
+      operation. The same applies if the lookup takes longer than `resend_within`.
     - `again_after`: run the step again after this delay.
     - `failed`: append the changes, then dead-letter the run with this reason.
     """

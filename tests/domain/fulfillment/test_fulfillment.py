@@ -95,12 +95,12 @@ def test_a_parcel_that_the_carrier_has_cannot_be_stood_down() -> None:
 
 @pytest.mark.parametrize("history", [(CREATED, LABEL_STARTED), (*READY, SCAN_STARTED)])
 def test_a_stand_down_waits_for_the_answer_of_the_carrier(history: tuple[fulfillments.FulfillmentEvent, ...]) -> None:
-    PARCEL.given(*history).when(STAND_DOWN).then_refused("awaited")
+    PARCEL.given(*history).when(STAND_DOWN).then_refused("waiting for")
 
 
 @pytest.mark.parametrize("command", [START_LABEL, START_SCAN])
 def test_a_parcel_that_was_stood_down_goes_nowhere(command: fulfillments.FulfillmentCommand) -> None:
-    PARCEL.given(*READY, STOOD_DOWN).when(command).then_refused("stood down")
+    PARCEL.given(*READY, STOOD_DOWN).when(command).then_refused("was cancelled")
 
 
 def test_the_label_of_a_parcel_that_was_stood_down_is_refunded() -> None:

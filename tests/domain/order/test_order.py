@@ -56,9 +56,9 @@ def test_the_same_key_with_other_content_is_refused() -> None:
     [
         (replace(PLACED, lines=()), "at least one line"),
         (an_order(CUPS, CUPS), "same number"),
-        (an_order(replace(CUPS, quantity=0)), "start at 1"),
-        (an_order(replace(CUPS, amount=-1)), "start at 1"),
-        (an_order(shipping=-1), "start at 1"),
+        (an_order(replace(CUPS, quantity=0)), "at least 1"),
+        (an_order(replace(CUPS, amount=-1)), "at least 1"),
+        (an_order(shipping=-1), "at least 1"),
         (an_order(total=1), "do not add up"),
         (replace(PLACED, shipping=Money(amount=499, currency="NOK")), "do not add up"),
     ],
@@ -120,7 +120,7 @@ def test_a_closed_order_cannot_be_held() -> None:
 
 def test_a_held_order_cannot_be_planned() -> None:
     plan = orders.PlanFulfillment(assignments=ALL_ASSIGNED.assignments, backorders=(), at=NOON)
-    ORDER.given(PLACED, HELD).when(plan).then_refused("held")
+    ORDER.given(PLACED, HELD).when(plan).then_refused("on hold")
 
 
 def test_an_order_that_is_being_cancelled_cannot_be_planned() -> None:

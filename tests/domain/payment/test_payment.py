@@ -45,7 +45,7 @@ def test_what_is_authorized_is_not_authorized_again() -> None:
 
 
 def test_a_gateway_that_authorizes_another_amount_is_not_believed() -> None:
-    PAYMENT.given(STARTED).when(replace(GRANTED, amount=eur(999))).then_incident("another amount")
+    PAYMENT.given(STARTED).when(replace(GRANTED, amount=eur(999))).then_incident("different amount")
 
 
 def test_after_a_soft_decline_the_next_try_has_the_next_key() -> None:
@@ -55,7 +55,7 @@ def test_after_a_soft_decline_the_next_try_has_the_next_key() -> None:
 
 
 def test_a_hard_decline_is_final() -> None:
-    PAYMENT.given(STARTED).when(declined(hard=True)).when(START).then_refused("for good")
+    PAYMENT.given(STARTED).when(declined(hard=True)).when(START).then_refused("permanently")
 
 
 def test_a_parcel_is_captured() -> None:
@@ -69,16 +69,16 @@ def test_a_captured_parcel_is_not_captured_again() -> None:
 
 def test_no_more_is_captured_than_is_authorized() -> None:
     greedy = replace(CAPTURE, amount=eur(1001), allowance=eur(5000))
-    PAYMENT.given(STARTED, AUTHORIZED).when(greedy).then_refused("more than is authorized")
+    PAYMENT.given(STARTED, AUTHORIZED).when(greedy).then_refused("exceeds the authorized")
 
 
 def test_no_more_is_captured_than_was_handed_over() -> None:
     greedy = replace(CAPTURE, amount=eur(601))
-    PAYMENT.given(STARTED, AUTHORIZED).when(greedy).then_refused("more than was handed over")
+    PAYMENT.given(STARTED, AUTHORIZED).when(greedy).then_refused("value of the goods handed over")
 
 
 def test_a_gateway_that_captures_another_amount_is_not_believed() -> None:
-    PAYMENT.given(STARTED, AUTHORIZED, CAPTURE_STARTED).when(replace(GOT_IT, amount=eur(1))).then_incident("another")
+    PAYMENT.given(STARTED, AUTHORIZED, CAPTURE_STARTED).when(replace(GOT_IT, amount=eur(1))).then_incident("different")
 
 
 def test_a_refused_capture_can_be_tried_again_under_a_new_key() -> None:
@@ -90,7 +90,7 @@ def test_a_refused_capture_can_be_tried_again_under_a_new_key() -> None:
 
 @pytest.mark.parametrize("command", [replace(CAPTURE, fulfillment_id="o1+2"), VOID])
 def test_only_one_operation_is_open_at_a_time(command: payments.PaymentCommand) -> None:
-    PAYMENT.given(STARTED, AUTHORIZED, CAPTURE_STARTED).when(command).then_refused("another operation is open")
+    PAYMENT.given(STARTED, AUTHORIZED, CAPTURE_STARTED).when(command).then_refused("operation is pending")
 
 
 def test_a_void_gives_back_what_was_not_captured() -> None:

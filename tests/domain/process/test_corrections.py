@@ -131,9 +131,9 @@ def test_a_hold_outlasts_the_cancellation_of_a_line() -> None:
 @pytest.mark.parametrize(
     ("line", "quantity", "told"),
     [
-        (3, 1, "there is no line 3; they are 1 to 2"),
-        (2, 2, "1 of line 2 can still be cancelled"),
-        (1, 4, "3 of line 1"),
+        (3, 1, "there is no line 3; the order has lines 1 to 2"),
+        (2, 2, "line 2 has 1 cancellable"),
+        (1, 4, "line 1 has 3 cancellable"),
     ],
 )
 def test_more_than_there_is_cannot_be_cancelled(line: int, quantity: int, told: str) -> None:
@@ -247,7 +247,7 @@ def test_what_is_paid_is_not_collected_again() -> None:
         lambda: unpaid_parcels.ask_again(shop.views["o1"], by="ann", note="", now=shop.now),
         lambda: unpaid_parcels.settle(shop.views["o1"], "elsewhere", by="ann", note="", now=shop.now),
     ):
-        with pytest.raises(CommandRefused, match="everything that was sent is paid"):
+        with pytest.raises(CommandRefused, match="no shipped parcel with a failed payment"):
             collect()
 
 
@@ -260,7 +260,7 @@ def test_a_card_that_is_declined_after_a_long_wait_may_be_replaced_by_another() 
     view = shop.views["o1"]
     assert list(view.order.holds) == [orders.HoldReason.AWAITING_PAYMENT]
     assert not view.order.cancelling
-    with pytest.raises(CommandRefused, match="everything that was sent is paid"):
+    with pytest.raises(CommandRefused, match="no shipped parcel with a failed payment"):
         unpaid_parcels.ask_again(view, by="ann", note="", now=shop.now)
     shop.world.refuses_cards = False
     shop.pay_otherwise("o1")

@@ -93,7 +93,7 @@ def test_who_looks_at_a_refused_capture_is_told_that_the_authorization_had_ended
     refusal = outside.Refused(code="authorization_expired")
     turn = steps.conclude(view, Run(RunKey("o1", Step.CAPTURE, 1, 1), 1, 1), refusal, steps.Context(now=now))
     [note] = [event.note for _, events in turn.changes for event in events if isinstance(event, orders.HoldPlaced)]
-    assert ("the authorization ended at" in note) == told
+    assert ("the authorization expired at" in note) == told
 
 
 def test_what_waits_for_stock_is_authorized_with_the_rest() -> None:

@@ -82,11 +82,11 @@ def test_the_units_of_a_line_add_up_to_its_amount(amount: int, quantity: int) ->
 @pytest.mark.parametrize(
     ("what", "words"),
     [
-        ({"amount": 4500}, "captured only 4499 EUR"),
+        ({"amount": 4500}, "only EUR 44.99 is captured"),
         ({"amount": 0}, "nothing to refund"),
-        ({"lines": [(1, 4)]}, "of line 1 3 units are paid"),
+        ({"lines": [(1, 4)]}, "line 1 has 3 paid"),
         ({"lines": [(9, 1)]}, "there is no line 9"),
-        ({"amount": 5, "lines": [(1, 1)]}, "by itself"),
+        ({"amount": 5, "lines": [(1, 1)]}, "not both"),
     ],
 )
 def test_more_than_was_paid_is_refused_with_what_is_left(what: dict[str, Any], words: str) -> None:
@@ -95,11 +95,11 @@ def test_more_than_was_paid_is_refused_with_what_is_left(what: dict[str, Any], w
 
 
 def test_what_is_promised_is_not_promised_again() -> None:
-    with pytest.raises(CommandRefused, match="only 0 EUR"):
+    with pytest.raises(CommandRefused, match=r"only EUR 0\.00"):
         promised(promised(), amount=1)
-    with pytest.raises(CommandRefused, match="refunded already"):
+    with pytest.raises(CommandRefused, match="already refunded"):
         promised(promised(shipping=True), shipping=True)
-    with pytest.raises(CommandRefused, match="of line 2 0 units"):
+    with pytest.raises(CommandRefused, match="line 2 has 0 paid"):
         promised(promised(lines=[(2, 1)]), lines=[(2, 1)])
 
 
@@ -129,7 +129,7 @@ def test_a_refund_of_two_parcels_goes_back_through_both_captures_one_after_the_o
 def test_a_refused_refund_is_a_dead_letter_and_a_retry_has_another_key() -> None:
     view, _ = begun(promised(amount=5))
     view, turn = answered(view, outside.Refused(code="closed"))
-    assert turn.failed == "the gateway refused the refund (closed)"
+    assert turn.failed == "the gateway rejected the refund (closed)"
     view = dead(view)
     assert (Step.REFUND, 1, 1) in wanted(view), "it is on the list until a person has decided"
     view = having(StepRetried(step=Step.REFUND, part=1, ordinal=1, by="ann", note="", at=NOON), view=view)
@@ -155,7 +155,7 @@ def test_a_refund_that_bounces_is_for_a_person() -> None:
     assert (Step.REFUND, 1, 1) in wanted(view)
     view, turn = begun(view)
     assert turn.request is None
-    assert "does not have the money" in turn.failed
+    assert "still owed the money" in turn.failed
     assert begun(dead(view))[1].request.key == "o1+1:refund:1:2", "asked for again only after a person decided"
 
 
@@ -165,7 +165,7 @@ def test_what_the_customer_got_elsewhere_is_owed_no_more_and_not_free_again() ->
     turn = steps.by_hand(dead(view), REFUND, happened=True, reference="SEPA 17", context=steps.Context(now=LATER))
     view = after(dead(view), turn)
     assert view.payment.refunds[1].shares["o1+1"].state == "elsewhere"
-    with pytest.raises(CommandRefused, match="only 0 EUR"):
+    with pytest.raises(CommandRefused, match=r"only EUR 0\.00"):
         promised(view, amount=1)
 
 
@@ -223,5 +223,5 @@ def test_what_a_bank_has_given_back_is_not_refunded_as_well() -> None:
     lost = having(*decided, view=asked)
     assert not payments.decide(replace(heard, lost=True), lost.payment)
     assert amounts(promised(lost)) == {"o1+1": 499}
-    with pytest.raises(CommandRefused, match="only 499 EUR"):
+    with pytest.raises(CommandRefused, match=r"only EUR 4\.99"):
         promised(lost, amount=500)

@@ -119,12 +119,12 @@ def test_an_unknown_outcome_is_recorded_where_money_is_concerned(step: Step, *, 
 @pytest.mark.parametrize("step", [step for step in Step if step is not Step.NOTIFY])
 def test_an_answer_that_makes_no_sense_is_poison(step: Step) -> None:
     answer = outside.CustomerNotified(message_id="m1")
-    with pytest.raises(Poison, match="no answer"):
+    with pytest.raises(Poison, match="not a valid response"):
         steps.conclude(ONE_PARCEL, run(step, 1), answer, with_stock())
 
 
 def test_a_letter_is_not_answered_with_a_label() -> None:
-    with pytest.raises(Poison, match="no answer"):
+    with pytest.raises(Poison, match="not a valid response"):
         steps.conclude(ONE_PARCEL, run(Step.NOTIFY, 1), outside.LabelRefunded(tracking="T1"), with_stock())
 
 

@@ -121,11 +121,11 @@ def test_an_order_can_be_cancelled_once_a_person_found_that_nothing_happened(ste
 @pytest.mark.parametrize("happened", [True, False])
 def test_only_what_is_open_can_be_concluded(step: Step, *, happened: bool) -> None:
     view, part = CASES[step]
-    with pytest.raises(CommandRefused, match="nothing was asked"):
+    with pytest.raises(CommandRefused, match="no pending external call"):
         steps.by_hand(view, RunKey("o1", step, part), happened, "ref-1", context())
     view, key, _ = begun(step)
     for other in (key._replace(ordinal=7), key._replace(part=key.part + 1)):
-        with pytest.raises(CommandRefused, match="nothing was asked"):
+        with pytest.raises(CommandRefused, match="no pending external call"):
             steps.by_hand(view, other, happened, "ref-1", context())
 
 
@@ -139,7 +139,7 @@ def test_what_happened_has_a_reference(step: Step) -> None:
 def test_a_person_may_say_that_a_parcel_arrived_but_not_that_it_never_will() -> None:
     view, key = handed_over(ONE_PARCEL), RunKey("o1", Step.DELIVER, 1)
     assert extended(view, steps.by_hand(view, key, True, "", context())).fulfillments[1].delivered
-    with pytest.raises(CommandRefused, match="under way"):
+    with pytest.raises(CommandRefused, match="in transit"):
         steps.by_hand(view, key, False, "", context())
 
 
@@ -154,5 +154,5 @@ def test_the_time_of_an_operation_is_that_of_its_last_beginning() -> None:
 def test_another_amount_than_asked_is_an_incident_that_names_both() -> None:
     view, _, _ = begun(Step.CAPTURE)
     captured = payments.RecordCaptured(fulfillment_id="o1+1", reference="c1", amount=eur(9900), at=LATER)
-    with pytest.raises(Incident, match="9900 EUR instead of 4499 EUR"):
+    with pytest.raises(Incident, match=r"EUR 99\.00 instead of EUR 44\.99"):
         payments.decide(captured, view.payment)

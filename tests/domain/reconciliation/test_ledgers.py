@@ -77,13 +77,13 @@ def test_what_a_person_concluded_is_told_as_that_at_once_and_never_as_open() -> 
     fact = facts_of([STARTED, UNKNOWN, NOT_DONE])[KEY]
     found = judge(MOVED, fact, now=NOON, patience=timedelta(hours=2))
     assert found
-    assert found.here == "capture of 500 EUR concluded as not done since 2026-05-01 12:00:00 UTC"
+    assert found.here == "capture of EUR 5.00 concluded as not done since 2026-05-01 12:00:00 UTC"
 
 
 def test_a_difference_names_the_order_and_tells_both_sides() -> None:
     found = unheard(KEY, facts_of([STARTED, CAPTURED])[KEY])
     assert (found.kind, found.order_id, found.subject) == ("unknown there", "o1", KEY)
-    assert "capture of 500 EUR done" in found.here
+    assert "capture of EUR 5.00 done" in found.here
     assert "cap_1" in found.here
     assert doubled(MOVED).kind == "done twice"
 
@@ -112,14 +112,14 @@ def test_a_reservation_ends_with_its_parcel() -> None:
     released = stocks.AllocationReleased(fulfillment_id="o1+1", quantity=3)
     before = ((STOCK, RECEIVED), (STOCK, ALLOCATED), (PARCEL, CREATED), (PARCEL, down))
     (left,) = goods(*before)
-    assert (left.kind, left.order_id, left.there) == ("allocation", "o1", "the stock's stream promises 3")
+    assert (left.kind, left.order_id, left.there) == ("allocation", "o1", "the stock ledger reserves 3")
     assert goods(*before, (STOCK, released)) == []
 
 
 def test_a_parcel_without_its_reservation_is_a_difference() -> None:
     handed = fulfillments.HandedOver(key="k", scan_id="s", at=NOON)
     (missing,) = goods((STOCK, RECEIVED), (PARCEL, CREATED))
-    assert missing.here == "the order's streams need 3"
+    assert missing.here == "the order needs 3"
     assert goods((STOCK, RECEIVED), (PARCEL, CREATED), (PARCEL, handed)) == []
 
 
