@@ -174,7 +174,9 @@ def test_somebody_decides_about_money_that_did_not_come(
     shop.worker()
     drive(shop, lambda: "CaptureFailed" in shop.names("o1"), woken=True)
     assert "Something was sent and is not paid" in here.get("/order/o1").text.partition("why ")[2][:300]
-    assert "paid in another way" in here.said(here.send("/order/o1", "/collect/", how="elsewhere", note="a transfer"))
+    assert "Recorded as paid elsewhere. Effect: settle EUR 44.99." in here.said(
+        here.send("/order/o1", "/collect/", how="elsewhere", note="a transfer")
+    )
     assert last(shop, "o1", "ParcelSettled").by == "web"
 
 
