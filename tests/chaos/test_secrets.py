@@ -22,13 +22,14 @@ from tests.chaos.load import make_orders
 from tests.chaos.services import Services, real_services
 from tests.chaos.shop import ROLES, Plan, Shop, open_shop
 from tests.checker.opening import MASTER_KEY
+from tests.servers.closed_port import CLOSED_ADDRESS
 from tests.servers.parrot import parrots
 from tests.servers.postbox import USER
 from tests.waiting import await_that
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
-NOWHERE = "127.0.0.1:9"
+NOWHERE = CLOSED_ADDRESS
 COMMANDS = (
     *("config show --origin", "config show --json", "doctor", "orders show S-0-00000"),
     *("dlq list", "dlq show 1", "dlq show 2 --json", "reconcile"),

@@ -25,6 +25,7 @@ from orderwright.infrastructure.messaging.topology import rights
 from tests.contracts.inbox import PATIENCE_S, Inbox
 from tests.e2e.program import Program
 from tests.faults.rabbitmq import control
+from tests.servers.closed_port import CLOSED_ADDRESS
 from tests.servers.rabbitmq import RabbitNode, required_script
 from tests.waiting import await_that
 
@@ -275,8 +276,8 @@ def test_a_queue_that_is_shorter_than_ours_is_only_a_warning(node: RabbitNode) -
 
 def test_a_node_that_is_away_fails_the_check_while_another_one_answers(node: RabbitNode) -> None:
     url = vhost_of(node, "half")
-    found = checked(f"{url};amqp://worker:secret@127.0.0.1:1/half")
-    assert found["node 127.0.0.1:1"].state == "fail"
+    found = checked(f"{url};amqp://worker:secret@{CLOSED_ADDRESS}/half")
+    assert found[f"node {CLOSED_ADDRESS}"].state == "fail"
     assert found[f"node 127.0.0.1:{node.port}"].state == "ok"
     assert "secret" not in str(found)
 
@@ -289,7 +290,7 @@ def test_the_queues_in_the_database_are_set_up_and_checked_too(database: str) ->
 
 
 def test_a_broker_that_does_not_come_is_waited_for_and_given_up() -> None:
-    with admin("amqp://worker:secret@127.0.0.1:1//") as runtime, pytest.raises(BrokerUnavailable) as away:
+    with admin(f"amqp://worker:secret@{CLOSED_ADDRESS}//") as runtime, pytest.raises(BrokerUnavailable) as away:
         runtime.broker_admin.setup(wait_s=0.6)
     assert "secret" not in str(away.value)
 

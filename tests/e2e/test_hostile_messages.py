@@ -20,6 +20,7 @@ from tests.corpus.messages import ORDERS, RISK, Odd, messages
 from tests.e2e.program import Program, Running, order_line
 from tests.e2e.strangers import amqp_connection
 from tests.infrastructure.messaging.test_pgmq_broker import malformed_rows
+from tests.servers.closed_port import CLOSED_ADDRESS
 from tests.waiting import await_that
 
 pytestmark = [pytest.mark.e2e, pytest.mark.night]
@@ -90,7 +91,7 @@ class Site:
         self.books = books
         self.send = send
         self._open = ExitStack()
-        gateway = "http://127.0.0.1:9"
+        gateway = f"http://{CLOSED_ADDRESS}"
         self.roles = [
             self._open.enter_context(program.running(role, ORDERWRIGHT_GATEWAY_URL=gateway)) for role in ROLES
         ]

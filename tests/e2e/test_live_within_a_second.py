@@ -12,13 +12,14 @@ import pytest
 
 from tests.conftest import REQUIRE_ETCD
 from tests.e2e.program import Program
+from tests.servers.closed_port import CLOSED_ADDRESS
 from tests.servers.etcd import EtcdCluster, find_etcd
 from tests.waiting import await_that
 
 pytestmark = pytest.mark.e2e
 
 BOUND_S = 5.0
-NOBODY = "http://127.0.0.1:9"  # no order comes, so nobody is called
+NOBODY = f"http://{CLOSED_ADDRESS}"  # no order comes, so nobody is called
 IN_FORCE = '"settings in force"'  # said once all parts of a worker were told
 
 

@@ -8,12 +8,13 @@ from orderwright.application.settings.model import load
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap.gateway import Gateway
 from tests.infrastructure.gateways.hostile import Peer, answer, hostile
+from tests.servers.closed_port import CLOSED_ADDRESS
 
 EMPTY = b'{"movements": [], "next": null}'
 
 
 def gateway(**overrides: str) -> Gateway:
-    settings, _ = load({"gateway_url": "http://127.0.0.1:9", **overrides}, environment={})
+    settings, _ = load({"gateway_url": f"http://{CLOSED_ADDRESS}", **overrides}, environment={})
     return Gateway(settings, ExitStack())
 
 

@@ -6,6 +6,7 @@ from typer.testing import CliRunner, Result
 from orderwright.entrypoints.cli.exit_codes import FAILED, REFUSED, UNREACHABLE
 from orderwright.entrypoints.cli.registry import app
 from orderwright.infrastructure.gateways.inprocess import InProcessWorld
+from tests.servers.closed_port import CLOSED_ADDRESS
 
 FORGETFUL = "orderwright.infrastructure.gateways.inprocess.stateless:StatelessWorld"
 HERE = "tests.entrypoints.cli.test_services"
@@ -54,7 +55,7 @@ def test_who_says_that_he_is_in_test_mode_is_asked() -> None:
         (["carrier", "manual"], REFUSED, "there is no service to ask"),
         (["warehouse"], REFUSED, "the carrier is asked to take the parcels"),
         (["risk", f"{HERE}:nobody"], REFUSED, "cannot be loaded: AttributeError"),
-        (["mail", "http://127.0.0.1:1"], UNREACHABLE, "cannot connect to"),
+        (["mail", f"http://{CLOSED_ADDRESS}"], UNREACHABLE, "cannot connect to"),
     ],
 )
 def test_nobody_is_asked_who_must_not_or_cannot_be(arguments: list[str], code: int, why: str) -> None:

@@ -45,10 +45,10 @@ def test_it_serves_until_it_is_told_to_stop(tmp_path: Path, database: str) -> No
         (["--serve=planets"], {}, 2, "--serve takes hooks and pages"),
         (["--serve="], {}, 2, "--serve takes hooks and pages"),
         (
-            ["--host=no.such.host.invalid"],
+            ["--host=empty..label"],
             {"service_token": "t"},
             3,
-            "no.such.host.invalid:8080: there is no such address",
+            "empty..label:8080: there is no such address",
         ),
         (["--host=192.0.2.1"], {"service_token": "t"}, 3, "cannot listen at 192.0.2.1:8080: Cannot assign"),
         ([], {}, 3, "stripe_webhook_secret or service_token"),

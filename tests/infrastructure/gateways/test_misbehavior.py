@@ -30,6 +30,7 @@ from orderwright.infrastructure.gateways.http import HttpPaymentGateway, http_wo
 from tests.contracts.gateways import authorization, capture, pick
 from tests.infrastructure.gateways.hostile import HostileServer, Peer, answer, answering, hostile, playing
 from tests.servers.certificates import Certificates
+from tests.servers.closed_port import CLOSED_ADDRESS
 from tests.strand import begun
 
 CAPTURED = json.dumps({"result": "captured", "reference": "cap_1", "amount": 500, "currency": "EUR"}).encode()
@@ -66,7 +67,7 @@ MAY_HAVE_ACTED = {
     "sends garbage as chunks": answering(CHUNKED, b"zz\r\n" + CAPTURED),
     "sends garbage instead of HTTP": answering(b"\x15\x03\x01\x00\x02\x02\x16"),
     "sends two different lengths": answering(answer(CAPTURED, more="content-length: 5\r\n")),
-    "redirects": answering(answer(b"", status="302 Found", more="location: http://127.0.0.1:9/\r\n")),
+    "redirects": answering(answer(b"", status="302 Found", more=f"location: http://{CLOSED_ADDRESS}/\r\n")),
     "returns 408": answering(answer(PROBLEM, status="408 Request Timeout")),
     "lets a proxy answer 404": answering(answer(b"<html>", status="404 Not Found", kind="text/html")),
     "sends only an interim response": answering(b"HTTP/1.1 102 Processing\r\n\r\n"),
@@ -298,7 +299,11 @@ def test_refused_connection_raises_unavailable() -> None:
         call_url(f"http://127.0.0.1:{port}", 20)
 
 
-def test_dns_failure_raises_unavailable() -> None:
+def test_dns_failure_raises_unavailable(monkeypatch: pytest.MonkeyPatch) -> None:
+    def unknown_host(*_, **__):
+        raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+
+    monkeypatch.setattr(socket, "getaddrinfo", unknown_host)
     with pytest.raises(Unavailable):
         call_url("https://gateway.invalid", 20)
 
@@ -331,7 +336,7 @@ def test_insecure_scheme_allows_plain_http_to_a_remote_host() -> None:
 
 
 def test_idempotency_key_cannot_inject_a_header() -> None:
-    pool = ConnectionPool("http://127.0.0.1:9", threads=1, deadline_s=1)
+    pool = ConnectionPool(f"http://{CLOSED_ADDRESS}", threads=1, deadline_s=1)
     with pytest.raises(Poison):
         pool.post("/x", key="a\r\nx: y", body=b"{}")
 

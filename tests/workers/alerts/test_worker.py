@@ -14,12 +14,13 @@ from orderwright.entrypoints.bootstrap.alert_role import alert_worker, health_sc
 from orderwright.workers.alerts.scanner import ScanResult
 from orderwright.workers.alerts.worker import AlertWorker
 from tests.contracts.letters import message
+from tests.servers.closed_port import CLOSED_ADDRESS
 from tests.servers.postbox import Postbox, postbox
 from tests.waiting import await_that
 from tests.workers.test_pulse import running
 
 NOON = datetime(2026, 5, 1, 12, tzinfo=UTC)
-NOWHERE = "postgresql://nobody@127.0.0.1:1/nothing"
+NOWHERE = f"postgresql://nobody@{CLOSED_ADDRESS}/nothing"
 
 
 class Clock:
@@ -102,7 +103,7 @@ def test_the_role_turns_until_it_is_stopped(database: str) -> None:
         looks.append(ScanResult(troubles={}, all=True))
         return looks[-1]
 
-    settings = {"database_url": database, "mail_service": "smtp://127.0.0.1:1", "mail_from": "a@b.example"}
+    settings = {"database_url": database, "mail_service": f"smtp://{CLOSED_ADDRESS}", "mail_from": "a@b.example"}
     with Runtime(load({**settings, "alert_mail": "c@b.example"}, environment={})[0]) as runtime:
         with running(
             lambda pulse: AlertWorker(
