@@ -1,4 +1,4 @@
-"""The same small order in many tests: three cups and a pot for 40.00, shipped for 4.99."""
+"""Shared test data: an order of three cups and a pot for EUR 40.00, plus EUR 4.99 shipping."""
 
 from datetime import UTC, datetime, timedelta
 
@@ -16,7 +16,7 @@ OSLO = Address(name="Ada", street="Street 1", city="Oslo", country="NO")
 
 
 def ada(note: str = "") -> Sealed:
-    """Who orders and where she lives, never closed."""
+    """Return the example customer's personal data, unencrypted."""
     person = Person(customer_id="c1", ship_to=OSLO, note=note)
     return Sealed(owner="", text=json.encode(person).decode())
 
@@ -57,9 +57,9 @@ def units(line: OrderLine, quantity: int | None = None) -> Units:
     return Units(line=line.number, sku=line.sku, quantity=line.quantity if quantity is None else quantity)
 
 
-def assigned(number: int, *some: Units, warehouse: str = "north") -> orders.Assignment:
-    return orders.Assignment(fulfillment_id=f"o1+{number}", warehouse=warehouse, units=some)
+def assigned(number: int, *items: Units, warehouse: str = "north") -> orders.Assignment:
+    return orders.Assignment(fulfillment_id=f"o1+{number}", warehouse=warehouse, units=items)
 
 
-def waiting(some: Units, warehouse: str = "north") -> orders.Backorder:
-    return orders.Backorder(warehouse=warehouse, units=some)
+def waiting(items: Units, warehouse: str = "north") -> orders.Backorder:
+    return orders.Backorder(warehouse=warehouse, units=items)

@@ -1,4 +1,4 @@
-"""The laws of an order, of its money and of the stock: true after every single step, whatever happened."""
+"""Invariants of orders, payments and stock, checked after every simulated step."""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -35,38 +35,40 @@ Log = Mapping[str, Sequence[object]]
 
 
 def check_change(view: OrderView, stream: str, event: object) -> None:
-    """What may follow what, over all streams of an order."""
+    """Check that `event` is allowed in the order's current state."""
     order = view.order
     if isinstance(event, NEW_WORK):
-        assert not failures(view, Policy()), f"{stream}: {event} behind a dead run"
-    _check_money_first(view, stream, event)
+        assert not failures(view, Policy()), f"{stream}: {event} while blocked by a dead letter"
+    _check_payment_preconditions(view, stream, event)
     if isinstance(event, (*PICKING, orders.FulfillmentPlanned)):
-        steps_aside = isinstance(event, orders.FulfillmentPlanned) and not event.assignments
-        assert not order.holds or steps_aside, f"{stream}: {event} while held"
+        pauses_backorders = isinstance(event, orders.FulfillmentPlanned) and not event.assignments
+        assert not order.holds or pauses_backorders, f"{stream}: {event} while held"
         assert not order.cancelling, f"{stream}: {event} while being cancelled"
     if isinstance(event, orders.LinesCancelled):
         assert event.units, "a cancellation of nothing"
     if isinstance(event, orders.CancellationRequested):
-        assert order.to_plan() or order.assignments, "a cancellation of what is cancelled"
+        assert order.to_plan() or order.assignments, "cancellation of an already cancelled order"
     if isinstance(event, fulfillments.HandedOver):
         parcel = view.fulfillments[int(stream.rpartition("+")[2])]
-        assert not parcel.stood_down, f"{stream}: handed over after it was stood down"
+        assert not parcel.stood_down, f"{stream}: handed over after it was cancelled"
     if order.closed:
         assert not isinstance(event, (*PICKING, orders.CancellationRequested, *STARTED[:3])), f"{event} after the close"
 
 
-def _check_money_first(view: OrderView, stream: str, event: object) -> None:
+def _check_payment_preconditions(view: OrderView, stream: str, event: object) -> None:
     if isinstance(event, PICKING):
         assert not (view.payment.open and view.payment.open.unknown), f"{stream}: {event} with an unknown payment"
     if isinstance(event, (*PICKING, fulfillments.HandedOver)):
-        assert view.payment.authorized, f"{stream}: {event} without money"
+        assert view.payment.authorized, f"{stream}: {event} without an authorization"
     if isinstance(event, (payments.AuthorizationStarted, orders.FulfillmentPlanned)) and view.order.placed:
-        is_over = not view.order.to_plan()
-        assert is_over or event.at >= (view.order.placed.not_before or event.at), f"{stream}: {event} before its time"
+        nothing_to_plan = not view.order.to_plan()
+        assert nothing_to_plan or event.at >= (view.order.placed.not_before or event.at), (
+            f"{stream}: {event} before the preorder date"
+        )
 
 
 def check_order(view: OrderView, log: Log) -> None:
-    """Lines, money and parcels of one order."""
+    """Check the lines, payment and parcels of one order."""
     _check_lines(view)
     _check_money(view)
     _check_operations(log.get(payment_stream(view.order_id), ()))
@@ -91,31 +93,31 @@ def _check_lines(view: OrderView) -> None:
 
 def _check_money(view: OrderView) -> None:
     payment = view.payment
-    never_sent = payment.captured.get(fulfillment_id(view.order_id, 0))
+    unshipped = payment.captured.get(fulfillment_id(view.order_id, 0))
     captured, authorized = payment.captured_total(), payment.authorized.amount if payment.authorized else 0
     voided = payment.voided.amount if payment.voided else 0
     assert captured + voided <= authorized
     if captured:
-        assert captured - (never_sent.amount if never_sent else 0) <= value_handed_over(view).amount
+        assert captured - (unshipped.amount if unshipped else 0) <= value_handed_over(view).amount
     for key in payment.captured.keys() - {fulfillment_id(view.order_id, 0)}:
         assert payment.refundable(key) >= 0
         assert view.fulfillments[int(key.rpartition("+")[2])].handed_over
 
 
 def _check_operations(events: Sequence[object]) -> None:
-    """One at a time: started, ended, started."""
+    """Check that payment operations never overlap and that no parcel is captured twice."""
     is_open, key = False, ""
     for event in events:
         if isinstance(event, payments.Captured) and event.key == key:
-            continue  # of another parcel, paid by the same capture
+            continue  # another parcel in the same capture
         key = event.key if isinstance(event, payments.Captured) else ""
         if isinstance(event, STARTED):
             assert not is_open, f"{event} while another is open"
             is_open = True
         elif isinstance(event, payments.RefundRefused):
-            is_open = False  # or it bounced before
+            is_open = False  # also follows RefundBounced, when no operation is open
         elif isinstance(event, ENDED):
-            assert is_open, f"{event} of nothing"
+            assert is_open, f"{event} without an open operation"
             is_open = False
     captures = Counter(event.fulfillment_id for event in events if isinstance(event, payments.Captured))
     assert all(count == 1 for count in captures.values()), "a parcel was captured twice"
@@ -130,48 +132,48 @@ def _check_parcels(view: OrderView, log: Log) -> None:
 
 
 def check_stock(log: Log, views: Mapping[str, OrderView]) -> None:
-    """Conservation, at every stream's end; what stock has promised is exactly what the orders know of."""
-    promised: Counter[tuple[str, str]] = Counter()
-    gone: Counter[tuple[str, str]] = Counter()
+    """Check that stock is conserved and that allocations, shipments and backorders match the orders."""
+    expected_allocations: Counter[tuple[str, str]] = Counter()
+    sent: Counter[tuple[str, str]] = Counter()
     waiting: Counter[tuple[str, str]] = Counter()
     for view in views.values():
-        promised.update(_units_of(view, handed_over=False))
-        gone.update(_units_of(view, handed_over=True))
+        expected_allocations.update(_units_of(view, handed_over=False))
+        sent.update(_units_of(view, handed_over=True))
         for backorder in view.order.backorders:
             stream = stock_stream(backorder.warehouse, backorder.units.sku)
             waiting[stream, view.order_id] += backorder.units.quantity
-    held: Counter[tuple[str, str]] = Counter()
+    allocations: Counter[tuple[str, str]] = Counter()
     queued: Counter[tuple[str, str]] = Counter()
     shipped: Counter[tuple[str, str]] = Counter()
     for stream in (name for name in log if name.startswith("stock-")):
         stock = stocks.fold(log[stream])  # type: ignore[arg-type]
         check_ledger(log[stream], stock)
-        held.update({(stream, key): quantity for key, quantity in stock.allocations.items()})
+        allocations.update({(stream, key): quantity for key, quantity in stock.allocations.items()})
         queued.update({(stream, key): quantity for key, quantity in stock.backorders.items()})
         shipped.update(
             {(stream, e.fulfillment_id): e.quantity for e in log[stream] if isinstance(e, stocks.StockShipped)}
         )
-    assert held == promised
-    assert shipped == gone
+    assert allocations == expected_allocations
+    assert shipped == sent
     assert queued == waiting
 
 
 def _units_of(view: OrderView, *, handed_over: bool) -> Counter[tuple[str, str]]:
-    """What was assigned and is with the carrier, or is not, by stream and fulfillment."""
-    found: Counter[tuple[str, str]] = Counter()
-    gone = {fulfillment_id(view.order_id, number) for number, parcel in view.fulfillments.items() if parcel.handed_over}
+    """Count the shipped or unshipped assigned units by stock stream and fulfillment."""
+    quantities: Counter[tuple[str, str]] = Counter()
+    sent = {fulfillment_id(view.order_id, number) for number, parcel in view.fulfillments.items() if parcel.handed_over}
     for assignment in view.order.assignments:
-        if assignment.warehouse and (assignment.fulfillment_id in gone) == handed_over:
+        if assignment.warehouse and (assignment.fulfillment_id in sent) == handed_over:
             for units in assignment.units:
-                found[stock_stream(assignment.warehouse, units.sku), assignment.fulfillment_id] += units.quantity
-    return found
+                quantities[stock_stream(assignment.warehouse, units.sku), assignment.fulfillment_id] += units.quantity
+    return quantities
 
 
 def check_ledger(events: Sequence[object], stock: stocks.Stock) -> None:
-    """Nothing appears from nowhere, nothing is promised twice."""
-    inward = sum(e.quantity for e in events if isinstance(e, stocks.StockReceived | stocks.StockAdjusted))
+    """Check that the totals match the events and that stock is not overallocated."""
+    received = sum(e.quantity for e in events if isinstance(e, stocks.StockReceived | stocks.StockAdjusted))
     shipped = sum(e.quantity for e in events if isinstance(e, stocks.StockShipped))
-    assert stock.on_hand == inward - shipped
+    assert stock.on_hand == received - shipped
     assert 0 <= stock.allocated <= stock.on_hand
     assert stock.allocated == sum(stock.allocations.values())
     assert stock.backordered == sum(stock.backorders.values())

@@ -21,7 +21,7 @@ WITHOUT_INTENT = (outside.AssessRisk, outside.NotifyCustomer, outside.TrackParce
 
 
 class OutsideWorld:
-    """Answers at random while `moody`, and kindly otherwise; the answer to a key never changes."""
+    """Fake services that reject and delay requests if `random_faults` is set. The result for a key never changes."""
 
     def __init__(self, *, one_capture: bool = False) -> None:
         self.moody = True
@@ -32,8 +32,8 @@ class OutsideWorld:
         self.fate = "delivered"
         self.by_key: dict[str, outside.Answer] = {}
         self.acted: list[outside.Request] = []
-        self.since: dict[str, datetime] = {}
-        self.undecided: dict[str, datetime] = {}
+        self.first_used: dict[str, datetime] = {}
+        self.pending_until: dict[str, datetime] = {}
         self.picks: dict[str, outside.PickParcel] = {}
         self.sent: set[str] = set()
         self.stood_down: set[str] = set()
@@ -50,7 +50,7 @@ class OutsideWorld:
         return dict(self.sql("SELECT reference, captured FROM authorizations WHERE captured"))
 
     def ask(self, request: outside.Request, chance: Random, now: datetime) -> outside.Answer:
-        """Do what is asked, once a key."""
+        """Process a request, at most once per idempotency key."""
         if isinstance(request, outside.TrackParcel):
             fates = ["delivered", "delivered", "in_transit", "in_transit", "in_transit", "lost", "returned"]
             return outside.ParcelStatus(status=chance.choice(fates) if self.moody else self.fate, at=now)
@@ -60,25 +60,24 @@ class OutsideWorld:
             return self._risk(chance)
         if request.key not in self.by_key:
             self.by_key[request.key] = self._act(request, chance, now)
-            self.since[request.key] = now
+            self.first_used[request.key] = now
             if self.moody and not isinstance(request, outside.NotifyCustomer) and chance.random() < 0.05:
-                self.undecided[request.key] = now + timedelta(hours=chance.randint(1, 60))
-        assert isinstance(request, outside.NotifyCustomer) or self._remembers(request.key, now), f"{request} acts twice"
-        return self._decided(request.key, now)
+                self.pending_until[request.key] = now + timedelta(hours=chance.randint(1, 60))
+        assert isinstance(request, outside.NotifyCustomer) or self._retains_key(request.key, now), f"{request} was resent after its key expired"
+        return self._response_or_pending(request.key, now)
 
-    def _decided(self, key: str, now: datetime) -> outside.Answer:
-        """Some things take a bank days."""
-        left = self.undecided.get(key, now) - now
-        return outside.Pending(reference=key, after=left) if left > timedelta(0) else self.by_key[key]
+    def _response_or_pending(self, key: str, now: datetime) -> outside.Answer:
+        remaining = self.pending_until.get(key, now) - now
+        return outside.Pending(reference=key, after=remaining) if remaining > timedelta(0) else self.by_key[key]
 
     def inquire(self, request: outside.Request, now: datetime) -> outside.Answer | None:
-        """What is known of the key; a key is forgotten a day after its first use."""
+        """Look up a request's result. Keys expire one day after their first use."""
         if isinstance(request, WITHOUT_INTENT):
             return None
-        return self._decided(request.key, now) if self._remembers(request.key, now) else None
+        return self._response_or_pending(request.key, now) if self._retains_key(request.key, now) else None
 
-    def _remembers(self, key: str, now: datetime) -> bool:
-        return key in self.since and (now - self.since[key] < KEY_WINDOW or key in self.undecided)
+    def _retains_key(self, key: str, now: datetime) -> bool:
+        return key in self.first_used and (now - self.first_used[key] < KEY_WINDOW or key in self.pending_until)
 
     def _risk(self, chance: Random) -> outside.RiskVerdict:
         roll = chance.random() if self.moody else 0
@@ -89,21 +88,21 @@ class OutsideWorld:
     def _follow(self, reference: str, chance: Random, now: datetime) -> outside.PickStatus:
         if reference in self.short:
             return self.short[reference]
-        if reference in self.stood_down:  # asked before, and late
+        if reference in self.stood_down:  # a late poll, sent before the pick was cancelled
             return outside.PickStatus(status="picking", at=now)
         roll = chance.random() if self.moody else 1
         if reference in self.sent or roll > 0.5:
             self.sent.add(reference)
-            own = outside.PickStatus(status="shipped", at=now, tracking=f"own-{reference}", carrier="van")
-            return own if reference.endswith("1") else outside.PickStatus(status="shipped", at=now)
+            other_carrier = outside.PickStatus(status="shipped", at=now, tracking=f"own-{reference}", carrier="van")
+            return other_carrier if reference.endswith("1") else outside.PickStatus(status="shipped", at=now)
         if roll < 0.1:
-            status = outside.PickStatus(status="short", at=now, missing=_one_of(self.picks[reference]))
+            status = outside.PickStatus(status="short", at=now, missing=_first_unit(self.picks[reference]))
             return self.short.setdefault(reference, status)
         return outside.PickStatus(status="picking", at=now)
 
     def _pick(self, request: outside.PickParcel, chance: Random) -> outside.Answer:
         if self.moody and chance.random() < 0.1:
-            return outside.PickShort(missing=_one_of(request))
+            return outside.PickShort(missing=_first_unit(request))
         self.picks[f"pick-{request.key}"] = request
         return outside.PickAccepted(reference=f"pick-{request.key}")
 
@@ -127,7 +126,7 @@ class OutsideWorld:
             return self._pick(request, chance)
         if isinstance(request, outside.PaymentRequest):
             return self._pay(request, now)
-        return _GRANTED[type(request)](request, now)
+        return _SUCCESS_RESPONSES[type(request)](request, now)
 
     def _declined(
         self, request: outside.AuthorizePayment, chance: Random, refused: bool
@@ -145,7 +144,7 @@ class OutsideWorld:
         if isinstance(answer, outside.Refused):
             assert answer.code in {"authorization_voided", "authorization_expired"}, f"{request}: {answer.code}"
         if isinstance(request, outside.CapturePayment):
-            assert request.authorization not in self.voided, "captured what was voided"
+            assert request.authorization not in self.voided, "capture of a voided authorization"
         if isinstance(request, outside.VoidPayment) and isinstance(answer, outside.PaymentVoided):
             self.voided.add(request.authorization)
         return answer
@@ -156,7 +155,7 @@ class OutsideWorld:
         return call
 
 
-def _one_of(request: outside.PickParcel) -> tuple[Units, ...]:
+def _first_unit(request: outside.PickParcel) -> tuple[Units, ...]:
     return (replace(request.units[0], quantity=1),)
 
 
@@ -164,7 +163,7 @@ def _label(request: outside.BuyLabel, _now: datetime) -> outside.LabelBought:
     return outside.LabelBought(tracking=f"T-{request.key}", carrier="swift", cost=Money(amount=490, currency="EUR"))
 
 
-_GRANTED: Mapping[type, Callable[..., outside.Answer]] = {
+_SUCCESS_RESPONSES: Mapping[type, Callable[..., outside.Answer]] = {
     outside.BuyLabel: _label,
     outside.RefundLabel: lambda r, _: outside.LabelRefunded(tracking=r.tracking),
     outside.HandOverParcel: lambda r, now: outside.ParcelAccepted(scan_id=f"scan-{r.key}", at=now),

@@ -1,7 +1,7 @@
-"""The pipeline without a machine: orders, stock and an outside world, moved one decision at a time.
+"""An in-memory order pipeline for domain tests, advanced one decision at a time.
 
-It does what the shell does and no more: it takes a run that `react` wants, begins it, appends the turn, asks the outside, appends
-the conclusion. Between any two of these it may be killed, and anybody may command. What it appends it checks.
+Like a worker, it begins a scheduled run, appends its events, calls the fake service and appends the result. A test can
+kill the worker or issue commands between any two of these. Every appended event is checked against the invariants.
 """
 
 from collections.abc import Callable, Sequence
@@ -37,7 +37,7 @@ WITH_INTENT = frozenset(
 
 @dataclass
 class Call:
-    """A request under way: the run is claimed, its intent recorded, the answer not there yet."""
+    """An in-flight request: its run is claimed and its intent recorded, but there is no response yet."""
 
     run: Run
     turn: steps.StepResult
@@ -50,7 +50,7 @@ class Call:
 
 @dataclass
 class Pipeline:
-    """All orders, all stock. `told` holds what the orders' streams were given, in its order."""
+    """The state of all orders and stock. `appended` lists the events of all order streams in append order."""
 
     chance: Random = field(default_factory=lambda: Random(0))
     now: datetime = START
@@ -59,7 +59,7 @@ class Pipeline:
     views: dict[str, OrderView] = field(default_factory=dict)
     log: dict[str, list[object]] = field(default_factory=dict)
     told: list[tuple[str, object]] = field(default_factory=list)
-    later: dict[RunKey, datetime] = field(default_factory=dict)
+    deferred: dict[RunKey, datetime] = field(default_factory=dict)
     calls: dict[RunKey, Call] = field(default_factory=dict)
     dead: set[RunKey] = field(default_factory=set)
 
@@ -68,23 +68,23 @@ class Pipeline:
             for sku in SKUS:
                 self.log[processes.stock_stream(warehouse.id, sku)] = []
 
-    # --- what the shell does ---
+    # --- worker actions ---
 
     def wants(self, order_id: str) -> frozenset[DesiredRun]:
         return react(self.views[order_id], self.policy)
 
     def due(self, order_id: str) -> list[RunKey]:
-        """The runs that may be claimed now."""
+        """Return the runs that can be claimed now."""
         due = [want.key for want in self.wants(order_id) if want.due is None or want.due <= self.now]
         return sorted(
-            (key for key in due if self.later.get(key, self.now) <= self.now and key not in self.dead), key=str
+            (key for key in due if self.deferred.get(key, self.now) <= self.now and key not in self.dead), key=str
         )
 
     def all_due(self) -> list[RunKey]:
         return [key for order_id in sorted(self.views) for key in self.due(order_id)]
 
     def begin(self, key: RunKey) -> None:
-        """Claim a run and begin it; a call of a former holder is fenced off."""
+        """Claim and begin a run, dropping any in-flight call of its previous owner."""
         view, run = self.views[key.order_id], Run(key, 1, 1)
         lost, wanted = self.calls.pop(key, None), self.wants(key.order_id)
         needed = steps.stock_to_begin(view, key, WAREHOUSES)
@@ -94,15 +94,15 @@ class Pipeline:
             self.give_up(key)
             return
         if turn.request is None:
-            self._must_be_over(key, turn)
+            self._assert_finished_or_deferred(key, turn)
             return
         if wanted == {DesiredRun(key)}:
-            assert self.wants(key.order_id) == wanted, f"{key}: asking changed what is wanted"
+            assert self.wants(key.order_id) == wanted, f"{key}: the intent changed the scheduled runs"
         self._check_intent(key, turn, lost)
         self.calls[key] = Call(run, turn)
 
     def conclude(self, key: RunKey, *, lost: bool = False) -> None:
-        """The outside acts, unless it may only be asked and knows nothing; its answer is heard, or lost."""
+        """Complete a call, or lose its response. Dead-letter the run if its key has expired and the lookup fails."""
         call = self.calls.pop(key)
         answer = self.world.inquire(call.request, self.now) if call.turn.inquire else None
         if answer is None and not call.turn.act:
@@ -119,54 +119,53 @@ class Pipeline:
         if turn.failed:
             self.give_up(key)
         else:
-            self._must_be_over(key, turn)
-        again = steps.conclude(self.views[key.order_id], call.run, answer, self._context(needed))
+            self._assert_finished_or_deferred(key, turn)
+        repeated = steps.conclude(self.views[key.order_id], call.run, answer, self._context(needed))
         if key.step in WITH_INTENT:
-            assert not again.changes, f"{key}: the same answer twice changed something: {again.changes}"
+            assert not repeated.changes, f"{key}: a duplicate response produced events: {repeated.changes}"
 
     def kill(self) -> None:
-        """Every worker is gone, some of them between the act of the outside and its answer."""
+        """Kill all workers. Each in-flight request may or may not have reached its service."""
         for call in self.calls.values():
-            known = self.world.inquire(call.request, self.now) if call.turn.inquire else None
-            if known is None and call.turn.act and self.chance.random() < 0.5:
+            status = self.world.inquire(call.request, self.now) if call.turn.inquire else None
+            if status is None and call.turn.act and self.chance.random() < 0.5:
                 self.world.ask(call.request, self.chance, self.now)
         self.calls.clear()
 
     def give_up(self, key: RunKey) -> None:
-        """The run has used up its attempts: it is a dead letter, and its order knows."""
+        """Dead-letter a run as if it had used up its attempts."""
         self.calls.pop(key, None)
         self.dead.add(key)
         failed = processes.StepFailed(
-            step=key.step, part=key.part, ordinal=key.ordinal, attempts=9, reason="worn out", at=self.now
+            step=key.step, part=key.part, ordinal=key.ordinal, attempts=9, reason="too many attempts", at=self.now
         )
         self._append_to(key.order_id, processes.process_stream(key.order_id), [failed])
 
     def retry_the_dead(self) -> None:
-        """A person has mended the cause."""
         for key in sorted(self.dead, key=str):
-            self._decide(processes.StepRetried, key)
+            self._record_decision(processes.StepRetried, key)
         self.dead.clear()
 
     def discard(self, key: RunKey) -> None:
-        """A person does not want the run tried again; nobody who retries the others retries it."""
-        self._decide(processes.StepDiscarded, key)
+        """Record that an operator discarded the run."""
+        self._record_decision(processes.StepDiscarded, key)
 
     def restore(self, key: RunKey) -> None:
-        """The person has thought better of it."""
-        self._decide(processes.StepRestored, key)
+        """Record that an operator restored the run."""
+        self._record_decision(processes.StepRestored, key)
 
     def attend(self) -> None:
-        """A person goes through the list: what may have happened is looked up and concluded, all else is tried again."""
+        """Resolve dead letters with an unknown outcome manually, and retry the others."""
         for key in sorted(self.dead, key=str):
             self.conclude_by_hand(key)
         self.retry_the_dead()
 
-    def _decide(self, kind: Callable[..., processes.ProcessEvent], key: RunKey) -> None:
+    def _record_decision(self, kind: Callable[..., processes.ProcessEvent], key: RunKey) -> None:
         event = kind(step=key.step, part=key.part, ordinal=key.ordinal, by="ann", note="", at=self.now)
         self._append_to(key.order_id, processes.process_stream(key.order_id), [event])
 
     def conclude_by_hand(self, key: RunKey) -> None:
-        """A person has looked into the books of the other side, which are never forgotten, and tells what became of it."""
+        """Resolve a run from the service's permanent records, as an operator would."""
         view = self.views[key.order_id]
         if refused_refund(view, key):
             self._append(key.order_id, steps.by_hand(view, key, True, "by bank", self._context(set())))
@@ -182,30 +181,32 @@ class Pipeline:
         taken = key.step is Step.AUTHORIZE and isinstance(answer, outside.PaymentCaptured)
         turn = steps.by_hand(view, key, happened, reference_of(answer), self._context(needed), taken=taken)
         self._append(key.order_id, turn)
-        self._must_be_over(key, steps.StepResult())
+        self._assert_finished_or_deferred(key, steps.StepResult())
         self.dead.discard(key)
 
     def _check_intent(self, key: RunKey, turn: steps.StepResult, lost: Call | None) -> None:
-        """What may have been asked before is inquired; what is begun again changes nothing and asks the same."""
+        """Check that a retry looks up the status first, records nothing new and builds the same request."""
         if key.step not in WITH_INTENT:
             return
         assert turn.request is not None
         assert not isinstance(turn.request, WITHOUT_INTENT)
-        assert turn.inquire or turn.request.key not in self.world.by_key, f"{key} is asked twice"
-        assert turn.inquire or turn.act, f"{key}: only asked, and not even that"
+        assert turn.inquire or turn.request.key not in self.world.by_key, f"{key} is resent without a lookup"
+        assert turn.inquire or turn.act, f"{key}: neither sent nor looked up"
         if lost is not None:
-            assert turn.inquire, f"{key}: a former holder may have asked"
+            assert turn.inquire, f"{key}: the previous owner may have sent the request"
         view = self.views[key.order_id]
-        again = steps.begin(view, Run(key, 2, 2), self._context(set()))
-        assert again == steps.StepResult(request=turn.request, inquire=True, act=turn.act, act_within=again.act_within)
-        assert (again.act_within is not None) == turn.act, f"{key}: a repeat that is bounded by nothing"
-        assert key in {want.key for want in self.wants(key.order_id)}, f"{key}: a recorded intent is not wanted"
+        repeated = steps.begin(view, Run(key, 2, 2), self._context(set()))
+        assert repeated == steps.StepResult(
+            request=turn.request, inquire=True, act=turn.act, act_within=repeated.act_within
+        )
+        assert (repeated.act_within is not None) == turn.act, f"{key}: resend without a deadline"
+        assert key in {want.key for want in self.wants(key.order_id)}, f"{key}: a recorded intent is not scheduled"
 
-    def _must_be_over(self, key: RunKey, turn: steps.StepResult) -> None:
+    def _assert_finished_or_deferred(self, key: RunKey, turn: steps.StepResult) -> None:
         if turn.again_after is not None:
-            self.later[key] = self.now + turn.again_after
+            self.deferred[key] = self.now + turn.again_after
             return
-        assert key not in {want.key for want in self.wants(key.order_id)}, f"{key} goes round in circles"
+        assert key not in {want.key for want in self.wants(key.order_id)}, f"{key} is still scheduled"
 
     def _context(self, needed: set[str]) -> steps.Context:
         book = steps.StockBook({stream: (self.stock(stream), len(self.log[stream])) for stream in needed})
@@ -226,7 +227,7 @@ class Pipeline:
             self.told += [(stream, event) for event in events]
         self.log.setdefault(stream, []).extend(events)
 
-    # --- what people do ---
+    # --- operator and customer actions ---
 
     def stock(self, stream: str) -> stocks.Stock:
         return stocks.fold(self.log[stream])  # type: ignore[arg-type]
@@ -236,7 +237,7 @@ class Pipeline:
         self.command(placed.order_id, orders.PlaceOrder(placed=placed))
 
     def command(self, order_id: str, command: orders.OrderCommand) -> None:
-        """An operator's command; a refusal is an answer."""
+        """Apply an order command, ignoring a rejection."""
         try:
             events = orders.decide(command, self.views[order_id].order)
         except CommandRefused:
@@ -260,19 +261,19 @@ class Pipeline:
 
     def cancel_line(self, order_id: str, line: int, quantity: int) -> None:
         view = self.views[order_id]
-        some = Units(line=line, sku="", quantity=quantity)
+        units = Units(line=line, sku="", quantity=quantity)
         request = orders.RequestCancellation(
             reason=orders.CancelReason.CUSTOMER,
             note="",
             by="bob",
             at=self.now,
             handed_over=view.handed_over(),
-            units=(some,),
+            units=(units,),
         )
         self.command(order_id, request)
 
     def move(self, order_id: str, country: str) -> None:
-        """The customer lives somewhere else."""
+        """Change the shipping address."""
         view = self.views[order_id]
         change = orders.ChangeShippingAddress(
             person=ada(country), country=country, by="ann", at=self.now, handed_over=view.handed_over()
@@ -284,7 +285,7 @@ class Pipeline:
         self.command(order_id, orders.ChangePaymentToken(token=token, by="ann", at=self.now))
 
     def collect(self, order_id: str, how: payments.Settlement | None) -> None:
-        """Something was sent and is not paid: ask the gateway again, or do not."""
+        """Settle unpaid parcels as `how`, or reauthorize if it is None."""
         view, by = self.views[order_id], {"by": "ann", "note": "", "now": self.now}
         try:
             changes = unpaid_parcels.ask_again(view, **by) if how is None else unpaid_parcels.settle(view, how, **by)
@@ -292,46 +293,47 @@ class Pipeline:
             return
         self._append(order_id, steps.StepResult(changes=changes))
 
-    def refund(self, order_id: str, **what: object) -> None:
-        """The customer gets money back."""
+    def refund(self, order_id: str, **options: object) -> None:
         try:
-            changes = refunds.promise(self.views[order_id], reason="goodwill", by="ann", note="", now=self.now, **what)
+            changes = refunds.promise(
+                self.views[order_id], reason="goodwill", by="ann", note="", now=self.now, **options
+            )
         except CommandRefused:
             return
         self._append(order_id, steps.StepResult(changes=changes))
 
     def bounce(self, order_id: str, reference: str) -> None:
-        """The account is closed; the money comes back to us."""
+        """Fail an issued refund because the customer's account is closed."""
         bounced = payments.RecordBounced(reference=reference, code="closed_account", at=self.now)
         changes = on_payment(self.views[order_id], bounced)
         if changes[0][1]:
             self.world.sql("DELETE FROM refunds WHERE reference = ?", reference)
         self._append(order_id, steps.StepResult(changes=changes))
 
-    def report(self, order_id: str, number: int, what: Callable[..., steps.Changes], **said: object) -> None:
-        """The warehouse, or a person who is it, tells what became of a parcel."""
+    def report(self, order_id: str, number: int, handler: Callable[..., steps.Changes], **details: object) -> None:
+        """Apply a shipment or short pick report, ignoring a rejection."""
         view = self.views[order_id]
         streams = {stream for stream in self.log if stream.startswith("stock-")}
         try:
-            changes = what(view, number, context=self._context(streams), by="joe", **said)
+            changes = handler(view, number, context=self._context(streams), by="joe", **details)
         except CommandRefused:
             return
         self._append(order_id, steps.StepResult(changes=changes))
 
     def lose(self, stream: str, quantity: int) -> None:
-        """Goods are gone, whoever they were promised to."""
+        """Write off stock, removing allocations if necessary."""
         loss = stocks.Adjust(quantity=-quantity, reason="fire", by="eve", at=self.now)
         stock = self.stock(stream)
-        spared = {one for one in stock.allocations if stock_losses.is_spared(*self._parcel(one))}
+        spared = {parcel_id for parcel_id in stock.allocations if stock_losses.is_spared(*self._parcel(parcel_id))}
         try:
-            losers = stock_losses.losers(stock, loss, spared)
+            removed = stock_losses.losers(stock, loss, spared)
         except CommandRefused:
             return
         context = self._context({stream})
-        for fulfillment_id, fewer in losers.items():
+        for fulfillment_id, count in removed.items():
             view, number = self._parcel(fulfillment_id)
             sku = stream.rpartition("+")[2]
-            changes = stock_losses.short_pick(view, number, sku, fewer, loss, context)
+            changes = stock_losses.short_pick(view, number, sku, count, loss, context)
             self._append(view.order_id, steps.StepResult(changes=changes))
         self.log[stream].extend(stocks.decide(loss, context.stock[stream]))
 
@@ -340,7 +342,7 @@ class Pipeline:
         return self.views[order_id], int(number)
 
     def on_stock(self, stream: str, command: stocks.StockCommand) -> None:
-        """Goods arrive, or are counted; whoever waits for them is woken."""
+        """Apply a stock command and wake the backorders that can now be filled."""
         try:
             events = stocks.decide(command, self.stock(stream))
         except CommandRefused:
@@ -348,16 +350,16 @@ class Pipeline:
         self.log[stream].extend(events)
         for order_id in self.stock(stream).fillable():
             for key in self.due(order_id):
-                self.later.pop(key, None)
+                self.deferred.pop(key, None)
 
     # --- time ---
 
     def work(self, steps_: int) -> None:
-        """So many random pieces of work: begun, answered, lost, or left behind by a kill."""
+        """Begin or complete up to this many randomly chosen runs."""
         for _ in range(steps_):
-            under_way, due = sorted(self.calls, key=str), self.all_due()
-            if under_way and (not due or self.chance.random() < 0.6):
-                self.conclude(self.chance.choice(under_way), lost=self.world.moody and self.chance.random() < 0.1)
+            in_flight, due = sorted(self.calls, key=str), self.all_due()
+            if in_flight and (not due or self.chance.random() < 0.6):
+                self.conclude(self.chance.choice(in_flight), lost=self.world.moody and self.chance.random() < 0.1)
             elif due:
                 self.begin(self.chance.choice(due))
             else:
@@ -365,53 +367,51 @@ class Pipeline:
             self.check()
 
     def wait(self, hours: int) -> None:
-        """Time passes. No call takes hours: those under way are lost, or rather their workers are."""
+        """Advance the clock. No call lasts over an hour, so a longer wait kills the workers first."""
         if hours > 1:
             self.kill()
         self.now += timedelta(hours=hours)
 
     def settle(self) -> None:
-        """Work until there is none, following the parcels; a pipeline that does not come to rest is broken."""
+        """Run until idle, including delivery tracking. Fail if the pipeline never becomes idle."""
         for _ in range(2000):
             if not self.calls and not self.all_due():
-                if not self._pass_time():
+                if not self._advance_clock():
                     return
                 continue
             self.work(1)
-        raise AssertionError(f"no end in sight: {[str(key) for key in self.all_due()]}")
+        raise AssertionError(f"the pipeline did not become idle: {[str(key) for key in self.all_due()]}")
 
-    def _pass_time(self) -> bool:
-        """Move on to the next delivery or decision; waiting for goods and people is not waited for.
+    def _advance_clock(self) -> bool:
+        """Advance to the next poll of an external service, if any. Do not wait for stock or operators.
 
-        What may not leave yet looks every second whether its money has come, so the money is waited for first.
+        Deferred handovers and picks poll every second for a payment result, so other polls take priority.
         """
         steps_ = WITH_INTENT | {Step.DELIVER} | ({Step.SHIP} if self.policy.sender == "service" else set())
-        answers = [(key.step, at) for key, at in self.later.items() if key.step in steps_ and at > self.now]
-        if answers:
-            others = [at for step, at in answers if step not in {Step.HAND_OVER, Step.PICK}]
-            self.now = min(others or [at for _, at in answers])
-        return bool(answers)
+        polls = [(key.step, at) for key, at in self.deferred.items() if key.step in steps_ and at > self.now]
+        if polls:
+            others = [at for step, at in polls if step not in {Step.HAND_OVER, Step.PICK}]
+            self.now = min(others or [at for _, at in polls])
+        return bool(polls)
 
     def check(self) -> None:
-        """Every law, on everything."""
+        """Check all invariants."""
         for order_id, view in self.views.items():
             check_order(view, self.log)
             if not view.order.to_plan():
                 assert RunKey(order_id, Step.RISK) not in {want.key for want in self.wants(order_id)}
-            assert not is_stuck(view, self.policy) or view.process.discarded, (
-                f"{order_id} is open and nothing will move it"
-            )
+            assert not is_stuck(view, self.policy) or view.process.discarded, f"{order_id} is stuck"
             assert self.wants(order_id) == react(refold(order_id, self.log), self.policy), (
-                "wants are not a function of the events"
+                "the scheduled runs differ after a replay"
             )
         check_stock(self.log, self.views)
 
 
 def refold(order_id: str, log: dict[str, list[object]]) -> OrderView:
-    """The view of an order, from all of its events."""
+    """Rebuild an order's view from its events."""
     view = OrderView(order_id=order_id)
-    named = [processes.order_stream, processes.payment_stream, processes.process_stream]
-    for stream in [name(order_id) for name in named]:
+    stream_names = [processes.order_stream, processes.payment_stream, processes.process_stream]
+    for stream in [name(order_id) for name in stream_names]:
         view = processes.extend(view, stream, log.get(stream, []))  # type: ignore[arg-type]
     for stream in sorted(log):
         if stream.startswith(f"fulfillment-{order_id}+"):
@@ -420,7 +420,7 @@ def refold(order_id: str, log: dict[str, list[object]]) -> OrderView:
 
 
 def open_key(view: OrderView, key: RunKey) -> str:
-    """The idempotency key of the operation of a run."""
+    """Return the idempotency key of the run's pending call."""
     parcel = view.fulfillments.get(key.part)
     if parcel and parcel.open == key.step:
         return parcel.open_key
@@ -428,6 +428,6 @@ def open_key(view: OrderView, key: RunKey) -> str:
 
 
 def reference_of(answer: object) -> str:
-    """What the other side calls its act."""
+    """Return the service's reference from a response."""
     names = ("reference", "tracking", "scan_id")
     return next((getattr(answer, name) for name in names if hasattr(answer, name)), "")

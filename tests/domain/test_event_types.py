@@ -1,4 +1,4 @@
-"""Every event is declared completely. `test_codec.py` checks the stored examples and the summaries."""
+"""Check that every event type is registered and fully declared. `test_codec.py` covers examples and summaries."""
 
 import importlib
 import pkgutil
@@ -25,6 +25,10 @@ def test_every_event_class_is_registered_under_a_unique_name():
         importlib.import_module(module.name)
     assert concrete_subclasses(Event) == set(EVENT_TYPES.values())
     assert concrete_subclasses(TimelineEvent) == set(get_args(OrderStreamEvent))
+
+
+def test_every_event_has_a_docstring_for_the_event_reference():
+    assert [name for name, event in EVENT_TYPES.items() if not event.__doc__] == []
 
 
 def test_personal_data_is_in_the_fields_that_encryption_and_redaction_look_for():

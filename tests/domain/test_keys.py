@@ -1,4 +1,4 @@
-"""One text has one inner form and back, and an inner form has nothing in it that would mean something in a stream, a lock or SQL."""
+"""Tests for ID validation and encoding: it is reversible, and safe in stream names, lock names and SQL."""
 
 import re
 import shlex
@@ -12,77 +12,81 @@ from orderwright.domain import keys
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.order_view import fulfillment_stream
 
-INNER = re.compile(r"[A-Za-z0-9%][A-Za-z0-9%._-]*")
-plain = st.from_regex(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}", fullmatch=True)
+ENCODED = re.compile(r"[A-Za-z0-9%][A-Za-z0-9%._-]*")
+plain_ids = st.from_regex(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}", fullmatch=True)
 
 
-def is_key(text: str) -> bool:
+def is_valid_id(text: str) -> bool:
     try:
         return keys.checked(text) == text
     except CommandRefused:
         return False
 
 
-def written() -> st.SearchStrategy[str]:
-    """What people could mean as a key, with many of the signs that separate something."""
-    signs = st.sampled_from("A1a.-_ #/+:,%~'\\") | st.characters(exclude_categories=("C", "Z", "M"))
-    return st.text(signs, min_size=1, max_size=64).map(lambda text: normalize("NFC", text).strip()).filter(is_key)
+def valid_ids() -> st.SearchStrategy[str]:
+    """Generate valid IDs that often contain separator characters."""
+    characters = st.sampled_from("A1a.-_ #/+:,%~'\\") | st.characters(exclude_categories=("C", "Z", "M"))
+    return (
+        st.text(characters, min_size=1, max_size=64)
+        .map(lambda text: normalize("NFC", text).strip())
+        .filter(is_valid_id)
+    )
 
 
-@given(written())
+@given(valid_ids())
 @example("%41")
 @example("A%2F1")
 @example("-rf")
 @example("..")
 @example("\U0001f381" * 64)
-def test_a_key_comes_back_as_it_went_in(text: str) -> None:
-    inner = keys.encode_id(text)
-    assert keys.decode_id(inner) == text
-    assert INNER.fullmatch(inner)
-    assert len(inner) <= keys.LONGEST_INSIDE
+def test_encoding_round_trips(text: str) -> None:
+    encoded = keys.encode_id(text)
+    assert keys.decode_id(encoded) == text
+    assert ENCODED.fullmatch(encoded)
+    assert len(encoded) <= keys.LONGEST_INSIDE
 
 
-@given(written(), written())
+@given(valid_ids(), valid_ids())
 @example("A", "A+1")
 @example("%2F", "/")
-def test_two_keys_have_two_inner_forms(one: str, other: str) -> None:
-    assert (keys.encode_id(one) == keys.encode_id(other)) == (one == other)
+def test_distinct_ids_have_distinct_encodings(first: str, second: str) -> None:
+    assert (keys.encode_id(first) == keys.encode_id(second)) == (first == second)
 
 
-@given(plain)
+@given(plain_ids)
 @example("A2F")
-def test_a_key_of_the_first_release_is_its_own_inner_form(key: str) -> None:
+def test_first_release_ids_encode_as_themselves(key: str) -> None:
     assert keys.encode_id(keys.checked(key)) == key == keys.decode_id(key)
 
 
 @given(st.text())
-def test_any_text_is_a_key_or_refused_with_the_rule(text: str) -> None:
-    if is_key(normalize("NFC", text)):
+def test_any_text_is_normalized_or_rejected(text: str) -> None:
+    if is_valid_id(normalize("NFC", text)):
         assert keys.checked(text) == normalize("NFC", text)
         return
     with pytest.raises(CommandRefused, match=re.escape(f"order_id: {keys.RULE}")):
         keys.checked(text, "order_id")
 
 
-def test_a_letter_and_its_mark_are_the_same_key_as_the_letter_with_it() -> None:
+def test_composed_and_decomposed_unicode_are_the_same_id() -> None:
     assert keys.checked("LO\u0308F-1") == keys.checked("L\u00d6F-1")
 
 
-def test_endless_marks_cost_nothing() -> None:
+def test_long_run_of_combining_marks_is_rejected() -> None:
     with pytest.raises(CommandRefused):
         keys.checked("a" + "\u0301\u0323" * 1_000_000)
 
 
-def test_names_that_are_made_of_keys_are_shown_with_them() -> None:
+def test_ids_in_stream_names_are_decoded() -> None:
     assert keys.decode_id(fulfillment_stream(keys.encode_id("#1001+2"), 1)) == "fulfillment-#1001+2+1"
 
 
-@given(written())
+@given(valid_ids())
 def test_a_key_can_be_copied_into_a_shell(text: str) -> None:
     assert shlex.split(keys.in_a_shell(keys.encode_id(text))) == [text]
 
 
-@given(written(), st.integers(1, 64))
-def test_the_beginning_of_a_key_is_the_beginning_of_its_inner_form(text: str, length: int) -> None:
+@given(valid_ids(), st.integers(1, 64))
+def test_encoding_preserves_prefixes_and_substrings(text: str, length: int) -> None:
     assert keys.encode_id(text).startswith(keys.encode_id(text[:length]))
     assert keys.amid(text[length:]) in keys.encode_id(text)

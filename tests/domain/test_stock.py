@@ -1,4 +1,4 @@
-"""The stock of one SKU: a ledger that never promises a unit twice and keeps its queue."""
+"""Tests for the stock aggregate: allocation, shipping, adjustments and the backorder queue."""
 
 from contextlib import suppress
 
@@ -15,99 +15,106 @@ from tests.domain.laws import check_ledger
 from tests.spec import Spec
 
 STOCK = Spec(Decider(initial=stocks.Stock(), decide=stocks.decide, evolve=stocks.evolve))
-TEN = stocks.StockReceived(quantity=10, delivery="d1", at=NOON)
-FOUR = stocks.Allocate(fulfillment_id="a+1", order_id="a", quantity=4)
-FOUR_GONE = stocks.StockAllocated(fulfillment_id="a+1", order_id="a", quantity=4)
+RECEIVED_TEN = stocks.StockReceived(quantity=10, delivery="d1", at=NOON)
+ALLOCATE_FOUR = stocks.Allocate(fulfillment_id="a+1", order_id="a", quantity=4)
+ALLOCATED_FOUR = stocks.StockAllocated(fulfillment_id="a+1", order_id="a", quantity=4)
 
 
 def adjust(quantity: int) -> stocks.Adjust:
     return stocks.Adjust(quantity=quantity, reason="count", by="eve", at=NOON)
 
 
-def wait(order_id: str, quantity: int) -> stocks.Backorder:
+def backorder(order_id: str, quantity: int) -> stocks.Backorder:
     return stocks.Backorder(order_id=order_id, quantity=quantity)
 
 
-def waits(order_id: str, quantity: int) -> stocks.StockBackordered:
+def backordered(order_id: str, quantity: int) -> stocks.StockBackordered:
     return stocks.StockBackordered(order_id=order_id, quantity=quantity)
 
 
-def test_goods_arrive() -> None:
+def test_receiving_increases_stock_on_hand() -> None:
     arrived = STOCK.when(stocks.Receive(quantity=10, delivery="d1", at=NOON)).state()
     assert arrived == stocks.Stock(on_hand=10)
 
 
-def test_nothing_cannot_arrive() -> None:
+def test_receiving_zero_units_is_rejected() -> None:
     STOCK.when(stocks.Receive(quantity=0, delivery="d1", at=NOON)).then_refused("at least 1")
 
 
-def test_units_are_promised_to_a_fulfillment() -> None:
-    after = STOCK.given(TEN).when(FOUR).then(FOUR_GONE).state()
+def test_allocation_reduces_available_stock() -> None:
+    after = STOCK.given(RECEIVED_TEN).when(ALLOCATE_FOUR).then(ALLOCATED_FOUR).state()
     assert (after.on_hand, after.allocated, after.available()) == (10, 4, 6)
 
 
 @pytest.mark.parametrize(("quantity", "reason"), [(11, "not enough"), (0, "at least 1")])
-def test_what_is_not_there_is_not_promised(quantity: int, reason: str) -> None:
-    STOCK.given(TEN).when(replace(FOUR, quantity=quantity)).then_refused(reason)
+def test_invalid_allocation_quantity_is_rejected(quantity: int, reason: str) -> None:
+    STOCK.given(RECEIVED_TEN).when(replace(ALLOCATE_FOUR, quantity=quantity)).then_refused(reason)
 
 
-def test_a_newcomer_does_not_pass_the_queue() -> None:
-    STOCK.given(TEN, waits("z", 7)).when(FOUR).then_refused("not enough")
+def test_new_order_cannot_take_backordered_stock() -> None:
+    STOCK.given(RECEIVED_TEN, backordered("z", 7)).when(ALLOCATE_FOUR).then_refused("not enough")
 
 
-def test_who_waits_is_served_in_the_order_of_arrival() -> None:
-    stock = STOCK.given(waits("a", 3), waits("b", 9), waits("c", 1), TEN).state()
+def test_backorders_are_served_first_in_first_out() -> None:
+    stock = STOCK.given(backordered("a", 3), backordered("b", 9), backordered("c", 1), RECEIVED_TEN).state()
     assert [stock.available_to(order_id) for order_id in ("a", "b", "c", "d")] == [10, 7, 0, 0]
     assert stock.fillable() == {"a": 3, "b": 7}
 
 
 def test_a_changed_backorder_keeps_its_place() -> None:
-    stock = STOCK.given(waits("a", 3), waits("b", 1)).when(wait("a", 2)).state()
+    stock = STOCK.given(backordered("a", 3), backordered("b", 1)).when(backorder("a", 2)).state()
     assert list(stock.backorders) == ["a", "b"]
     assert stock.backordered == 3
 
 
 def test_an_order_leaves_the_queue_once() -> None:
-    STOCK.given(waits("a", 3)).when(stocks.Leave(order_id="a")).then(stocks.BackorderWithdrawn(order_id="a"))
+    STOCK.given(backordered("a", 3)).when(stocks.Leave(order_id="a")).then(stocks.BackorderWithdrawn(order_id="a"))
 
 
-def test_who_does_not_wait_cannot_leave_the_queue() -> None:
+def test_withdrawing_a_missing_backorder_is_ignored() -> None:
     STOCK.when(stocks.Leave(order_id="a")).then_nothing()
 
 
-def test_who_cannot_take_anything_keeps_his_place_and_lets_others_pass() -> None:
-    aside = STOCK.given(waits("a", 3), waits("b", 9), TEN).when(wait("a", 0))
-    assert aside.state().fillable() == {"b": 9}
-    assert aside.when(wait("a", 2)).state().fillable() == {"a": 2, "b": 8}
+def test_zero_quantity_backorder_keeps_its_position_without_blocking() -> None:
+    paused = STOCK.given(backordered("a", 3), backordered("b", 9), RECEIVED_TEN).when(backorder("a", 0))
+    assert paused.state().fillable() == {"b": 9}
+    assert paused.when(backorder("a", 2)).state().fillable() == {"a": 2, "b": 8}
 
 
-def test_a_release_gives_back_what_the_fulfillment_holds_and_no_more() -> None:
+def test_release_frees_exactly_the_allocation() -> None:
     released = stocks.AllocationReleased(fulfillment_id="a+1", quantity=4)
-    STOCK.given(TEN, FOUR_GONE).when(stocks.Release(fulfillment_id="a+1")).then(released)
+    STOCK.given(RECEIVED_TEN, ALLOCATED_FOUR).when(stocks.Release(fulfillment_id="a+1")).then(released)
 
 
 def test_shipping_converts_an_allocation() -> None:
     shipped = stocks.StockShipped(fulfillment_id="a+1", quantity=4)
-    after = STOCK.given(TEN, FOUR_GONE).when(stocks.ConfirmShipped(fulfillment_id="a+1")).then(shipped).state()
+    after = (
+        STOCK.given(RECEIVED_TEN, ALLOCATED_FOUR)
+        .when(stocks.ConfirmShipped(fulfillment_id="a+1"))
+        .then(shipped)
+        .state()
+    )
     assert (after.on_hand, after.allocated, dict(after.allocations)) == (6, 0, {})
 
 
-def test_what_was_not_promised_cannot_ship() -> None:
-    STOCK.given(TEN).when(stocks.ConfirmShipped(fulfillment_id="a+1")).then_nothing()
+def test_shipping_without_an_allocation_is_ignored() -> None:
+    STOCK.given(RECEIVED_TEN).when(stocks.ConfirmShipped(fulfillment_id="a+1")).then_nothing()
 
 
-def test_more_than_is_there_cannot_ship() -> None:
+def test_shipping_more_than_on_hand_is_rejected() -> None:
     broken = stocks.StockAdjusted(quantity=-8, reason="by hand", by="eve", at=NOON)
-    STOCK.given(TEN, FOUR_GONE, broken).when(stocks.ConfirmShipped(fulfillment_id="a+1")).then_refused("on hand")
+    STOCK.given(RECEIVED_TEN, ALLOCATED_FOUR, broken).when(stocks.ConfirmShipped(fulfillment_id="a+1")).then_refused(
+        "on hand"
+    )
 
 
-def test_a_count_cannot_take_away_what_is_promised() -> None:
-    STOCK.given(TEN, FOUR_GONE).when(adjust(-7)).then_refused("allocated")
-    assert STOCK.given(TEN, FOUR_GONE).when(adjust(-6)).state().available() == 0
+def test_adjustment_cannot_remove_allocated_stock() -> None:
+    STOCK.given(RECEIVED_TEN, ALLOCATED_FOUR).when(adjust(-7)).then_refused("allocated")
+    assert STOCK.given(RECEIVED_TEN, ALLOCATED_FOUR).when(adjust(-6)).state().available() == 0
 
 
-def test_a_count_that_agrees_is_no_event() -> None:
-    STOCK.given(TEN).when(adjust(0)).then_nothing()
+def test_zero_adjustment_produces_no_event() -> None:
+    STOCK.given(RECEIVED_TEN).when(adjust(0)).then_nothing()
 
 
 ORDERS = st.sampled_from("abcd")
@@ -120,7 +127,7 @@ COMMANDS = st.one_of(
         st.integers(1, 2),
         st.integers(1, 9),
     ),
-    st.builds(wait, ORDERS, st.integers(0, 9)),
+    st.builds(backorder, ORDERS, st.integers(0, 9)),
     st.builds(stocks.Leave, order_id=ORDERS),
     st.builds(lambda o, n: stocks.Release(fulfillment_id=f"{o}+{n}"), ORDERS, st.integers(1, 2)),
     st.builds(lambda o, n: stocks.ConfirmShipped(fulfillment_id=f"{o}+{n}"), ORDERS, st.integers(1, 2)),
@@ -138,11 +145,11 @@ def test_the_ledger_balances_at_every_prefix(commands: list[stocks.StockCommand]
             continue
         if isinstance(command, stocks.Allocate) and events:
             ahead = _ahead_of(command.order_id, stock)
-            assert stock.on_hand - stock.allocated - ahead >= command.quantity, "somebody was passed in the queue"
+            assert stock.on_hand - stock.allocated - ahead >= command.quantity, "an earlier backorder was skipped"
         log += events
         stock = stocks.fold(events, stock)
         check_ledger(log, stock)
-        assert stock == stocks.fold(log), "a fold in pieces differs from a fold at once"
+        assert stock == stocks.fold(log), "incremental and full replay differ"
         if not isinstance(command, stocks.Receive | stocks.Adjust):
             assert not stocks.decide(command, stock), "a repeated command must be no event"
 
@@ -154,11 +161,11 @@ def _ahead_of(order_id: str, stock: stocks.Stock) -> int:
 
 
 @given(st.lists(COMMANDS, max_size=20), COMMANDS)
-def test_a_fold_leaves_the_former_state_alone(history: list[stocks.StockCommand], command: stocks.StockCommand) -> None:
+def test_fold_does_not_mutate_its_input(history: list[stocks.StockCommand], command: stocks.StockCommand) -> None:
     stock = stocks.Stock()
-    for former in history:
+    for earlier in history:
         try:
-            stock = stocks.fold(stocks.decide(former, stock), stock)
+            stock = stocks.fold(stocks.decide(earlier, stock), stock)
         except CommandRefused:
             continue
     before = (dict(stock.allocations), dict(stock.backorders), stock.on_hand)
@@ -170,44 +177,46 @@ def test_a_fold_leaves_the_former_state_alone(history: list[stocks.StockCommand]
 
 
 @given(st.lists(COMMANDS, max_size=20), COMMANDS)
-def test_those_and_only_those_gain_who_can_have_more_than_before(
+def test_gainers_are_exactly_the_orders_with_more_fillable_units(
     history: list[stocks.StockCommand], command: stocks.StockCommand
 ) -> None:
     before = stocks.Stock()
-    for former in history:
-        before = _unless_refused(former, before)
-    after = _unless_refused(command, before)
-    could = {order_id: _share(order_id, before) for order_id in before.backorders}
-    more = [order_id for order_id in after.backorders if _share(order_id, after) > could.get(order_id, 0)]
-    itself = command.order_id if isinstance(command, stocks.Backorder) else None  # to ask for more is no gain
-    assert after.gainers(before) == [order_id for order_id in more if order_id != itself]
+    for earlier in history:
+        before = _try_command(earlier, before)
+    after = _try_command(command, before)
+    fillable_before = {order_id: _fillable(order_id, before) for order_id in before.backorders}
+    increased = [
+        order_id for order_id in after.backorders if _fillable(order_id, after) > fillable_before.get(order_id, 0)
+    ]
+    requester = command.order_id if isinstance(command, stocks.Backorder) else None  # ignore its own increase
+    assert after.gainers(before) == [order_id for order_id in increased if order_id != requester]
 
 
-def test_who_is_served_wakes_nobody_who_was_woken_with_him() -> None:
-    before = STOCK.given(TEN, waits("a", 4), waits("b", 4), waits("c", 4)).state()
-    after = stocks.fold([FOUR_GONE, stocks.BackorderWithdrawn(order_id="a")], before)
+def test_filling_a_backorder_wakes_no_other_orders() -> None:
+    before = STOCK.given(RECEIVED_TEN, backordered("a", 4), backordered("b", 4), backordered("c", 4)).state()
+    after = stocks.fold([ALLOCATED_FOUR, stocks.BackorderWithdrawn(order_id="a")], before)
     assert after.fillable() == {"b": 4, "c": 2}
     assert after.gainers(before) == []
 
 
-def _unless_refused(command: stocks.StockCommand, stock: stocks.Stock) -> stocks.Stock:
+def _try_command(command: stocks.StockCommand, stock: stocks.Stock) -> stocks.Stock:
     try:
         return stocks.fold(stocks.decide(command, stock), stock)
     except CommandRefused:
         return stock
 
 
-def _share(order_id: str, stock: stocks.Stock) -> int:
+def _fillable(order_id: str, stock: stocks.Stock) -> int:
     return min(stock.available_to(order_id), stock.backorders[order_id])
 
 
 @given(st.lists(COMMANDS, max_size=20), st.lists(COMMANDS, max_size=6))
-def test_what_a_ledger_takes_back_has_never_been(
+def test_undo_restores_the_ledger_exactly(
     history: list[stocks.StockCommand], proposals: list[stocks.StockCommand]
 ) -> None:
     before = stocks.Stock()
-    for former in history:
-        before = _unless_refused(former, before)
+    for earlier in history:
+        before = _try_command(earlier, before)
     ledger = stocks.Ledger(before, version=7)
     for command in proposals:
         with suppress(CommandRefused):
@@ -215,12 +224,12 @@ def test_what_a_ledger_takes_back_has_never_been(
                 ledger.propose(event)
     after = stocks.fold((), ledger.stock())
     assert ledger.gainers(7) == after.gainers(before)
-    assert _whole(ledger.stock()) == _whole(after), "to ask changes nothing"
+    assert _snapshot(ledger.stock()) == _snapshot(after), "gainers() must not change the ledger"
     while ledger.version > 7:
         ledger.take_back()
-    assert _whole(ledger.stock()) == _whole(before)
+    assert _snapshot(ledger.stock()) == _snapshot(before)
 
 
-def _whole(stock: stocks.Stock) -> tuple[object, ...]:
-    """With the order of the queue, which two equal mappings need not share."""
+def _snapshot(stock: stocks.Stock) -> tuple[object, ...]:
+    """Return a comparable state that includes the queue order, which dict equality ignores."""
     return stock.on_hand, stock.allocated, stock.backordered, dict(stock.allocations), list(stock.backorders.items())

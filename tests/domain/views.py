@@ -1,4 +1,4 @@
-"""Orders half-way, for tests of the process: a view built from events."""
+"""Test builders for an `OrderView` at each stage of processing."""
 
 from datetime import timedelta
 
@@ -17,7 +17,7 @@ APPROVED = orders.RiskAssessed(decision="approve", score=1, reasons=(), at=NOON)
 
 
 def having(*events: processes.OrderStreamEvent, view: OrderView | None = None) -> OrderView:
-    """The view after these events of the order, the payment and the process."""
+    """Apply order, payment and process events to `view`, or to an empty view."""
     current = view or OrderView(order_id="o1")
     for event in events:
         if isinstance(event, orders.OrderEvent):
@@ -31,12 +31,12 @@ def having(*events: processes.OrderStreamEvent, view: OrderView | None = None) -
 
 
 def parcel(view: OrderView, number: int, *events: fulfillments.FulfillmentEvent) -> OrderView:
-    """The view after these events of one fulfillment."""
+    """Apply events to one fulfillment."""
     return processes.extend(view, processes.fulfillment_stream("o1", number), events)
 
 
 def authorized(amount: Money | None = None, placed: orders.OrderPlaced | None = None) -> OrderView:
-    """An approved order whose money is there."""
+    """Return an approved order with an authorized payment."""
     placed = placed or an_order()
     money = amount or placed.total
     started = payments.AuthorizationStarted(key="o1:auth:1", ordinal=1, amount=money, at=NOON)
@@ -47,7 +47,7 @@ def authorized(amount: Money | None = None, placed: orders.OrderPlaced | None = 
 def planned(
     view: OrderView, *assignments: orders.Assignment, backorders: tuple[orders.Backorder, ...] = ()
 ) -> OrderView:
-    """The view after a plan, its parcels created."""
+    """Apply a fulfillment plan and create its parcels."""
     view = having(orders.FulfillmentPlanned(assignments=assignments, backorders=backorders, at=NOON), view=view)
     for assignment in assignments:
         created = fulfillments.FulfillmentCreated(
@@ -62,7 +62,7 @@ def planned(
 
 
 def labelled(view: OrderView, number: int = 1) -> OrderView:
-    """The view after the purchase of a label."""
+    """Buy a label for the parcel."""
     key = f"o1+{number}:label:1"
     return parcel(
         view,
@@ -73,7 +73,7 @@ def labelled(view: OrderView, number: int = 1) -> OrderView:
 
 
 def handed_over(view: OrderView, number: int = 1) -> OrderView:
-    """The view after the carrier took a labelled parcel."""
+    """Buy a label and hand the parcel over to the carrier."""
     key = f"o1+{number}:scan:1"
     return parcel(
         labelled(view, number),
@@ -84,17 +84,17 @@ def handed_over(view: OrderView, number: int = 1) -> OrderView:
 
 
 def captured(view: OrderView, amount: int, number: int = 1) -> OrderView:
-    """The view after the capture of a parcel."""
-    key, identity = f"o1+{number}:capture:1", f"o1+{number}"
+    """Capture the payment for the parcel."""
+    key, parcel_id = f"o1+{number}:capture:1", f"o1+{number}"
     return having(
-        payments.CaptureStarted(key=key, ordinal=1, fulfillment_id=identity, amount=eur(amount), at=NOON),
-        payments.Captured(key=key, fulfillment_id=identity, reference="c1", amount=eur(amount), at=NOON),
+        payments.CaptureStarted(key=key, ordinal=1, fulfillment_id=parcel_id, amount=eur(amount), at=NOON),
+        payments.Captured(key=key, fulfillment_id=parcel_id, reference="c1", amount=eur(amount), at=NOON),
         view=view,
     )
 
 
 def wanted(view: OrderView) -> set[tuple[Step, int, int]]:
-    """What is wanted, as (step, part, ordinal)."""
+    """Return the scheduled runs as (step, part, ordinal)."""
     return {(want.key.step, want.key.part, want.key.ordinal) for want in wants(view)}
 
 

@@ -1,4 +1,4 @@
-"""The fulfillment: everything can be undone before the hand-over, nothing after it."""
+"""Tests for the fulfillment aggregate: labels, carrier handover, delivery and cancellation."""
 
 import pytest
 from hypothesis import given
@@ -19,12 +19,12 @@ START_LABEL = fulfillments.StartLabel(at=NOON)
 LABEL_STARTED = fulfillments.LabelStarted(key="o1+1:label:1", ordinal=1, at=NOON)
 RECORD_LABEL = fulfillments.RecordLabel(tracking="T1", carrier="swift", cost=eur(490), at=NOON)
 LABELLED = fulfillments.LabelPurchased(key="o1+1:label:1", tracking="T1", carrier="swift", cost=eur(490), at=NOON)
-NO_LABEL = fulfillments.RecordLabelRefused(code="bad_address", at=NOON)
+LABEL_REJECTED = fulfillments.RecordLabelRefused(code="bad_address", at=NOON)
 START_SCAN = fulfillments.StartHandOver(at=NOON)
 SCAN_STARTED = fulfillments.HandOverStarted(key="o1+1:scan:1", ordinal=1, at=NOON)
 SCANNED = fulfillments.RecordHandOver(scan_id="s1", at=NOON)
 HANDED_OVER = fulfillments.HandedOver(key="o1+1:scan:1", scan_id="s1", at=NOON)
-NOT_TAKEN = fulfillments.RecordHandOverRefused(code="too_heavy", at=NOON)
+HANDOVER_REJECTED = fulfillments.RecordHandOverRefused(code="too_heavy", at=NOON)
 DELIVER = fulfillments.RecordDelivered(at=LATER)
 STAND_DOWN = fulfillments.StandDown(reason="cancelled", at=LATER)
 STOOD_DOWN = fulfillments.StoodDown(reason="cancelled", at=LATER)
@@ -43,7 +43,7 @@ def test_an_empty_parcel_is_refused() -> None:
 
 
 @pytest.mark.parametrize("command", [START_LABEL, RECORD_LABEL, START_SCAN, SCANNED, DELIVER, STAND_DOWN])
-def test_nothing_happens_to_a_fulfillment_that_does_not_exist(command: fulfillments.FulfillmentCommand) -> None:
+def test_commands_on_a_missing_fulfillment_are_rejected(command: fulfillments.FulfillmentCommand) -> None:
     PARCEL.when(command).then_refused("no such fulfillment")
 
 
@@ -52,9 +52,9 @@ def test_a_label_is_bought_under_a_recorded_key() -> None:
     PARCEL.given(CREATED, LABEL_STARTED).when(RECORD_LABEL).then(LABELLED)
 
 
-def test_after_a_refused_label_the_next_try_has_the_next_key() -> None:
-    again = PARCEL.given(CREATED, LABEL_STARTED).when(NO_LABEL).when(START_LABEL).state()
-    assert again.open_key == "o1+1:label:2"
+def test_retry_after_a_rejected_label_uses_a_new_key() -> None:
+    retried = PARCEL.given(CREATED, LABEL_STARTED).when(LABEL_REJECTED).when(START_LABEL).state()
+    assert retried.open_key == "o1+1:label:2"
 
 
 def test_a_labelled_parcel_needs_no_second_label() -> None:
@@ -71,45 +71,45 @@ def test_the_carrier_takes_the_parcel_once() -> None:
     PARCEL.given(*READY, SCAN_STARTED, HANDED_OVER).when(START_SCAN).then_nothing()
 
 
-def test_after_a_refused_hand_over_the_next_try_has_the_next_key() -> None:
-    again = PARCEL.given(*READY, SCAN_STARTED).when(NOT_TAKEN).when(START_SCAN).state()
-    assert again.open_key == "o1+1:scan:2"
+def test_retry_after_a_rejected_handover_uses_a_new_key() -> None:
+    retried = PARCEL.given(*READY, SCAN_STARTED).when(HANDOVER_REJECTED).when(START_SCAN).state()
+    assert retried.open_key == "o1+1:scan:2"
 
 
-def test_what_was_handed_over_is_delivered() -> None:
+def test_delivery_is_recorded_after_handover() -> None:
     PARCEL.given(*READY, SCAN_STARTED, HANDED_OVER).when(DELIVER).then(fulfillments.Delivered(at=LATER))
 
 
-def test_what_was_not_handed_over_cannot_be_delivered() -> None:
+def test_delivery_before_handover_is_rejected() -> None:
     PARCEL.given(*READY).when(DELIVER).then_refused("not handed over")
 
 
 @pytest.mark.parametrize("history", [(CREATED,), READY])
-def test_a_parcel_is_stood_down_before_the_hand_over(history: tuple[fulfillments.FulfillmentEvent, ...]) -> None:
+def test_parcel_can_be_cancelled_before_handover(history: tuple[fulfillments.FulfillmentEvent, ...]) -> None:
     PARCEL.given(*history).when(STAND_DOWN).then(STOOD_DOWN)
 
 
-def test_a_parcel_that_the_carrier_has_cannot_be_stood_down() -> None:
+def test_parcel_cannot_be_cancelled_after_handover() -> None:
     PARCEL.given(*READY, SCAN_STARTED, HANDED_OVER).when(STAND_DOWN).then_refused("the carrier has")
 
 
 @pytest.mark.parametrize("history", [(CREATED, LABEL_STARTED), (*READY, SCAN_STARTED)])
-def test_a_stand_down_waits_for_the_answer_of_the_carrier(history: tuple[fulfillments.FulfillmentEvent, ...]) -> None:
+def test_cancellation_is_rejected_during_a_carrier_call(history: tuple[fulfillments.FulfillmentEvent, ...]) -> None:
     PARCEL.given(*history).when(STAND_DOWN).then_refused("waiting for")
 
 
 @pytest.mark.parametrize("command", [START_LABEL, START_SCAN])
-def test_a_parcel_that_was_stood_down_goes_nowhere(command: fulfillments.FulfillmentCommand) -> None:
+def test_cancelled_parcel_rejects_label_and_handover(command: fulfillments.FulfillmentCommand) -> None:
     PARCEL.given(*READY, STOOD_DOWN).when(command).then_refused("was cancelled")
 
 
-def test_the_label_of_a_parcel_that_was_stood_down_is_refunded() -> None:
+def test_label_of_a_cancelled_parcel_is_refunded() -> None:
     PARCEL.given(*READY, STOOD_DOWN).when(START_REFUND).then(REFUND_STARTED)
     done = fulfillments.LabelRefunded(key="o1+1:label-refund:1", at=LATER)
     PARCEL.given(*READY, STOOD_DOWN, REFUND_STARTED).when(REFUNDED).then(done)
 
 
-def test_a_parcel_is_stood_down_once_even_while_its_label_is_being_refunded() -> None:
+def test_repeated_cancellation_during_a_label_refund_is_ignored() -> None:
     PARCEL.given(*READY, STOOD_DOWN, REFUND_STARTED).when(STAND_DOWN).then_nothing()
 
 
@@ -120,15 +120,15 @@ def test_a_refused_refund_is_final() -> None:
 
 
 @pytest.mark.parametrize("history", [(CREATED, STOOD_DOWN), READY])
-def test_no_label_is_refunded_that_is_needed_or_was_never_bought(
+def test_needed_or_missing_label_is_not_refunded(
     history: tuple[fulfillments.FulfillmentEvent, ...],
 ) -> None:
     PARCEL.given(*history).when(START_REFUND).then_nothing()
 
 
-@pytest.mark.parametrize("answer", [RECORD_LABEL, NO_LABEL, SCANNED, NOT_TAKEN, REFUNDED])
-def test_an_answer_to_nothing_is_no_event(answer: fulfillments.FulfillmentCommand) -> None:
-    PARCEL.given(CREATED).when(answer).then_nothing()
+@pytest.mark.parametrize("response", [RECORD_LABEL, LABEL_REJECTED, SCANNED, HANDOVER_REJECTED, REFUNDED])
+def test_response_without_a_pending_call_is_ignored(response: fulfillments.FulfillmentCommand) -> None:
+    PARCEL.given(CREATED).when(response).then_nothing()
 
 
 COMMANDS = st.sampled_from(
@@ -136,10 +136,10 @@ COMMANDS = st.sampled_from(
         CREATE,
         START_LABEL,
         RECORD_LABEL,
-        NO_LABEL,
+        LABEL_REJECTED,
         START_SCAN,
         SCANNED,
-        NOT_TAKEN,
+        HANDOVER_REJECTED,
         DELIVER,
         STAND_DOWN,
         START_REFUND,
@@ -150,7 +150,7 @@ COMMANDS = st.sampled_from(
 
 
 @given(st.lists(COMMANDS, max_size=30))
-def test_no_way_leads_from_a_stand_down_to_a_hand_over_or_back(commands: list[fulfillments.FulfillmentCommand]) -> None:
+def test_cancellation_and_handover_are_mutually_exclusive(commands: list[fulfillments.FulfillmentCommand]) -> None:
     state = fulfillments.DECIDER.initial
     for command in commands:
         try:

@@ -1,4 +1,4 @@
-"""The order: what may be promised, held, planned, cancelled and closed."""
+"""Tests for the order aggregate: placement, holds, planning, cancellation and closing."""
 
 from collections import Counter
 
@@ -46,7 +46,7 @@ def test_an_order_is_placed_once() -> None:
     ORDER.when(orders.PlaceOrder(placed=PLACED)).then(PLACED)
 
 
-def test_the_same_key_with_other_content_is_refused() -> None:
+def test_same_id_with_different_content_is_rejected() -> None:
     other = orders.PlaceOrder(placed=replace(PLACED, content_hash="h2"))
     ORDER.given(PLACED).when(other).then_refused("different content")
 
@@ -63,16 +63,16 @@ def test_the_same_key_with_other_content_is_refused() -> None:
         (replace(PLACED, shipping=Money(amount=499, currency="NOK")), "do not add up"),
     ],
 )
-def test_an_order_whose_lines_make_no_sense_is_refused(broken: orders.OrderPlaced, reason: str) -> None:
+def test_invalid_lines_or_totals_are_rejected(broken: orders.OrderPlaced, reason: str) -> None:
     ORDER.when(orders.PlaceOrder(placed=broken)).then_refused(reason)
 
 
 @pytest.mark.parametrize("command", [HOLD, RELEASE_ALL, CANCEL, CLOSE, risk("approve")])
-def test_nothing_can_be_done_to_an_order_that_does_not_exist(command: orders.OrderCommand) -> None:
+def test_commands_on_a_missing_order_are_rejected(command: orders.OrderCommand) -> None:
     ORDER.when(command).then_refused("no such order")
 
 
-def test_an_approved_order_goes_on() -> None:
+def test_approval_places_no_hold() -> None:
     ORDER.given(PLACED).when(risk("approve")).then(assessed("approve"))
 
 
@@ -92,7 +92,7 @@ def test_a_late_verdict_on_a_cancelled_order_is_only_recorded(decision: str) -> 
     cancelled.when(risk(decision)).then(assessed(decision))
 
 
-def test_a_review_does_not_double_the_hold_of_an_operator() -> None:
+def test_review_does_not_duplicate_an_operator_hold() -> None:
     hold = orders.HoldPlaced(reason=HoldReason.HIGH_RISK_OF_FRAUD, note="odd", by="ann", at=NOON)
     ORDER.given(PLACED, hold).when(risk("review")).then(assessed("review"))
 
@@ -135,7 +135,7 @@ def test_a_plan_assigns_and_backorders() -> None:
     assert after.to_plan() == (units(POT),)
 
 
-def test_a_plan_that_only_waits_on_is_no_event() -> None:
+def test_unchanged_backorder_plan_produces_no_event() -> None:
     plan = orders.PlanFulfillment(assignments=(), backorders=(waiting(units(POT)),), at=LATER)
     ORDER.given(PLACED, SPLIT).when(plan).then_nothing()
 
@@ -145,7 +145,7 @@ def test_a_plan_cannot_send_more_than_is_open() -> None:
     ORDER.given(PLACED, SPLIT).when(plan).then_refused("more units than are open")
 
 
-def test_a_plan_gives_up_what_nobody_has() -> None:
+def test_plan_cancels_out_of_stock_units() -> None:
     plan = orders.PlanFulfillment(
         assignments=(assigned(1, units(CUPS)),), backorders=(), missing=(units(POT),), at=NOON
     )
@@ -165,7 +165,7 @@ def test_a_request_to_cancel_clears_the_holds() -> None:
     assert not after.holds
 
 
-def test_what_was_handed_over_cannot_be_cancelled() -> None:
+def test_shipped_order_cannot_be_cancelled() -> None:
     refused = orders.CancellationRefused(
         reason=CancelReason.CUSTOMER,
         why="everything was handed over to the carrier",
@@ -182,14 +182,14 @@ def test_a_cancelled_order_is_not_cancelled_again() -> None:
     ORDER.given(PLACED, CANCELLATION).when(cancel_lines()).when(CANCEL).then_nothing()
 
 
-def test_what_was_left_of_a_part_shipped_order_is_not_cancelled_again() -> None:
+def test_partly_shipped_order_is_not_cancelled_twice() -> None:
     once = ORDER.given(PLACED, SPLIT, CANCELLATION).when(cancel_lines("o1+1"))
     again = replace(CANCEL, handed_over=frozenset({"o1+1"}))
     once.when(again).then_nothing()
     once.when(CLOSE).when(again).then_nothing()
 
 
-def test_nothing_follows_the_end_of_an_order() -> None:
+def test_closed_order_rejects_cancellation() -> None:
     again = replace(CANCEL, handed_over=frozenset({"o1+1"}))
     ORDER.given(PLACED, ALL_ASSIGNED).when(CLOSE).when(again).then_refused("handed over")
 
@@ -232,7 +232,7 @@ def test_an_order_with_open_units_cannot_be_closed() -> None:
         ),
     ],
 )
-def test_a_closed_order_says_how_it_ended(history: list[orders.OrderEvent], outcome: str) -> None:
+def test_closing_records_the_outcome(history: list[orders.OrderEvent], outcome: str) -> None:
     assert ORDER.given(PLACED, *history).when(CLOSE).state().closed == outcome
     ORDER.given(PLACED, *history).when(CLOSE).when(CLOSE).then_nothing()
 
@@ -242,7 +242,7 @@ def test_a_second_hold_for_the_same_reason_gets_a_timer_of_its_own() -> None:
     assert again.holds[HoldReason.OTHER].ordinal == 2
 
 
-def test_the_end_of_a_hold_makes_a_waiting_order_plan_at_once() -> None:
+def test_releasing_a_hold_triggers_replanning() -> None:
     assert ORDER.given(PLACED, SPLIT, HELD).when(RELEASE_ALL).state().planned_at is None
 
 
@@ -251,7 +251,7 @@ QUANTITIES = st.lists(st.integers(1, 6), min_size=1, max_size=4)
 
 @st.composite
 def histories(draw: st.DrawFn) -> tuple[orders.OrderPlaced, list[orders.OrderEvent]]:
-    """An order and anything that commands can make of it, in any order, refused ones left out."""
+    """Generate an order history from random commands, skipping rejected ones."""
     lines = [OrderLine(number=n, sku="cup", quantity=q, amount=q) for n, q in enumerate(draw(QUANTITIES), start=1)]
     placed = an_order(*lines)
     events: list[orders.OrderEvent] = [placed]
@@ -284,14 +284,14 @@ def commands(draw: st.DrawFn, state: orders.Order, number: int) -> orders.OrderC
 
 @st.composite
 def plans(draw: st.DrawFn, state: orders.Order, number: int) -> orders.PlanFulfillment:
-    """Every open unit is sent, backordered, given up, or left for later."""
-    heaps: tuple[list[Units], ...] = ([], [], [], [])
-    for some in state.to_plan():
-        for place in [draw(st.integers(0, 3)) for _ in range(some.quantity)]:
-            heaps[place].append(Units(line=some.line, sku=some.sku, quantity=1))
-    sent, late, missing, _left = heaps
+    """Generate a plan in which each open unit is assigned, backordered, cancelled or left unplanned."""
+    buckets: tuple[list[Units], ...] = ([], [], [], [])
+    for item in state.to_plan():
+        for bucket in [draw(st.integers(0, 3)) for _ in range(item.quantity)]:
+            buckets[bucket].append(Units(line=item.line, sku=item.sku, quantity=1))
+    sent, backordered, missing, _left = buckets
     assignments = (assigned(number + 1, *sent),) if sent else ()
-    backorders = tuple(waiting(one) for one in late)
+    backorders = tuple(waiting(unit) for unit in backordered)
     return orders.PlanFulfillment(assignments=assignments, backorders=backorders, missing=tuple(missing), at=NOON)
 
 
@@ -303,14 +303,14 @@ def test_every_unit_is_cancelled_assigned_backordered_or_unplanned(
     for length in range(1, len(events) + 1):
         state = orders.DECIDER.fold(events[:length])
         parts: Counter[int] = Counter()
-        assigned_units = [some for assignment in state.assignments for some in assignment.units]
-        for some in (*state.cancelled, *assigned_units, *(b.units for b in state.backorders), *state.unplanned()):
-            parts[some.line] += some.quantity
+        assigned_units = [item for assignment in state.assignments for item in assignment.units]
+        for item in (*state.cancelled, *assigned_units, *(b.units for b in state.backorders), *state.unplanned()):
+            parts[item.line] += item.quantity
         assert parts == Counter({line.number: line.quantity for line in placed.lines})
 
 
 @given(histories(), st.data())
-def test_a_command_repeated_right_after_success_is_no_event(
+def test_commands_are_idempotent(
     history: tuple[orders.OrderPlaced, list[orders.OrderEvent]], data: st.DataObject
 ) -> None:
     state = orders.DECIDER.fold(history[1])
@@ -326,7 +326,7 @@ def test_a_command_repeated_right_after_success_is_no_event(
         assert not orders.decide(command, after)
 
 
-def test_money_of_two_currencies_does_not_add_up() -> None:
+def test_adding_different_currencies_fails() -> None:
     with pytest.raises(ValueError, match="EUR and NOK"):
         eur(1) + Money(amount=1, currency="NOK")
 

@@ -1,4 +1,4 @@
-"""The payment: one operation at a time, never more captured than authorized or handed over."""
+"""Tests for the payment aggregate: idempotency keys, capture limits, voids and unknown outcomes."""
 
 import pytest
 from hypothesis import given
@@ -13,15 +13,15 @@ from tests.spec import Spec
 PAYMENT = Spec(payments.DECIDER)
 START = payments.StartAuthorization(order_id="o1", amount=eur(1000), at=NOON)
 STARTED = payments.AuthorizationStarted(key="o1:auth:1", ordinal=1, amount=eur(1000), at=NOON)
-GRANTED = payments.RecordAuthorized(reference="r1", amount=eur(1000), expires_at=LATER, at=NOON)
+RECORD_AUTHORIZATION = payments.RecordAuthorized(reference="r1", amount=eur(1000), expires_at=LATER, at=NOON)
 AUTHORIZED = payments.Authorized(key="o1:auth:1", reference="r1", amount=eur(1000), expires_at=LATER, at=NOON)
 CAPTURE = payments.StartCapture(fulfillment_id="o1+1", amount=eur(400), allowance=eur(600), at=NOON)
 CAPTURE_STARTED = payments.CaptureStarted(
     key="o1+1:capture:1", ordinal=1, fulfillment_id="o1+1", amount=eur(400), at=NOON
 )
-GOT_IT = payments.RecordCaptured(fulfillment_id="o1+1", reference="c1", amount=eur(400), at=NOON)
+RECORD_CAPTURE = payments.RecordCaptured(fulfillment_id="o1+1", reference="c1", amount=eur(400), at=NOON)
 CAPTURED = payments.Captured(key="o1+1:capture:1", fulfillment_id="o1+1", reference="c1", amount=eur(400), at=NOON)
-NO_CAPTURE = payments.RecordCaptureRefused(fulfillment_id="o1+1", code="no_funds", at=NOON)
+CAPTURE_REJECTED = payments.RecordCaptureRefused(fulfillment_id="o1+1", code="no_funds", at=NOON)
 VOID = payments.StartVoid(order_id="o1", at=NOON)
 VOID_STARTED = payments.VoidStarted(key="o1:void:1", ordinal=1, at=NOON)
 VOIDED = payments.RecordVoided(reference="v1", at=NOON)
@@ -32,26 +32,26 @@ def declined(*, hard: bool) -> payments.RecordDeclined:
     return payments.RecordDeclined(code="no_funds", hard=hard, at=NOON)
 
 
-def test_the_intent_to_authorize_carries_a_key_of_its_ordinal() -> None:
+def test_authorization_key_contains_the_ordinal() -> None:
     PAYMENT.when(START).then(STARTED)
 
 
 def test_an_authorization_is_recorded_once() -> None:
-    PAYMENT.given(STARTED).when(GRANTED).then(AUTHORIZED)
+    PAYMENT.given(STARTED).when(RECORD_AUTHORIZATION).then(AUTHORIZED)
 
 
-def test_what_is_authorized_is_not_authorized_again() -> None:
+def test_payment_is_not_authorized_twice() -> None:
     PAYMENT.given(STARTED, AUTHORIZED).when(START).then_nothing()
 
 
-def test_a_gateway_that_authorizes_another_amount_is_not_believed() -> None:
-    PAYMENT.given(STARTED).when(replace(GRANTED, amount=eur(999))).then_incident("different amount")
+def test_authorized_amount_mismatch_is_an_incident() -> None:
+    PAYMENT.given(STARTED).when(replace(RECORD_AUTHORIZATION, amount=eur(999))).then_incident("different amount")
 
 
-def test_after_a_soft_decline_the_next_try_has_the_next_key() -> None:
-    again = PAYMENT.given(STARTED).when(declined(hard=False)).when(START).state()
-    assert again.open
-    assert again.open.key == "o1:auth:2"
+def test_retry_after_a_soft_decline_uses_a_new_key() -> None:
+    retried = PAYMENT.given(STARTED).when(declined(hard=False)).when(START).state()
+    assert retried.open
+    assert retried.open.key == "o1:auth:2"
 
 
 def test_a_hard_decline_is_final() -> None:
@@ -60,7 +60,7 @@ def test_a_hard_decline_is_final() -> None:
 
 def test_a_parcel_is_captured() -> None:
     PAYMENT.given(STARTED, AUTHORIZED).when(CAPTURE).then(CAPTURE_STARTED)
-    PAYMENT.given(STARTED, AUTHORIZED, CAPTURE_STARTED).when(GOT_IT).then(CAPTURED)
+    PAYMENT.given(STARTED, AUTHORIZED, CAPTURE_STARTED).when(RECORD_CAPTURE).then(CAPTURED)
 
 
 def test_a_captured_parcel_is_not_captured_again() -> None:
@@ -68,24 +68,26 @@ def test_a_captured_parcel_is_not_captured_again() -> None:
 
 
 def test_no_more_is_captured_than_is_authorized() -> None:
-    greedy = replace(CAPTURE, amount=eur(1001), allowance=eur(5000))
-    PAYMENT.given(STARTED, AUTHORIZED).when(greedy).then_refused("exceeds the authorized")
+    too_large = replace(CAPTURE, amount=eur(1001), allowance=eur(5000))
+    PAYMENT.given(STARTED, AUTHORIZED).when(too_large).then_refused("exceeds the authorized")
 
 
 def test_no_more_is_captured_than_was_handed_over() -> None:
-    greedy = replace(CAPTURE, amount=eur(601))
-    PAYMENT.given(STARTED, AUTHORIZED).when(greedy).then_refused("value of the goods handed over")
+    too_large = replace(CAPTURE, amount=eur(601))
+    PAYMENT.given(STARTED, AUTHORIZED).when(too_large).then_refused("value of the goods handed over")
 
 
-def test_a_gateway_that_captures_another_amount_is_not_believed() -> None:
-    PAYMENT.given(STARTED, AUTHORIZED, CAPTURE_STARTED).when(replace(GOT_IT, amount=eur(1))).then_incident("different")
+def test_captured_amount_mismatch_is_an_incident() -> None:
+    PAYMENT.given(STARTED, AUTHORIZED, CAPTURE_STARTED).when(replace(RECORD_CAPTURE, amount=eur(1))).then_incident(
+        "different"
+    )
 
 
 def test_a_refused_capture_can_be_tried_again_under_a_new_key() -> None:
-    again = PAYMENT.given(STARTED, AUTHORIZED, CAPTURE_STARTED).when(NO_CAPTURE).when(CAPTURE).state()
-    assert again.open
-    assert again.open.key == "o1+1:capture:2"
-    assert not again.capture_failed
+    retried = PAYMENT.given(STARTED, AUTHORIZED, CAPTURE_STARTED).when(CAPTURE_REJECTED).when(CAPTURE).state()
+    assert retried.open
+    assert retried.open.key == "o1+1:capture:2"
+    assert not retried.capture_failed
 
 
 @pytest.mark.parametrize("command", [replace(CAPTURE, fulfillment_id="o1+2"), VOID])
@@ -93,7 +95,7 @@ def test_only_one_operation_is_open_at_a_time(command: payments.PaymentCommand) 
     PAYMENT.given(STARTED, AUTHORIZED, CAPTURE_STARTED).when(command).then_refused("operation is pending")
 
 
-def test_a_void_gives_back_what_was_not_captured() -> None:
+def test_void_releases_the_uncaptured_remainder() -> None:
     PAYMENT.given(STARTED, AUTHORIZED, CAPTURE_STARTED, CAPTURED).when(VOID).then(VOID_STARTED)
     after = PAYMENT.given(STARTED, AUTHORIZED, CAPTURE_STARTED, CAPTURED, VOID_STARTED).when(VOIDED).state()
     assert after.voided == eur(600)
@@ -109,14 +111,18 @@ def test_a_refused_void_is_remembered() -> None:
     assert PAYMENT.given(STARTED, AUTHORIZED, VOID_STARTED).when(refused).state().void_failed == "too_late"
 
 
-@pytest.mark.parametrize("answer", [GRANTED, GOT_IT, NO_CAPTURE, VOIDED, declined(hard=False), UNKNOWN])
-def test_an_answer_to_nothing_is_no_event(answer: payments.PaymentCommand) -> None:
+@pytest.mark.parametrize(
+    "answer", [RECORD_AUTHORIZATION, RECORD_CAPTURE, CAPTURE_REJECTED, VOIDED, declined(hard=False), UNKNOWN]
+)
+def test_response_without_a_pending_operation_is_ignored(answer: payments.PaymentCommand) -> None:
     PAYMENT.when(answer).then_nothing()
 
 
-def test_an_answer_to_another_question_is_no_event() -> None:
+def test_response_to_a_different_operation_is_ignored() -> None:
     PAYMENT.given(STARTED).when(VOIDED).then_nothing()
-    PAYMENT.given(STARTED, AUTHORIZED, CAPTURE_STARTED).when(replace(GOT_IT, fulfillment_id="o1+9")).then_nothing()
+    PAYMENT.given(STARTED, AUTHORIZED, CAPTURE_STARTED).when(
+        replace(RECORD_CAPTURE, fulfillment_id="o1+9")
+    ).then_nothing()
 
 
 def test_an_unknown_outcome_leaves_the_operation_open() -> None:
@@ -127,13 +133,13 @@ def test_an_unknown_outcome_leaves_the_operation_open() -> None:
 
 
 def test_an_unknown_outcome_is_resolved_by_the_answer() -> None:
-    assert PAYMENT.given(STARTED).when(UNKNOWN).when(GRANTED).state().open is None
+    assert PAYMENT.given(STARTED).when(UNKNOWN).when(RECORD_AUTHORIZATION).state().open is None
 
 
 PARCELS = [f"o1+{number}" for number in range(3)]
 AMOUNTS = st.integers(0, 700)
 COMMANDS = st.one_of(
-    st.sampled_from([START, GRANTED, VOID, VOIDED, UNKNOWN, declined(hard=False), declined(hard=True)]),
+    st.sampled_from([START, RECORD_AUTHORIZATION, VOID, VOIDED, UNKNOWN, declined(hard=False), declined(hard=True)]),
     st.builds(
         payments.StartCapture,
         fulfillment_id=st.sampled_from(PARCELS),
@@ -141,16 +147,16 @@ COMMANDS = st.one_of(
         allowance=st.builds(eur, AMOUNTS),
         at=st.just(NOON),
     ),
-    st.sampled_from([replace(NO_CAPTURE, fulfillment_id=parcel) for parcel in PARCELS]),
+    st.sampled_from([replace(CAPTURE_REJECTED, fulfillment_id=parcel) for parcel in PARCELS]),
     st.just("answer"),
 )
 
 
 @given(st.lists(COMMANDS, max_size=25))
-def test_money_is_never_made(commands: list[payments.PaymentCommand | str]) -> None:
+def test_random_commands_never_capture_more_than_authorized(commands: list[payments.PaymentCommand | str]) -> None:
     state = payments.DECIDER.initial
     for drawn in commands:
-        command = _the_answer(state) if isinstance(drawn, str) else drawn
+        command = _success_response(state) if isinstance(drawn, str) else drawn
         try:
             events = payments.decide(command, state)
         except CommandRefused:
@@ -164,8 +170,8 @@ def test_money_is_never_made(commands: list[payments.PaymentCommand | str]) -> N
         assert not payments.decide(command, state) or not events, "a repeated command must be no event"
 
 
-def _the_answer(state: payments.Payment) -> payments.PaymentCommand:
-    """Whatever capture is open succeeds."""
+def _success_response(state: payments.Payment) -> payments.PaymentCommand:
+    """Return a success for the pending capture, or else for the authorization."""
     if state.open is None or state.open.fulfillment_id is None or state.open.amount is None:
-        return GRANTED
-    return replace(GOT_IT, fulfillment_id=state.open.fulfillment_id, amount=state.open.amount)
+        return RECORD_AUTHORIZATION
+    return replace(RECORD_CAPTURE, fulfillment_id=state.open.fulfillment_id, amount=state.open.amount)

@@ -1,4 +1,4 @@
-"""Every stage before the pivot, every answer, before and after the cancellation: money, goods and labels end balanced."""
+"""Cancelling at any stage before handover, with any service response, releases all money, stock and labels."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -16,24 +16,24 @@ from tests.domain.outside_world import OutsideWorld
 from tests.domain.process.test_whole_order import new_order
 from tests.domain.simulation import SKUS, WAREHOUSES, Pipeline
 
-NOT_BEGUN = {
+BEFORE_STEP = {
     "accepted": Step.RISK,
     "approved": Step.AUTHORIZE,
     "authorized": Step.ALLOCATE,
     "planned": Step.LABEL,
     "labelled": Step.HAND_OVER,
 }
-UNDER_WAY = {
+DURING_STEP = {
     "risk pending": Step.RISK,
     "authorizing": Step.AUTHORIZE,
     "label open": Step.LABEL,
     "handing over": Step.HAND_OVER,
 }
-WITH_INTENT = [stage for stage in UNDER_WAY if stage != "risk pending"]
+WITH_INTENT = [stage for stage in DURING_STEP if stage != "risk pending"]
 
 
-class Scripted(OutsideWorld):
-    """Grants everything except the kinds of requests that it is told to refuse."""
+class ScriptedServices(OutsideWorld):
+    """Fake services that accept every request except the types in `refusing`."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -51,10 +51,10 @@ class Scripted(OutsideWorld):
 
 @dataclass
 class Shop:
-    """One order at a stage."""
+    """A pipeline with one order, advanced until `step` is due."""
 
     step: Step
-    world: Scripted = field(default_factory=Scripted)
+    world: ScriptedServices = field(default_factory=ScriptedServices)
 
     def __post_init__(self) -> None:
         self.pipeline = Pipeline(world=self.world)
@@ -81,24 +81,26 @@ class Shop:
         self.pipeline.check()
 
     def end(self) -> None:
-        """Until there is nothing left to do; what is dead stays so."""
+        """Run until idle, without retrying dead letters."""
         self.pipeline.settle()
         self.pipeline.check()
 
 
 def check_balance(shop: Shop) -> None:
-    """By the books of the other side, and by ours: nothing is held, nothing is owed."""
+    """Check in both the services' records and the events that nothing remains reserved or owed."""
     world, view = shop.world, shop.pipeline.views["o1"]
-    answers = list(world.by_key.values())
+    responses = list(world.by_key.values())
     assert view.order.closed
     assert not shop.pipeline.wants("o1")
-    for money in (some for some in answers if isinstance(some, outside.PaymentAuthorized)):
-        left = money.amount.amount - world.captured.get(money.reference, 0)
+    for authorization in (response for response in responses if isinstance(response, outside.PaymentAuthorized)):
+        uncaptured = authorization.amount.amount - world.captured.get(authorization.reference, 0)
         refused = outside.VoidPayment in world.refusing
-        assert (left == 0) != (money.reference in world.voided or refused), "money is held, or was given back too much"
-    refunded = {some.tracking for some in answers if isinstance(some, outside.LabelRefunded)}
+        assert (uncaptured == 0) != (authorization.reference in world.voided or refused), (
+            "unreleased authorization or needless void"
+        )
+    refunded = {response.tracking for response in responses if isinstance(response, outside.LabelRefunded)}
     sent = {parcel.tracking for parcel in view.fulfillments.values() if parcel.handed_over}
-    bought = {some.tracking for some in answers if isinstance(some, outside.LabelBought)}
+    bought = {response.tracking for response in responses if isinstance(response, outside.LabelBought)}
     assert bought - sent == refunded or outside.RefundLabel in world.refusing
     for warehouse in WAREHOUSES:
         for sku in SKUS:
@@ -109,10 +111,10 @@ def check_balance(shop: Shop) -> None:
     assert {parcel.delivered for parcel in view.fulfillments.values() if not parcel.stood_down} <= {True}
 
 
-@pytest.mark.parametrize("stage", NOT_BEGUN)
+@pytest.mark.parametrize("stage", BEFORE_STEP)
 @pytest.mark.parametrize("dead", [False, True])
-def test_an_order_that_is_cancelled_between_two_steps_ends_balanced(stage: str, *, dead: bool) -> None:
-    shop = Shop(NOT_BEGUN[stage])
+def test_cancellation_between_steps_is_fully_compensated(stage: str, *, dead: bool) -> None:
+    shop = Shop(BEFORE_STEP[stage])
     key = shop.key()
     if dead and key:
         shop.pipeline.give_up(key)
@@ -122,46 +124,46 @@ def test_an_order_that_is_cancelled_between_two_steps_ends_balanced(stage: str, 
     assert shop.pipeline.views["o1"].order.closed == "cancelled"
 
 
-def answered(shop: Shop, key: RunKey) -> None:
+def response_received(shop: Shop, key: RunKey) -> None:
     shop.pipeline.conclude(key)
 
 
-def lost(shop: Shop, key: RunKey) -> None:
-    """It was done, and the answer never came."""
+def response_lost(shop: Shop, key: RunKey) -> None:
+    """Let the service process the request, and lose the response."""
     shop.pipeline.conclude(key, lost=True)
 
 
-def killed(shop: Shop, key: RunKey) -> None:
-    """The worker ended before it asked."""
+def worker_killed(shop: Shop, key: RunKey) -> None:
+    """Kill the worker before it sends the request."""
     shop.pipeline.calls.pop(key)
 
 
-ARRIVALS: list[Callable[[Shop, RunKey], None]] = [answered, lost, killed]
+CALL_OUTCOMES: list[Callable[[Shop, RunKey], None]] = [response_received, response_lost, worker_killed]
 
 
-@pytest.mark.parametrize("stage", UNDER_WAY)
-@pytest.mark.parametrize("arrives", ARRIVALS)
+@pytest.mark.parametrize("stage", DURING_STEP)
+@pytest.mark.parametrize("arrives", CALL_OUTCOMES)
 @pytest.mark.parametrize("says", ["yes", "no", "never"])
 @pytest.mark.parametrize("when", ["before the cancellation", "after it"])
-def test_an_order_that_is_cancelled_around_an_answer_ends_balanced(
+def test_cancellation_during_a_call_is_fully_compensated(
     stage: str, arrives: Callable[[Shop, RunKey], None], says: str, when: str
 ) -> None:
-    shop = Shop(UNDER_WAY[stage])
+    shop = Shop(DURING_STEP[stage])
     key = shop.key()
     assert key
     shop.pipeline.begin(key)
     if says != "yes":
         shop.world.refusing, shop.world.hard = {type(shop.pipeline.calls[key].request)}, says == "never"
-    for act in [lambda: arrives(shop, key), shop.cancel][:: 1 if when.startswith("before") else -1]:
-        act()
+    for action in [lambda: arrives(shop, key), shop.cancel][:: 1 if when.startswith("before") else -1]:
+        action()
     shop.end()
     check_balance(shop)
 
 
 @pytest.mark.parametrize("stage", WITH_INTENT)
 @pytest.mark.parametrize("happened", [True, False])
-def test_a_cancellation_waits_for_what_nobody_knows_until_a_person_finds_out(stage: str, *, happened: bool) -> None:
-    shop = Shop(UNDER_WAY[stage])
+def test_cancellation_waits_for_manual_resolution_of_an_unknown_outcome(stage: str, *, happened: bool) -> None:
+    shop = Shop(DURING_STEP[stage])
     key = shop.key()
     assert key
     shop.pipeline.begin(key)
@@ -181,7 +183,7 @@ def test_a_cancellation_waits_for_what_nobody_knows_until_a_person_finds_out(sta
 
 
 @pytest.mark.parametrize("compensation", [outside.VoidPayment, outside.RefundLabel])
-def test_an_order_whose_compensation_is_refused_ends_well(compensation: type) -> None:
+def test_order_closes_when_a_compensation_is_rejected(compensation: type) -> None:
     shop = Shop(Step.HAND_OVER)
     shop.world.refusing = {compensation}
     shop.cancel()
@@ -192,7 +194,7 @@ def test_an_order_whose_compensation_is_refused_ends_well(compensation: type) ->
 
 
 @pytest.mark.parametrize("step", [Step.CANCEL, Step.VOID, Step.REFUND_LABEL])
-def test_a_compensation_that_fails_is_on_the_list_and_is_not_forgotten(step: Step) -> None:
+def test_failed_compensation_is_dead_lettered_and_can_be_retried(step: Step) -> None:
     shop = Shop(Step.HAND_OVER)
     shop.cancel()
     while not (due := [key for key in shop.pipeline.all_due() if key.step is step]):

@@ -1,4 +1,4 @@
-"""What people set right: single lines cancelled, goods that are gone, money that did not come, parcels that never arrive, another address."""
+"""Tests for order corrections: partial cancellations, lost stock, failed captures, lost parcels and address changes."""
 
 from collections.abc import Callable
 
@@ -22,9 +22,9 @@ CUPS_NORTH, CUPS_SOUTH, POTS_NORTH = (
 )
 
 
-def a_shop(*, cups: int = 3, pots: int = 1, one_capture: bool = False, known: bool = True) -> Pipeline:
-    """Everybody outside is kind."""
-    shop = Pipeline(policy=Policy(one_capture=one_capture and known), now=START)
+def a_shop(*, cups: int = 3, pots: int = 1, one_capture: bool = False, configured: bool = True) -> Pipeline:
+    """Return a stocked pipeline whose external services inject no random failures."""
+    shop = Pipeline(policy=Policy(one_capture=one_capture and configured), now=START)
     shop.world.moody, shop.world.one_capture = False, one_capture
     for stream, quantity in ((CUPS_NORTH, cups), (POTS_NORTH, pots)):
         bring(shop, stream, quantity)
@@ -37,23 +37,23 @@ def bring(shop: Pipeline, stream: str, quantity: int) -> None:
 
 
 def bring_later(shop: Pipeline, stream: str, quantity: int) -> None:
-    """When the waiting order looks again."""
+    """Receive stock and advance to the next backorder check."""
     bring(shop, stream, quantity)
     shop.wait(1)
     shop.settle()
 
 
 def place(shop: Pipeline) -> None:
-    """Three cups for 10.00 and a pot for 30.00, sent for 4.99."""
+    """Place the example order: three cups for EUR 10.00, a pot for EUR 30.00 and EUR 4.99 shipping."""
     shop.place(replace(an_order(), placed_at=shop.now))
 
 
-def work_until(shop: Pipeline, has_come: Callable[[], object]) -> None:
+def work_until(shop: Pipeline, condition: Callable[[], object]) -> None:
     for _ in range(200):
-        if has_come():
+        if condition():
             return
         shop.work(1)
-    raise AssertionError("it never comes to that")
+    raise AssertionError("the condition was not met within 200 steps")
 
 
 def captured(shop: Pipeline) -> int:
@@ -67,7 +67,7 @@ def types(shop: Pipeline, stream: str) -> list[str]:
 # --- single lines ---
 
 
-def test_whoever_cancels_one_of_three_cups_gets_and_pays_two() -> None:
+def test_partial_cancellation_ships_and_charges_only_the_remaining_units() -> None:
     shop = a_shop()
     place(shop)
     work_until(shop, lambda: shop.views["o1"].fulfillments)
@@ -77,15 +77,15 @@ def test_whoever_cancels_one_of_three_cups_gets_and_pays_two() -> None:
     assert view.order.closed == "partially_delivered"
     assert view.fulfillments[1].units == (Units(line=1, sku="cup", quantity=2), Units(line=2, sku="pot", quantity=1))
     assert captured(shop) == 1000 * 2 // 3 + 3000 + 499
-    assert view.payment.remainder() == 0, "what is not captured is given back"
+    assert view.payment.remainder() == 0, "the uncaptured remainder must be voided"
     assert shop.stock(CUPS_NORTH).available() == 1
-    [letter] = [
-        one for one in shop.world.acted if isinstance(one, outside.NotifyCustomer) and "cancelled" in one.template
+    [email] = [
+        item for item in shop.world.acted if isinstance(item, outside.NotifyCustomer) and "cancelled" in item.template
     ]
-    assert (letter.template, dict(letter.facts)["lines"]) == ("lines_cancelled", "1 x cup")
+    assert (email.template, dict(email.facts)["lines"]) == ("lines_cancelled", "1 x cup")
 
 
-def test_a_letter_about_a_cancellation_is_the_same_when_it_is_sent_again() -> None:
+def test_cancellation_email_is_unchanged_on_retry() -> None:
     shop = a_shop(cups=0, pots=0)
     place(shop)
     shop.settle()
@@ -102,7 +102,7 @@ def test_a_letter_about_a_cancellation_is_the_same_when_it_is_sent_again() -> No
     assert shop.calls[key].request == first
 
 
-def test_what_waits_for_stock_is_given_up_first_and_the_rest_keeps_its_place() -> None:
+def test_backordered_units_are_cancelled_first() -> None:
     shop = a_shop(cups=1)
     place(shop)
     shop.settle()
@@ -129,14 +129,14 @@ def test_a_hold_outlasts_the_cancellation_of_a_line() -> None:
 
 
 @pytest.mark.parametrize(
-    ("line", "quantity", "told"),
+    ("line", "quantity", "message"),
     [
         (3, 1, "there is no line 3; the order has lines 1 to 2"),
         (2, 2, "line 2 has 1 cancellable"),
         (1, 4, "line 1 has 3 cancellable"),
     ],
 )
-def test_more_than_there_is_cannot_be_cancelled(line: int, quantity: int, told: str) -> None:
+def test_cancelling_more_than_ordered_is_rejected(line: int, quantity: int, message: str) -> None:
     request = orders.RequestCancellation(
         reason=orders.CancelReason.CUSTOMER,
         note="",
@@ -144,24 +144,24 @@ def test_more_than_there_is_cannot_be_cancelled(line: int, quantity: int, told: 
         at=START,
         units=(Units(line=line, sku="", quantity=quantity),),
     )
-    with pytest.raises(CommandRefused, match=told):
+    with pytest.raises(CommandRefused, match=message):
         orders.decide(request, orders.DECIDER.fold([an_order()]))
 
 
-def test_all_lines_by_name_are_the_whole_order() -> None:
+def test_cancelling_every_line_cancels_the_whole_order() -> None:
     everything = tuple(Units(line=line.number, sku="", quantity=line.quantity) for line in (CUPS, POT))
     request = orders.RequestCancellation(
         reason=orders.CancelReason.CUSTOMER, note="", by="bob", at=START, units=everything
     )
-    [asked] = orders.decide(request, orders.DECIDER.fold([an_order()]))
-    assert isinstance(asked, orders.CancellationRequested)
-    assert asked.units == ()
+    [event] = orders.decide(request, orders.DECIDER.fold([an_order()]))
+    assert isinstance(event, orders.CancellationRequested)
+    assert event.units == ()
 
 
 # --- goods ---
 
 
-def test_who_was_promised_goods_that_are_gone_gets_them_from_elsewhere() -> None:
+def test_lost_stock_is_reallocated_from_another_warehouse() -> None:
     shop = a_shop()
     bring(shop, CUPS_SOUTH, 3)
     place(shop)
@@ -175,7 +175,7 @@ def test_who_was_promised_goods_that_are_gone_gets_them_from_elsewhere() -> None
     assert captured(shop) == 4499
 
 
-def test_who_gives_up_what_is_missing_does_so_when_his_goods_are_lost() -> None:
+def test_lost_stock_is_cancelled_under_the_cancel_remainder_policy() -> None:
     shop = a_shop()
     shop.place(replace(an_order(policy=orders.ShippingPolicy.CANCEL_REMAINDER), placed_at=shop.now))
     work_until(shop, lambda: shop.views["o1"].fulfillments)
@@ -185,14 +185,14 @@ def test_who_gives_up_what_is_missing_does_so_when_his_goods_are_lost() -> None:
     assert (view.order.closed, view.order.cancelled) == ("partially_delivered", (Units(line=1, sku="cup", quantity=3),))
 
 
-def test_a_parcel_of_which_everything_is_gone_is_taken_out_of_work() -> None:
+def test_parcel_is_cancelled_when_all_its_stock_is_lost() -> None:
     shop = a_shop(pots=0)
     bring(shop, stock_stream("south", "pot"), 1)
     place(shop)
     work_until(shop, lambda: len(shop.views["o1"].fulfillments) == 2)
     shop.lose(CUPS_NORTH, 3)
     parcel = next(
-        one for one in shop.views["o1"].fulfillments.values() if one.created and one.created.warehouse == "north"
+        item for item in shop.views["o1"].fulfillments.values() if item.created and item.created.warehouse == "north"
     )
     assert parcel.stood_down
     assert shop.views["o1"].order.to_plan() == (Units(line=1, sku="cup", quantity=3),)
@@ -201,7 +201,7 @@ def test_a_parcel_of_which_everything_is_gone_is_taken_out_of_work() -> None:
 # --- money ---
 
 
-def test_a_gateway_with_one_capture_is_asked_again_before_the_next_parcel_leaves() -> None:
+def test_single_capture_gateway_reauthorizes_before_the_next_parcel() -> None:
     shop = a_shop(cups=0, one_capture=True)
     place(shop)
     shop.settle()
@@ -215,9 +215,9 @@ def test_a_gateway_with_one_capture_is_asked_again_before_the_next_parcel_leaves
     assert money.count("CaptureFailed") == 0
 
 
-def sent_and_not_paid() -> Pipeline:
-    """Nobody knew that this gateway captures once."""
-    shop = a_shop(cups=0, one_capture=True, known=False)
+def shipped_but_unpaid() -> Pipeline:
+    """Return a pipeline whose second capture failed because `one_capture` was not configured."""
+    shop = a_shop(cups=0, one_capture=True, configured=False)
     place(shop)
     shop.settle()
     bring_later(shop, CUPS_NORTH, 3)
@@ -228,10 +228,10 @@ def sent_and_not_paid() -> Pipeline:
 
 
 @pytest.mark.parametrize(("how", "by_gateway"), [(None, 4499), ("elsewhere", 3499), ("written_off", 3499)])
-def test_a_person_says_what_becomes_of_money_that_did_not_come(
+def test_operator_can_recollect_settle_or_write_off_an_unpaid_parcel(
     how: payments.Settlement | None, by_gateway: int
 ) -> None:
-    shop = sent_and_not_paid()
+    shop = shipped_but_unpaid()
     shop.collect("o1", how)
     shop.settle()
     view = shop.views["o1"]
@@ -239,7 +239,7 @@ def test_a_person_says_what_becomes_of_money_that_did_not_come(
     assert sum(money.amount for money in view.payment.settled.values()) == 4499 - by_gateway
 
 
-def test_what_is_paid_is_not_collected_again() -> None:
+def test_paid_order_cannot_be_collected_again() -> None:
     shop = a_shop()
     place(shop)
     shop.settle()
@@ -266,7 +266,7 @@ def test_a_card_that_is_declined_after_a_long_wait_may_be_replaced_by_another() 
     shop.pay_otherwise("o1")
     shop.settle()
     assert (shop.views["o1"].order.closed, captured(shop)) == ("delivered", 4499)
-    tokens = [one.token for one in shop.world.acted if isinstance(one, outside.AuthorizePayment)]
+    tokens = [item.token for item in shop.world.acted if isinstance(item, outside.AuthorizePayment)]
     assert tokens[:2] == ["tok", "tok"]
     assert tokens[2] != "tok"
 
@@ -275,16 +275,16 @@ def test_a_card_that_is_declined_after_a_long_wait_may_be_replaced_by_another() 
 
 
 @pytest.mark.parametrize("fate", ["lost", "returned"])
-def test_an_order_of_which_nothing_arrives_ends(fate: str) -> None:
+def test_lost_or_returned_order_closes_as_undelivered(fate: str) -> None:
     shop = a_shop()
     shop.world.fate = fate
     place(shop)
     shop.settle()
     assert shop.views["o1"].order.closed == "undelivered"
-    assert captured(shop) == 4499, "what becomes of the money is another question"
+    assert captured(shop) == 4499, "an undelivered parcel is not refunded automatically"
 
 
-def test_a_refused_address_is_corrected_and_the_order_goes_on() -> None:
+def test_order_resumes_after_a_rejected_address_is_corrected() -> None:
     shop = a_shop()
     shop.world.refuses_labels = True
     place(shop)
@@ -295,21 +295,23 @@ def test_a_refused_address_is_corrected_and_the_order_goes_on() -> None:
     shop.settle()
     assert shop.views["o1"].order.closed == "delivered"
     assert types(shop, "order-o1").count("RiskAssessed") == 2
-    assert [one.person for one in shop.world.acted if isinstance(one, outside.BuyLabel)] == [ada(), ada("NO")]
+    assert [item.person for item in shop.world.acted if isinstance(item, outside.BuyLabel)] == [ada(), ada("NO")]
 
 
-def test_a_parcel_with_a_label_for_another_address_gets_a_new_one() -> None:
+def test_address_change_replaces_the_label() -> None:
     shop = a_shop()
     place(shop)
     work_until(shop, lambda: shop.views["o1"].fulfillments.get(1) and shop.views["o1"].fulfillments[1].tracking)
     shop.move("o1", "IT")
     shop.settle()
-    labels = [type(one).__name__ for one in shop.world.acted if isinstance(one, outside.BuyLabel | outside.RefundLabel)]
+    labels = [
+        type(item).__name__ for item in shop.world.acted if isinstance(item, outside.BuyLabel | outside.RefundLabel)
+    ]
     assert labels == ["BuyLabel", "RefundLabel", "BuyLabel"]
     assert shop.views["o1"].order.closed == "delivered"
 
 
-def test_a_label_that_was_asked_for_is_asked_for_again_with_the_same_address() -> None:
+def test_label_retry_uses_the_original_address() -> None:
     shop = a_shop()
     place(shop)
     work_until(shop, lambda: any(isinstance(call.request, outside.BuyLabel) for call in shop.calls.values()))
@@ -323,7 +325,7 @@ def test_a_label_that_was_asked_for_is_asked_for_again_with_the_same_address() -
     assert shop.views["o1"].order.closed == "delivered"
 
 
-def test_what_the_carrier_has_goes_nowhere_else() -> None:
+def test_address_cannot_change_after_handover() -> None:
     shop = a_shop()
     place(shop)
     shop.settle()

@@ -10,20 +10,20 @@ from tests.domain.views import authorized, handed_over, having, planned
 PLANNED = planned(authorized(), assigned(1, units(CUPS), units(POT)))
 
 
-def heard(view: OrderView, *, lost: bool | None = None) -> tuple[OrderView, list[str]]:
+def report_dispute(view: OrderView, *, lost: bool | None = None) -> tuple[OrderView, list[str]]:
     dispute = RecordDispute(reference="dp_1", amount=eur(10), reason="fraudulent", lost=lost, at=NOON)
     changes = record_dispute(view, dispute, by="stripe")
-    events = [event for _, some in changes for event in some]
+    events = [event for _, stream_events in changes for event in stream_events]
     assert {event.reason for event in events if isinstance(event, HoldPlaced)} <= {HoldReason.HIGH_RISK_OF_FRAUD}
     return having(*events, view=view), [type(event).__name__ for event in events]
 
 
-def test_goods_that_have_not_left_do_not_leave_before_a_person_has_looked_at_it() -> None:
-    view, told = heard(PLANNED)
-    assert told == ["Disputed", "HoldPlaced"]
-    assert heard(view) == (view, []), "heard of twice, it is one"
+def test_dispute_holds_an_unshipped_order() -> None:
+    view, event_types = report_dispute(PLANNED)
+    assert event_types == ["Disputed", "HoldPlaced"]
+    assert report_dispute(view) == (view, []), "a duplicate report must be ignored"
 
 
-def test_there_is_nothing_to_hold_once_all_has_left_or_the_dispute_is_won() -> None:
-    assert heard(handed_over(PLANNED))[1] == ["Disputed"]
-    assert heard(PLANNED, lost=False)[1] == ["Disputed", "DisputeDecided"]
+def test_no_hold_if_the_order_has_shipped_or_the_dispute_is_won() -> None:
+    assert report_dispute(handed_over(PLANNED))[1] == ["Disputed"]
+    assert report_dispute(PLANNED, lost=False)[1] == ["Disputed", "DisputeDecided"]

@@ -1,4 +1,4 @@
-"""Nothing is handed over on an authorization that may be gone when it is captured."""
+"""An authorization that could expire before the capture is replaced before the parcel ships."""
 
 from datetime import datetime, timedelta
 
@@ -31,22 +31,22 @@ def begin(view: OrderView, step: Step, now: datetime, part: int = 0, ordinal: in
     return steps.begin(view, Run(RunKey("o1", step, part, ordinal), 1, 1), steps.Context(now=now))
 
 
-def extended(view: OrderView, turn: steps.StepResult) -> OrderView:
+def apply_result(view: OrderView, turn: steps.StepResult) -> OrderView:
     for stream, events in turn.changes:
         view = processes.extend(view, stream, events)  # type: ignore[arg-type]
     return view
 
 
-def test_a_parcel_is_handed_over_while_the_authorization_lives_long_enough() -> None:
+def test_parcel_ships_while_the_authorization_is_valid() -> None:
     turn = begin(labelled(ONE_PARCEL), Step.HAND_OVER, NEXT_WEEK - timedelta(minutes=61), 1)
     assert isinstance(turn.request, outside.HandOverParcel)
 
 
-def test_a_parcel_waits_for_another_authorization_if_this_one_ends_too_soon() -> None:
+def test_expiring_authorization_is_replaced_before_handover() -> None:
     view = labelled(ONE_PARCEL)
     turn = begin(view, Step.HAND_OVER, TOO_LATE, 1)
     assert turn.request is None
-    view = extended(view, turn)
+    view = apply_result(view, turn)
     assert wanted(view) == {(Step.VOID, 0, 1)}
     view = having(VOIDING, view=view)
     assert wanted(view) == {(Step.VOID, 0, 1)}
@@ -56,8 +56,8 @@ def test_a_parcel_waits_for_another_authorization_if_this_one_ends_too_soon() ->
     assert again.request == outside.AuthorizePayment(key="o1:auth:2", order_id="o1", amount=eur(4499), token="tok")
     answer = outside.PaymentAuthorized(reference="r2", amount=eur(4499), expires_at=TOO_LATE + timedelta(days=7))
     run = Run(RunKey("o1", Step.AUTHORIZE, 0, 2), 1, 1)
-    view = extended(view, again)
-    view = extended(view, steps.conclude(view, run, answer, steps.Context(now=TOO_LATE)))
+    view = apply_result(view, again)
+    view = apply_result(view, steps.conclude(view, run, answer, steps.Context(now=TOO_LATE)))
     assert wanted(view) == {(Step.HAND_OVER, 1, 1)}
     assert isinstance(begin(view, Step.HAND_OVER, TOO_LATE, 1).request, outside.HandOverParcel)
     capture = begin(handed_over(view), Step.CAPTURE, TOO_LATE, 1).request
@@ -65,7 +65,7 @@ def test_a_parcel_waits_for_another_authorization_if_this_one_ends_too_soon() ->
     assert (capture.authorization, capture.amount) == ("r2", eur(4499))
 
 
-def test_an_authorization_that_ended_and_cannot_be_voided_is_replaced_too() -> None:
+def test_expired_authorization_is_replaced_even_if_the_void_fails() -> None:
     failed = payments.VoidFailed(key="o1:void:1", code="authorization_expired", at=TOO_LATE)
     view = having(EXPIRING, VOIDING, failed, view=labelled(ONE_PARCEL))
     assert wanted(view) == {(Step.AUTHORIZE, 0, 2)}
@@ -76,7 +76,7 @@ def test_an_authorization_that_ended_and_cannot_be_voided_is_replaced_too() -> N
     assert wanted(view) == {(Step.HAND_OVER, 1, 1)}
 
 
-def test_only_what_is_still_to_come_is_authorized_again() -> None:
+def test_reauthorization_covers_only_the_outstanding_amount() -> None:
     view = captured(handed_over(TWO_PARCELS, 1), 1499)
     assert value_to_come(view) == eur(3000)
     view = having(EXPIRING, VOIDING, voided(3000), view=view)
@@ -86,28 +86,28 @@ def test_only_what_is_still_to_come_is_authorized_again() -> None:
     assert request.amount == eur(3000)
 
 
-@pytest.mark.parametrize(("hours", "told"), [(-1, False), (1, True)])
-def test_who_looks_at_a_refused_capture_is_told_that_the_authorization_had_ended(hours: int, *, told: bool) -> None:
+@pytest.mark.parametrize(("hours", "has_note"), [(-1, False), (1, True)])
+def test_hold_note_for_a_rejected_capture_mentions_expiry(hours: int, *, has_note: bool) -> None:
     now = NEXT_WEEK + timedelta(hours=hours)
-    view = extended(handed_over(ONE_PARCEL), begin(handed_over(ONE_PARCEL), Step.CAPTURE, now, 1))
+    view = apply_result(handed_over(ONE_PARCEL), begin(handed_over(ONE_PARCEL), Step.CAPTURE, now, 1))
     refusal = outside.Refused(code="authorization_expired")
     turn = steps.conclude(view, Run(RunKey("o1", Step.CAPTURE, 1, 1), 1, 1), refusal, steps.Context(now=now))
     [note] = [event.note for _, events in turn.changes for event in events if isinstance(event, orders.HoldPlaced)]
-    assert ("the authorization expired at" in note) == told
+    assert ("the authorization expired at" in note) == has_note
 
 
-def test_what_waits_for_stock_is_authorized_with_the_rest() -> None:
+def test_outstanding_amount_includes_backorders() -> None:
     view = planned(authorized(), assigned(1, units(CUPS)), backorders=(waiting(units(POT)),))
     assert value_to_come(view) == eur(4499)
 
 
-def test_a_parcel_that_the_carrier_has_is_captured_before_the_rest_is_voided() -> None:
+def test_shipped_parcel_is_captured_before_the_void() -> None:
     view = having(EXPIRING, view=handed_over(TWO_PARCELS, 1))
     assert (Step.CAPTURE, 1, 1) in wanted(view)
     assert (Step.VOID, 0, 1) not in wanted(view)
 
 
-def test_a_hand_over_waits_for_a_capture_that_is_under_way() -> None:
+def test_handover_waits_for_a_pending_capture() -> None:
     started = payments.CaptureStarted(key="o1+1:capture:1", ordinal=1, fulfillment_id="o1+1", amount=eur(1499), at=NOON)
     view = having(started, view=labelled(handed_over(TWO_PARCELS, 1), 2))
     turn = begin(view, Step.HAND_OVER, TOO_LATE, 2)
@@ -115,15 +115,15 @@ def test_a_hand_over_waits_for_a_capture_that_is_under_way() -> None:
     assert turn.again_after
 
 
-def test_the_longer_the_gateway_takes_for_a_capture_the_more_seldom_the_next_parcel_asks_for_it() -> None:
-    waits = []
-    for asked_for in (timedelta(0), timedelta(minutes=10), timedelta(days=3)):
+def test_poll_delay_grows_with_the_age_of_the_pending_capture() -> None:
+    delays = []
+    for pending_for in (timedelta(0), timedelta(minutes=10), timedelta(days=3)):
         started = payments.CaptureStarted(
-            key="o1+1:capture:1", ordinal=1, fulfillment_id="o1+1", amount=eur(1499), at=TOO_LATE - asked_for
+            key="o1+1:capture:1", ordinal=1, fulfillment_id="o1+1", amount=eur(1499), at=TOO_LATE - pending_for
         )
         view = having(started, view=labelled(handed_over(TWO_PARCELS, 1), 2))
-        waits.append(begin(view, Step.HAND_OVER, TOO_LATE, 2).again_after)
-    assert waits == [timedelta(seconds=1), timedelta(minutes=1), timedelta(hours=1)]
+        delays.append(begin(view, Step.HAND_OVER, TOO_LATE, 2).again_after)
+    assert delays == [timedelta(seconds=1), timedelta(minutes=1), timedelta(hours=1)]
 
 
 @pytest.mark.parametrize("after", [(EXPIRING,), (EXPIRING, VOIDING, voided(4499))])
@@ -133,7 +133,7 @@ def test_an_order_between_two_authorizations_can_be_cancelled(after: tuple[payme
     assert (Step.AUTHORIZE, 0, 2) not in wanted(view)
 
 
-def test_a_gateway_whose_authorizations_live_for_seconds_is_not_asked_for_ever() -> None:
+def test_expiry_margin_shrinks_for_short_authorizations() -> None:
     started = payments.AuthorizationStarted(key="o1:auth:1", ordinal=1, amount=eur(4499), at=NOON)
     soon = NOON + timedelta(seconds=10)
     done = payments.Authorized(key="o1:auth:1", reference="r1", amount=eur(4499), expires_at=soon, at=NOON)

@@ -1,4 +1,4 @@
-"""Where nothing is to be paid, no gateway is asked, and the order goes on all the same."""
+"""Orders and parcels with a zero amount skip the payment gateway."""
 
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import outside
@@ -11,7 +11,7 @@ from tests.domain.views import APPROVED, POLICY, authorized, having, parcel, pla
 GIFT = OrderLine(number=1, sku="gift", quantity=1, amount=0)
 
 
-def test_an_order_for_nothing_is_authorized_without_a_call() -> None:
+def test_free_order_is_authorized_without_a_gateway_call() -> None:
     view = having(an_order(GIFT, shipping=0), APPROVED)
     turn = steps.begin(view, Run(RunKey("o1", Step.AUTHORIZE), 1, 1), steps.Context(now=NOON))
     assert turn.request is None
@@ -21,7 +21,7 @@ def test_an_order_for_nothing_is_authorized_without_a_call() -> None:
     ]
 
 
-def test_a_parcel_worth_nothing_is_captured_without_a_call() -> None:
+def test_free_parcel_is_captured_without_a_gateway_call() -> None:
     view = planned(authorized(placed=an_order(GIFT, shipping=0)), assigned(1, units(GIFT)))
     accepted = fulfillments.HandedOver(key="k", scan_id="s", at=NOON)
     view = parcel(view, 1, accepted)
@@ -33,7 +33,7 @@ def test_a_parcel_worth_nothing_is_captured_without_a_call() -> None:
     assert Step.CAPTURE not in {want.key.step for want in react(view, POLICY)}
 
 
-def test_an_order_with_a_price_asks_the_gateway() -> None:
+def test_paid_order_calls_the_gateway() -> None:
     view = having(an_order(), APPROVED)
     turn = steps.begin(view, Run(RunKey("o1", Step.AUTHORIZE), 1, 1), steps.Context(now=NOON))
     assert isinstance(turn.request, outside.AuthorizePayment)

@@ -1,4 +1,4 @@
-"""The process manager: what an order wants next, after whatever happened to it."""
+"""Tests for the process manager: which runs are scheduled in each order state."""
 
 import pytest
 from msgspec.structs import replace
@@ -31,41 +31,41 @@ AUTH_STARTED = payments.AuthorizationStarted(key="o1:auth:1", ordinal=1, amount=
 BOTH = (units(CUPS), units(POT))
 ONE_PARCEL = planned(authorized(), assigned(1, *BOTH))
 TWO_PARCELS = planned(authorized(), assigned(1, units(CUPS)), assigned(2, units(POT)))
-LETTER = (Step.NOTIFY, 1, Template.SHIPPED)
+SHIPPED_EMAIL = (Step.NOTIFY, 1, Template.SHIPPED)
 
 
-def cancelled(view: OrderView, *stood_down: str, at_least: tuple[orders.OrderEvent, ...] = ()) -> OrderView:
+def cancelled(view: OrderView, *stood_down: str, extra_events: tuple[orders.OrderEvent, ...] = ()) -> OrderView:
     lines = orders.LinesCancelled(units=BOTH, stood_down=stood_down, reason=CancelReason.CUSTOMER, at=NOON)
-    view = having(CANCELLATION, lines, *at_least, view=view)
-    for identity in stood_down:
-        view = parcel(view, int(identity[-1]), fulfillments.StoodDown(reason="cancelled", at=NOON))
+    view = having(CANCELLATION, lines, *extra_events, view=view)
+    for parcel_id in stood_down:
+        view = parcel(view, int(parcel_id[-1]), fulfillments.StoodDown(reason="cancelled", at=NOON))
     return view
 
 
-def test_an_order_that_does_not_exist_wants_nothing() -> None:
+def test_missing_order_schedules_nothing() -> None:
     assert not wanted(OrderView(order_id="o1"))
 
 
-def test_a_new_order_wants_its_risk_assessed() -> None:
+def test_new_order_schedules_risk_assessment() -> None:
     assert wanted(having(an_order())) == {(Step.RISK, 0, 1)}
 
 
-def test_an_approved_order_wants_its_payment_authorized() -> None:
+def test_approved_order_schedules_authorization() -> None:
     assert wanted(having(an_order(), APPROVED)) == {(Step.AUTHORIZE, 0, 1)}
 
 
-def test_a_recorded_intent_is_wanted_until_its_answer_is_known() -> None:
+def test_pending_call_stays_scheduled_until_its_result_is_known() -> None:
     started = having(an_order(), APPROVED, AUTH_STARTED)
-    for whatever in ((), (HELD,), (CANCELLATION,)):
-        assert (Step.AUTHORIZE, 0, 1) in wanted(having(*whatever, view=started))
+    for events in ((), (HELD,), (CANCELLATION,)):
+        assert (Step.AUTHORIZE, 0, 1) in wanted(having(*events, view=started))
 
 
-def test_after_a_soft_decline_the_next_authorization_is_wanted() -> None:
+def test_soft_decline_schedules_another_authorization() -> None:
     declined = payments.AuthorizationDeclined(key="o1:auth:1", code="no", kind="soft", at=NOON)
     assert wanted(having(an_order(), APPROVED, AUTH_STARTED, declined)) == {(Step.AUTHORIZE, 0, 2)}
 
 
-def test_an_authorized_order_wants_a_plan() -> None:
+def test_authorized_order_schedules_allocation() -> None:
     assert wanted(authorized()) == {(Step.ALLOCATE, 0, 1)}
 
 
@@ -85,17 +85,17 @@ def test_a_hold_stops_everything_before_the_hand_over(view: OrderView) -> None:
     assert not wanted(having(HELD, view=view))
 
 
-def test_a_hold_ends_in_a_timer_if_it_has_an_end() -> None:
+def test_hold_with_a_deadline_schedules_a_timer() -> None:
     view = having(an_order(), replace(HELD, until=LATER))
     assert wants(view) == {DesiredRun(RunKey("o1", Step.EXPIRE, 0, 1), LATER)}
 
 
 def test_a_hold_stops_nothing_after_the_hand_over() -> None:
     view = having(HELD, view=handed_over(ONE_PARCEL))
-    assert wanted(view) == {(Step.CAPTURE, 1, 1), (Step.DELIVER, 1, 1), LETTER}
+    assert wanted(view) == {(Step.CAPTURE, 1, 1), (Step.DELIVER, 1, 1), SHIPPED_EMAIL}
 
 
-def test_a_parcel_wants_a_label_and_then_the_carrier() -> None:
+def test_parcel_schedules_label_then_handover() -> None:
     assert wanted(ONE_PARCEL) == {(Step.LABEL, 1, 1)}
     assert wanted(labelled(ONE_PARCEL)) == {(Step.HAND_OVER, 1, 1)}
 
@@ -104,7 +104,7 @@ def test_nothing_is_picked_while_the_outcome_of_a_payment_is_unknown() -> None:
     started = payments.CaptureStarted(key="o1+1:capture:1", ordinal=1, fulfillment_id="o1+1", amount=eur(1499), at=NOON)
     unknown = payments.OutcomeUnknown(key="o1+1:capture:1", operation="capture", reason="", at=NOON)
     view = having(started, unknown, view=handed_over(TWO_PARCELS))
-    assert wanted(view) == {(Step.CAPTURE, 1, 1), (Step.DELIVER, 1, 1), LETTER}
+    assert wanted(view) == {(Step.CAPTURE, 1, 1), (Step.DELIVER, 1, 1), SHIPPED_EMAIL}
 
 
 def test_parcels_are_captured_one_after_the_other() -> None:
@@ -121,17 +121,17 @@ def refused_capture() -> OrderView:
 
 
 @pytest.mark.parametrize("reason", [HoldReason.AWAITING_PAYMENT, HoldReason.OTHER])
-def test_a_refused_capture_waits_for_the_payment_and_for_no_other_hold(reason: HoldReason) -> None:
+def test_only_a_payment_hold_blocks_a_capture_retry(reason: HoldReason) -> None:
     view = having(replace(HELD, reason=reason), view=refused_capture())
     assert ((Step.CAPTURE, 1, 2) in wanted(view)) == (reason is HoldReason.OTHER)
 
 
-def test_a_refused_capture_does_not_go_round_in_circles_during_a_cancellation() -> None:
+def test_rejected_capture_is_not_retried_during_cancellation() -> None:
     view = having(CANCELLATION, view=refused_capture())
-    assert wanted(view) == {(Step.CANCEL, 0, 2), (Step.DELIVER, 1, 1), LETTER}
+    assert wanted(view) == {(Step.CANCEL, 0, 2), (Step.DELIVER, 1, 1), SHIPPED_EMAIL}
 
 
-def test_a_cancellation_stops_the_way_to_the_pivot() -> None:
+def test_cancellation_stops_the_steps_before_handover() -> None:
     assert wanted(having(an_order(), CANCELLATION)) == {(Step.CANCEL, 0, 1)}
     assert wanted(having(CANCELLATION, view=labelled(ONE_PARCEL))) == {(Step.CANCEL, 0, 2)}
 
@@ -157,7 +157,7 @@ def test_the_label_of_a_cancelled_parcel_is_refunded_before_the_close() -> None:
     assert wanted(view) == {(Step.REFUND_LABEL, 1, 1), (Step.VOID, 0, 1), (Step.NOTIFY, 0, Template.CANCELLED + 1)}
 
 
-def test_what_is_left_of_the_money_is_voided_after_the_last_capture() -> None:
+def test_remainder_is_voided_after_the_last_capture() -> None:
     lines = orders.LinesCancelled(units=(units(POT),), stood_down=("o1+2",), reason=CancelReason.CUSTOMER, at=NOON)
     view = having(CANCELLATION, lines, view=handed_over(TWO_PARCELS))
     view = parcel(view, 2, fulfillments.StoodDown(reason="cancelled", at=NOON))
@@ -184,53 +184,53 @@ def test_an_order_is_not_closed_while_money_is_held() -> None:
     assert (Step.VOID, 0, 1) in wanted(view)
 
 
-def test_a_closed_order_wants_no_more_than_its_letters() -> None:
+def test_closed_order_schedules_only_emails() -> None:
     view = captured(parcel(handed_over(ONE_PARCEL), 1, fulfillments.Delivered(at=LATER)), 4499)
     view = having(orders.OrderClosed(outcome="delivered", at=LATER), view=view)
-    assert wanted(view) == {LETTER}
+    assert wanted(view) == {SHIPPED_EMAIL}
     sent = StepSucceeded(step=Step.NOTIFY, part=1, ordinal=Template.SHIPPED, detail="m1", at=LATER)
     assert not wanted(having(sent, view=view))
 
 
-def test_each_cancellation_has_a_letter_of_its_own() -> None:
-    given_up = orders.LinesCancelled(units=(units(POT),), stood_down=(), reason=CancelReason.INVENTORY, at=NOON)
+def test_each_cancellation_sends_its_own_email() -> None:
+    out_of_stock = orders.LinesCancelled(units=(units(POT),), stood_down=(), reason=CancelReason.INVENTORY, at=NOON)
     sent = StepSucceeded(step=Step.NOTIFY, part=0, ordinal=Template.CANCELLED + 1, detail="m1", at=NOON)
-    view = cancelled(having(an_order(), given_up, sent))
+    view = cancelled(having(an_order(), out_of_stock, sent))
     assert (Step.NOTIFY, 0, Template.CANCELLED + 2) in wanted(view)
 
 
-def test_a_declined_customer_is_told_while_the_order_waits_for_the_payment() -> None:
+def test_declined_payment_sends_an_email_during_the_hold() -> None:
     view = having(an_order(), APPROVED, AUTH_STARTED)
     declined = payments.AuthorizationDeclined(key="o1:auth:1", code="no", kind="soft", at=NOON)
     view = having(declined, replace(HELD, reason=HoldReason.AWAITING_PAYMENT), view=view)
     assert wanted(view) == {(Step.NOTIFY, 0, Template.PAYMENT_DECLINED + 1)}
 
 
-def test_a_customer_whose_payment_nobody_declined_gets_no_letter_about_it() -> None:
-    by_hand = replace(HELD, reason=HoldReason.AWAITING_PAYMENT)
-    assert Step.NOTIFY not in {step for step, _, _ in wanted(having(an_order(), by_hand))}
+def test_manual_payment_hold_sends_no_decline_email() -> None:
+    manual_hold = replace(HELD, reason=HoldReason.AWAITING_PAYMENT)
+    assert Step.NOTIFY not in {step for step, _, _ in wanted(having(an_order(), manual_hold))}
 
 
-def test_a_letter_that_cannot_be_sent_holds_nobody_up_and_can_be_retried() -> None:
+def test_failed_email_is_unscheduled_until_retried() -> None:
     failed = StepFailed(step=Step.NOTIFY, part=1, ordinal=Template.SHIPPED, attempts=9, reason="no", at=NOON)
     view = having(failed, view=handed_over(ONE_PARCEL))
-    assert LETTER not in wanted(view)
+    assert SHIPPED_EMAIL not in wanted(view)
     retried = StepRetried(step=Step.NOTIFY, part=1, ordinal=Template.SHIPPED, by="ann", note="", at=NOON)
-    assert LETTER in wanted(having(retried, view=view))
+    assert SHIPPED_EMAIL in wanted(having(retried, view=view))
 
 
-def test_a_dead_letter_stays_wanted() -> None:
+def test_dead_lettered_run_stays_scheduled() -> None:
     failed = StepFailed(step=Step.LABEL, part=1, ordinal=1, attempts=9, reason="no", at=NOON)
     assert (Step.LABEL, 1, 1) in wanted(having(failed, view=ONE_PARCEL))
 
 
-def test_an_open_order_that_nobody_moves_is_stuck() -> None:
+def test_open_order_without_runs_is_stuck() -> None:
     lost = replace(ONE_PARCEL, fulfillments={})
     assert is_stuck(lost, POLICY)
     assert not is_stuck(having(HELD, view=ONE_PARCEL), POLICY)
     assert not is_stuck(ONE_PARCEL, POLICY)
 
 
-def test_a_stream_of_another_kind_is_no_part_of_an_order() -> None:
+def test_order_view_rejects_a_stock_stream() -> None:
     with pytest.raises(ValueError, match="not a stream of an order"):
         extend(ONE_PARCEL, "stock-north+cup", [])

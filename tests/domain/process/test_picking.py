@@ -1,4 +1,4 @@
-"""A parcel at the warehouse: on a list, at a service, off it again; sent in part, sent anyway, and never on money that cannot pay."""
+"""Tests for manual and warehouse service picking: shipment reports, short picks and pick cancellation."""
 
 from typing import Any
 
@@ -20,8 +20,8 @@ from tests.domain.simulation import START, Pipeline
 CUP = Units(line=1, sku="cup", quantity=1)
 
 
-def a_warehouse(sender: fulfillments.Sender, *, one_capture: bool = False, **stock: int) -> Pipeline:
-    """An order of three cups and a pot, about to be sent."""
+def shop_with_order(sender: fulfillments.Sender, *, one_capture: bool = False, **stock: int) -> Pipeline:
+    """Return a pipeline with the example order placed, to be dispatched by `sender`."""
     shop = a_shop(**stock, one_capture=one_capture)
     shop.policy = Policy(sender=sender, one_capture=one_capture)
     place(shop)
@@ -32,21 +32,21 @@ def parcel(shop: Pipeline, number: int = 1) -> fulfillments.Fulfillment:
     return shop.views["o1"].fulfillments[number]
 
 
-def on_the_list(shop: Pipeline) -> Pipeline:
+def run_until_picking(shop: Pipeline) -> Pipeline:
     work_until(shop, lambda: shop.views["o1"].fulfillments and parcel(shop).picking)
     return shop
 
 
-def wanted(shop: Pipeline) -> set[Step]:
+def scheduled_steps(shop: Pipeline) -> set[Step]:
     return {want.key.step for want in shop.wants("o1")}
 
 
-def told(shop: Pipeline) -> list[str]:
+def event_types(shop: Pipeline) -> list[str]:
     return [type(event).__name__ for _, event in shop.told]
 
 
-def test_a_person_finds_a_parcel_on_the_list_and_says_when_it_has_left() -> None:
-    shop = on_the_list(a_warehouse("person"))
+def test_manually_picked_parcel_is_captured_after_the_shipment_report() -> None:
+    shop = run_until_picking(shop_with_order("person"))
     shop.settle()
     assert captured(shop) == 0
     shop.report("o1", 1, shipment_reports.shipped)
@@ -56,16 +56,16 @@ def test_a_person_finds_a_parcel_on_the_list_and_says_when_it_has_left() -> None
     assert shop.stock(CUPS_NORTH).on_hand == 0
 
 
-def test_saying_it_twice_does_nothing() -> None:
-    shop = on_the_list(a_warehouse("person"))
+def test_duplicate_shipment_report_is_ignored() -> None:
+    shop = run_until_picking(shop_with_order("person"))
     shop.report("o1", 1, shipment_reports.shipped)
     before = len(shop.told)
     shop.report("o1", 1, shipment_reports.shipped, tracking="another")
     assert len(shop.told) == before
 
 
-def test_what_is_held_or_cancelled_leaves_the_list() -> None:
-    shop = on_the_list(a_warehouse("person"))
+def test_hold_or_cancellation_removes_the_parcel_from_the_pick_list() -> None:
+    shop = run_until_picking(shop_with_order("person"))
     shop.hold("o1", HoldReason.OTHER, None)
     shop.settle()
     assert not parcel(shop).picking
@@ -77,19 +77,19 @@ def test_what_is_held_or_cancelled_leaves_the_list() -> None:
     assert shop.views["o1"].order.closed == "cancelled"
 
 
-def test_a_parcel_that_left_although_it_was_cancelled_is_told_once_and_costs_the_customer_nothing() -> None:
-    shop = on_the_list(a_warehouse("person"))
+def test_shipment_after_cancellation_is_recorded_once_and_not_charged() -> None:
+    shop = run_until_picking(shop_with_order("person"))
     shop.cancel("o1")
     shop.settle()
     shop.report("o1", 1, shipment_reports.shipped)
     shop.report("o1", 1, shipment_reports.shipped)
     shop.settle()
-    assert told(shop).count("SentAnyway") == 1
+    assert event_types(shop).count("SentAnyway") == 1
     assert captured(shop) == 0
 
 
-def test_the_rest_of_a_parcel_comes_in_another_one_and_keeps_its_goods() -> None:
-    shop = on_the_list(a_warehouse("person"))
+def test_partial_shipment_moves_the_remaining_allocation_to_a_new_parcel() -> None:
+    shop = run_until_picking(shop_with_order("person"))
     shop.report("o1", 1, shipment_reports.shipped, units=[CUP])
     assert shop.stock(CUPS_NORTH).allocations == {"o1+2": 2}
     shop.settle()
@@ -99,28 +99,28 @@ def test_the_rest_of_a_parcel_comes_in_another_one_and_keeps_its_goods() -> None
     assert captured(shop) == 4499
 
 
-def test_an_empty_shelf_is_empty_for_everybody() -> None:
-    shop = on_the_list(a_warehouse("person", cups=9))
+def test_short_pick_writes_off_unallocated_stock() -> None:
+    shop = run_until_picking(shop_with_order("person", cups=9))
     shop.report("o1", 1, picking.short, missing=[CUP])
     assert shop.stock(CUPS_NORTH) == stocks.Stock(on_hand=2, allocated=2, allocations={"o1+1": 2})
     shop.settle()
-    assert [one.units.quantity for one in shop.views["o1"].order.backorders] == [1]
+    assert [backorder.units.quantity for backorder in shop.views["o1"].order.backorders] == [1]
 
 
-def test_more_than_is_in_the_parcel_cannot_be_missing() -> None:
-    view = on_the_list(a_warehouse("person")).views["o1"]
+def test_short_pick_cannot_exceed_the_parcel_contents() -> None:
+    view = run_until_picking(shop_with_order("person")).views["o1"]
     for line, quantity in ((1, 4), (3, 1)):
-        some = [Units(line=line, sku="", quantity=quantity)]
+        missing = [Units(line=line, sku="", quantity=quantity)]
         with pytest.raises(CommandRefused, match=f"of line {line}"):
-            picking.short(view, 1, some, "joe", steps.Context(now=shop_time(view)))
+            picking.short(view, 1, missing, "joe", steps.Context(now=shop_time(view)))
 
 
 def shop_time(view: processes.OrderView) -> Any:
     return view.order.placed.placed_at if view.order.placed else None
 
 
-def test_what_went_by_another_carrier_is_taken_for_delivered_in_the_end() -> None:
-    shop = on_the_list(a_warehouse("person"))
+def test_untracked_parcel_is_assumed_delivered_after_the_timeout() -> None:
+    shop = run_until_picking(shop_with_order("person"))
     shop.report("o1", 1, shipment_reports.shipped, tracking="1Z 999", carrier="UPS")
     shop.work(20)
     assert not any(isinstance(request, outside.TrackParcel) for request in shop.world.acted)
@@ -130,7 +130,7 @@ def test_what_went_by_another_carrier_is_taken_for_delivered_in_the_end() -> Non
     assert parcel(shop).delivered
 
 
-def test_where_people_buy_the_labels_there_is_none_to_take_back() -> None:
+def test_manual_label_is_not_refunded() -> None:
     bought = fulfillments.LabelPurchased(
         key="k", tracking="o1+1", carrier="", cost=Money(amount=0, currency="XXX"), at=START, followed=False
     )
@@ -139,53 +139,53 @@ def test_where_people_buy_the_labels_there_is_none_to_take_back() -> None:
     assert (state.tracking, state.useless_label()) == ("1Z 999", "")
 
 
-def test_our_carrier_takes_back_the_label_of_what_went_by_another() -> None:
-    shop = on_the_list(a_warehouse("person"))
+def test_unused_label_is_refunded_when_another_carrier_ships() -> None:
+    shop = run_until_picking(shop_with_order("person"))
     label = parcel(shop).tracking
     shop.report("o1", 1, shipment_reports.shipped, tracking="1Z 999", carrier="UPS")
     shop.settle()
-    [back] = [request for request in shop.world.acted if isinstance(request, outside.RefundLabel)]
-    assert (back.tracking, parcel(shop).tracking) == (label, "1Z 999")
+    [refund] = [request for request in shop.world.acted if isinstance(request, outside.RefundLabel)]
+    assert (refund.tracking, parcel(shop).tracking) == (label, "1Z 999")
     shop.wait(24 * 15)
     shop.settle()
     assert shop.views["o1"].order.closed == "delivered"
 
 
-def test_a_service_is_asked_followed_and_believed() -> None:
-    shop = a_warehouse("service")
+def test_warehouse_service_ships_the_order() -> None:
+    shop = shop_with_order("service")
     shop.settle()
     assert shop.views["o1"].order.closed == "delivered"
     picks = [request for request in shop.world.acted if isinstance(request, outside.PickParcel)]
     assert [(pick.fulfillment_id, pick.tracking) for pick in picks] == [("o1+1", "T-o1+1:label:1")]
 
 
-def test_a_cancellation_waits_for_the_word_of_the_service() -> None:
-    shop = on_the_list(a_warehouse("service"))
+def test_cancellation_waits_for_the_warehouse_response() -> None:
+    shop = run_until_picking(shop_with_order("service"))
     shop.cancel("o1")
-    assert Step.STAND_DOWN in wanted(shop)
-    assert Step.CANCEL not in wanted(shop)
+    assert Step.STAND_DOWN in scheduled_steps(shop)
+    assert Step.CANCEL not in scheduled_steps(shop)
     shop.settle()
     assert shop.views["o1"].order.closed == "cancelled"
     assert captured(shop) == 0
 
 
-def test_what_the_service_has_sent_already_is_paid_for() -> None:
-    shop = on_the_list(a_warehouse("service"))
+def test_parcel_shipped_before_pick_cancellation_is_captured() -> None:
+    shop = run_until_picking(shop_with_order("service"))
     shop.world.sent.add(parcel(shop).pick)
     shop.cancel("o1")
     shop.settle()
-    assert "StandDownRefused" in told(shop)
-    assert "CancellationRefused" in told(shop)
+    assert "StandDownRefused" in event_types(shop)
+    assert "CancellationRefused" in event_types(shop)
     assert captured(shop) == 4499
 
 
-def test_where_an_authorization_is_captured_once_the_next_parcel_waits_for_another() -> None:
-    shop = a_warehouse("person", one_capture=True, cups=0)
+def test_second_pick_waits_for_reauthorization_with_a_single_capture_gateway() -> None:
+    shop = shop_with_order("person", one_capture=True, cups=0)
     work_until(shop, lambda: shop.views["o1"].fulfillments and parcel(shop).picking)
     bring(shop, CUPS_NORTH, 3)
     shop.wait(1)
     shop.settle()
-    assert not parcel(shop, 2).picking, "it would leave on money that is gone with the first"
+    assert not parcel(shop, 2).picking, "the first parcel's capture will close the authorization"
     shop.report("o1", 1, shipment_reports.shipped)
     shop.settle()
     assert parcel(shop, 2).picking

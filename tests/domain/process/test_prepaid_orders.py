@@ -1,4 +1,4 @@
-"""Money that the checkout has reserved or taken goes back, however soon the order ends."""
+"""A payment made at checkout is voided or refunded even if the order is cancelled before processing starts."""
 
 import pytest
 
@@ -10,8 +10,8 @@ from tests.domain.process.test_corrections import a_shop, place, types
 from tests.domain.simulation import Pipeline
 
 
-def ended_at_once(*paid_before: str, taken: bool = False) -> Pipeline:
-    """The customer thinks better of it before anybody has looked at the order."""
+def cancelled_immediately(*paid_before: str, taken: bool = False) -> Pipeline:
+    """Place an order, cancel it before any step runs, and run the pipeline until idle."""
     shop = a_shop()
     shop.policy, shop.world.takes_at_once = Policy(paid_before=paid_before), taken
     place(shop)
@@ -21,31 +21,31 @@ def ended_at_once(*paid_before: str, taken: bool = False) -> Pipeline:
     return shop
 
 
-def test_what_the_checkout_has_reserved_is_freed() -> None:
-    shop = ended_at_once("tok")
+def test_checkout_authorization_is_voided() -> None:
+    shop = cancelled_immediately("tok")
     view = shop.views["o1"]
     assert (view.payment.authorized, view.payment.remainder()) == (view.order.placed.total, 0)
-    assert [type(one) for one in shop.world.acted if isinstance(one, outside.PaymentRequest)] == [
+    assert [type(request) for request in shop.world.acted if isinstance(request, outside.PaymentRequest)] == [
         outside.AuthorizePayment,
         outside.VoidPayment,
     ]
 
 
-def test_what_it_has_taken_is_refunded() -> None:
-    shop = ended_at_once("tok", taken=True)
+def test_checkout_capture_is_refunded() -> None:
+    shop = cancelled_immediately("tok", taken=True)
     [refund] = shop.views["o1"].payment.refunds.values()
     assert (refund.is_done(), refund.amount()) == (True, shop.views["o1"].order.placed.total.amount)
 
 
-def test_a_card_that_is_only_named_is_left_alone() -> None:
-    assert "payment-o1" not in ended_at_once("pi_").log
-    assert "payment-o1" not in ended_at_once().log
+def test_token_that_is_not_prepaid_causes_no_gateway_call() -> None:
+    assert "payment-o1" not in cancelled_immediately("pi_").log
+    assert "payment-o1" not in cancelled_immediately().log
 
 
 @pytest.mark.parametrize("code", ["customer_must_act", "authorization_voided"])
-def test_where_nothing_was_paid_nobody_is_asked_to(code: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_declined_checkout_payment_places_no_hold(code: str, monkeypatch: pytest.MonkeyPatch) -> None:
     declined = outside.PaymentDeclined(code=code, hard=False)
     monkeypatch.setattr(OutsideWorld, "_declined", lambda *_: declined)
-    shop = ended_at_once("tok")
+    shop = cancelled_immediately("tok")
     assert types(shop, "payment-o1") == ["AuthorizationStarted", "AuthorizationDeclined"]
     assert "HoldPlaced" not in types(shop, "order-o1")

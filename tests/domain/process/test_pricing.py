@@ -1,4 +1,4 @@
-"""Pricing: however an order is split, its parcels add up to its total, to the cent."""
+"""Tests for parcel pricing: the parcels add up exactly to the order total, however the order is split."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -24,7 +24,7 @@ def test_the_shipping_goes_with_the_first_captured_parcel() -> None:
     assert parcel_value(captured(view, 3499, number=2), 1) == eur(1000)
 
 
-def test_the_cents_that_do_not_divide_are_not_lost() -> None:
+def test_rounding_loses_no_cents() -> None:
     view = split(*[(units(CUPS, 1),)] * 3)
     amounts = []
     for number in (1, 2, 3):
@@ -33,28 +33,30 @@ def test_the_cents_that_do_not_divide_are_not_lost() -> None:
     assert amounts == [333 + 499, 333, 334]
 
 
-def test_only_what_the_carrier_has_is_worth_anything() -> None:
+def test_handed_over_value_counts_only_shipped_parcels() -> None:
     view = split((units(CUPS),), (units(POT),))
     assert value_handed_over(view) == eur(0)
     assert value_handed_over(handed_over(view, 2)) == eur(3499)
 
 
-def test_downloads_leave_the_shipping_and_the_fees_to_the_goods() -> None:
-    placed = saying(CUPS, replace(POT, digital=True), fees=(Fee(name="wrapping", amount=300),))
+def test_shipping_and_fees_are_charged_with_physical_goods() -> None:
+    placed = order_with(CUPS, replace(POT, digital=True), fees=(Fee(name="wrapping", amount=300),))
     view = split((units(POT),), (units(CUPS),), view=authorized(placed=placed))
     assert parcel_value(view, 1) == eur(3000)
     assert parcel_value(captured(view, 3000, number=1), 2) == eur(1000 + 499 + 300)
 
 
-def test_what_is_settled_elsewhere_covers_the_first_parcels() -> None:
-    placed = saying(CUPS, POT, settled=(SettledElsewhere(by="gift card", amount=2000),))
+def test_external_payment_is_applied_to_the_first_parcels() -> None:
+    placed = order_with(CUPS, POT, settled=(SettledElsewhere(by="gift card", amount=2000),))
     view = split((units(CUPS),), (units(POT),), view=authorized(placed=placed))
     assert value_to_come(view) == eur(placed.total.amount - 2000)
     assert parcel_value(view, 1) == eur(0)
     assert parcel_value(captured(view, 0, number=1), 2) == eur(1000 + 499 + 3000 - 2000)
 
 
-def saying(*lines: OrderLine, fees: tuple[Fee, ...] = (), settled: tuple[SettledElsewhere, ...] = ()) -> OrderPlaced:
+def order_with(
+    *lines: OrderLine, fees: tuple[Fee, ...] = (), settled: tuple[SettledElsewhere, ...] = ()
+) -> OrderPlaced:
     placed = an_order(*lines, shipping=499)
     total = eur(placed.total.amount + sum(fee.amount for fee in fees))
     return replace(placed, total=total, fees=fees, settled=settled)

@@ -1,4 +1,4 @@
-"""Days in a shop, told by a seed: longer and busier than what a state machine tries, and as short to repeat as a number."""
+"""Seeded random scenarios. They are longer than the state machine test's and can be reproduced from the seed alone."""
 
 from collections.abc import Callable
 from datetime import timedelta
@@ -34,32 +34,32 @@ def place(shop: Pipeline, chance: Random) -> None:
 
 def hold(shop: Pipeline, chance: Random) -> None:
     until = chance.choice([None, shop.now + timedelta(days=chance.randint(1, 4))])
-    for order_id in _some_order(shop, chance):
+    for order_id in _random_order(shop, chance):
         shop.hold(order_id, chance.choice(list(orders.HoldReason)), until)
 
 
 def release(shop: Pipeline, chance: Random) -> None:
-    for order_id in _some_order(shop, chance):
+    for order_id in _random_order(shop, chance):
         shop.release(order_id, chance.choice([None, *orders.HoldReason]))
 
 
 def cancel(shop: Pipeline, chance: Random) -> None:
-    for order_id in _some_order(shop, chance):
+    for order_id in _random_order(shop, chance):
         shop.cancel(order_id)
 
 
 def cancel_line(shop: Pipeline, chance: Random) -> None:
-    for order_id in _some_order(shop, chance):
+    for order_id in _random_order(shop, chance):
         shop.cancel_line(order_id, chance.randint(1, 3), chance.randint(1, 3))
 
 
-def move(shop: Pipeline, chance: Random) -> None:
-    for order_id in _some_order(shop, chance):
+def change_address(shop: Pipeline, chance: Random) -> None:
+    for order_id in _random_order(shop, chance):
         shop.move(order_id, chance.choice(COUNTRIES))
 
 
 def pay_otherwise(shop: Pipeline, chance: Random) -> None:
-    for order_id in _some_order(shop, chance):
+    for order_id in _random_order(shop, chance):
         shop.pay_otherwise(order_id)
 
 
@@ -73,8 +73,8 @@ def lose(shop: Pipeline, chance: Random) -> None:
 
 
 def refund(shop: Pipeline, chance: Random) -> None:
-    """A line, an amount, the shipping, or everything."""
-    what = chance.choice(
+    """Refund a line, an amount, the shipping or everything."""
+    choice = chance.choice(
         [
             {},
             {"amount": chance.randint(1, 900)},
@@ -82,11 +82,11 @@ def refund(shop: Pipeline, chance: Random) -> None:
             {"lines": [(chance.randint(1, 3), chance.randint(1, 2))]},
         ]
     )
-    for order_id in _some_order(shop, chance):
-        shop.refund(order_id, **what)
+    for order_id in _random_order(shop, chance):
+        shop.refund(order_id, **choice)
 
 
-def bounce(shop: Pipeline, _chance: Random) -> None:
+def fail_refund(shop: Pipeline, _chance: Random) -> None:
     for order_id, view in list(shop.views.items()):
         done = [s.reference for r in view.payment.refunds.values() for s in r.shares.values() if s.state == "refunded"]
         for reference in done[:1]:
@@ -94,19 +94,18 @@ def bounce(shop: Pipeline, _chance: Random) -> None:
 
 
 def ship(shop: Pipeline, chance: Random) -> None:
-    """Somebody says that a parcel has left, or a part of it; perhaps twice, and perhaps although it was cancelled."""
-    for order_id, number in _some_parcel(shop, chance):
+    """Report a full or partial shipment, possibly as a duplicate or after cancellation."""
+    for order_id, number in _random_parcel(shop, chance):
         parcel = shop.views[order_id].fulfillments[number]
         units = chance.choice([(), parcel.units[:1]])
         tracking = chance.choice(["", "", "van-1"])
         shop.report(order_id, number, shipment_reports.shipped, units=units, tracking=tracking)
 
 
-def miss(shop: Pipeline, chance: Random) -> None:
-    """A shelf is empty."""
-    for order_id, number in _some_parcel(shop, chance):
+def short_pick(shop: Pipeline, chance: Random) -> None:
+    for order_id, number in _random_parcel(shop, chance):
         parcel = shop.views[order_id].fulfillments[number]
-        shop.report(order_id, number, picking.short, missing=[replace(some, quantity=1) for some in parcel.units[:1]])
+        shop.report(order_id, number, picking.short, missing=[replace(item, quantity=1) for item in parcel.units[:1]])
 
 
 def kill(shop: Pipeline, _chance: Random) -> None:
@@ -122,10 +121,10 @@ def retry(shop: Pipeline, _chance: Random) -> None:
     shop.retry_the_dead()
 
 
-def decide(shop: Pipeline, chance: Random) -> None:
+def review_dead_letter(shop: Pipeline, chance: Random) -> None:
     if shop.dead:
-        what = chance.choice([shop.discard, shop.restore, shop.conclude_by_hand])
-        what(chance.choice(sorted(shop.dead, key=str)))
+        choice = chance.choice([shop.discard, shop.restore, shop.conclude_by_hand])
+        choice(chance.choice(sorted(shop.dead, key=str)))
 
 
 def receive(shop: Pipeline, chance: Random) -> None:
@@ -149,29 +148,29 @@ WEIGHTS: dict[Callable[[Pipeline, Random], None], int] = {
     release: 8,
     cancel: 3,
     cancel_line: 5,
-    move: 4,
+    change_address: 4,
     pay_otherwise: 3,
     collect: 5,
     lose: 6,
     refund: 6,
     ship: 6,
-    miss: 2,
-    bounce: 2,
+    short_pick: 2,
+    fail_refund: 2,
     kill: 4,
     give_up: 2,
     retry: 2,
-    decide: 3,
+    review_dead_letter: 3,
     receive: 8,
     count: 3,
     wait: 5,
 }
 
 
-def _some_order(shop: Pipeline, chance: Random) -> list[str]:
+def _random_order(shop: Pipeline, chance: Random) -> list[str]:
     return [chance.choice(sorted(shop.views))] if shop.views else []
 
 
-def _some_parcel(shop: Pipeline, chance: Random) -> list[tuple[str, int]]:
+def _random_parcel(shop: Pipeline, chance: Random) -> list[tuple[str, int]]:
     parcels = [(order_id, number) for order_id, view in sorted(shop.views.items()) for number in view.fulfillments]
     return [chance.choice(parcels)] if parcels else []
 
@@ -179,49 +178,49 @@ def _some_parcel(shop: Pipeline, chance: Random) -> list[tuple[str, int]]:
 @pytest.mark.slow
 @settings(max_examples=120, deadline=None, phases=[Phase.explicit, Phase.reuse, Phase.generate])
 @given(st.integers(0, 2**32))
-@example(90004725)  # sent while another authorization was asked for, which the customer's card does not give
-@example(2000106)  # the same where the rest is cancelled that cannot be paid for: the card must not be tried for ever
-def test_a_random_day_ends_well(seed: int) -> None:
-    finish(day(seed, WEIGHTS))
+@example(90004725)  # a parcel ships during a reauthorization that is then declined
+@example(2000106)  # the same with cancel_unpaid: the card must not be retried forever
+def test_random_scenario_closes_every_order(seed: int) -> None:
+    finish(run_scenario(seed, WEIGHTS))
 
 
 @settings(max_examples=60, deadline=None, phases=[Phase.explicit, Phase.reuse, Phase.generate])
 @given(st.integers(0, 2**32))
-@example(106063749)  # the warehouse was never told of the cancellation
-def test_after_a_day_of_failures_every_order_can_be_cancelled_and_all_is_undone_or_on_the_list(seed: int) -> None:
-    shop = day(seed, {**WEIGHTS, give_up: 15, work: 60, retry: 0, decide: 0})
+@example(106063749)  # the warehouse never received the cancellation
+def test_cancelled_orders_are_compensated_or_dead_lettered_after_many_failures(seed: int) -> None:
+    shop = run_scenario(seed, {**WEIGHTS, give_up: 15, work: 60, retry: 0, review_dead_letter: 0})
     shop.kill()
     shop.settle()
     for order_id in shop.views:
         shop.cancel(order_id)
     shop.settle()
     for order_id, view in shop.views.items():
-        listed = failures(view, shop.policy)
-        refund_died = any(want.key in shop.dead and want.key.step is Step.REFUND for want in shop.wants(order_id))
-        assert view.order.closed or view.order.holds or listed or refund_died, (
-            f"{order_id} is neither ended nor on the list: {shop.wants(order_id)}"
+        blocking = failures(view, shop.policy)
+        refund_failed = any(want.key in shop.dead and want.key.step is Step.REFUND for want in shop.wants(order_id))
+        assert view.order.closed or view.order.holds or blocking or refund_failed, (
+            f"{order_id} is neither closed, held nor dead-lettered: {shop.wants(order_id)}"
         )
-        assert {want.key for want in listed} <= shop.dead
-        waits = view.order.cancelling and not any(want.key.step in {Step.CANCEL, Step.STAND_DOWN} for want in listed)
-        assert not waits or awaited(view), f"{order_id}: nobody knows what its cancellation waits for"
+        assert {want.key for want in blocking} <= shop.dead
+        waits = view.order.cancelling and not any(want.key.step in {Step.CANCEL, Step.STAND_DOWN} for want in blocking)
+        assert not waits or awaited(view), f"{order_id}: the cancellation is waiting without a pending call"
     finish(shop)
 
 
-def day(seed: int, weights: dict[Callable[[Pipeline, Random], None], int]) -> Pipeline:
-    """What is left after a day on which these things happen that often."""
+def run_scenario(seed: int, weights: dict[Callable[[Pipeline, Random], None], int]) -> Pipeline:
+    """Run random actions with the given weights and return the pipeline."""
     chance = Random(seed)
     shop = Pipeline(chance=Random(seed + 1))
-    shop.world.one_capture, known = chance.choice([(False, False), (True, True), (True, False)])
+    shop.world.one_capture, configured = chance.choice([(False, False), (True, True), (True, False)])
     shop.world.takes_at_once = chance.random() < 0.2
     shop.world.one_use = chance.random() < 0.3
     shop.policy = Policy(
-        one_capture=known,
+        one_capture=configured,
         cancel_unpaid=chance.random() < 0.5,
         sender=chance.choice(["carrier", "service", "person"]),
     )
     for stream in STREAMS:
         shop.on_stock(stream, stocks.Receive(quantity=chance.randint(1, 8), delivery="first", at=shop.now))
-    for act in chance.choices(list(weights), list(weights.values()), k=chance.randint(10, 60)):
-        act(shop, chance)
+    for action in chance.choices(list(weights), list(weights.values()), k=chance.randint(10, 60)):
+        action(shop, chance)
         shop.check()
     return shop

@@ -1,4 +1,4 @@
-"""Routing: the preferred warehouse if it has everything, else few parcels, else what the order's policy says."""
+"""Tests for warehouse routing: preferences, minimizing parcels and out-of-stock policies."""
 
 from collections import Counter
 
@@ -29,7 +29,7 @@ def test_the_preferred_warehouse_sends_all_if_it_has_all() -> None:
     assert plan(DEMAND, stock, [NORTH, SOUTH], PARTIAL) == Plan(parcels=(("north", DEMAND),), backorders=())
 
 
-def test_one_parcel_from_afar_is_better_than_two() -> None:
+def test_single_parcel_beats_the_preferred_warehouse() -> None:
     stock = {("north", "cup"): 3, ("south", "cup"): 3, ("south", "pot"): 1}
     assert plan(DEMAND, stock, [NORTH, SOUTH], PARTIAL) == Plan(parcels=(("south", DEMAND),), backorders=())
 
@@ -44,30 +44,30 @@ def test_an_order_is_split_where_no_warehouse_has_all() -> None:
     )
 
 
-def test_two_parcels_are_better_than_three_even_if_none_of_both_sends_most() -> None:
+def test_two_warehouse_combination_beats_three_greedy_parcels() -> None:
     lines = [Units(line=line, sku=f"s{line}", quantity=1) for line in range(1, 7)]
-    has = {"north": (1, 2, 3, 4), "south": (1, 2, 5), "east": (3, 4, 6)}
-    stock = {(place, f"s{line}"): 1 for place, some in has.items() for line in some}
+    lines_in_stock = {"north": (1, 2, 3, 4), "south": (1, 2, 5), "east": (3, 4, 6)}
+    stock = {(location, f"s{line}"): 1 for location, numbers in lines_in_stock.items() for line in numbers}
     split = plan(lines, stock, [NORTH, SOUTH, EAST], PARTIAL)
-    assert [(place, [some.line for some in parcel]) for place, parcel in split.parcels] == [
+    assert [(location, [item.line for item in parcel]) for location, parcel in split.parcels] == [
         ("south", [1, 2, 5]),
         ("east", [3, 4, 6]),
     ]
 
 
-def test_what_nobody_has_waits_at_the_preferred_warehouse() -> None:
+def test_out_of_stock_units_are_backordered_at_the_preferred_warehouse() -> None:
     partial = plan(DEMAND, {("south", "cup"): 2}, [NORTH, SOUTH], PARTIAL)
     assert partial.parcels == (("south", (units(CUPS, 2),)),)
     assert partial.backorders == (waiting(units(CUPS, 1)), waiting(units(POT)))
 
 
-def test_a_complete_order_waits_as_a_whole() -> None:
+def test_ship_complete_waits_for_all_lines() -> None:
     complete = plan(DEMAND, {("south", "cup"): 3}, [NORTH, SOUTH], COMPLETE)
     assert not complete.parcels
-    assert complete.backorders == (waiting(units(CUPS, 0)), waiting(units(POT))), "others may have the cups meanwhile"
+    assert complete.backorders == (waiting(units(CUPS, 0)), waiting(units(POT))), "the cups must stay available"
 
 
-def test_the_remainder_is_given_up_if_the_customer_wants_no_rest() -> None:
+def test_cancel_remainder_cancels_out_of_stock_units() -> None:
     rest = plan(DEMAND, {("south", "cup"): 2}, [NORTH, SOUTH], REMAINDER)
     assert rest.missing == (units(CUPS, 1), units(POT))
     assert not rest.backorders
@@ -99,31 +99,36 @@ def test_a_plan_accounts_for_every_unit_and_takes_no_more_than_there_is(
     lines: Counter[int] = Counter()
     taken: Counter[tuple[str, str]] = Counter()
     for warehouse, parcel in result.parcels:
-        for some in parcel:
-            lines[some.line] += some.quantity
-            taken[warehouse, some.sku] += some.quantity
-    for some in (*(backorder.units for backorder in result.backorders), *result.missing):
-        lines[some.line] += some.quantity
-    wanted = Counter({some.line: some.quantity for some in demand})
+        for item in parcel:
+            lines[item.line] += item.quantity
+            taken[warehouse, item.sku] += item.quantity
+    for item in (*(backorder.units for backorder in result.backorders), *result.missing):
+        lines[item.line] += item.quantity
+    required = Counter({item.line: item.quantity for item in demand})
     if policy is COMPLETE and result.backorders:
-        assert wanted.keys() == lines.keys(), "every line has its place"
-        assert lines.total() == _left(demand, stock, {NORTH, SOUTH, EAST}), "what is there waits for nobody"
+        assert required.keys() == lines.keys(), "every line needs a queue position"
+        assert lines.total() == _shortfall(demand, stock, {NORTH, SOUTH, EAST}), "only missing units are backordered"
     else:
-        assert lines == wanted
-    assert all(quantity <= stock.get(place, 0) for place, quantity in taken.items())
-    assert len({warehouse for warehouse, _ in result.parcels}) == len(result.parcels), "one parcel a warehouse"
-    able = [{NORTH}, {SOUTH}, {EAST}, {NORTH, SOUTH}, {NORTH, EAST}, {SOUTH, EAST}, {NORTH, SOUTH, EAST}]
-    least = next(len(some) for some in able if _left(demand, stock, some) == _left(demand, stock, able[-1]))
-    assert len(result.parcels) in {0, least}, "no fewer warehouses could send as much"
+        assert lines == required
+    assert all(quantity <= stock.get(location, 0) for location, quantity in taken.items())
+    assert len({warehouse for warehouse, _ in result.parcels}) == len(result.parcels), (
+        "at most one parcel per warehouse"
+    )
+    groups = [{NORTH}, {SOUTH}, {EAST}, {NORTH, SOUTH}, {NORTH, EAST}, {SOUTH, EAST}, {NORTH, SOUTH, EAST}]
+    minimum = next(
+        len(group) for group in groups if _shortfall(demand, stock, group) == _shortfall(demand, stock, groups[-1])
+    )
+    assert len(result.parcels) in {0, minimum}, "no fewer warehouses could send as much"
     if policy is COMPLETE:
         assert not (result.parcels and result.backorders)
 
 
-def _left(demand: list[Units], stock: dict[tuple[str, str], int], some: set[Warehouse]) -> int:
-    """So many units can these warehouses not send."""
-    wanted: Counter[str] = Counter()
+def _shortfall(demand: list[Units], stock: dict[tuple[str, str], int], group: set[Warehouse]) -> int:
+    """Return how many units these warehouses cannot supply."""
+    required: Counter[str] = Counter()
     for units_ in demand:
-        wanted[units_.sku] += units_.quantity
+        required[units_.sku] += units_.quantity
     return sum(
-        max(0, quantity - sum(max(0, stock.get((one.id, sku), 0)) for one in some)) for sku, quantity in wanted.items()
+        max(0, quantity - sum(max(0, stock.get((warehouse.id, sku), 0)) for warehouse in group))
+        for sku, quantity in required.items()
     )

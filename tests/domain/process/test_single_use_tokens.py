@@ -1,4 +1,4 @@
-"""A gateway that captures once, and a means of payment that cannot be charged again: one capture must do for all parcels."""
+"""With a single-use payment token and a single-capture gateway, one capture must cover all parcels."""
 
 import pytest
 
@@ -9,7 +9,7 @@ from tests.domain.process.test_corrections import CUPS_NORTH, a_shop, bring, bri
 from tests.domain.simulation import Pipeline
 
 
-def a_strict_shop(*, cancel_unpaid: bool = False, cups: int = 0) -> Pipeline:
+def single_use_shop(*, cancel_unpaid: bool = False, cups: int = 0) -> Pipeline:
     shop = a_shop(cups=cups, one_capture=True)
     shop.policy = Policy(one_capture=True, cancel_unpaid=cancel_unpaid)
     shop.world.one_use = True
@@ -17,11 +17,11 @@ def a_strict_shop(*, cancel_unpaid: bool = False, cups: int = 0) -> Pipeline:
 
 
 def captures(shop: Pipeline) -> list[tuple[int, bool]]:
-    return [(one.amount.amount, one.last) for one in shop.world.acted if isinstance(one, outside.CapturePayment)]
+    return [(item.amount.amount, item.last) for item in shop.world.acted if isinstance(item, outside.CapturePayment)]
 
 
 def test_one_capture_pays_for_both_parcels_once_the_last_has_left() -> None:
-    shop = a_strict_shop()
+    shop = single_use_shop()
     place(shop)
     shop.settle()
     assert (types(shop, "fulfillment-o1+1").count("HandedOver"), captures(shop)) == (1, [])
@@ -34,15 +34,15 @@ def test_one_capture_pays_for_both_parcels_once_the_last_has_left() -> None:
 
 
 @pytest.mark.parametrize("cancel_unpaid", [False, True])
-def test_what_has_left_is_paid_before_the_authorization_ends_and_the_rest_is_a_matter_of_settings(
+def test_shipped_parcel_is_captured_before_expiry_and_the_rest_follows_cancel_unpaid(
     cancel_unpaid: bool,
 ) -> None:
-    shop = a_strict_shop(cancel_unpaid=cancel_unpaid)
+    shop = single_use_shop(cancel_unpaid=cancel_unpaid)
     place(shop)
     shop.settle()
     shop.wait(6 * 24)
     shop.settle()
-    assert captures(shop) == [], "it still lives"
+    assert captures(shop) == [], "the authorization is still valid"
     shop.wait(24 - 1)
     shop.settle()
     assert captures(shop) == [(3499, False)]
@@ -60,8 +60,8 @@ def test_what_has_left_is_paid_before_the_authorization_ends_and_the_rest_is_a_m
     assert (shop.views["o1"].order.closed, captured(shop)) == ("delivered", 4499)
 
 
-def test_a_cancelled_rest_keeps_nobody_waiting() -> None:
-    shop = a_strict_shop()
+def test_cancelling_the_remainder_triggers_the_capture() -> None:
+    shop = single_use_shop()
     place(shop)
     shop.settle()
     shop.cancel("o1")
@@ -69,11 +69,11 @@ def test_a_cancelled_rest_keeps_nobody_waiting() -> None:
     assert (shop.views["o1"].order.closed, captures(shop)) == ("partially_delivered", [(3499, True)])
 
 
-def test_a_refused_capture_of_two_parcels_is_a_matter_for_a_person() -> None:
-    shop = a_strict_shop()
+def test_rejected_combined_capture_holds_the_order() -> None:
+    shop = single_use_shop()
     place(shop)
     shop.settle()
-    shop.world.sql("UPDATE authorizations SET voided_at = at")  # somebody has freed it in the gateway's dashboard
+    shop.world.sql("UPDATE authorizations SET voided_at = at")  # as if voided in the gateway's dashboard
     bring_later(shop, CUPS_NORTH, 3)
     view = shop.views["o1"]
     assert list(view.order.holds) == [HoldReason.AWAITING_PAYMENT]

@@ -1,4 +1,4 @@
-"""Steps: what is recorded before the outside is asked, and what its answer leads to."""
+"""Tests for pipeline steps: the events recorded before each external call and after its response."""
 
 from datetime import timedelta
 
@@ -39,7 +39,7 @@ def allocated(quantity: int) -> stocks.Stock:
     return stocks.Stock(on_hand=9, allocated=quantity, allocations={"o1+1": quantity})
 
 
-def after(view: OrderView, turn: steps.StepResult) -> OrderView:
+def apply_result(view: OrderView, turn: steps.StepResult) -> OrderView:
     for stream, events in turn.changes:
         if not stream.startswith("stock-"):
             view = processes.extend(view, stream, events)  # type: ignore[arg-type]
@@ -60,9 +60,9 @@ def test_the_intent_is_recorded_before_the_gateway_is_asked() -> None:
     assert not turn.inquire
 
 
-def test_who_finds_the_intent_recorded_inquires_first() -> None:
+def test_retry_looks_up_the_status_first() -> None:
     first = steps.begin(TO_AUTHORIZE, run(Step.AUTHORIZE), with_stock())
-    second = steps.begin(after(TO_AUTHORIZE, first), run(Step.AUTHORIZE), with_stock())
+    second = steps.begin(apply_result(TO_AUTHORIZE, first), run(Step.AUTHORIZE), with_stock())
     assert not second.changes
     assert second.inquire
     assert second.request == first.request
@@ -70,15 +70,15 @@ def test_who_finds_the_intent_recorded_inquires_first() -> None:
 
 @pytest.mark.parametrize(("hard", "expected"), [(True, "CancellationRequested"), (False, "HoldPlaced")])
 def test_a_decline_cancels_if_hard_and_holds_if_soft(*, hard: bool, expected: str) -> None:
-    view = after(TO_AUTHORIZE, steps.begin(TO_AUTHORIZE, run(Step.AUTHORIZE), with_stock()))
+    view = apply_result(TO_AUTHORIZE, steps.begin(TO_AUTHORIZE, run(Step.AUTHORIZE), with_stock()))
     answer = outside.PaymentDeclined(code="no", hard=hard)
     turn = steps.conclude(view, run(Step.AUTHORIZE), answer, with_stock())
     assert events_of(turn) == {PAYMENT: ["AuthorizationDeclined"], ORDER: [expected]}
 
 
-def test_a_decline_of_an_order_that_is_being_cancelled_changes_nothing_about_it() -> None:
+def test_decline_during_cancellation_leaves_the_order_unchanged() -> None:
     requested = orders.CancellationRequested(reason=CancelReason.STAFF, note="", by="ann", at=NOON)
-    view = after(TO_AUTHORIZE, steps.begin(TO_AUTHORIZE, run(Step.AUTHORIZE), with_stock()))
+    view = apply_result(TO_AUTHORIZE, steps.begin(TO_AUTHORIZE, run(Step.AUTHORIZE), with_stock()))
     turn = steps.conclude(
         having(requested, view=view),
         run(Step.AUTHORIZE),
@@ -97,11 +97,11 @@ def test_a_decline_of_an_order_that_is_being_cancelled_changes_nothing_about_it(
         (handed_over(ONE_PARCEL), run(Step.CAPTURE, 1), outside.Refused(code="no")),
     ],
 )
-def test_a_refusal_that_comes_twice_does_not_put_back_a_released_hold(
+def test_duplicate_rejection_does_not_restore_a_released_hold(
     view: OrderView, work: Run, refusal: outside.Answer
 ) -> None:
-    view = after(view, steps.begin(view, work, with_stock()))
-    view = after(view, steps.conclude(view, work, refusal, with_stock()))
+    view = apply_result(view, steps.begin(view, work, with_stock()))
+    view = apply_result(view, steps.conclude(view, work, refusal, with_stock()))
     (reason,) = view.order.holds
     view = having(orders.HoldReleased(reason=reason, note="", by="ann", at=LATER), view=view)
     assert not steps.conclude(view, work, refusal, with_stock()).changes
@@ -110,25 +110,25 @@ def test_a_refusal_that_comes_twice_does_not_put_back_a_released_hold(
 @pytest.mark.parametrize(
     ("step", "recorded"), [(Step.AUTHORIZE, True), (Step.RISK, False), (Step.NOTIFY, False), (Step.LABEL, False)]
 )
-def test_an_unknown_outcome_is_recorded_where_money_is_concerned(step: Step, *, recorded: bool) -> None:
-    view = after(TO_AUTHORIZE, steps.begin(TO_AUTHORIZE, run(Step.AUTHORIZE), with_stock()))
+def test_unknown_outcome_is_recorded_only_for_payments(step: Step, *, recorded: bool) -> None:
+    view = apply_result(TO_AUTHORIZE, steps.begin(TO_AUTHORIZE, run(Step.AUTHORIZE), with_stock()))
     turn = steps.unknown(view, run(step), "timed out", LATER)
     assert events_of(turn) == ({PAYMENT: ["OutcomeUnknown"]} if recorded else {})
 
 
 @pytest.mark.parametrize("step", [step for step in Step if step is not Step.NOTIFY])
-def test_an_answer_that_makes_no_sense_is_poison(step: Step) -> None:
+def test_wrong_response_type_is_a_permanent_failure(step: Step) -> None:
     answer = outside.CustomerNotified(message_id="m1")
     with pytest.raises(Poison, match="not a valid response"):
         steps.conclude(ONE_PARCEL, run(step, 1), answer, with_stock())
 
 
-def test_a_letter_is_not_answered_with_a_label() -> None:
+def test_notify_rejects_a_wrong_response_type() -> None:
     with pytest.raises(Poison, match="not a valid response"):
         steps.conclude(ONE_PARCEL, run(Step.NOTIFY, 1), outside.LabelRefunded(tracking="T1"), with_stock())
 
 
-def test_a_plan_creates_the_parcel_and_promises_the_stock() -> None:
+def test_plan_creates_the_parcel_and_allocates_stock() -> None:
     context = with_stock(cups=stocks.Stock(on_hand=3), pots=stocks.Stock(on_hand=1))
     turn = steps.begin(authorized(), run(Step.ALLOCATE), context)
     assert events_of(turn) == {
@@ -141,7 +141,7 @@ def test_a_plan_creates_the_parcel_and_promises_the_stock() -> None:
     assert context.stock.version(CUPS_NORTH) == 4
 
 
-def test_the_next_order_of_a_batch_sees_what_the_one_before_it_took() -> None:
+def test_allocation_sees_earlier_allocations_in_the_batch() -> None:
     context = with_stock(cups=stocks.Stock(on_hand=3), pots=stocks.Stock(on_hand=1))
     steps.begin(authorized(), run(Step.ALLOCATE), context)
     other = replace(authorized(), order_id="o2")
@@ -149,52 +149,56 @@ def test_the_next_order_of_a_batch_sees_what_the_one_before_it_took() -> None:
     assert events_of(turn)[CUPS_NORTH] == ["StockBackordered"]
 
 
-def test_what_is_missing_waits_in_the_queue() -> None:
+def test_missing_units_are_backordered() -> None:
     turn = steps.begin(authorized(), run(Step.ALLOCATE), with_stock(cups=stocks.Stock(on_hand=2)))
     assert events_of(turn)[CUPS_NORTH] == ["StockAllocated", "StockBackordered"]
     assert events_of(turn)[POT_NORTH] == ["StockBackordered"]
 
 
-def waiting_for_all() -> OrderView:
+def fully_backordered() -> OrderView:
     return planned(authorized(), backorders=(waiting(units(CUPS)), waiting(units(POT))))
 
 
-def test_who_waits_in_vain_looks_again_later() -> None:
-    turn = steps.begin(waiting_for_all(), run(Step.ALLOCATE, 0, 2), with_stock())
+def test_unfilled_backorder_is_rechecked_later() -> None:
+    turn = steps.begin(fully_backordered(), run(Step.ALLOCATE, 0, 2), with_stock())
     assert turn == steps.StepResult(again_after=processes.Policy().backorder_recheck)
 
 
-def test_who_has_waited_too_long_is_cancelled() -> None:
+def test_backorder_is_cancelled_after_the_timeout() -> None:
     context = replace(with_stock(), now=NOON + timedelta(days=31))
-    turn = steps.begin(waiting_for_all(), run(Step.ALLOCATE, 0, 2), context)
+    turn = steps.begin(fully_backordered(), run(Step.ALLOCATE, 0, 2), context)
     assert events_of(turn) == {ORDER: ["CancellationRequested"]}
 
 
-def test_the_patience_with_a_backorder_begins_with_the_backorder() -> None:
+def test_backorder_timeout_starts_when_the_backorder_is_created() -> None:
     month = timedelta(days=30)
     short = orders.FulfillmentPlanned(
         assignments=(), backorders=(waiting(units(CUPS)), waiting(units(POT))), at=NOON + month
     )
     view = processes.extend(authorized(), ORDER, [short])
-    still = steps.begin(view, run(Step.ALLOCATE, 0, 2), replace(with_stock(), now=NOON + 2 * month - timedelta(days=1)))
-    assert still.again_after
-    given_up = steps.begin(view, run(Step.ALLOCATE, 0, 2), replace(with_stock(), now=NOON + 2 * month))
-    assert events_of(given_up) == {ORDER: ["CancellationRequested"]}
+    before_timeout = steps.begin(
+        view, run(Step.ALLOCATE, 0, 2), replace(with_stock(), now=NOON + 2 * month - timedelta(days=1))
+    )
+    assert before_timeout.again_after
+    timed_out = steps.begin(view, run(Step.ALLOCATE, 0, 2), replace(with_stock(), now=NOON + 2 * month))
+    assert events_of(timed_out) == {ORDER: ["CancellationRequested"]}
 
 
-def test_a_queue_at_a_warehouse_that_is_no_longer_ours_is_left() -> None:
+def test_backorder_at_a_removed_warehouse_is_withdrawn() -> None:
     view = planned(authorized(), backorders=(waiting(units(CUPS), "gone"), waiting(units(POT))))
-    gone = processes.stock_stream("gone", "cup")
-    assert gone in steps.stock_to_begin(view, RunKey("o1", Step.ALLOCATE, 0, 2), [NORTH])
+    removed_stream = processes.stock_stream("gone", "cup")
+    assert removed_stream in steps.stock_to_begin(view, RunKey("o1", Step.ALLOCATE, 0, 2), [NORTH])
     queued = stocks.Stock(backordered=3, backorders={"o1": 3})
-    book = steps.StockBook({CUPS_NORTH: (stocks.Stock(), 0), POT_NORTH: (stocks.Stock(), 0), gone: (queued, 1)})
+    book = steps.StockBook(
+        {CUPS_NORTH: (stocks.Stock(), 0), POT_NORTH: (stocks.Stock(), 0), removed_stream: (queued, 1)}
+    )
     turn = steps.begin(view, run(Step.ALLOCATE, 0, 2), replace(with_stock(), stock=book))
-    assert events_of(turn)[gone] == ["BackorderWithdrawn"]
+    assert events_of(turn)[removed_stream] == ["BackorderWithdrawn"]
 
 
 def test_the_hand_over_ships_the_stock_in_the_same_append() -> None:
     view = labelled(ONE_PARCEL)
-    view = after(view, steps.begin(view, run(Step.HAND_OVER, 1), with_stock()))
+    view = apply_result(view, steps.begin(view, run(Step.HAND_OVER, 1), with_stock()))
     context = with_stock(allocated(3), allocated(1))
     answer = outside.ParcelAccepted(scan_id="s1", at=LATER)
     turn = steps.conclude(view, run(Step.HAND_OVER, 1), answer, context)
@@ -202,25 +206,25 @@ def test_the_hand_over_ships_the_stock_in_the_same_append() -> None:
     assert steps.stock_to_conclude(view, run(Step.HAND_OVER, 1).key) == {CUPS_NORTH, POT_NORTH}
 
 
-def test_a_capture_is_asked_again_for_the_amount_of_its_intent() -> None:
+def test_capture_retry_uses_the_recorded_amount() -> None:
     view = handed_over(planned(authorized(), assigned(1, units(CUPS)), assigned(2, units(POT))))
     first = steps.begin(view, run(Step.CAPTURE, 1), with_stock())
-    again = steps.begin(handed_over(after(view, first), 2), run(Step.CAPTURE, 1), with_stock())
+    again = steps.begin(handed_over(apply_result(view, first), 2), run(Step.CAPTURE, 1), with_stock())
     assert again.request == first.request
     assert again.inquire
 
 
-def test_a_parcel_on_its_way_is_asked_for_more_and_more_seldom() -> None:
-    waits = [steps.tracking_interval(timedelta(seconds=s)) for s in (-5, 0, 10, 60, 7200, 10**7)]
-    assert waits == sorted(waits)
-    assert waits[0] < waits[-1]
+def test_tracking_interval_grows_with_time_in_transit() -> None:
+    intervals = [steps.tracking_interval(timedelta(seconds=s)) for s in (-5, 0, 10, 60, 7200, 10**7)]
+    assert intervals == sorted(intervals)
+    assert intervals[0] < intervals[-1]
     status = outside.ParcelStatus(status="in_transit", at=NOON)
     turn = steps.conclude(handed_over(ONE_PARCEL), run(Step.DELIVER, 1), status, with_stock())
     assert turn.again_after
     assert not turn.changes
 
 
-def test_a_cancellation_stands_down_releases_and_leaves_the_queue_at_once() -> None:
+def test_cancellation_releases_parcels_stock_and_backorders_in_one_append() -> None:
     view = planned(authorized(), assigned(1, units(CUPS)), backorders=(waiting(units(POT)),))
     requested = orders.CancellationRequested(reason=CancelReason.STAFF, note="", by="ann", at=NOON)
     view = having(requested, view=view)
@@ -232,10 +236,10 @@ def test_a_cancellation_stands_down_releases_and_leaves_the_queue_at_once() -> N
         CUPS_NORTH: ["AllocationReleased"],
         POT_NORTH: ["BackorderWithdrawn"],
     }
-    assert (Step.VOID, 0, 1) in wanted(after(view, turn))
+    assert (Step.VOID, 0, 1) in wanted(apply_result(view, turn))
 
 
-def test_a_cancellation_touches_no_stock_of_what_is_handed_over() -> None:
+def test_cancellation_does_not_lock_stock_of_shipped_parcels() -> None:
     view = handed_over(planned(authorized(), assigned(1, units(CUPS)), assigned(2, units(POT))))
     assert steps.stock_to_begin(view, RunKey("o1", Step.CANCEL, 0, 2), [NORTH]) == {POT_NORTH}
 
@@ -249,43 +253,43 @@ def held(reason: HoldReason, view: OrderView) -> OrderView:
     ("reason", "cancelled"),
     [(HoldReason.AWAITING_PAYMENT, CancelReason.DECLINED), (HoldReason.OTHER, CancelReason.EXPIRED)],
 )
-def test_a_hold_that_nobody_releases_ends_in_a_cancellation(reason: HoldReason, cancelled: CancelReason) -> None:
+def test_expired_hold_cancels_the_order(reason: HoldReason, cancelled: CancelReason) -> None:
     view = held(reason, authorized())
-    assert after(view, steps.begin(view, run(Step.EXPIRE), with_stock())).order.cancelling is cancelled
+    assert apply_result(view, steps.begin(view, run(Step.EXPIRE), with_stock())).order.cancelling is cancelled
 
 
-def test_a_hold_that_holds_nothing_any_more_is_released_by_its_timer() -> None:
+def test_expired_hold_on_a_shipped_order_is_released() -> None:
     view = held(HoldReason.OTHER, handed_over(ONE_PARCEL))
     turn = steps.begin(view, run(Step.EXPIRE), with_stock())
     assert events_of(turn) == {ORDER: ["HoldReleased"]}
-    assert (Step.EXPIRE, 0, 1) not in wanted(after(view, turn))
+    assert (Step.EXPIRE, 0, 1) not in wanted(apply_result(view, turn))
 
 
 def test_the_timer_of_a_released_hold_does_nothing() -> None:
     assert steps.begin(authorized(), run(Step.EXPIRE), with_stock()) == steps.StepResult()
 
 
-GIVEN_UP = orders.LinesCancelled(units=(units(POT),), stood_down=(), reason=CancelReason.INVENTORY, at=NOON)
+OUT_OF_STOCK = orders.LinesCancelled(units=(units(POT),), stood_down=(), reason=CancelReason.INVENTORY, at=NOON)
 
 
 @pytest.mark.parametrize(
-    ("view", "part", "letter", "template"),
+    ("view", "part", "ordinal", "template"),
     [
         (handed_over(ONE_PARCEL), 1, Template.SHIPPED, "parcel_shipped"),
-        (having(GIVEN_UP, view=authorized()), 0, Template.CANCELLED + 1, "order_cancelled"),
+        (having(OUT_OF_STOCK, view=authorized()), 0, Template.CANCELLED + 1, "order_cancelled"),
         (authorized(), 0, Template.PAYMENT_DECLINED + 1, "payment_declined"),
     ],
 )
-def test_each_letter_has_its_template(view: OrderView, part: int, letter: int, template: str) -> None:
-    turn = steps.begin(view, run(Step.NOTIFY, part, letter), with_stock())
+def test_notify_ordinal_selects_the_template(view: OrderView, part: int, ordinal: int, template: str) -> None:
+    turn = steps.begin(view, run(Step.NOTIFY, part, ordinal), with_stock())
     assert isinstance(turn.request, outside.NotifyCustomer)
     assert turn.request.template == template
 
 
-def test_a_letter_that_is_refused_is_done_with() -> None:
+def test_rejected_email_is_not_retried() -> None:
     view = handed_over(ONE_PARCEL)
     turn = steps.conclude(view, run(Step.NOTIFY, 1), outside.Refused(code="no_mail"), with_stock())
-    assert (Step.NOTIFY, 1, Template.SHIPPED) not in wanted(after(view, turn))
+    assert (Step.NOTIFY, 1, Template.SHIPPED) not in wanted(apply_result(view, turn))
 
 
 def test_a_delivered_and_paid_order_is_closed() -> None:
@@ -295,12 +299,12 @@ def test_a_delivered_and_paid_order_is_closed() -> None:
     assert events_of(turn) == {ORDER: ["OrderClosed"]}
 
 
-def test_an_order_that_does_not_exist_is_poison() -> None:
+def test_missing_order_is_a_permanent_failure() -> None:
     with pytest.raises(Poison, match="no such order"):
         steps.begin(OrderView(order_id="o1"), run(Step.RISK), with_stock())
 
 
-def test_a_batch_can_go_back_on_what_it_applied() -> None:
+def test_stock_book_rolls_back_to_a_savepoint() -> None:
     book = with_stock(cups=stocks.Stock(on_hand=3)).stock
     before = book.mark()
     book.apply(CUPS_NORTH, [stocks.StockAllocated(fulfillment_id="o1+1", order_id="o1", quantity=3)])
@@ -310,17 +314,17 @@ def test_a_batch_can_go_back_on_what_it_applied() -> None:
 
 
 def test_a_late_authorization_of_a_cancelled_order_is_voided() -> None:
-    started = after(TO_AUTHORIZE, steps.begin(TO_AUTHORIZE, run(Step.AUTHORIZE), with_stock()))
+    started = apply_result(TO_AUTHORIZE, steps.begin(TO_AUTHORIZE, run(Step.AUTHORIZE), with_stock()))
     requested = orders.CancellationRequested(reason=CancelReason.CUSTOMER, note="", by="bob", at=NOON)
     view = having(requested, view=started)
     assert wanted(view) == {(Step.AUTHORIZE, 0, 1)}
     answer = outside.PaymentAuthorized(reference="r1", amount=eur(4499), expires_at=LATER)
-    view = after(view, steps.conclude(view, run(Step.AUTHORIZE), answer, with_stock()))
-    view = after(view, steps.begin(view, run(Step.CANCEL), with_stock()))
+    view = apply_result(view, steps.conclude(view, run(Step.AUTHORIZE), answer, with_stock()))
+    view = apply_result(view, steps.begin(view, run(Step.CANCEL), with_stock()))
     assert (Step.VOID, 0, 1) in wanted(view)
     void = steps.begin(view, run(Step.VOID), with_stock())
     assert void.request == outside.VoidPayment(key="o1:void:1", authorization="r1")
-    view = after(view, void)
-    view = after(view, steps.conclude(view, run(Step.VOID), outside.PaymentVoided(reference="v1"), with_stock()))
+    view = apply_result(view, void)
+    view = apply_result(view, steps.conclude(view, run(Step.VOID), outside.PaymentVoided(reference="v1"), with_stock()))
     assert view.payment.voided == eur(4499)
     assert (Step.CLOSE, 0, 1) in wanted(view)

@@ -1,4 +1,4 @@
-"""Whole orders under faults and commands at any moment: every order comes to its end, and the laws hold all the way."""
+"""State machine test: under random commands and faults, all invariants hold and every order eventually closes."""
 
 from datetime import timedelta
 from random import Random
@@ -46,7 +46,7 @@ def new_order(
 
 
 def saying_more(placed: orders.OrderPlaced, chance: Random) -> orders.OrderPlaced:
-    """The same order, perhaps with downloads, a fee, a part that somebody else collects, or a day before which it must not begin."""
+    """Randomly add digital lines, a fee, an external payment or a preorder date to the order."""
     lines = [replace(line, digital=chance.random() < 0.25) for line in placed.lines]
     fee = chance.choice([0, 0, 300])
     total = placed.total.amount + fee
@@ -63,7 +63,7 @@ def saying_more(placed: orders.OrderPlaced, chance: Random) -> orders.OrderPlace
 
 
 class WholeOrders(RuleBasedStateMachine):
-    """Customers, operators, warehouses, faults: all at once."""
+    """Interleaves actions of customers, operators and warehouses with faults."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -77,11 +77,11 @@ class WholeOrders(RuleBasedStateMachine):
     )
     def open_shop(self, seed: int, amounts: list[int], one_capture: tuple[bool, bool], one_use: bool) -> None:
         self.pipeline.chance = Random(seed)
-        self.pipeline.world.one_capture, known = one_capture
+        self.pipeline.world.one_capture, configured = one_capture
         self.pipeline.world.one_use = one_use
         paid_before = ("tok",) if seed % 3 == 0 else ()
         self.pipeline.policy = Policy(
-            one_capture=known, cancel_unpaid=one_use and seed % 2 == 0, paid_before=paid_before
+            one_capture=configured, cancel_unpaid=one_use and seed % 2 == 0, paid_before=paid_before
         )
         for stream, quantity in zip(STREAMS, amounts, strict=True):
             self.pipeline.on_stock(stream, stocks.Receive(quantity=quantity, delivery="first", at=self.pipeline.now))
@@ -92,7 +92,7 @@ class WholeOrders(RuleBasedStateMachine):
         shipping=st.sampled_from([0, 499]),
         policy=st.sampled_from(orders.ShippingPolicy),
         country=st.sampled_from(["NO", "IT", "DE"]),
-        more=st.randoms(use_true_random=False),
+        rng=st.randoms(use_true_random=False),
     )
     def place(
         self,
@@ -100,14 +100,14 @@ class WholeOrders(RuleBasedStateMachine):
         shipping: int,
         policy: orders.ShippingPolicy,
         country: str,
-        more: Random,
+        rng: Random,
     ) -> None:
         number = len(self.pipeline.views) + 1
-        self.pipeline.place(saying_more(new_order(number, lines, shipping, policy, country, self.pipeline.now), more))
+        self.pipeline.place(saying_more(new_order(number, lines, shipping, policy, country, self.pipeline.now), rng))
 
-    @rule(pieces=st.integers(1, 12))
-    def work(self, pieces: int) -> None:
-        self.pipeline.work(pieces)
+    @rule(count=st.integers(1, 12))
+    def work(self, count: int) -> None:
+        self.pipeline.work(count)
 
     @precondition(lambda self: self.pipeline.calls)
     @rule()
@@ -138,37 +138,37 @@ class WholeOrders(RuleBasedStateMachine):
     )
     def hold(self, data: st.DataObject, reason: orders.HoldReason, days: int | None) -> None:
         until = self.pipeline.now + timedelta(days=days) if days else None
-        self.pipeline.hold(self._some_order(data), reason, until)
+        self.pipeline.hold(self._random_order(data), reason, until)
 
     @precondition(lambda self: self.pipeline.views)
     @rule(data=st.data(), reason=st.one_of(st.none(), st.sampled_from(orders.HoldReason)))
     def release(self, data: st.DataObject, reason: orders.HoldReason | None) -> None:
-        self.pipeline.release(self._some_order(data), reason)
+        self.pipeline.release(self._random_order(data), reason)
 
     @precondition(lambda self: self.pipeline.views)
     @rule(data=st.data())
     def cancel(self, data: st.DataObject) -> None:
-        self.pipeline.cancel(self._some_order(data))
+        self.pipeline.cancel(self._random_order(data))
 
     @precondition(lambda self: self.pipeline.views)
     @rule(data=st.data(), line=st.integers(1, 3), quantity=st.integers(1, 3))
     def cancel_line(self, data: st.DataObject, line: int, quantity: int) -> None:
-        self.pipeline.cancel_line(self._some_order(data), line, quantity)
+        self.pipeline.cancel_line(self._random_order(data), line, quantity)
 
     @precondition(lambda self: self.pipeline.views)
     @rule(data=st.data(), country=st.sampled_from(["NO", "IT"]))
-    def move(self, data: st.DataObject, country: str) -> None:
-        self.pipeline.move(self._some_order(data), country)
+    def change_address(self, data: st.DataObject, country: str) -> None:
+        self.pipeline.move(self._random_order(data), country)
 
     @precondition(lambda self: self.pipeline.views)
     @rule(data=st.data())
     def pay_otherwise(self, data: st.DataObject) -> None:
-        self.pipeline.pay_otherwise(self._some_order(data))
+        self.pipeline.pay_otherwise(self._random_order(data))
 
     @precondition(lambda self: self.pipeline.views)
     @rule(data=st.data(), how=st.sampled_from([None, "elsewhere", "written_off"]))
     def collect(self, data: st.DataObject, how: payments.Settlement | None) -> None:
-        self.pipeline.collect(self._some_order(data), how)
+        self.pipeline.collect(self._random_order(data), how)
 
     @rule(stream=st.sampled_from(STREAMS), quantity=st.integers(1, 6))
     def lose(self, stream: str, quantity: int) -> None:
@@ -188,40 +188,40 @@ class WholeOrders(RuleBasedStateMachine):
         self.pipeline.wait(hours)
 
     @invariant()
-    def laws_hold(self) -> None:
+    def invariants_hold(self) -> None:
         self.pipeline.check()
 
-    def _some_order(self, data: st.DataObject) -> str:
+    def _random_order(self, data: st.DataObject) -> str:
         return data.draw(st.sampled_from(sorted(self.pipeline.views)))
 
     def teardown(self) -> None:
         finish(self.pipeline)
 
 
-PATIENCE = 5
+COLLECTION_ATTEMPTS = 5
 
 
 def finish(pipeline: Pipeline) -> None:
-    """Faults stop; what does not end by itself is released, then cancelled; then everything has ended well."""
+    """Stop injecting faults, release or cancel the remaining orders, and check their final state."""
     pipeline.world.moody = False
     pipeline.kill()
     _settle(pipeline)
-    _send_all(pipeline)
+    _ship_pick_list(pipeline)
     for end in (pipeline.release, pipeline.cancel, pipeline.release):
         for order_id in pipeline.views:
             end(order_id)
         _settle(pipeline)
-    never_again = ["written_off"] if pipeline.world.one_use else []  # such a card is not charged a second time
-    for how in [*[None] * PATIENCE, *never_again]:
+    write_off = ["written_off"] if pipeline.world.one_use else []  # a single-use token cannot be charged again
+    for how in [*[None] * COLLECTION_ATTEMPTS, *write_off]:
         for order_id in pipeline.views:
             pipeline.collect(order_id, how)
         _settle(pipeline)
     for order_id in pipeline.views:
-        check_end(pipeline, order_id)
+        check_final_state(pipeline, order_id)
 
 
-def _send_all(pipeline: Pipeline) -> None:
-    """Where a person is the warehouse, he works off his list."""
+def _ship_pick_list(pipeline: Pipeline) -> None:
+    """Report every manually picked parcel as shipped."""
     for order_id, view in list(pipeline.views.items()):
         for number, parcel in view.fulfillments.items():
             if parcel.picking and not parcel.pick:
@@ -230,35 +230,35 @@ def _send_all(pipeline: Pipeline) -> None:
 
 
 def _settle(pipeline: Pipeline) -> None:
-    """Until nothing is left to do and nothing is left to decide."""
+    """Run until there is no due work and no dead letter."""
     pipeline.settle()
     while pipeline.dead:
         pipeline.attend()
         pipeline.settle()
 
 
-def check_end(pipeline: Pipeline, order_id: str) -> None:
-    """Closed, nothing left to do, nothing held: neither money nor stock nor a label."""
+def check_final_state(pipeline: Pipeline, order_id: str) -> None:
+    """Check that the order is closed with no remaining runs, authorization, stock allocation or unused label."""
     view = pipeline.views[order_id]
-    assert view.order.closed, f"{order_id} never ends; wants {pipeline.wants(order_id)}"
+    assert view.order.closed, f"{order_id} did not close; scheduled: {pipeline.wants(order_id)}"
     assert not pipeline.wants(order_id)
     assert view.payment.remainder() == 0 or view.payment.void_failed
     for number, parcel in view.fulfillments.items():
         assert parcel.open is None
         if parcel.stood_down:
-            assert parcel.label_refund or not parcel.tracking, "a label was paid for and not asked back"
+            assert parcel.label_refund or not parcel.tracking, "an unused label was not refunded"
         else:
             assert parcel.delivered or parcel.undelivered
             assert view.payment.is_paid(fulfillment_id(order_id, number))
     placed = view.order.placed
     assert placed
     if view.order.closed == "delivered":
-        by_hand = sum(money.amount for money in view.payment.settled.values())
-        assert view.payment.captured_total() + by_hand == placed.total.amount - placed.settled_elsewhere()
+        settled = sum(money.amount for money in view.payment.settled.values())
+        assert view.payment.captured_total() + settled == placed.total.amount - placed.settled_elsewhere()
     by_gateway = sum(
         amount for (amount,) in pipeline.world.sql("SELECT amount FROM captures WHERE order_id = ?", order_id)
     )
-    assert by_gateway == view.payment.captured_total(), "the gateway's books differ from ours"
+    assert by_gateway == view.payment.captured_total(), "the gateway's ledger differs from the events"
     for stream in STREAMS:
         stock = pipeline.stock(stream)
         assert order_id not in stock.backorders
