@@ -23,8 +23,8 @@ from orderwright.domain.process.steps.context import on_payment
 from orderwright.domain.process.steps.manual_resolution import refused_refund
 from orderwright.domain.values import Units
 from tests.domain.examples import ada
-from tests.domain.laws import check_change, check_order, check_stock
-from tests.domain.outside_world import WITHOUT_INTENT, OutsideWorld
+from tests.domain.fake_services import WITHOUT_INTENT, FakeServices
+from tests.domain.invariants import check_change, check_order, check_stock
 
 START = datetime(2026, 5, 1, tzinfo=UTC)
 WAREHOUSES = (Warehouse(id="north", countries=("NO", "SE")), Warehouse(id="south", countries=("IT",)))
@@ -40,25 +40,25 @@ class Call:
     """An in-flight request: its run is claimed and its intent recorded, but there is no response yet."""
 
     run: Run
-    turn: steps.StepResult
+    result: steps.StepResult
 
     @property
     def request(self) -> outside.Request:
-        assert self.turn.request is not None
-        return self.turn.request
+        assert self.result.request is not None
+        return self.result.request
 
 
 @dataclass
 class Pipeline:
     """The state of all orders and stock. `appended` lists the events of all order streams in append order."""
 
-    chance: Random = field(default_factory=lambda: Random(0))
+    rng: Random = field(default_factory=lambda: Random(0))
     now: datetime = START
     policy: Policy = field(default_factory=Policy)
-    world: OutsideWorld = field(default_factory=OutsideWorld)
+    services: FakeServices = field(default_factory=FakeServices)
     views: dict[str, OrderView] = field(default_factory=dict)
     log: dict[str, list[object]] = field(default_factory=dict)
-    told: list[tuple[str, object]] = field(default_factory=list)
+    appended: list[tuple[str, object]] = field(default_factory=list)
     deferred: dict[RunKey, datetime] = field(default_factory=dict)
     calls: dict[RunKey, Call] = field(default_factory=dict)
     dead: set[RunKey] = field(default_factory=set)
@@ -70,12 +70,12 @@ class Pipeline:
 
     # --- worker actions ---
 
-    def wants(self, order_id: str) -> frozenset[DesiredRun]:
+    def desired_runs(self, order_id: str) -> frozenset[DesiredRun]:
         return react(self.views[order_id], self.policy)
 
     def due(self, order_id: str) -> list[RunKey]:
         """Return the runs that can be claimed now."""
-        due = [want.key for want in self.wants(order_id) if want.due is None or want.due <= self.now]
+        due = [desired.key for desired in self.desired_runs(order_id) if desired.due is None or desired.due <= self.now]
         return sorted(
             (key for key in due if self.deferred.get(key, self.now) <= self.now and key not in self.dead), key=str
         )
@@ -86,53 +86,53 @@ class Pipeline:
     def begin(self, key: RunKey) -> None:
         """Claim and begin a run, dropping any in-flight call of its previous owner."""
         view, run = self.views[key.order_id], Run(key, 1, 1)
-        lost, wanted = self.calls.pop(key, None), self.wants(key.order_id)
+        lost, scheduled = self.calls.pop(key, None), self.desired_runs(key.order_id)
         needed = steps.stock_to_begin(view, key, WAREHOUSES)
-        turn = steps.begin(view, run, self._context(needed))
-        self._append(key.order_id, turn)
-        if turn.failed:
-            self.give_up(key)
+        result = steps.begin(view, run, self._context(needed))
+        self._append(key.order_id, result)
+        if result.failed:
+            self.dead_letter(key)
             return
-        if turn.request is None:
-            self._assert_finished_or_deferred(key, turn)
+        if result.request is None:
+            self._assert_finished_or_deferred(key, result)
             return
-        if wanted == {DesiredRun(key)}:
-            assert self.wants(key.order_id) == wanted, f"{key}: the intent changed the scheduled runs"
-        self._check_intent(key, turn, lost)
-        self.calls[key] = Call(run, turn)
+        if scheduled == {DesiredRun(key)}:
+            assert self.desired_runs(key.order_id) == scheduled, f"{key}: the intent changed the scheduled runs"
+        self._check_intent(key, result, lost)
+        self.calls[key] = Call(run, result)
 
     def conclude(self, key: RunKey, *, lost: bool = False) -> None:
         """Complete a call, or lose its response. Dead-letter the run if its key has expired and the lookup fails."""
         call = self.calls.pop(key)
-        answer = self.world.inquire(call.request, self.now) if call.turn.inquire else None
-        if answer is None and not call.turn.act:
-            self.give_up(key)
+        response = self.services.inquire(call.request, self.now) if call.result.inquire else None
+        if response is None and not call.result.act:
+            self.dead_letter(key)
             return
-        answer = answer or self.world.ask(call.request, self.chance, self.now)
+        response = response or self.services.send(call.request, self.rng, self.now)
         view = self.views[key.order_id]
         if lost:
             self._append(key.order_id, steps.unknown(view, call.run, "timed out", self.now))
             return
         needed = steps.stock_to_conclude(view, key)
-        turn = steps.conclude(view, call.run, answer, self._context(needed))
-        self._append(key.order_id, turn)
-        if turn.failed:
-            self.give_up(key)
+        result = steps.conclude(view, call.run, response, self._context(needed))
+        self._append(key.order_id, result)
+        if result.failed:
+            self.dead_letter(key)
         else:
-            self._assert_finished_or_deferred(key, turn)
-        repeated = steps.conclude(self.views[key.order_id], call.run, answer, self._context(needed))
+            self._assert_finished_or_deferred(key, result)
+        repeated = steps.conclude(self.views[key.order_id], call.run, response, self._context(needed))
         if key.step in WITH_INTENT:
             assert not repeated.changes, f"{key}: a duplicate response produced events: {repeated.changes}"
 
     def kill(self) -> None:
         """Kill all workers. Each in-flight request may or may not have reached its service."""
         for call in self.calls.values():
-            status = self.world.inquire(call.request, self.now) if call.turn.inquire else None
-            if status is None and call.turn.act and self.chance.random() < 0.5:
-                self.world.ask(call.request, self.chance, self.now)
+            status = self.services.inquire(call.request, self.now) if call.result.inquire else None
+            if status is None and call.result.act and self.rng.random() < 0.5:
+                self.services.send(call.request, self.rng, self.now)
         self.calls.clear()
 
-    def give_up(self, key: RunKey) -> None:
+    def dead_letter(self, key: RunKey) -> None:
         """Dead-letter a run as if it had used up its attempts."""
         self.calls.pop(key, None)
         self.dead.add(key)
@@ -141,7 +141,7 @@ class Pipeline:
         )
         self._append_to(key.order_id, processes.process_stream(key.order_id), [failed])
 
-    def retry_the_dead(self) -> None:
+    def retry_dead_letters(self) -> None:
         for key in sorted(self.dead, key=str):
             self._record_decision(processes.StepRetried, key)
         self.dead.clear()
@@ -154,17 +154,17 @@ class Pipeline:
         """Record that an operator restored the run."""
         self._record_decision(processes.StepRestored, key)
 
-    def attend(self) -> None:
+    def resolve_dead_letters(self) -> None:
         """Resolve dead letters with an unknown outcome manually, and retry the others."""
         for key in sorted(self.dead, key=str):
-            self.conclude_by_hand(key)
-        self.retry_the_dead()
+            self.resolve_manually(key)
+        self.retry_dead_letters()
 
     def _record_decision(self, kind: Callable[..., processes.ProcessEvent], key: RunKey) -> None:
         event = kind(step=key.step, part=key.part, ordinal=key.ordinal, by="ann", note="", at=self.now)
         self._append_to(key.order_id, processes.process_stream(key.order_id), [event])
 
-    def conclude_by_hand(self, key: RunKey) -> None:
+    def resolve_manually(self, key: RunKey) -> None:
         """Resolve a run from the service's permanent records, as an operator would."""
         view = self.views[key.order_id]
         if refused_refund(view, key):
@@ -173,47 +173,49 @@ class Pipeline:
             return
         if not steps.can_conclude(view, key) or key.step is Step.DELIVER:
             return
-        answer = self.world.by_key.get(open_key(view, key))
-        happened = answer is not None and not isinstance(
-            answer, outside.Refused | outside.PaymentDeclined | outside.PickShort
+        response = self.services.by_key.get(open_key(view, key))
+        happened = response is not None and not isinstance(
+            response, outside.Refused | outside.PaymentDeclined | outside.PickShort
         )
         needed = steps.stock_to_conclude(view, key)
-        taken = key.step is Step.AUTHORIZE and isinstance(answer, outside.PaymentCaptured)
-        turn = steps.by_hand(view, key, happened, reference_of(answer), self._context(needed), taken=taken)
-        self._append(key.order_id, turn)
+        taken = key.step is Step.AUTHORIZE and isinstance(response, outside.PaymentCaptured)
+        result = steps.by_hand(view, key, happened, reference_of(response), self._context(needed), taken=taken)
+        self._append(key.order_id, result)
         self._assert_finished_or_deferred(key, steps.StepResult())
         self.dead.discard(key)
 
-    def _check_intent(self, key: RunKey, turn: steps.StepResult, lost: Call | None) -> None:
+    def _check_intent(self, key: RunKey, result: steps.StepResult, lost: Call | None) -> None:
         """Check that a retry looks up the status first, records nothing new and builds the same request."""
         if key.step not in WITH_INTENT:
             return
-        assert turn.request is not None
-        assert not isinstance(turn.request, WITHOUT_INTENT)
-        assert turn.inquire or turn.request.key not in self.world.by_key, f"{key} is resent without a lookup"
-        assert turn.inquire or turn.act, f"{key}: neither sent nor looked up"
+        assert result.request is not None
+        assert not isinstance(result.request, WITHOUT_INTENT)
+        assert result.inquire or result.request.key not in self.services.by_key, f"{key} is resent without a lookup"
+        assert result.inquire or result.act, f"{key}: neither sent nor looked up"
         if lost is not None:
-            assert turn.inquire, f"{key}: the previous owner may have sent the request"
+            assert result.inquire, f"{key}: the previous owner may have sent the request"
         view = self.views[key.order_id]
         repeated = steps.begin(view, Run(key, 2, 2), self._context(set()))
         assert repeated == steps.StepResult(
-            request=turn.request, inquire=True, act=turn.act, act_within=repeated.act_within
+            request=result.request, inquire=True, act=result.act, act_within=repeated.act_within
         )
-        assert (repeated.act_within is not None) == turn.act, f"{key}: resend without a deadline"
-        assert key in {want.key for want in self.wants(key.order_id)}, f"{key}: a recorded intent is not scheduled"
+        assert (repeated.act_within is not None) == result.act, f"{key}: resend without a deadline"
+        assert key in {desired.key for desired in self.desired_runs(key.order_id)}, (
+            f"{key}: a recorded intent is not scheduled"
+        )
 
-    def _assert_finished_or_deferred(self, key: RunKey, turn: steps.StepResult) -> None:
-        if turn.again_after is not None:
-            self.deferred[key] = self.now + turn.again_after
+    def _assert_finished_or_deferred(self, key: RunKey, result: steps.StepResult) -> None:
+        if result.again_after is not None:
+            self.deferred[key] = self.now + result.again_after
             return
-        assert key not in {want.key for want in self.wants(key.order_id)}, f"{key} is still scheduled"
+        assert key not in {desired.key for desired in self.desired_runs(key.order_id)}, f"{key} is still scheduled"
 
     def _context(self, needed: set[str]) -> steps.Context:
         book = steps.StockBook({stream: (self.stock(stream), len(self.log[stream])) for stream in needed})
         return steps.Context(now=self.now, policy=self.policy, warehouses=WAREHOUSES, stock=book)
 
-    def _append(self, order_id: str, turn: steps.StepResult) -> None:
-        for stream, events in turn.changes:
+    def _append(self, order_id: str, result: steps.StepResult) -> None:
+        for stream, events in result.changes:
             assert events, f"{stream}: an empty change"
             self._append_to(order_id, stream, events)
 
@@ -224,7 +226,7 @@ class Pipeline:
                 check_change(view, stream, event)
                 view = processes.extend(view, stream, [event])  # type: ignore[list-item]
             self.views[order_id] = view
-            self.told += [(stream, event) for event in events]
+            self.appended += [(stream, event) for event in events]
         self.log.setdefault(stream, []).extend(events)
 
     # --- operator and customer actions ---
@@ -272,7 +274,7 @@ class Pipeline:
         )
         self.command(order_id, request)
 
-    def move(self, order_id: str, country: str) -> None:
+    def change_address(self, order_id: str, country: str) -> None:
         """Change the shipping address."""
         view = self.views[order_id]
         change = orders.ChangeShippingAddress(
@@ -280,8 +282,8 @@ class Pipeline:
         )
         self.command(order_id, change)
 
-    def pay_otherwise(self, order_id: str) -> None:
-        token = f"tok{self.chance.random()}"
+    def change_payment_token(self, order_id: str) -> None:
+        token = f"tok{self.rng.random()}"
         self.command(order_id, orders.ChangePaymentToken(token=token, by="ann", at=self.now))
 
     def collect(self, order_id: str, how: payments.Settlement | None) -> None:
@@ -302,12 +304,12 @@ class Pipeline:
             return
         self._append(order_id, steps.StepResult(changes=changes))
 
-    def bounce(self, order_id: str, reference: str) -> None:
+    def fail_refund(self, order_id: str, reference: str) -> None:
         """Fail an issued refund because the customer's account is closed."""
         bounced = payments.RecordBounced(reference=reference, code="closed_account", at=self.now)
         changes = on_payment(self.views[order_id], bounced)
         if changes[0][1]:
-            self.world.sql("DELETE FROM refunds WHERE reference = ?", reference)
+            self.services.sql("DELETE FROM refunds WHERE reference = ?", reference)
         self._append(order_id, steps.StepResult(changes=changes))
 
     def report(self, order_id: str, number: int, handler: Callable[..., steps.Changes], **details: object) -> None:
@@ -358,10 +360,10 @@ class Pipeline:
         """Begin or complete up to this many randomly chosen runs."""
         for _ in range(steps_):
             in_flight, due = sorted(self.calls, key=str), self.all_due()
-            if in_flight and (not due or self.chance.random() < 0.6):
-                self.conclude(self.chance.choice(in_flight), lost=self.world.moody and self.chance.random() < 0.1)
+            if in_flight and (not due or self.rng.random() < 0.6):
+                self.conclude(self.rng.choice(in_flight), lost=self.services.random_faults and self.rng.random() < 0.1)
             elif due:
-                self.begin(self.chance.choice(due))
+                self.begin(self.rng.choice(due))
             else:
                 return
             self.check()
@@ -372,7 +374,7 @@ class Pipeline:
             self.kill()
         self.now += timedelta(hours=hours)
 
-    def settle(self) -> None:
+    def run_until_idle(self) -> None:
         """Run until idle, including delivery tracking. Fail if the pipeline never becomes idle."""
         for _ in range(2000):
             if not self.calls and not self.all_due():
@@ -399,9 +401,9 @@ class Pipeline:
         for order_id, view in self.views.items():
             check_order(view, self.log)
             if not view.order.to_plan():
-                assert RunKey(order_id, Step.RISK) not in {want.key for want in self.wants(order_id)}
+                assert RunKey(order_id, Step.RISK) not in {desired.key for desired in self.desired_runs(order_id)}
             assert not is_stuck(view, self.policy) or view.process.discarded, f"{order_id} is stuck"
-            assert self.wants(order_id) == react(refold(order_id, self.log), self.policy), (
+            assert self.desired_runs(order_id) == react(refold(order_id, self.log), self.policy), (
                 "the scheduled runs differ after a replay"
             )
         check_stock(self.log, self.views)
@@ -427,7 +429,7 @@ def open_key(view: OrderView, key: RunKey) -> str:
     return view.payment.open.key if view.payment.open else ""
 
 
-def reference_of(answer: object) -> str:
+def reference_of(response: object) -> str:
     """Return the service's reference from a response."""
     names = ("reference", "tracking", "scan_id")
-    return next((getattr(answer, name) for name in names if hasattr(answer, name)), "")
+    return next((getattr(response, name) for name in names if hasattr(response, name)), "")

@@ -11,7 +11,7 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.decider import Decider
 from orderwright.domain.errors import CommandRefused
 from tests.domain.examples import NOON
-from tests.domain.laws import check_ledger
+from tests.domain.invariants import check_ledger
 from tests.spec import Spec
 
 STOCK = Spec(Decider(initial=stocks.Stock(), decide=stocks.decide, evolve=stocks.evolve))
@@ -151,7 +151,7 @@ def test_the_ledger_balances_at_every_prefix(commands: list[stocks.StockCommand]
         check_ledger(log, stock)
         assert stock == stocks.fold(log), "incremental and full replay differ"
         if not isinstance(command, stocks.Receive | stocks.Adjust):
-            assert not stocks.decide(command, stock), "a repeated command must be no event"
+            assert not stocks.decide(command, stock), "a repeated command must produce no events"
 
 
 def _ahead_of(order_id: str, stock: stocks.Stock) -> int:

@@ -93,10 +93,10 @@ def captured(view: OrderView, amount: int, number: int = 1) -> OrderView:
     )
 
 
-def wanted(view: OrderView) -> set[tuple[Step, int, int]]:
+def scheduled(view: OrderView) -> set[tuple[Step, int, int]]:
     """Return the scheduled runs as (step, part, ordinal)."""
-    return {(want.key.step, want.key.part, want.key.ordinal) for want in wants(view)}
+    return {(desired.key.step, desired.key.part, desired.key.ordinal) for desired in desired_runs(view)}
 
 
-def wants(view: OrderView) -> frozenset[DesiredRun]:
+def desired_runs(view: OrderView) -> frozenset[DesiredRun]:
     return react(view, POLICY)

@@ -161,4 +161,4 @@ def test_cancellation_and_handover_are_mutually_exclusive(commands: list[fulfill
         assert not (state.stood_down and state.past_pivot())
         assert not state.delivered or state.handed_over
         assert not state.handed_over or state.tracking
-        assert not fulfillments.decide(command, state) or not events, "a repeated command must be no event"
+        assert not fulfillments.decide(command, state) or not events, "a repeated command must produce no events"

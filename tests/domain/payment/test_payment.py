@@ -112,10 +112,10 @@ def test_a_refused_void_is_remembered() -> None:
 
 
 @pytest.mark.parametrize(
-    "answer", [RECORD_AUTHORIZATION, RECORD_CAPTURE, CAPTURE_REJECTED, VOIDED, declined(hard=False), UNKNOWN]
+    "response", [RECORD_AUTHORIZATION, RECORD_CAPTURE, CAPTURE_REJECTED, VOIDED, declined(hard=False), UNKNOWN]
 )
-def test_response_without_a_pending_operation_is_ignored(answer: payments.PaymentCommand) -> None:
-    PAYMENT.when(answer).then_nothing()
+def test_response_without_a_pending_operation_is_ignored(response: payments.PaymentCommand) -> None:
+    PAYMENT.when(response).then_nothing()
 
 
 def test_response_to_a_different_operation_is_ignored() -> None:
@@ -148,7 +148,7 @@ COMMANDS = st.one_of(
         at=st.just(NOON),
     ),
     st.sampled_from([replace(CAPTURE_REJECTED, fulfillment_id=parcel) for parcel in PARCELS]),
-    st.just("answer"),
+    st.just("response"),
 )
 
 
@@ -167,7 +167,7 @@ def test_random_commands_never_capture_more_than_authorized(commands: list[payme
         assert not (was_open and state.open and was_open.key != state.open.key), "two operations at once"
         assert 0 <= state.captured_total() <= (state.authorized.amount if state.authorized else 0)
         assert state.remainder() >= 0
-        assert not payments.decide(command, state) or not events, "a repeated command must be no event"
+        assert not payments.decide(command, state) or not events, "a repeated command must produce no events"
 
 
 def _success_response(state: payments.Payment) -> payments.PaymentCommand:

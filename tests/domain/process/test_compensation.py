@@ -12,7 +12,7 @@ from orderwright.domain import outside
 from orderwright.domain import stock as stocks
 from orderwright.domain.process import awaited, failures, stock_stream
 from orderwright.domain.process.runs import RunKey, Step
-from tests.domain.outside_world import OutsideWorld
+from tests.domain.fake_services import FakeServices
 from tests.domain.process.test_whole_order import new_order
 from tests.domain.simulation import SKUS, WAREHOUSES, Pipeline
 
@@ -32,18 +32,18 @@ DURING_STEP = {
 WITH_INTENT = [stage for stage in DURING_STEP if stage != "risk pending"]
 
 
-class ScriptedServices(OutsideWorld):
+class ScriptedServices(FakeServices):
     """Fake services that accept every request except the types in `refusing`."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.moody = False
+        self.random_faults = False
         self.refusing: set[type] = set()
         self.hard = False
 
-    def _act(self, request: outside.Request, chance: Random, now: datetime) -> outside.Answer:
+    def _process(self, request: outside.Request, rng: Random, now: datetime) -> outside.Answer:
         if type(request) not in self.refusing:
-            return super()._act(request, chance, now)
+            return super()._process(request, rng, now)
         if isinstance(request, outside.AuthorizePayment):
             return outside.PaymentDeclined(code="no", hard=self.hard)
         return outside.Refused(code="no")
@@ -54,10 +54,10 @@ class Shop:
     """A pipeline with one order, advanced until `step` is due."""
 
     step: Step
-    world: ScriptedServices = field(default_factory=ScriptedServices)
+    services: ScriptedServices = field(default_factory=ScriptedServices)
 
     def __post_init__(self) -> None:
-        self.pipeline = Pipeline(world=self.world)
+        self.pipeline = Pipeline(services=self.services)
         for warehouse in WAREHOUSES:
             for sku in SKUS:
                 goods = stocks.Receive(quantity=1, delivery="first", at=self.pipeline.now)
@@ -82,32 +82,32 @@ class Shop:
 
     def end(self) -> None:
         """Run until idle, without retrying dead letters."""
-        self.pipeline.settle()
+        self.pipeline.run_until_idle()
         self.pipeline.check()
 
 
 def check_balance(shop: Shop) -> None:
     """Check in both the services' records and the events that nothing remains reserved or owed."""
-    world, view = shop.world, shop.pipeline.views["o1"]
-    responses = list(world.by_key.values())
+    services, view = shop.services, shop.pipeline.views["o1"]
+    responses = list(services.by_key.values())
     assert view.order.closed
-    assert not shop.pipeline.wants("o1")
+    assert not shop.pipeline.desired_runs("o1")
     for authorization in (response for response in responses if isinstance(response, outside.PaymentAuthorized)):
-        uncaptured = authorization.amount.amount - world.captured.get(authorization.reference, 0)
-        refused = outside.VoidPayment in world.refusing
-        assert (uncaptured == 0) != (authorization.reference in world.voided or refused), (
+        uncaptured = authorization.amount.amount - services.captured.get(authorization.reference, 0)
+        refused = outside.VoidPayment in services.refusing
+        assert (uncaptured == 0) != (authorization.reference in services.voided or refused), (
             "unreleased authorization or needless void"
         )
     refunded = {response.tracking for response in responses if isinstance(response, outside.LabelRefunded)}
     sent = {parcel.tracking for parcel in view.fulfillments.values() if parcel.handed_over}
     bought = {response.tracking for response in responses if isinstance(response, outside.LabelBought)}
-    assert bought - sent == refunded or outside.RefundLabel in world.refusing
+    assert bought - sent == refunded or outside.RefundLabel in services.refusing
     for warehouse in WAREHOUSES:
         for sku in SKUS:
             stock = shop.pipeline.stock(stock_stream(warehouse.id, sku))
             assert not stock.allocations
             assert not stock.backorders
-    assert sum(world.captured.values()) == view.payment.captured_total()
+    assert sum(services.captured.values()) == view.payment.captured_total()
     assert {parcel.delivered for parcel in view.fulfillments.values() if not parcel.stood_down} <= {True}
 
 
@@ -117,7 +117,7 @@ def test_cancellation_between_steps_is_fully_compensated(stage: str, *, dead: bo
     shop = Shop(BEFORE_STEP[stage])
     key = shop.key()
     if dead and key:
-        shop.pipeline.give_up(key)
+        shop.pipeline.dead_letter(key)
     shop.cancel()
     shop.end()
     check_balance(shop)
@@ -153,7 +153,7 @@ def test_cancellation_during_a_call_is_fully_compensated(
     assert key
     shop.pipeline.begin(key)
     if says != "yes":
-        shop.world.refusing, shop.world.hard = {type(shop.pipeline.calls[key].request)}, says == "never"
+        shop.services.refusing, shop.services.hard = {type(shop.pipeline.calls[key].request)}, says == "never"
     for action in [lambda: arrives(shop, key), shop.cancel][:: 1 if when.startswith("before") else -1]:
         action()
     shop.end()
@@ -169,15 +169,15 @@ def test_cancellation_waits_for_manual_resolution_of_an_unknown_outcome(stage: s
     shop.pipeline.begin(key)
     call = shop.pipeline.calls[key]
     if happened:
-        shop.world.ask(call.request, Random(0), shop.pipeline.now)
-    shop.pipeline.give_up(key)
+        shop.services.send(call.request, Random(0), shop.pipeline.now)
+    shop.pipeline.dead_letter(key)
     shop.cancel()
     shop.end()
     view = shop.pipeline.views["o1"]
     assert view.order.cancelling
     assert awaited(view)
-    assert {want.key for want in failures(view, shop.pipeline.policy)} == {key}
-    shop.pipeline.conclude_by_hand(key)
+    assert {desired.key for desired in failures(view, shop.pipeline.policy)} == {key}
+    shop.pipeline.resolve_manually(key)
     shop.end()
     check_balance(shop)
 
@@ -185,7 +185,7 @@ def test_cancellation_waits_for_manual_resolution_of_an_unknown_outcome(stage: s
 @pytest.mark.parametrize("compensation", [outside.VoidPayment, outside.RefundLabel])
 def test_order_closes_when_a_compensation_is_rejected(compensation: type) -> None:
     shop = Shop(Step.HAND_OVER)
-    shop.world.refusing = {compensation}
+    shop.services.refusing = {compensation}
     shop.cancel()
     shop.end()
     check_balance(shop)
@@ -200,11 +200,11 @@ def test_failed_compensation_is_dead_lettered_and_can_be_retried(step: Step) -> 
     while not (due := [key for key in shop.pipeline.all_due() if key.step is step]):
         shop.begin(next(key for key in shop.pipeline.all_due() if key.step is Step.CANCEL))
     for key in due:
-        shop.pipeline.give_up(key)
+        shop.pipeline.dead_letter(key)
     shop.end()
     view = shop.pipeline.views["o1"]
     assert not view.order.closed
-    assert {want.key for want in failures(view, shop.pipeline.policy)} == set(due)
-    shop.pipeline.attend()
+    assert {desired.key for desired in failures(view, shop.pipeline.policy)} == set(due)
+    shop.pipeline.resolve_dead_letters()
     shop.end()
     check_balance(shop)

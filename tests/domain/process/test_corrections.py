@@ -22,25 +22,25 @@ CUPS_NORTH, CUPS_SOUTH, POTS_NORTH = (
 )
 
 
-def a_shop(*, cups: int = 3, pots: int = 1, one_capture: bool = False, configured: bool = True) -> Pipeline:
+def make_shop(*, cups: int = 3, pots: int = 1, one_capture: bool = False, configured: bool = True) -> Pipeline:
     """Return a stocked pipeline whose external services inject no random failures."""
     shop = Pipeline(policy=Policy(one_capture=one_capture and configured), now=START)
-    shop.world.moody, shop.world.one_capture = False, one_capture
+    shop.services.random_faults, shop.services.one_capture = False, one_capture
     for stream, quantity in ((CUPS_NORTH, cups), (POTS_NORTH, pots)):
-        bring(shop, stream, quantity)
+        receive_stock(shop, stream, quantity)
     return shop
 
 
-def bring(shop: Pipeline, stream: str, quantity: int) -> None:
+def receive_stock(shop: Pipeline, stream: str, quantity: int) -> None:
     if quantity:
         shop.on_stock(stream, stocks.Receive(quantity=quantity, delivery=f"{stream} {shop.now}", at=shop.now))
 
 
-def bring_later(shop: Pipeline, stream: str, quantity: int) -> None:
+def restock(shop: Pipeline, stream: str, quantity: int) -> None:
     """Receive stock and advance to the next backorder check."""
-    bring(shop, stream, quantity)
+    receive_stock(shop, stream, quantity)
     shop.wait(1)
-    shop.settle()
+    shop.run_until_idle()
 
 
 def place(shop: Pipeline) -> None:
@@ -68,11 +68,11 @@ def types(shop: Pipeline, stream: str) -> list[str]:
 
 
 def test_partial_cancellation_ships_and_charges_only_the_remaining_units() -> None:
-    shop = a_shop()
+    shop = make_shop()
     place(shop)
     work_until(shop, lambda: shop.views["o1"].fulfillments)
     shop.cancel_line("o1", 1, 1)
-    shop.settle()
+    shop.run_until_idle()
     view = shop.views["o1"]
     assert view.order.closed == "partially_delivered"
     assert view.fulfillments[1].units == (Units(line=1, sku="cup", quantity=2), Units(line=2, sku="pot", quantity=1))
@@ -80,21 +80,23 @@ def test_partial_cancellation_ships_and_charges_only_the_remaining_units() -> No
     assert view.payment.remainder() == 0, "the uncaptured remainder must be voided"
     assert shop.stock(CUPS_NORTH).available() == 1
     [email] = [
-        item for item in shop.world.acted if isinstance(item, outside.NotifyCustomer) and "cancelled" in item.template
+        item
+        for item in shop.services.requests
+        if isinstance(item, outside.NotifyCustomer) and "cancelled" in item.template
     ]
     assert (email.template, dict(email.facts)["lines"]) == ("lines_cancelled", "1 x cup")
 
 
 def test_cancellation_email_is_unchanged_on_retry() -> None:
-    shop = a_shop(cups=0, pots=0)
+    shop = make_shop(cups=0, pots=0)
     place(shop)
-    shop.settle()
+    shop.run_until_idle()
     shop.cancel_line("o1", 1, 1)
     work_until(shop, lambda: any(isinstance(call.request, outside.NotifyCustomer) for call in shop.calls.values()))
     [key] = shop.calls
     first = shop.calls[key].request
     shop.kill()
-    shop.move("o1", "IT")
+    shop.change_address("o1", "IT")
     request = orders.RequestCancellation(reason=orders.CancelReason.STAFF, note="", by="ann", at=shop.now)
     shop.command("o1", request)
     shop.begin(RunKey("o1", Step.CANCEL, 0, 3))
@@ -103,24 +105,24 @@ def test_cancellation_email_is_unchanged_on_retry() -> None:
 
 
 def test_backordered_units_are_cancelled_first() -> None:
-    shop = a_shop(cups=1)
+    shop = make_shop(cups=1)
     place(shop)
-    shop.settle()
+    shop.run_until_idle()
     shop.cancel_line("o1", 1, 1)
-    shop.settle()
+    shop.run_until_idle()
     assert shop.stock(CUPS_NORTH).backorders == {"o1": 1}
-    bring_later(shop, CUPS_NORTH, 5)
+    restock(shop, CUPS_NORTH, 5)
     assert shop.views["o1"].order.closed == "partially_delivered"
     assert captured(shop) == 1000 * 2 // 3 + 3000 + 499
     assert shop.stock(CUPS_NORTH).on_hand == 4
 
 
 def test_a_hold_outlasts_the_cancellation_of_a_line() -> None:
-    shop = a_shop()
+    shop = make_shop()
     place(shop)
     shop.hold("o1", orders.HoldReason.OTHER, None)
     shop.cancel_line("o1", 2, 1)
-    shop.settle()
+    shop.run_until_idle()
     view = shop.views["o1"]
     assert (list(view.order.holds), view.order.cancelled) == (
         [orders.HoldReason.OTHER],
@@ -162,13 +164,13 @@ def test_cancelling_every_line_cancels_the_whole_order() -> None:
 
 
 def test_lost_stock_is_reallocated_from_another_warehouse() -> None:
-    shop = a_shop()
-    bring(shop, CUPS_SOUTH, 3)
+    shop = make_shop()
+    receive_stock(shop, CUPS_SOUTH, 3)
     place(shop)
     work_until(shop, lambda: shop.views["o1"].fulfillments)
     shop.lose(CUPS_NORTH, 2)
     assert (shop.stock(CUPS_NORTH).on_hand, shop.stock(CUPS_NORTH).allocated) == (1, 1)
-    shop.settle()
+    shop.run_until_idle()
     view = shop.views["o1"]
     assert view.order.closed == "delivered"
     assert shop.stock(CUPS_SOUTH).on_hand == 1
@@ -176,18 +178,18 @@ def test_lost_stock_is_reallocated_from_another_warehouse() -> None:
 
 
 def test_lost_stock_is_cancelled_under_the_cancel_remainder_policy() -> None:
-    shop = a_shop()
+    shop = make_shop()
     shop.place(replace(an_order(policy=orders.ShippingPolicy.CANCEL_REMAINDER), placed_at=shop.now))
     work_until(shop, lambda: shop.views["o1"].fulfillments)
     shop.lose(CUPS_NORTH, 3)
-    shop.settle()
+    shop.run_until_idle()
     view = shop.views["o1"]
     assert (view.order.closed, view.order.cancelled) == ("partially_delivered", (Units(line=1, sku="cup", quantity=3),))
 
 
 def test_parcel_is_cancelled_when_all_its_stock_is_lost() -> None:
-    shop = a_shop(pots=0)
-    bring(shop, stock_stream("south", "pot"), 1)
+    shop = make_shop(pots=0)
+    receive_stock(shop, stock_stream("south", "pot"), 1)
     place(shop)
     work_until(shop, lambda: len(shop.views["o1"].fulfillments) == 2)
     shop.lose(CUPS_NORTH, 3)
@@ -202,11 +204,11 @@ def test_parcel_is_cancelled_when_all_its_stock_is_lost() -> None:
 
 
 def test_single_capture_gateway_reauthorizes_before_the_next_parcel() -> None:
-    shop = a_shop(cups=0, one_capture=True)
+    shop = make_shop(cups=0, one_capture=True)
     place(shop)
-    shop.settle()
+    shop.run_until_idle()
     assert captured(shop) == 3499
-    bring_later(shop, CUPS_NORTH, 3)
+    restock(shop, CUPS_NORTH, 3)
     view = shop.views["o1"]
     assert (view.order.closed, captured(shop)) == ("delivered", 4499)
     assert not view.payment.capture_failed
@@ -217,10 +219,10 @@ def test_single_capture_gateway_reauthorizes_before_the_next_parcel() -> None:
 
 def shipped_but_unpaid() -> Pipeline:
     """Return a pipeline whose second capture failed because `one_capture` was not configured."""
-    shop = a_shop(cups=0, one_capture=True, configured=False)
+    shop = make_shop(cups=0, one_capture=True, configured=False)
     place(shop)
-    shop.settle()
-    bring_later(shop, CUPS_NORTH, 3)
+    shop.run_until_idle()
+    restock(shop, CUPS_NORTH, 3)
     assert unpaid_parcels.unpaid(shop.views["o1"]) == [2]
     assert shop.views["o1"].order.holds
     assert not shop.views["o1"].order.closed
@@ -233,16 +235,16 @@ def test_operator_can_recollect_settle_or_write_off_an_unpaid_parcel(
 ) -> None:
     shop = shipped_but_unpaid()
     shop.collect("o1", how)
-    shop.settle()
+    shop.run_until_idle()
     view = shop.views["o1"]
     assert (view.order.closed, captured(shop)) == ("delivered", by_gateway)
     assert sum(money.amount for money in view.payment.settled.values()) == 4499 - by_gateway
 
 
 def test_paid_order_cannot_be_collected_again() -> None:
-    shop = a_shop()
+    shop = make_shop()
     place(shop)
-    shop.settle()
+    shop.run_until_idle()
     for collect in (
         lambda: unpaid_parcels.ask_again(shop.views["o1"], by="ann", note="", now=shop.now),
         lambda: unpaid_parcels.settle(shop.views["o1"], "elsewhere", by="ann", note="", now=shop.now),
@@ -252,21 +254,21 @@ def test_paid_order_cannot_be_collected_again() -> None:
 
 
 def test_a_card_that_is_declined_after_a_long_wait_may_be_replaced_by_another() -> None:
-    shop = a_shop(cups=0, one_capture=True)
+    shop = make_shop(cups=0, one_capture=True)
     place(shop)
-    shop.settle()
-    shop.world.refuses_cards = True
-    bring_later(shop, CUPS_NORTH, 3)
+    shop.run_until_idle()
+    shop.services.refuses_cards = True
+    restock(shop, CUPS_NORTH, 3)
     view = shop.views["o1"]
     assert list(view.order.holds) == [orders.HoldReason.AWAITING_PAYMENT]
     assert not view.order.cancelling
     with pytest.raises(CommandRefused, match="no shipped parcel with a failed payment"):
         unpaid_parcels.ask_again(view, by="ann", note="", now=shop.now)
-    shop.world.refuses_cards = False
-    shop.pay_otherwise("o1")
-    shop.settle()
+    shop.services.refuses_cards = False
+    shop.change_payment_token("o1")
+    shop.run_until_idle()
     assert (shop.views["o1"].order.closed, captured(shop)) == ("delivered", 4499)
-    tokens = [item.token for item in shop.world.acted if isinstance(item, outside.AuthorizePayment)]
+    tokens = [item.token for item in shop.services.requests if isinstance(item, outside.AuthorizePayment)]
     assert tokens[:2] == ["tok", "tok"]
     assert tokens[2] != "tok"
 
@@ -276,59 +278,61 @@ def test_a_card_that_is_declined_after_a_long_wait_may_be_replaced_by_another() 
 
 @pytest.mark.parametrize("fate", ["lost", "returned"])
 def test_lost_or_returned_order_closes_as_undelivered(fate: str) -> None:
-    shop = a_shop()
-    shop.world.fate = fate
+    shop = make_shop()
+    shop.services.fate = fate
     place(shop)
-    shop.settle()
+    shop.run_until_idle()
     assert shop.views["o1"].order.closed == "undelivered"
     assert captured(shop) == 4499, "an undelivered parcel is not refunded automatically"
 
 
 def test_order_resumes_after_a_rejected_address_is_corrected() -> None:
-    shop = a_shop()
-    shop.world.refuses_labels = True
+    shop = make_shop()
+    shop.services.refuses_labels = True
     place(shop)
-    shop.settle()
+    shop.run_until_idle()
     assert list(shop.views["o1"].order.holds) == [orders.HoldReason.INCORRECT_ADDRESS]
-    shop.world.refuses_labels = False
-    shop.move("o1", "NO")
-    shop.settle()
+    shop.services.refuses_labels = False
+    shop.change_address("o1", "NO")
+    shop.run_until_idle()
     assert shop.views["o1"].order.closed == "delivered"
     assert types(shop, "order-o1").count("RiskAssessed") == 2
-    assert [item.person for item in shop.world.acted if isinstance(item, outside.BuyLabel)] == [ada(), ada("NO")]
+    assert [item.person for item in shop.services.requests if isinstance(item, outside.BuyLabel)] == [ada(), ada("NO")]
 
 
 def test_address_change_replaces_the_label() -> None:
-    shop = a_shop()
+    shop = make_shop()
     place(shop)
     work_until(shop, lambda: shop.views["o1"].fulfillments.get(1) and shop.views["o1"].fulfillments[1].tracking)
-    shop.move("o1", "IT")
-    shop.settle()
+    shop.change_address("o1", "IT")
+    shop.run_until_idle()
     labels = [
-        type(item).__name__ for item in shop.world.acted if isinstance(item, outside.BuyLabel | outside.RefundLabel)
+        type(item).__name__
+        for item in shop.services.requests
+        if isinstance(item, outside.BuyLabel | outside.RefundLabel)
     ]
     assert labels == ["BuyLabel", "RefundLabel", "BuyLabel"]
     assert shop.views["o1"].order.closed == "delivered"
 
 
 def test_label_retry_uses_the_original_address() -> None:
-    shop = a_shop()
+    shop = make_shop()
     place(shop)
     work_until(shop, lambda: any(isinstance(call.request, outside.BuyLabel) for call in shop.calls.values()))
     [key] = [key for key, call in shop.calls.items() if isinstance(call.request, outside.BuyLabel)]
     first = shop.calls[key].request
     shop.kill()
-    shop.move("o1", "IT")
+    shop.change_address("o1", "IT")
     shop.begin(key)
     assert shop.calls[key].request == first
-    shop.settle()
+    shop.run_until_idle()
     assert shop.views["o1"].order.closed == "delivered"
 
 
 def test_address_cannot_change_after_handover() -> None:
-    shop = a_shop()
+    shop = make_shop()
     place(shop)
-    shop.settle()
+    shop.run_until_idle()
     change = orders.ChangeShippingAddress(
         person=ada(), country="IT", by="ann", at=shop.now, handed_over=shop.views["o1"].handed_over()
     )

@@ -13,7 +13,7 @@ from orderwright.domain.process import OrderView, steps
 from orderwright.domain.process.pricing import value_to_come
 from orderwright.domain.process.runs import Run, RunKey, Step
 from tests.domain.examples import CUPS, NOON, POT, assigned, eur, units, waiting
-from tests.domain.views import NEXT_WEEK, authorized, captured, handed_over, having, labelled, planned, wanted
+from tests.domain.views import NEXT_WEEK, authorized, captured, handed_over, having, labelled, planned, scheduled
 
 ONE_PARCEL = planned(authorized(), assigned(1, units(CUPS), units(POT)))
 TWO_PARCELS = planned(authorized(), assigned(1, units(CUPS)), assigned(2, units(POT)))
@@ -31,34 +31,34 @@ def begin(view: OrderView, step: Step, now: datetime, part: int = 0, ordinal: in
     return steps.begin(view, Run(RunKey("o1", step, part, ordinal), 1, 1), steps.Context(now=now))
 
 
-def apply_result(view: OrderView, turn: steps.StepResult) -> OrderView:
-    for stream, events in turn.changes:
+def apply_result(view: OrderView, result: steps.StepResult) -> OrderView:
+    for stream, events in result.changes:
         view = processes.extend(view, stream, events)  # type: ignore[arg-type]
     return view
 
 
 def test_parcel_ships_while_the_authorization_is_valid() -> None:
-    turn = begin(labelled(ONE_PARCEL), Step.HAND_OVER, NEXT_WEEK - timedelta(minutes=61), 1)
-    assert isinstance(turn.request, outside.HandOverParcel)
+    result = begin(labelled(ONE_PARCEL), Step.HAND_OVER, NEXT_WEEK - timedelta(minutes=61), 1)
+    assert isinstance(result.request, outside.HandOverParcel)
 
 
 def test_expiring_authorization_is_replaced_before_handover() -> None:
     view = labelled(ONE_PARCEL)
-    turn = begin(view, Step.HAND_OVER, TOO_LATE, 1)
-    assert turn.request is None
-    view = apply_result(view, turn)
-    assert wanted(view) == {(Step.VOID, 0, 1)}
+    result = begin(view, Step.HAND_OVER, TOO_LATE, 1)
+    assert result.request is None
+    view = apply_result(view, result)
+    assert scheduled(view) == {(Step.VOID, 0, 1)}
     view = having(VOIDING, view=view)
-    assert wanted(view) == {(Step.VOID, 0, 1)}
+    assert scheduled(view) == {(Step.VOID, 0, 1)}
     view = having(voided(4499), view=view)
-    assert wanted(view) == {(Step.AUTHORIZE, 0, 2)}
+    assert scheduled(view) == {(Step.AUTHORIZE, 0, 2)}
     again = begin(view, Step.AUTHORIZE, TOO_LATE, 0, 2)
     assert again.request == outside.AuthorizePayment(key="o1:auth:2", order_id="o1", amount=eur(4499), token="tok")
-    answer = outside.PaymentAuthorized(reference="r2", amount=eur(4499), expires_at=TOO_LATE + timedelta(days=7))
+    response = outside.PaymentAuthorized(reference="r2", amount=eur(4499), expires_at=TOO_LATE + timedelta(days=7))
     run = Run(RunKey("o1", Step.AUTHORIZE, 0, 2), 1, 1)
     view = apply_result(view, again)
-    view = apply_result(view, steps.conclude(view, run, answer, steps.Context(now=TOO_LATE)))
-    assert wanted(view) == {(Step.HAND_OVER, 1, 1)}
+    view = apply_result(view, steps.conclude(view, run, response, steps.Context(now=TOO_LATE)))
+    assert scheduled(view) == {(Step.HAND_OVER, 1, 1)}
     assert isinstance(begin(view, Step.HAND_OVER, TOO_LATE, 1).request, outside.HandOverParcel)
     capture = begin(handed_over(view), Step.CAPTURE, TOO_LATE, 1).request
     assert isinstance(capture, outside.CapturePayment)
@@ -68,19 +68,19 @@ def test_expiring_authorization_is_replaced_before_handover() -> None:
 def test_expired_authorization_is_replaced_even_if_the_void_fails() -> None:
     failed = payments.VoidFailed(key="o1:void:1", code="authorization_expired", at=TOO_LATE)
     view = having(EXPIRING, VOIDING, failed, view=labelled(ONE_PARCEL))
-    assert wanted(view) == {(Step.AUTHORIZE, 0, 2)}
+    assert scheduled(view) == {(Step.AUTHORIZE, 0, 2)}
     started = payments.AuthorizationStarted(key="o1:auth:2", ordinal=2, amount=eur(4499), at=TOO_LATE)
     done = payments.Authorized(key="o1:auth:2", reference="r2", amount=eur(4499), expires_at=NEXT_WEEK, at=TOO_LATE)
     view = having(started, done, view=view)
     assert view.payment.remainder() == 4499
-    assert wanted(view) == {(Step.HAND_OVER, 1, 1)}
+    assert scheduled(view) == {(Step.HAND_OVER, 1, 1)}
 
 
 def test_reauthorization_covers_only_the_outstanding_amount() -> None:
     view = captured(handed_over(TWO_PARCELS, 1), 1499)
     assert value_to_come(view) == eur(3000)
     view = having(EXPIRING, VOIDING, voided(3000), view=view)
-    assert (Step.AUTHORIZE, 0, 2) in wanted(view)
+    assert (Step.AUTHORIZE, 0, 2) in scheduled(view)
     request = begin(view, Step.AUTHORIZE, TOO_LATE, 0, 2).request
     assert isinstance(request, outside.AuthorizePayment)
     assert request.amount == eur(3000)
@@ -91,8 +91,8 @@ def test_hold_note_for_a_rejected_capture_mentions_expiry(hours: int, *, has_not
     now = NEXT_WEEK + timedelta(hours=hours)
     view = apply_result(handed_over(ONE_PARCEL), begin(handed_over(ONE_PARCEL), Step.CAPTURE, now, 1))
     refusal = outside.Refused(code="authorization_expired")
-    turn = steps.conclude(view, Run(RunKey("o1", Step.CAPTURE, 1, 1), 1, 1), refusal, steps.Context(now=now))
-    [note] = [event.note for _, events in turn.changes for event in events if isinstance(event, orders.HoldPlaced)]
+    result = steps.conclude(view, Run(RunKey("o1", Step.CAPTURE, 1, 1), 1, 1), refusal, steps.Context(now=now))
+    [note] = [event.note for _, events in result.changes for event in events if isinstance(event, orders.HoldPlaced)]
     assert ("the authorization expired at" in note) == has_note
 
 
@@ -103,16 +103,16 @@ def test_outstanding_amount_includes_backorders() -> None:
 
 def test_shipped_parcel_is_captured_before_the_void() -> None:
     view = having(EXPIRING, view=handed_over(TWO_PARCELS, 1))
-    assert (Step.CAPTURE, 1, 1) in wanted(view)
-    assert (Step.VOID, 0, 1) not in wanted(view)
+    assert (Step.CAPTURE, 1, 1) in scheduled(view)
+    assert (Step.VOID, 0, 1) not in scheduled(view)
 
 
 def test_handover_waits_for_a_pending_capture() -> None:
     started = payments.CaptureStarted(key="o1+1:capture:1", ordinal=1, fulfillment_id="o1+1", amount=eur(1499), at=NOON)
     view = having(started, view=labelled(handed_over(TWO_PARCELS, 1), 2))
-    turn = begin(view, Step.HAND_OVER, TOO_LATE, 2)
-    assert (turn.changes, turn.request) == ((), None)
-    assert turn.again_after
+    result = begin(view, Step.HAND_OVER, TOO_LATE, 2)
+    assert (result.changes, result.request) == ((), None)
+    assert result.again_after
 
 
 def test_poll_delay_grows_with_the_age_of_the_pending_capture() -> None:
@@ -129,8 +129,8 @@ def test_poll_delay_grows_with_the_age_of_the_pending_capture() -> None:
 @pytest.mark.parametrize("after", [(EXPIRING,), (EXPIRING, VOIDING, voided(4499))])
 def test_an_order_between_two_authorizations_can_be_cancelled(after: tuple[payments.PaymentEvent, ...]) -> None:
     view = having(*after, CANCELLATION, view=labelled(ONE_PARCEL))
-    assert (Step.CANCEL, 0, 2) in wanted(view)
-    assert (Step.AUTHORIZE, 0, 2) not in wanted(view)
+    assert (Step.CANCEL, 0, 2) in scheduled(view)
+    assert (Step.AUTHORIZE, 0, 2) not in scheduled(view)
 
 
 def test_expiry_margin_shrinks_for_short_authorizations() -> None:

@@ -13,9 +13,9 @@ GIFT = OrderLine(number=1, sku="gift", quantity=1, amount=0)
 
 def test_free_order_is_authorized_without_a_gateway_call() -> None:
     view = having(an_order(GIFT, shipping=0), APPROVED)
-    turn = steps.begin(view, Run(RunKey("o1", Step.AUTHORIZE), 1, 1), steps.Context(now=NOON))
-    assert turn.request is None
-    assert [type(event).__name__ for _, events in turn.changes for event in events] == [
+    result = steps.begin(view, Run(RunKey("o1", Step.AUTHORIZE), 1, 1), steps.Context(now=NOON))
+    assert result.request is None
+    assert [type(event).__name__ for _, events in result.changes for event in events] == [
         "AuthorizationStarted",
         "Authorized",
     ]
@@ -25,15 +25,15 @@ def test_free_parcel_is_captured_without_a_gateway_call() -> None:
     view = planned(authorized(placed=an_order(GIFT, shipping=0)), assigned(1, units(GIFT)))
     accepted = fulfillments.HandedOver(key="k", scan_id="s", at=NOON)
     view = parcel(view, 1, accepted)
-    turn = steps.begin(view, Run(RunKey("o1", Step.CAPTURE, 1), 1, 1), steps.Context(now=NOON))
-    assert turn.request is None
-    assert [type(event).__name__ for _, events in turn.changes for event in events] == ["CaptureStarted", "Captured"]
-    for stream, events in turn.changes:
+    result = steps.begin(view, Run(RunKey("o1", Step.CAPTURE, 1), 1, 1), steps.Context(now=NOON))
+    assert result.request is None
+    assert [type(event).__name__ for _, events in result.changes for event in events] == ["CaptureStarted", "Captured"]
+    for stream, events in result.changes:
         view = extend(view, stream, events)  # type: ignore[arg-type]
-    assert Step.CAPTURE not in {want.key.step for want in react(view, POLICY)}
+    assert Step.CAPTURE not in {desired.key.step for desired in react(view, POLICY)}
 
 
 def test_paid_order_calls_the_gateway() -> None:
     view = having(an_order(), APPROVED)
-    turn = steps.begin(view, Run(RunKey("o1", Step.AUTHORIZE), 1, 1), steps.Context(now=NOON))
-    assert isinstance(turn.request, outside.AuthorizePayment)
+    result = steps.begin(view, Run(RunKey("o1", Step.AUTHORIZE), 1, 1), steps.Context(now=NOON))
+    assert isinstance(result.request, outside.AuthorizePayment)

@@ -4,23 +4,23 @@ from msgspec.structs import replace
 
 from orderwright.domain import outside
 from tests.domain.examples import an_order
-from tests.domain.process.test_corrections import CUPS_NORTH, a_shop, bring_later
+from tests.domain.process.test_corrections import CUPS_NORTH, make_shop, restock
 from tests.domain.simulation import Pipeline
 
 
 def sent_emails(shop: Pipeline) -> list[tuple[str, dict[str, str]]]:
     return [
         (request.template, dict(request.facts))
-        for request in shop.world.acted
+        for request in shop.services.requests
         if isinstance(request, outside.NotifyCustomer)
     ]
 
 
 def test_placed_and_delayed_emails_are_sent_when_enabled() -> None:
-    shop = a_shop(cups=0)
+    shop = make_shop(cups=0)
     shop.place(replace(an_order(), placed_at=shop.now, letters=("placed", "delayed")))
-    shop.settle()
-    bring_later(shop, CUPS_NORTH, 3)
+    shop.run_until_idle()
+    restock(shop, CUPS_NORTH, 3)
     emails = sent_emails(shop)
     assert [name for name, _ in emails] == ["order_placed", "order_delayed", "parcel_shipped", "parcel_shipped"]
     assert emails[0][1] == {"lines": "3 x cup, 1 x pot", "amount": "4499", "currency": "EUR"}
@@ -28,7 +28,7 @@ def test_placed_and_delayed_emails_are_sent_when_enabled() -> None:
 
 
 def test_optional_emails_are_off_by_default() -> None:
-    shop = a_shop(cups=0)
+    shop = make_shop(cups=0)
     shop.place(replace(an_order(), placed_at=shop.now))
-    shop.settle()
+    shop.run_until_idle()
     assert [name for name, _ in sent_emails(shop)] == ["parcel_shipped"]

@@ -14,7 +14,15 @@ from orderwright.domain.process import Policy, shipment_reports, steps
 from orderwright.domain.process.runs import Step
 from orderwright.domain.process.steps import picking
 from orderwright.domain.values import Money, Units
-from tests.domain.process.test_corrections import CUPS_NORTH, POTS_NORTH, a_shop, bring, captured, place, work_until
+from tests.domain.process.test_corrections import (
+    CUPS_NORTH,
+    POTS_NORTH,
+    captured,
+    make_shop,
+    place,
+    receive_stock,
+    work_until,
+)
 from tests.domain.simulation import START, Pipeline
 
 CUP = Units(line=1, sku="cup", quantity=1)
@@ -22,7 +30,7 @@ CUP = Units(line=1, sku="cup", quantity=1)
 
 def shop_with_order(sender: fulfillments.Sender, *, one_capture: bool = False, **stock: int) -> Pipeline:
     """Return a pipeline with the example order placed, to be dispatched by `sender`."""
-    shop = a_shop(**stock, one_capture=one_capture)
+    shop = make_shop(**stock, one_capture=one_capture)
     shop.policy = Policy(sender=sender, one_capture=one_capture)
     place(shop)
     return shop
@@ -38,19 +46,19 @@ def run_until_picking(shop: Pipeline) -> Pipeline:
 
 
 def scheduled_steps(shop: Pipeline) -> set[Step]:
-    return {want.key.step for want in shop.wants("o1")}
+    return {desired.key.step for desired in shop.desired_runs("o1")}
 
 
 def event_types(shop: Pipeline) -> list[str]:
-    return [type(event).__name__ for _, event in shop.told]
+    return [type(event).__name__ for _, event in shop.appended]
 
 
 def test_manually_picked_parcel_is_captured_after_the_shipment_report() -> None:
     shop = run_until_picking(shop_with_order("person"))
-    shop.settle()
+    shop.run_until_idle()
     assert captured(shop) == 0
     shop.report("o1", 1, shipment_reports.shipped)
-    shop.settle()
+    shop.run_until_idle()
     assert captured(shop) == 4499
     assert shop.views["o1"].order.closed == "delivered"
     assert shop.stock(CUPS_NORTH).on_hand == 0
@@ -59,31 +67,31 @@ def test_manually_picked_parcel_is_captured_after_the_shipment_report() -> None:
 def test_duplicate_shipment_report_is_ignored() -> None:
     shop = run_until_picking(shop_with_order("person"))
     shop.report("o1", 1, shipment_reports.shipped)
-    before = len(shop.told)
+    before = len(shop.appended)
     shop.report("o1", 1, shipment_reports.shipped, tracking="another")
-    assert len(shop.told) == before
+    assert len(shop.appended) == before
 
 
 def test_hold_or_cancellation_removes_the_parcel_from_the_pick_list() -> None:
     shop = run_until_picking(shop_with_order("person"))
     shop.hold("o1", HoldReason.OTHER, None)
-    shop.settle()
+    shop.run_until_idle()
     assert not parcel(shop).picking
     shop.release("o1")
-    shop.settle()
+    shop.run_until_idle()
     assert parcel(shop).picking
     shop.cancel("o1")
-    shop.settle()
+    shop.run_until_idle()
     assert shop.views["o1"].order.closed == "cancelled"
 
 
 def test_shipment_after_cancellation_is_recorded_once_and_not_charged() -> None:
     shop = run_until_picking(shop_with_order("person"))
     shop.cancel("o1")
-    shop.settle()
+    shop.run_until_idle()
     shop.report("o1", 1, shipment_reports.shipped)
     shop.report("o1", 1, shipment_reports.shipped)
-    shop.settle()
+    shop.run_until_idle()
     assert event_types(shop).count("SentAnyway") == 1
     assert captured(shop) == 0
 
@@ -92,10 +100,10 @@ def test_partial_shipment_moves_the_remaining_allocation_to_a_new_parcel() -> No
     shop = run_until_picking(shop_with_order("person"))
     shop.report("o1", 1, shipment_reports.shipped, units=[CUP])
     assert shop.stock(CUPS_NORTH).allocations == {"o1+2": 2}
-    shop.settle()
+    shop.run_until_idle()
     assert parcel(shop, 2).picking
     shop.report("o1", 2, shipment_reports.shipped)
-    shop.settle()
+    shop.run_until_idle()
     assert captured(shop) == 4499
 
 
@@ -103,7 +111,7 @@ def test_short_pick_writes_off_unallocated_stock() -> None:
     shop = run_until_picking(shop_with_order("person", cups=9))
     shop.report("o1", 1, picking.short, missing=[CUP])
     assert shop.stock(CUPS_NORTH) == stocks.Stock(on_hand=2, allocated=2, allocations={"o1+1": 2})
-    shop.settle()
+    shop.run_until_idle()
     assert [backorder.units.quantity for backorder in shop.views["o1"].order.backorders] == [1]
 
 
@@ -123,10 +131,10 @@ def test_untracked_parcel_is_assumed_delivered_after_the_timeout() -> None:
     shop = run_until_picking(shop_with_order("person"))
     shop.report("o1", 1, shipment_reports.shipped, tracking="1Z 999", carrier="UPS")
     shop.work(20)
-    assert not any(isinstance(request, outside.TrackParcel) for request in shop.world.acted)
+    assert not any(isinstance(request, outside.TrackParcel) for request in shop.services.requests)
     assert not parcel(shop).delivered
     shop.wait(24 * 15)
-    shop.settle()
+    shop.run_until_idle()
     assert parcel(shop).delivered
 
 
@@ -143,19 +151,19 @@ def test_unused_label_is_refunded_when_another_carrier_ships() -> None:
     shop = run_until_picking(shop_with_order("person"))
     label = parcel(shop).tracking
     shop.report("o1", 1, shipment_reports.shipped, tracking="1Z 999", carrier="UPS")
-    shop.settle()
-    [refund] = [request for request in shop.world.acted if isinstance(request, outside.RefundLabel)]
+    shop.run_until_idle()
+    [refund] = [request for request in shop.services.requests if isinstance(request, outside.RefundLabel)]
     assert (refund.tracking, parcel(shop).tracking) == (label, "1Z 999")
     shop.wait(24 * 15)
-    shop.settle()
+    shop.run_until_idle()
     assert shop.views["o1"].order.closed == "delivered"
 
 
 def test_warehouse_service_ships_the_order() -> None:
     shop = shop_with_order("service")
-    shop.settle()
+    shop.run_until_idle()
     assert shop.views["o1"].order.closed == "delivered"
-    picks = [request for request in shop.world.acted if isinstance(request, outside.PickParcel)]
+    picks = [request for request in shop.services.requests if isinstance(request, outside.PickParcel)]
     assert [(pick.fulfillment_id, pick.tracking) for pick in picks] == [("o1+1", "T-o1+1:label:1")]
 
 
@@ -164,16 +172,16 @@ def test_cancellation_waits_for_the_warehouse_response() -> None:
     shop.cancel("o1")
     assert Step.STAND_DOWN in scheduled_steps(shop)
     assert Step.CANCEL not in scheduled_steps(shop)
-    shop.settle()
+    shop.run_until_idle()
     assert shop.views["o1"].order.closed == "cancelled"
     assert captured(shop) == 0
 
 
 def test_parcel_shipped_before_pick_cancellation_is_captured() -> None:
     shop = run_until_picking(shop_with_order("service"))
-    shop.world.sent.add(parcel(shop).pick)
+    shop.services.sent.add(parcel(shop).pick)
     shop.cancel("o1")
-    shop.settle()
+    shop.run_until_idle()
     assert "StandDownRefused" in event_types(shop)
     assert "CancellationRefused" in event_types(shop)
     assert captured(shop) == 4499
@@ -182,14 +190,14 @@ def test_parcel_shipped_before_pick_cancellation_is_captured() -> None:
 def test_second_pick_waits_for_reauthorization_with_a_single_capture_gateway() -> None:
     shop = shop_with_order("person", one_capture=True, cups=0)
     work_until(shop, lambda: shop.views["o1"].fulfillments and parcel(shop).picking)
-    bring(shop, CUPS_NORTH, 3)
+    receive_stock(shop, CUPS_NORTH, 3)
     shop.wait(1)
-    shop.settle()
+    shop.run_until_idle()
     assert not parcel(shop, 2).picking, "the first parcel's capture will close the authorization"
     shop.report("o1", 1, shipment_reports.shipped)
-    shop.settle()
+    shop.run_until_idle()
     assert parcel(shop, 2).picking
     shop.report("o1", 2, shipment_reports.shipped)
-    shop.settle()
+    shop.run_until_idle()
     assert captured(shop) == 4499
     assert shop.stock(POTS_NORTH).on_hand == 0

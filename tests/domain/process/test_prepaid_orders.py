@@ -5,18 +5,18 @@ import pytest
 from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain.process import Policy
-from tests.domain.outside_world import OutsideWorld
-from tests.domain.process.test_corrections import a_shop, place, types
+from tests.domain.fake_services import FakeServices
+from tests.domain.process.test_corrections import make_shop, place, types
 from tests.domain.simulation import Pipeline
 
 
 def cancelled_immediately(*paid_before: str, taken: bool = False) -> Pipeline:
     """Place an order, cancel it before any step runs, and run the pipeline until idle."""
-    shop = a_shop()
-    shop.policy, shop.world.takes_at_once = Policy(paid_before=paid_before), taken
+    shop = make_shop()
+    shop.policy, shop.services.captures_at_checkout = Policy(paid_before=paid_before), taken
     place(shop)
     shop.command("o1", orders.RequestCancellation(reason=orders.CancelReason.CUSTOMER, note="", by="ann", at=shop.now))
-    shop.settle()
+    shop.run_until_idle()
     assert shop.views["o1"].order.closed == "cancelled"
     return shop
 
@@ -25,7 +25,7 @@ def test_checkout_authorization_is_voided() -> None:
     shop = cancelled_immediately("tok")
     view = shop.views["o1"]
     assert (view.payment.authorized, view.payment.remainder()) == (view.order.placed.total, 0)
-    assert [type(request) for request in shop.world.acted if isinstance(request, outside.PaymentRequest)] == [
+    assert [type(request) for request in shop.services.requests if isinstance(request, outside.PaymentRequest)] == [
         outside.AuthorizePayment,
         outside.VoidPayment,
     ]
@@ -45,7 +45,7 @@ def test_token_that_is_not_prepaid_causes_no_gateway_call() -> None:
 @pytest.mark.parametrize("code", ["customer_must_act", "authorization_voided"])
 def test_declined_checkout_payment_places_no_hold(code: str, monkeypatch: pytest.MonkeyPatch) -> None:
     declined = outside.PaymentDeclined(code=code, hard=False)
-    monkeypatch.setattr(OutsideWorld, "_declined", lambda *_: declined)
+    monkeypatch.setattr(FakeServices, "_declined", lambda *_: declined)
     shop = cancelled_immediately("tok")
     assert types(shop, "payment-o1") == ["AuthorizationStarted", "AuthorizationDeclined"]
     assert "HoldPlaced" not in types(shop, "order-o1")

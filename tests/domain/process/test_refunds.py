@@ -14,8 +14,8 @@ from orderwright.domain.process import OrderView, StepFailed, StepRetried, Templ
 from orderwright.domain.process.runs import Run, RunKey, Step
 from orderwright.domain.process.steps import refunds
 from tests.domain.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units
-from tests.domain.process.test_corrections import a_shop, place
-from tests.domain.views import APPROVED, authorized, captured, handed_over, having, planned, wanted
+from tests.domain.process.test_corrections import make_shop, place
+from tests.domain.views import APPROVED, authorized, captured, handed_over, having, planned, scheduled
 
 PAID = captured(handed_over(planned(authorized(), assigned(1, units(CUPS), units(POT)))), 4499)
 TWO_PARCELS = planned(authorized(), assigned(1, units(CUPS)), assigned(2, units(POT)))
@@ -32,18 +32,18 @@ def amounts(view: OrderView) -> dict[str, int]:
     return {parcel: share.amount.amount for parcel, share in list(view.payment.refunds.values())[-1].shares.items()}
 
 
-def apply_result(view: OrderView, turn: steps.StepResult) -> OrderView:
-    return having(*[event for _, events in turn.changes for event in events], view=view)
+def apply_result(view: OrderView, result: steps.StepResult) -> OrderView:
+    return having(*[event for _, events in result.changes for event in events], view=view)
 
 
 def begin(view: OrderView, key: RunKey = REFUND) -> tuple[OrderView, steps.StepResult]:
-    turn = steps.begin(view, Run(key, 1, 1), steps.Context(now=NOON))
-    return apply_result(view, turn), turn
+    result = steps.begin(view, Run(key, 1, 1), steps.Context(now=NOON))
+    return apply_result(view, result), result
 
 
-def respond(view: OrderView, answer: outside.Answer, key: RunKey = REFUND) -> tuple[OrderView, steps.StepResult]:
-    turn = steps.conclude(view, Run(key, 1, 1), answer, steps.Context(now=LATER))
-    return apply_result(view, turn), turn
+def respond(view: OrderView, response: outside.Answer, key: RunKey = REFUND) -> tuple[OrderView, steps.StepResult]:
+    result = steps.conclude(view, Run(key, 1, 1), response, steps.Context(now=LATER))
+    return apply_result(view, result), result
 
 
 def dead_lettered(view: OrderView, key: RunKey = REFUND) -> OrderView:
@@ -112,35 +112,35 @@ def test_refund_spanning_two_captures_is_paid_sequentially() -> None:
     view = with_refund(BOTH_PAID, amount=3500)
     assert amounts(view) == {"o1+2": 3000, "o1+1": 500}
     first, second = RunKey("o1", Step.REFUND, 2, 1), RunKey("o1", Step.REFUND, 1, 2)
-    assert (Step.REFUND, 2, 1) in wanted(view)
-    assert (Step.REFUND, 1, 2) not in wanted(view)
-    view, turn = begin(view, first)
-    assert turn.request == outside.RefundPayment(
+    assert (Step.REFUND, 2, 1) in scheduled(view)
+    assert (Step.REFUND, 1, 2) not in scheduled(view)
+    view, result = begin(view, first)
+    assert result.request == outside.RefundPayment(
         key="o1+2:refund:1:1", authorization="r1", capture="c1", amount=eur(3000)
     )
     view, _ = respond(view, outside.PaymentRefunded(reference="b1", amount=eur(3000)), first)
-    assert (Step.REFUND, 1, 2) in wanted(view)
-    assert (Step.NOTIFY, 0, Template.REFUNDED + 1) not in wanted(view)
+    assert (Step.REFUND, 1, 2) in scheduled(view)
+    assert (Step.NOTIFY, 0, Template.REFUNDED + 1) not in scheduled(view)
     view, _ = begin(view, second)
     view, _ = respond(view, outside.PaymentRefunded(reference="b2", amount=eur(500)), second)
-    assert (Step.NOTIFY, 0, Template.REFUNDED + 1) in wanted(view)
+    assert (Step.NOTIFY, 0, Template.REFUNDED + 1) in scheduled(view)
 
 
 def test_rejected_refund_is_dead_lettered_and_retried_with_a_new_key() -> None:
     view, _ = begin(with_refund(amount=5))
-    view, turn = respond(view, outside.Refused(code="closed"))
-    assert turn.failed == "the gateway rejected the refund (closed)"
+    view, result = respond(view, outside.Refused(code="closed"))
+    assert result.failed == "the gateway rejected the refund (closed)"
     view = dead_lettered(view)
-    assert (Step.REFUND, 1, 1) in wanted(view), "the run must stay scheduled until an operator resolves it"
+    assert (Step.REFUND, 1, 1) in scheduled(view), "the run must stay scheduled until an operator resolves it"
     view = having(StepRetried(step=Step.REFUND, part=1, ordinal=1, by="ann", note="", at=NOON), view=view)
-    assert (Step.REFUND, 1, 1) in wanted(view)
+    assert (Step.REFUND, 1, 1) in scheduled(view)
     assert begin(view)[1].request.key == "o1+1:refund:1:2"
 
 
 def test_failed_refund_blocks_neither_other_refunds_nor_the_order() -> None:
     view = dead_lettered(with_refund(FIRST_PAID, amount=5))
-    assert (Step.LABEL, 2, 1) in wanted(view)
-    assert (Step.REFUND, 1, 2) in wanted(with_refund(view, amount=6))
+    assert (Step.LABEL, 2, 1) in scheduled(view)
+    assert (Step.REFUND, 1, 2) in scheduled(with_refund(view, amount=6))
 
 
 FIRST_PAID = captured(handed_over(TWO_PARCELS), 1499)
@@ -152,20 +152,20 @@ def test_refund_that_fails_after_success_is_dead_lettered() -> None:
     bounced = payments.RecordBounced(reference="b1", code="closed_account", at=LATER)
     view = having(*payments.decide(bounced, view.payment), view=view)
     assert not payments.decide(bounced, view.payment), "a duplicate report must be ignored"
-    assert (Step.REFUND, 1, 1) in wanted(view)
-    view, turn = begin(view)
-    assert turn.request is None
-    assert "still owed the money" in turn.failed
+    assert (Step.REFUND, 1, 1) in scheduled(view)
+    view, result = begin(view)
+    assert result.request is None
+    assert "still owed the money" in result.failed
     assert begin(dead_lettered(view))[1].request.key == "o1+1:refund:1:2", "resent only on a manual retry"
 
 
 def test_refund_paid_elsewhere_counts_against_the_limit() -> None:
     view, _ = begin(with_refund(amount=4499))
     view, _ = respond(view, outside.Refused(code="closed"))
-    turn = steps.by_hand(
+    result = steps.by_hand(
         dead_lettered(view), REFUND, happened=True, reference="SEPA 17", context=steps.Context(now=LATER)
     )
-    view = apply_result(dead_lettered(view), turn)
+    view = apply_result(dead_lettered(view), result)
     assert view.payment.refunds[1].shares["o1+1"].state == "elsewhere"
     with pytest.raises(CommandRefused, match=r"only EUR 0\.00"):
         with_refund(view, amount=1)
@@ -175,23 +175,23 @@ def test_withdrawn_refund_can_be_approved_again() -> None:
     view = with_refund(lines=[(1, 3)])
     withdraw = payments.SettleRefund(number=1, how="withdrawn", by="ann", note="", at=NOON)
     view = having(*payments.decide(withdraw, view.payment), view=view)
-    assert Step.REFUND not in {step for step, _, _ in wanted(view)}
+    assert Step.REFUND not in {step for step, _, _ in scheduled(view)}
     assert amounts(with_refund(view, lines=[(1, 3)])) == {"o1+1": 1000}
 
 
 def test_refund_resolved_as_not_done_restarts_as_a_new_run() -> None:
     view, _ = begin(with_refund(amount=5))
-    turn = steps.by_hand(dead_lettered(view), REFUND, happened=False, reference="", context=steps.Context(now=LATER))
-    view = apply_result(dead_lettered(view), turn)
-    assert (Step.REFUND, 1, 2) in wanted(view)
+    result = steps.by_hand(dead_lettered(view), REFUND, happened=False, reference="", context=steps.Context(now=LATER))
+    view = apply_result(dead_lettered(view), result)
+    assert (Step.REFUND, 1, 2) in scheduled(view)
     assert begin(view, RunKey("o1", Step.REFUND, 1, 2))[1].request.key == "o1+1:refund:2:1"
 
 
 def test_pending_refund_is_polled() -> None:
     view, _ = begin(with_refund(amount=5))
-    later, turn = respond(view, outside.Pending(reference="b1", after=LATER - NOON))
+    later, result = respond(view, outside.Pending(reference="b1", after=LATER - NOON))
     assert later == view
-    assert turn.again_after == LATER - NOON
+    assert result.again_after == LATER - NOON
     assert steps.begin(later, Run(REFUND, 2, 2), steps.Context(now=LATER)).inquire
 
 
@@ -199,22 +199,24 @@ def test_authorization_can_be_resolved_as_already_captured() -> None:
     start = payments.AuthorizationStarted(key="o1:auth:1", ordinal=1, amount=eur(4499), at=NOON)
     view = having(an_order(), APPROVED, start)
     authorize = RunKey("o1", Step.AUTHORIZE)
-    turn = steps.by_hand(view, authorize, True, "ch_1", steps.Context(now=NOON), taken=True)
-    assert apply_result(view, turn).payment.taken == "ch_1"
+    result = steps.by_hand(view, authorize, True, "ch_1", steps.Context(now=NOON), taken=True)
+    assert apply_result(view, result).payment.taken == "ch_1"
     with pytest.raises(CommandRefused, match="only an authorization"):
         steps.by_hand(view, RunKey("o1", Step.CAPTURE, 1), True, "ch_1", steps.Context(now=NOON), taken=True)
 
 
 def test_prepayment_covers_shipped_parcels_and_the_rest_is_refunded() -> None:
-    shop = a_shop(cups=0)
-    shop.world.takes_at_once = True
+    shop = make_shop(cups=0)
+    shop.services.captures_at_checkout = True
     place(shop)
-    shop.settle()
+    shop.run_until_idle()
     shop.cancel("o1")
-    shop.settle()
+    shop.run_until_idle()
     assert shop.views["o1"].order.closed == "partially_delivered"
-    assert not any(isinstance(request, outside.CapturePayment | outside.VoidPayment) for request in shop.world.acted)
-    assert shop.world.sql("SELECT order_id, sum(amount) FROM refunds GROUP BY capture") == [("o1", 1000)]
+    assert not any(
+        isinstance(request, outside.CapturePayment | outside.VoidPayment) for request in shop.services.requests
+    )
+    assert shop.services.sql("SELECT order_id, sum(amount) FROM refunds GROUP BY capture") == [("o1", 1000)]
 
 
 def test_lost_dispute_reduces_the_refundable_amount() -> None:

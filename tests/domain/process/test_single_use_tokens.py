@@ -5,27 +5,29 @@ import pytest
 from orderwright.domain import outside
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process import Policy
-from tests.domain.process.test_corrections import CUPS_NORTH, a_shop, bring, bring_later, captured, place, types
+from tests.domain.process.test_corrections import CUPS_NORTH, captured, make_shop, place, receive_stock, restock, types
 from tests.domain.simulation import Pipeline
 
 
 def single_use_shop(*, cancel_unpaid: bool = False, cups: int = 0) -> Pipeline:
-    shop = a_shop(cups=cups, one_capture=True)
+    shop = make_shop(cups=cups, one_capture=True)
     shop.policy = Policy(one_capture=True, cancel_unpaid=cancel_unpaid)
-    shop.world.one_use = True
+    shop.services.one_use = True
     return shop
 
 
 def captures(shop: Pipeline) -> list[tuple[int, bool]]:
-    return [(item.amount.amount, item.last) for item in shop.world.acted if isinstance(item, outside.CapturePayment)]
+    return [
+        (item.amount.amount, item.last) for item in shop.services.requests if isinstance(item, outside.CapturePayment)
+    ]
 
 
 def test_one_capture_pays_for_both_parcels_once_the_last_has_left() -> None:
     shop = single_use_shop()
     place(shop)
-    shop.settle()
+    shop.run_until_idle()
     assert (types(shop, "fulfillment-o1+1").count("HandedOver"), captures(shop)) == (1, [])
-    bring_later(shop, CUPS_NORTH, 3)
+    restock(shop, CUPS_NORTH, 3)
     view = shop.views["o1"]
     assert (view.order.closed, captured(shop), captures(shop)) == ("delivered", 4499, [(4499, True)])
     assert {parcel: money.amount for parcel, money in view.payment.captured.items()} == {"o1+1": 3499, "o1+2": 1000}
@@ -39,45 +41,45 @@ def test_shipped_parcel_is_captured_before_expiry_and_the_rest_follows_cancel_un
 ) -> None:
     shop = single_use_shop(cancel_unpaid=cancel_unpaid)
     place(shop)
-    shop.settle()
+    shop.run_until_idle()
     shop.wait(6 * 24)
-    shop.settle()
+    shop.run_until_idle()
     assert captures(shop) == [], "the authorization is still valid"
     shop.wait(24 - 1)
-    shop.settle()
+    shop.run_until_idle()
     assert captures(shop) == [(3499, False)]
-    bring(shop, CUPS_NORTH, 3)
+    receive_stock(shop, CUPS_NORTH, 3)
     shop.wait(1)
-    shop.settle()
+    shop.run_until_idle()
     view = shop.views["o1"]
     assert [parcel.handed_over for parcel in view.fulfillments.values()] == [True, False]
     if cancel_unpaid:
         assert view.order.closed == "partially_delivered"
         return
     assert list(view.order.holds) == [HoldReason.AWAITING_PAYMENT]
-    shop.pay_otherwise("o1")
-    shop.settle()
+    shop.change_payment_token("o1")
+    shop.run_until_idle()
     assert (shop.views["o1"].order.closed, captured(shop)) == ("delivered", 4499)
 
 
 def test_cancelling_the_remainder_triggers_the_capture() -> None:
     shop = single_use_shop()
     place(shop)
-    shop.settle()
+    shop.run_until_idle()
     shop.cancel("o1")
-    shop.settle()
+    shop.run_until_idle()
     assert (shop.views["o1"].order.closed, captures(shop)) == ("partially_delivered", [(3499, True)])
 
 
 def test_rejected_combined_capture_holds_the_order() -> None:
     shop = single_use_shop()
     place(shop)
-    shop.settle()
-    shop.world.sql("UPDATE authorizations SET voided_at = at")  # as if voided in the gateway's dashboard
-    bring_later(shop, CUPS_NORTH, 3)
+    shop.run_until_idle()
+    shop.services.sql("UPDATE authorizations SET voided_at = at")  # as if voided in the gateway's dashboard
+    restock(shop, CUPS_NORTH, 3)
     view = shop.views["o1"]
     assert list(view.order.holds) == [HoldReason.AWAITING_PAYMENT]
-    shop.pay_otherwise("o1")
+    shop.change_payment_token("o1")
     shop.collect("o1", None)
-    shop.settle()
+    shop.run_until_idle()
     assert (shop.views["o1"].order.closed, captured(shop)) == ("delivered", 4499)

@@ -16,7 +16,7 @@ from orderwright.domain.process import OrderView, Template, steps
 from orderwright.domain.process.routing import Warehouse
 from orderwright.domain.process.runs import Run, RunKey, Step
 from tests.domain.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units, waiting
-from tests.domain.views import APPROVED, authorized, captured, handed_over, having, labelled, planned, wanted
+from tests.domain.views import APPROVED, authorized, captured, handed_over, having, labelled, planned, scheduled
 
 NORTH = Warehouse(id="north", countries=("NO",))
 PAYMENT, ORDER = processes.payment_stream("o1"), processes.order_stream("o1")
@@ -39,25 +39,25 @@ def allocated(quantity: int) -> stocks.Stock:
     return stocks.Stock(on_hand=9, allocated=quantity, allocations={"o1+1": quantity})
 
 
-def apply_result(view: OrderView, turn: steps.StepResult) -> OrderView:
-    for stream, events in turn.changes:
+def apply_result(view: OrderView, result: steps.StepResult) -> OrderView:
+    for stream, events in result.changes:
         if not stream.startswith("stock-"):
             view = processes.extend(view, stream, events)  # type: ignore[arg-type]
     return view
 
 
-def events_of(turn: steps.StepResult) -> dict[str, list[str]]:
+def events_of(result: steps.StepResult) -> dict[str, list[str]]:
     names: dict[str, list[str]] = {}
-    for stream, events in turn.changes:
+    for stream, events in result.changes:
         names.setdefault(stream, []).extend(type(event).__name__ for event in events)
     return names
 
 
 def test_the_intent_is_recorded_before_the_gateway_is_asked() -> None:
-    turn = steps.begin(TO_AUTHORIZE, run(Step.AUTHORIZE), with_stock())
-    assert events_of(turn) == {PAYMENT: ["AuthorizationStarted"]}
-    assert turn.request == outside.AuthorizePayment(key="o1:auth:1", order_id="o1", amount=eur(4499), token="tok")
-    assert not turn.inquire
+    result = steps.begin(TO_AUTHORIZE, run(Step.AUTHORIZE), with_stock())
+    assert events_of(result) == {PAYMENT: ["AuthorizationStarted"]}
+    assert result.request == outside.AuthorizePayment(key="o1:auth:1", order_id="o1", amount=eur(4499), token="tok")
+    assert not result.inquire
 
 
 def test_retry_looks_up_the_status_first() -> None:
@@ -71,21 +71,21 @@ def test_retry_looks_up_the_status_first() -> None:
 @pytest.mark.parametrize(("hard", "expected"), [(True, "CancellationRequested"), (False, "HoldPlaced")])
 def test_a_decline_cancels_if_hard_and_holds_if_soft(*, hard: bool, expected: str) -> None:
     view = apply_result(TO_AUTHORIZE, steps.begin(TO_AUTHORIZE, run(Step.AUTHORIZE), with_stock()))
-    answer = outside.PaymentDeclined(code="no", hard=hard)
-    turn = steps.conclude(view, run(Step.AUTHORIZE), answer, with_stock())
-    assert events_of(turn) == {PAYMENT: ["AuthorizationDeclined"], ORDER: [expected]}
+    response = outside.PaymentDeclined(code="no", hard=hard)
+    result = steps.conclude(view, run(Step.AUTHORIZE), response, with_stock())
+    assert events_of(result) == {PAYMENT: ["AuthorizationDeclined"], ORDER: [expected]}
 
 
 def test_decline_during_cancellation_leaves_the_order_unchanged() -> None:
     requested = orders.CancellationRequested(reason=CancelReason.STAFF, note="", by="ann", at=NOON)
     view = apply_result(TO_AUTHORIZE, steps.begin(TO_AUTHORIZE, run(Step.AUTHORIZE), with_stock()))
-    turn = steps.conclude(
+    result = steps.conclude(
         having(requested, view=view),
         run(Step.AUTHORIZE),
         outside.PaymentDeclined(code="no", hard=False),
         with_stock(),
     )
-    assert events_of(turn) == {PAYMENT: ["AuthorizationDeclined"]}
+    assert events_of(result) == {PAYMENT: ["AuthorizationDeclined"]}
 
 
 @pytest.mark.parametrize(
@@ -112,15 +112,15 @@ def test_duplicate_rejection_does_not_restore_a_released_hold(
 )
 def test_unknown_outcome_is_recorded_only_for_payments(step: Step, *, recorded: bool) -> None:
     view = apply_result(TO_AUTHORIZE, steps.begin(TO_AUTHORIZE, run(Step.AUTHORIZE), with_stock()))
-    turn = steps.unknown(view, run(step), "timed out", LATER)
-    assert events_of(turn) == ({PAYMENT: ["OutcomeUnknown"]} if recorded else {})
+    result = steps.unknown(view, run(step), "timed out", LATER)
+    assert events_of(result) == ({PAYMENT: ["OutcomeUnknown"]} if recorded else {})
 
 
 @pytest.mark.parametrize("step", [step for step in Step if step is not Step.NOTIFY])
 def test_wrong_response_type_is_a_permanent_failure(step: Step) -> None:
-    answer = outside.CustomerNotified(message_id="m1")
+    response = outside.CustomerNotified(message_id="m1")
     with pytest.raises(Poison, match="not a valid response"):
-        steps.conclude(ONE_PARCEL, run(step, 1), answer, with_stock())
+        steps.conclude(ONE_PARCEL, run(step, 1), response, with_stock())
 
 
 def test_notify_rejects_a_wrong_response_type() -> None:
@@ -130,8 +130,8 @@ def test_notify_rejects_a_wrong_response_type() -> None:
 
 def test_plan_creates_the_parcel_and_allocates_stock() -> None:
     context = with_stock(cups=stocks.Stock(on_hand=3), pots=stocks.Stock(on_hand=1))
-    turn = steps.begin(authorized(), run(Step.ALLOCATE), context)
-    assert events_of(turn) == {
+    result = steps.begin(authorized(), run(Step.ALLOCATE), context)
+    assert events_of(result) == {
         ORDER: ["FulfillmentPlanned"],
         PARCEL: ["FulfillmentCreated"],
         CUPS_NORTH: ["StockAllocated"],
@@ -145,14 +145,14 @@ def test_allocation_sees_earlier_allocations_in_the_batch() -> None:
     context = with_stock(cups=stocks.Stock(on_hand=3), pots=stocks.Stock(on_hand=1))
     steps.begin(authorized(), run(Step.ALLOCATE), context)
     other = replace(authorized(), order_id="o2")
-    turn = steps.begin(other, Run(RunKey("o2", Step.ALLOCATE), 1, 1), context)
-    assert events_of(turn)[CUPS_NORTH] == ["StockBackordered"]
+    result = steps.begin(other, Run(RunKey("o2", Step.ALLOCATE), 1, 1), context)
+    assert events_of(result)[CUPS_NORTH] == ["StockBackordered"]
 
 
 def test_missing_units_are_backordered() -> None:
-    turn = steps.begin(authorized(), run(Step.ALLOCATE), with_stock(cups=stocks.Stock(on_hand=2)))
-    assert events_of(turn)[CUPS_NORTH] == ["StockAllocated", "StockBackordered"]
-    assert events_of(turn)[POT_NORTH] == ["StockBackordered"]
+    result = steps.begin(authorized(), run(Step.ALLOCATE), with_stock(cups=stocks.Stock(on_hand=2)))
+    assert events_of(result)[CUPS_NORTH] == ["StockAllocated", "StockBackordered"]
+    assert events_of(result)[POT_NORTH] == ["StockBackordered"]
 
 
 def fully_backordered() -> OrderView:
@@ -160,14 +160,14 @@ def fully_backordered() -> OrderView:
 
 
 def test_unfilled_backorder_is_rechecked_later() -> None:
-    turn = steps.begin(fully_backordered(), run(Step.ALLOCATE, 0, 2), with_stock())
-    assert turn == steps.StepResult(again_after=processes.Policy().backorder_recheck)
+    result = steps.begin(fully_backordered(), run(Step.ALLOCATE, 0, 2), with_stock())
+    assert result == steps.StepResult(again_after=processes.Policy().backorder_recheck)
 
 
 def test_backorder_is_cancelled_after_the_timeout() -> None:
     context = replace(with_stock(), now=NOON + timedelta(days=31))
-    turn = steps.begin(fully_backordered(), run(Step.ALLOCATE, 0, 2), context)
-    assert events_of(turn) == {ORDER: ["CancellationRequested"]}
+    result = steps.begin(fully_backordered(), run(Step.ALLOCATE, 0, 2), context)
+    assert events_of(result) == {ORDER: ["CancellationRequested"]}
 
 
 def test_backorder_timeout_starts_when_the_backorder_is_created() -> None:
@@ -192,17 +192,17 @@ def test_backorder_at_a_removed_warehouse_is_withdrawn() -> None:
     book = steps.StockBook(
         {CUPS_NORTH: (stocks.Stock(), 0), POT_NORTH: (stocks.Stock(), 0), removed_stream: (queued, 1)}
     )
-    turn = steps.begin(view, run(Step.ALLOCATE, 0, 2), replace(with_stock(), stock=book))
-    assert events_of(turn)[removed_stream] == ["BackorderWithdrawn"]
+    result = steps.begin(view, run(Step.ALLOCATE, 0, 2), replace(with_stock(), stock=book))
+    assert events_of(result)[removed_stream] == ["BackorderWithdrawn"]
 
 
 def test_the_hand_over_ships_the_stock_in_the_same_append() -> None:
     view = labelled(ONE_PARCEL)
     view = apply_result(view, steps.begin(view, run(Step.HAND_OVER, 1), with_stock()))
     context = with_stock(allocated(3), allocated(1))
-    answer = outside.ParcelAccepted(scan_id="s1", at=LATER)
-    turn = steps.conclude(view, run(Step.HAND_OVER, 1), answer, context)
-    assert events_of(turn) == {PARCEL: ["HandedOver"], CUPS_NORTH: ["StockShipped"], POT_NORTH: ["StockShipped"]}
+    response = outside.ParcelAccepted(scan_id="s1", at=LATER)
+    result = steps.conclude(view, run(Step.HAND_OVER, 1), response, context)
+    assert events_of(result) == {PARCEL: ["HandedOver"], CUPS_NORTH: ["StockShipped"], POT_NORTH: ["StockShipped"]}
     assert steps.stock_to_conclude(view, run(Step.HAND_OVER, 1).key) == {CUPS_NORTH, POT_NORTH}
 
 
@@ -219,9 +219,9 @@ def test_tracking_interval_grows_with_time_in_transit() -> None:
     assert intervals == sorted(intervals)
     assert intervals[0] < intervals[-1]
     status = outside.ParcelStatus(status="in_transit", at=NOON)
-    turn = steps.conclude(handed_over(ONE_PARCEL), run(Step.DELIVER, 1), status, with_stock())
-    assert turn.again_after
-    assert not turn.changes
+    result = steps.conclude(handed_over(ONE_PARCEL), run(Step.DELIVER, 1), status, with_stock())
+    assert result.again_after
+    assert not result.changes
 
 
 def test_cancellation_releases_parcels_stock_and_backorders_in_one_append() -> None:
@@ -229,14 +229,14 @@ def test_cancellation_releases_parcels_stock_and_backorders_in_one_append() -> N
     requested = orders.CancellationRequested(reason=CancelReason.STAFF, note="", by="ann", at=NOON)
     view = having(requested, view=view)
     context = with_stock(allocated(3), stocks.Stock(backordered=1, backorders={"o1": 1}))
-    turn = steps.begin(view, run(Step.CANCEL, 0, 2), context)
-    assert events_of(turn) == {
+    result = steps.begin(view, run(Step.CANCEL, 0, 2), context)
+    assert events_of(result) == {
         ORDER: ["LinesCancelled"],
         PARCEL: ["StoodDown"],
         CUPS_NORTH: ["AllocationReleased"],
         POT_NORTH: ["BackorderWithdrawn"],
     }
-    assert (Step.VOID, 0, 1) in wanted(apply_result(view, turn))
+    assert (Step.VOID, 0, 1) in scheduled(apply_result(view, result))
 
 
 def test_cancellation_does_not_lock_stock_of_shipped_parcels() -> None:
@@ -260,9 +260,9 @@ def test_expired_hold_cancels_the_order(reason: HoldReason, cancelled: CancelRea
 
 def test_expired_hold_on_a_shipped_order_is_released() -> None:
     view = held(HoldReason.OTHER, handed_over(ONE_PARCEL))
-    turn = steps.begin(view, run(Step.EXPIRE), with_stock())
-    assert events_of(turn) == {ORDER: ["HoldReleased"]}
-    assert (Step.EXPIRE, 0, 1) not in wanted(apply_result(view, turn))
+    result = steps.begin(view, run(Step.EXPIRE), with_stock())
+    assert events_of(result) == {ORDER: ["HoldReleased"]}
+    assert (Step.EXPIRE, 0, 1) not in scheduled(apply_result(view, result))
 
 
 def test_the_timer_of_a_released_hold_does_nothing() -> None:
@@ -281,22 +281,22 @@ OUT_OF_STOCK = orders.LinesCancelled(units=(units(POT),), stood_down=(), reason=
     ],
 )
 def test_notify_ordinal_selects_the_template(view: OrderView, part: int, ordinal: int, template: str) -> None:
-    turn = steps.begin(view, run(Step.NOTIFY, part, ordinal), with_stock())
-    assert isinstance(turn.request, outside.NotifyCustomer)
-    assert turn.request.template == template
+    result = steps.begin(view, run(Step.NOTIFY, part, ordinal), with_stock())
+    assert isinstance(result.request, outside.NotifyCustomer)
+    assert result.request.template == template
 
 
 def test_rejected_email_is_not_retried() -> None:
     view = handed_over(ONE_PARCEL)
-    turn = steps.conclude(view, run(Step.NOTIFY, 1), outside.Refused(code="no_mail"), with_stock())
-    assert (Step.NOTIFY, 1, Template.SHIPPED) not in wanted(apply_result(view, turn))
+    result = steps.conclude(view, run(Step.NOTIFY, 1), outside.Refused(code="no_mail"), with_stock())
+    assert (Step.NOTIFY, 1, Template.SHIPPED) not in scheduled(apply_result(view, result))
 
 
 def test_a_delivered_and_paid_order_is_closed() -> None:
     view = captured(handed_over(ONE_PARCEL), 4499)
     view = processes.extend(view, PARCEL, [fulfillments.Delivered(at=LATER)])
-    turn = steps.begin(view, run(Step.CLOSE), with_stock())
-    assert events_of(turn) == {ORDER: ["OrderClosed"]}
+    result = steps.begin(view, run(Step.CLOSE), with_stock())
+    assert events_of(result) == {ORDER: ["OrderClosed"]}
 
 
 def test_missing_order_is_a_permanent_failure() -> None:
@@ -317,14 +317,14 @@ def test_a_late_authorization_of_a_cancelled_order_is_voided() -> None:
     started = apply_result(TO_AUTHORIZE, steps.begin(TO_AUTHORIZE, run(Step.AUTHORIZE), with_stock()))
     requested = orders.CancellationRequested(reason=CancelReason.CUSTOMER, note="", by="bob", at=NOON)
     view = having(requested, view=started)
-    assert wanted(view) == {(Step.AUTHORIZE, 0, 1)}
-    answer = outside.PaymentAuthorized(reference="r1", amount=eur(4499), expires_at=LATER)
-    view = apply_result(view, steps.conclude(view, run(Step.AUTHORIZE), answer, with_stock()))
+    assert scheduled(view) == {(Step.AUTHORIZE, 0, 1)}
+    response = outside.PaymentAuthorized(reference="r1", amount=eur(4499), expires_at=LATER)
+    view = apply_result(view, steps.conclude(view, run(Step.AUTHORIZE), response, with_stock()))
     view = apply_result(view, steps.begin(view, run(Step.CANCEL), with_stock()))
-    assert (Step.VOID, 0, 1) in wanted(view)
+    assert (Step.VOID, 0, 1) in scheduled(view)
     void = steps.begin(view, run(Step.VOID), with_stock())
     assert void.request == outside.VoidPayment(key="o1:void:1", authorization="r1")
     view = apply_result(view, void)
     view = apply_result(view, steps.conclude(view, run(Step.VOID), outside.PaymentVoided(reference="v1"), with_stock()))
     assert view.payment.voided == eur(4499)
-    assert (Step.CLOSE, 0, 1) in wanted(view)
+    assert (Step.CLOSE, 0, 1) in scheduled(view)

@@ -15,7 +15,7 @@ from orderwright.domain.order import CancelReason
 from orderwright.domain.process import OrderView, Policy, steps
 from orderwright.domain.process.runs import Run, RunKey, Step
 from tests.domain.examples import CUPS, LATER, NOON, POT, an_order, assigned, eur, units
-from tests.domain.views import APPROVED, authorized, handed_over, having, labelled, parcel, planned, wanted
+from tests.domain.views import APPROVED, authorized, handed_over, having, labelled, parcel, planned, scheduled
 
 ONE_PARCEL = planned(authorized(), assigned(1, units(CUPS), units(POT)))
 LINES = orders.LinesCancelled(
@@ -47,8 +47,8 @@ def context(now: datetime = LATER) -> steps.Context:
     return steps.Context(now=now, policy=Policy(key_window=timedelta(hours=10)), stock=steps.StockBook(book))
 
 
-def apply_result(view: OrderView, turn: steps.StepResult) -> OrderView:
-    for stream, events in turn.changes:
+def apply_result(view: OrderView, result: steps.StepResult) -> OrderView:
+    for stream, events in result.changes:
         if not stream.startswith("stock-"):
             view = processes.extend(view, stream, events)  # type: ignore[arg-type]
     return view
@@ -58,8 +58,8 @@ def start_operation(step: Step) -> tuple[OrderView, RunKey, steps.StepResult]:
     """Start the step at `LATER` and return the new view, the run key and the step result."""
     view, part = CASES[step]
     key = RunKey("o1", step, part)
-    turn = steps.begin(view, Run(key, 1, 1), context())
-    return apply_result(view, turn), key, turn
+    result = steps.begin(view, Run(key, 1, 1), context())
+    return apply_result(view, result), key, result
 
 
 @pytest.mark.parametrize("step", CASES)
@@ -87,16 +87,16 @@ def test_request_is_resent_only_within_the_key_window(step: Step, hours: float, 
 def test_resolving_as_succeeded_advances_the_order(step: Step) -> None:
     view, key, _ = start_operation(step)
     resolved = apply_result(view, steps.by_hand(view, key, True, "ref-1", context()))
-    assert (key.step, key.part, key.ordinal) not in wanted(resolved)
-    assert NEXT_STEP[step] in {next_step for next_step, *_ in wanted(resolved)}
+    assert (key.step, key.part, key.ordinal) not in scheduled(resolved)
+    assert NEXT_STEP[step] in {next_step for next_step, *_ in scheduled(resolved)}
 
 
 @pytest.mark.parametrize("step", CASES)
 def test_resolving_as_not_done_retries_with_a_new_key(step: Step) -> None:
     view, key, first = start_operation(step)
     resolved = apply_result(view, steps.by_hand(view, key, False, "", context()))
-    assert (key.step, key.part, 2) in wanted(resolved)
-    assert (key.step, key.part, 1) not in wanted(resolved)
+    assert (key.step, key.part, 2) in scheduled(resolved)
+    assert (key.step, key.part, 1) not in scheduled(resolved)
     retry = steps.begin(resolved, Run(key._replace(ordinal=2), 1, 1), context())
     assert retry.changes
     assert not retry.inquire
@@ -110,9 +110,9 @@ def test_resolving_as_not_done_unblocks_cancellation(step: Step) -> None:
     view, key, _ = start_operation(step)
     requested = orders.CancellationRequested(reason=CancelReason.CUSTOMER, note="", by="bob", at=NOON)
     view = having(requested, view=view)
-    assert Step.CANCEL not in {next_step for next_step, *_ in wanted(view)}
+    assert Step.CANCEL not in {next_step for next_step, *_ in scheduled(view)}
     resolved = apply_result(view, steps.by_hand(view, key, False, "", context()))
-    assert Step.CANCEL in {next_step for next_step, *_ in wanted(resolved)}
+    assert Step.CANCEL in {next_step for next_step, *_ in scheduled(resolved)}
 
 
 @pytest.mark.parametrize("step", CASES)
@@ -147,8 +147,8 @@ def test_key_window_restarts_with_each_new_key() -> None:
     retry = apply_result(
         resolved, steps.begin(resolved, Run(key._replace(ordinal=2), 1, 1), context(LATER + timedelta(hours=21)))
     )
-    turn = steps.begin(retry, Run(key._replace(ordinal=2), 2, 2), context(LATER + timedelta(hours=22)))
-    assert turn.act
+    result = steps.begin(retry, Run(key._replace(ordinal=2), 2, 2), context(LATER + timedelta(hours=22)))
+    assert result.act
 
 
 def test_amount_mismatch_incident_reports_both_amounts() -> None:

@@ -45,13 +45,13 @@ def new_order(
     )
 
 
-def saying_more(placed: orders.OrderPlaced, chance: Random) -> orders.OrderPlaced:
+def with_random_options(placed: orders.OrderPlaced, rng: Random) -> orders.OrderPlaced:
     """Randomly add digital lines, a fee, an external payment or a preorder date to the order."""
-    lines = [replace(line, digital=chance.random() < 0.25) for line in placed.lines]
-    fee = chance.choice([0, 0, 300])
+    lines = [replace(line, digital=rng.random() < 0.25) for line in placed.lines]
+    fee = rng.choice([0, 0, 300])
     total = placed.total.amount + fee
-    settled = int(total * chance.choice([0, 0, 0.4, 1]))
-    days = chance.choice([None, None, None, 0, 2, 20])
+    settled = int(total * rng.choice([0, 0, 0.4, 1]))
+    days = rng.choice([None, None, None, 0, 2, 20])
     return replace(
         placed,
         lines=tuple(lines),
@@ -76,9 +76,9 @@ class WholeOrders(RuleBasedStateMachine):
         one_use=st.booleans(),
     )
     def open_shop(self, seed: int, amounts: list[int], one_capture: tuple[bool, bool], one_use: bool) -> None:
-        self.pipeline.chance = Random(seed)
-        self.pipeline.world.one_capture, configured = one_capture
-        self.pipeline.world.one_use = one_use
+        self.pipeline.rng = Random(seed)
+        self.pipeline.services.one_capture, configured = one_capture
+        self.pipeline.services.one_use = one_use
         paid_before = ("tok",) if seed % 3 == 0 else ()
         self.pipeline.policy = Policy(
             one_capture=configured, cancel_unpaid=one_use and seed % 2 == 0, paid_before=paid_before
@@ -103,7 +103,9 @@ class WholeOrders(RuleBasedStateMachine):
         rng: Random,
     ) -> None:
         number = len(self.pipeline.views) + 1
-        self.pipeline.place(saying_more(new_order(number, lines, shipping, policy, country, self.pipeline.now), rng))
+        self.pipeline.place(
+            with_random_options(new_order(number, lines, shipping, policy, country, self.pipeline.now), rng)
+        )
 
     @rule(count=st.integers(1, 12))
     def work(self, count: int) -> None:
@@ -116,18 +118,18 @@ class WholeOrders(RuleBasedStateMachine):
 
     @precondition(lambda self: self.pipeline.all_due())
     @rule(data=st.data())
-    def give_up(self, data: st.DataObject) -> None:
-        self.pipeline.give_up(data.draw(st.sampled_from(self.pipeline.all_due())))
+    def dead_letter(self, data: st.DataObject) -> None:
+        self.pipeline.dead_letter(data.draw(st.sampled_from(self.pipeline.all_due())))
 
     @rule()
-    def retry_the_dead(self) -> None:
-        self.pipeline.retry_the_dead()
+    def retry_dead_letters(self) -> None:
+        self.pipeline.retry_dead_letters()
 
     @precondition(lambda self: self.pipeline.dead)
     @rule(data=st.data())
     def decide(self, data: st.DataObject) -> None:
         pipeline = self.pipeline
-        decide = data.draw(st.sampled_from([pipeline.discard, pipeline.restore, pipeline.conclude_by_hand]))
+        decide = data.draw(st.sampled_from([pipeline.discard, pipeline.restore, pipeline.resolve_manually]))
         decide(data.draw(st.sampled_from(sorted(pipeline.dead, key=str))))
 
     @precondition(lambda self: self.pipeline.views)
@@ -158,12 +160,12 @@ class WholeOrders(RuleBasedStateMachine):
     @precondition(lambda self: self.pipeline.views)
     @rule(data=st.data(), country=st.sampled_from(["NO", "IT"]))
     def change_address(self, data: st.DataObject, country: str) -> None:
-        self.pipeline.move(self._random_order(data), country)
+        self.pipeline.change_address(self._random_order(data), country)
 
     @precondition(lambda self: self.pipeline.views)
     @rule(data=st.data())
-    def pay_otherwise(self, data: st.DataObject) -> None:
-        self.pipeline.pay_otherwise(self._random_order(data))
+    def change_payment_token(self, data: st.DataObject) -> None:
+        self.pipeline.change_payment_token(self._random_order(data))
 
     @precondition(lambda self: self.pipeline.views)
     @rule(data=st.data(), how=st.sampled_from([None, "elsewhere", "written_off"]))
@@ -203,7 +205,7 @@ COLLECTION_ATTEMPTS = 5
 
 def finish(pipeline: Pipeline) -> None:
     """Stop injecting faults, release or cancel the remaining orders, and check their final state."""
-    pipeline.world.moody = False
+    pipeline.services.random_faults = False
     pipeline.kill()
     _settle(pipeline)
     _ship_pick_list(pipeline)
@@ -211,7 +213,7 @@ def finish(pipeline: Pipeline) -> None:
         for order_id in pipeline.views:
             end(order_id)
         _settle(pipeline)
-    write_off = ["written_off"] if pipeline.world.one_use else []  # a single-use token cannot be charged again
+    write_off = ["written_off"] if pipeline.services.one_use else []  # a single-use token cannot be charged again
     for how in [*[None] * COLLECTION_ATTEMPTS, *write_off]:
         for order_id in pipeline.views:
             pipeline.collect(order_id, how)
@@ -231,17 +233,17 @@ def _ship_pick_list(pipeline: Pipeline) -> None:
 
 def _settle(pipeline: Pipeline) -> None:
     """Run until there is no due work and no dead letter."""
-    pipeline.settle()
+    pipeline.run_until_idle()
     while pipeline.dead:
-        pipeline.attend()
-        pipeline.settle()
+        pipeline.resolve_dead_letters()
+        pipeline.run_until_idle()
 
 
 def check_final_state(pipeline: Pipeline, order_id: str) -> None:
     """Check that the order is closed with no remaining runs, authorization, stock allocation or unused label."""
     view = pipeline.views[order_id]
-    assert view.order.closed, f"{order_id} did not close; scheduled: {pipeline.wants(order_id)}"
-    assert not pipeline.wants(order_id)
+    assert view.order.closed, f"{order_id} did not close; scheduled: {pipeline.desired_runs(order_id)}"
+    assert not pipeline.desired_runs(order_id)
     assert view.payment.remainder() == 0 or view.payment.void_failed
     for number, parcel in view.fulfillments.items():
         assert parcel.open is None
@@ -256,7 +258,7 @@ def check_final_state(pipeline: Pipeline, order_id: str) -> None:
         settled = sum(money.amount for money in view.payment.settled.values())
         assert view.payment.captured_total() + settled == placed.total.amount - placed.settled_elsewhere()
     by_gateway = sum(
-        amount for (amount,) in pipeline.world.sql("SELECT amount FROM captures WHERE order_id = ?", order_id)
+        amount for (amount,) in pipeline.services.sql("SELECT amount FROM captures WHERE order_id = ?", order_id)
     )
     assert by_gateway == view.payment.captured_total(), "the gateway's ledger differs from the events"
     for stream in STREAMS:

@@ -19,8 +19,7 @@ from orderwright.domain.reconciliation.ledgers import (
     order_of,
     unheard,
 )
-from tests.domain.examples import CUPS, LATER, NOON, eur, waiting
-from tests.domain.examples import units
+from tests.domain.examples import CUPS, LATER, NOON, eur, units, waiting
 
 KEY = "o1+1:capture:1"
 STARTED = payments.CaptureStarted(key=KEY, ordinal=1, fulfillment_id="o1+1", amount=eur(500), at=NOON)

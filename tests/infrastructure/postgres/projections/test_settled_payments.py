@@ -6,7 +6,7 @@ import psycopg
 import pytest
 
 from tests.application.projections.histories import store_events
-from tests.domain.process.test_corrections import CUPS_NORTH, a_shop, bring_later, place
+from tests.domain.process.test_corrections import CUPS_NORTH, make_shop, place, restock
 from tests.infrastructure.postgres.projections.read_side import catch_up
 
 MIGRATION = next((Path(__file__).parents[4] / "migrations").glob("*_settled_payments.sql"))
@@ -22,11 +22,11 @@ ROW = "SELECT payment, authorized, captured, voided, parcel_details FROM order_s
 
 @pytest.mark.parametrize(("known", "payment"), [(True, "paid"), (False, "unpaid")])
 def test_stored_payments_are_told_right(database: str, known: bool, payment: str) -> None:
-    shop = a_shop(cups=0, one_capture=True, known=known)
+    shop = make_shop(cups=0, one_capture=True, known=known)
     place(shop)
-    shop.settle()
-    bring_later(shop, CUPS_NORTH, 3)
-    store_events(database, shop.told)
+    shop.run_until_idle()
+    restock(shop, CUPS_NORTH, 3)
+    store_events(database, shop.appended)
     catch_up(database)
     with psycopg.connect(database, autocommit=True) as connection:
         right = connection.execute(ROW).fetchone()

@@ -20,18 +20,18 @@ KEY_WINDOW = timedelta(hours=24)
 WITHOUT_INTENT = (outside.AssessRisk, outside.NotifyCustomer, outside.TrackParcel, outside.FollowPick)
 
 
-class OutsideWorld:
+class FakeServices:
     """Fake services that reject and delay requests if `random_faults` is set. The result for a key never changes."""
 
     def __init__(self, *, one_capture: bool = False) -> None:
-        self.moody = True
-        self.takes_at_once = False
+        self.random_faults = True
+        self.captures_at_checkout = False
         self.one_capture = one_capture
         self.one_use = False
         self.refuses_cards = self.refuses_labels = False
         self.fate = "delivered"
         self.by_key: dict[str, outside.Answer] = {}
-        self.acted: list[outside.Request] = []
+        self.requests: list[outside.Request] = []
         self.first_used: dict[str, datetime] = {}
         self.pending_until: dict[str, datetime] = {}
         self.picks: dict[str, outside.PickParcel] = {}
@@ -49,21 +49,23 @@ class OutsideWorld:
         """Amounts by authorization."""
         return dict(self.sql("SELECT reference, captured FROM authorizations WHERE captured"))
 
-    def ask(self, request: outside.Request, chance: Random, now: datetime) -> outside.Answer:
+    def send(self, request: outside.Request, rng: Random, now: datetime) -> outside.Answer:
         """Process a request, at most once per idempotency key."""
         if isinstance(request, outside.TrackParcel):
             fates = ["delivered", "delivered", "in_transit", "in_transit", "in_transit", "lost", "returned"]
-            return outside.ParcelStatus(status=chance.choice(fates) if self.moody else self.fate, at=now)
+            return outside.ParcelStatus(status=rng.choice(fates) if self.random_faults else self.fate, at=now)
         if isinstance(request, outside.FollowPick):
-            return self._follow(request.reference, chance, now)
+            return self._follow(request.reference, rng, now)
         if isinstance(request, outside.AssessRisk):
-            return self._risk(chance)
+            return self._risk(rng)
         if request.key not in self.by_key:
-            self.by_key[request.key] = self._act(request, chance, now)
+            self.by_key[request.key] = self._process(request, rng, now)
             self.first_used[request.key] = now
-            if self.moody and not isinstance(request, outside.NotifyCustomer) and chance.random() < 0.05:
-                self.pending_until[request.key] = now + timedelta(hours=chance.randint(1, 60))
-        assert isinstance(request, outside.NotifyCustomer) or self._retains_key(request.key, now), f"{request} was resent after its key expired"
+            if self.random_faults and not isinstance(request, outside.NotifyCustomer) and rng.random() < 0.05:
+                self.pending_until[request.key] = now + timedelta(hours=rng.randint(1, 60))
+        assert isinstance(request, outside.NotifyCustomer) or self._retains_key(request.key, now), (
+            f"{request} was resent after its key expired"
+        )
         return self._response_or_pending(request.key, now)
 
     def _response_or_pending(self, key: str, now: datetime) -> outside.Answer:
@@ -79,18 +81,18 @@ class OutsideWorld:
     def _retains_key(self, key: str, now: datetime) -> bool:
         return key in self.first_used and (now - self.first_used[key] < KEY_WINDOW or key in self.pending_until)
 
-    def _risk(self, chance: Random) -> outside.RiskVerdict:
-        roll = chance.random() if self.moody else 0
+    def _risk(self, rng: Random) -> outside.RiskVerdict:
+        roll = rng.random() if self.random_faults else 0
         if roll < 0.7:
             return outside.RiskVerdict(decision="approve", score=1)
         return outside.RiskVerdict(decision="review" if roll < 0.9 else "reject", score=90, reasons=("velocity",))
 
-    def _follow(self, reference: str, chance: Random, now: datetime) -> outside.PickStatus:
+    def _follow(self, reference: str, rng: Random, now: datetime) -> outside.PickStatus:
         if reference in self.short:
             return self.short[reference]
         if reference in self.stood_down:  # a late poll, sent before the pick was cancelled
             return outside.PickStatus(status="picking", at=now)
-        roll = chance.random() if self.moody else 1
+        roll = rng.random() if self.random_faults else 1
         if reference in self.sent or roll > 0.5:
             self.sent.add(reference)
             other_carrier = outside.PickStatus(status="shipped", at=now, tracking=f"own-{reference}", carrier="van")
@@ -100,39 +102,39 @@ class OutsideWorld:
             return self.short.setdefault(reference, status)
         return outside.PickStatus(status="picking", at=now)
 
-    def _pick(self, request: outside.PickParcel, chance: Random) -> outside.Answer:
-        if self.moody and chance.random() < 0.1:
+    def _pick(self, request: outside.PickParcel, rng: Random) -> outside.Answer:
+        if self.random_faults and rng.random() < 0.1:
             return outside.PickShort(missing=_first_unit(request))
         self.picks[f"pick-{request.key}"] = request
         return outside.PickAccepted(reference=f"pick-{request.key}")
 
-    def _stand_down(self, request: outside.StandDownPick, chance: Random) -> outside.Answer:
-        if request.reference in self.sent or (self.moody and chance.random() < 0.2):
+    def _stand_down(self, request: outside.StandDownPick, rng: Random) -> outside.Answer:
+        if request.reference in self.sent or (self.random_faults and rng.random() < 0.2):
             self.sent.add(request.reference)
             return outside.Refused(code="already_shipped")
         self.stood_down.add(request.reference)
         return outside.PickStoodDown(reference=request.reference)
 
-    def _act(self, request: outside.Request, chance: Random, now: datetime) -> outside.Answer:
-        self.acted.append(request)
+    def _process(self, request: outside.Request, rng: Random, now: datetime) -> outside.Answer:
+        self.requests.append(request)
         if isinstance(request, outside.StandDownPick):
-            return self._stand_down(request, chance)
-        refused = self.moody and chance.random() < 0.2
-        if isinstance(request, outside.AuthorizePayment) and (declined := self._declined(request, chance, refused)):
+            return self._stand_down(request, rng)
+        refused = self.random_faults and rng.random() < 0.2
+        if isinstance(request, outside.AuthorizePayment) and (declined := self._declined(request, rng, refused)):
             return declined
         if refused or (isinstance(request, outside.BuyLabel) and self.refuses_labels):
             return outside.Refused(code="no")
         if isinstance(request, outside.PickParcel):
-            return self._pick(request, chance)
+            return self._pick(request, rng)
         if isinstance(request, outside.PaymentRequest):
             return self._pay(request, now)
         return _SUCCESS_RESPONSES[type(request)](request, now)
 
     def _declined(
-        self, request: outside.AuthorizePayment, chance: Random, refused: bool
+        self, request: outside.AuthorizePayment, rng: Random, refused: bool
     ) -> outside.PaymentDeclined | None:
         if refused:
-            return outside.PaymentDeclined(code="no_funds", hard=chance.random() < 0.3)
+            return outside.PaymentDeclined(code="no_funds", hard=rng.random() < 0.3)
         if self.refuses_cards:
             return outside.PaymentDeclined(code="stolen", hard=True)
         return None
@@ -140,17 +142,17 @@ class OutsideWorld:
     def _pay(self, request: outside.PaymentRequest, now: datetime) -> outside.Answer:
         self._now = now
         self._services.behave(one_capture=self.one_capture, one_use=self.one_use)
-        answer = self._services.outside().call(request, inquire_first=False)
-        if isinstance(answer, outside.Refused):
-            assert answer.code in {"authorization_voided", "authorization_expired"}, f"{request}: {answer.code}"
+        response = self._services.outside().call(request, inquire_first=False)
+        if isinstance(response, outside.Refused):
+            assert response.code in {"authorization_voided", "authorization_expired"}, f"{request}: {response.code}"
         if isinstance(request, outside.CapturePayment):
             assert request.authorization not in self.voided, "capture of a voided authorization"
-        if isinstance(request, outside.VoidPayment) and isinstance(answer, outside.PaymentVoided):
+        if isinstance(request, outside.VoidPayment) and isinstance(response, outside.PaymentVoided):
             self.voided.add(request.authorization)
-        return answer
+        return response
 
     def _intercept(self, call: Call) -> Call:
-        if self.takes_at_once and isinstance(call, Mutation) and call.operation == "authorize":
+        if self.captures_at_checkout and isinstance(call, Mutation) and call.operation == "authorize":
             return dataclasses.replace(call, perform=authorize_and_capture)
         return call
 

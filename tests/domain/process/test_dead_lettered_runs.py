@@ -24,13 +24,13 @@ from tests.domain.views import (
     POLICY,
     authorized,
     captured,
+    desired_runs,
     handed_over,
     having,
     labelled,
     parcel,
     planned,
-    wanted,
-    wants,
+    scheduled,
 )
 
 HELD = orders.HoldPlaced(reason=HoldReason.OTHER, note="", by="ann", at=NOON, until=LATER)
@@ -53,46 +53,46 @@ def with_decision(view: OrderView, kind: type[StepRetried | StepDiscarded | Step
 
 
 def test_dead_letter_blocks_new_runs() -> None:
-    assert wanted(TWO_PARCELS) == {(Step.LABEL, 1, 1), (Step.LABEL, 2, 1)}
-    assert wanted(failed(TWO_PARCELS, Step.LABEL, 1)) == {(Step.LABEL, 1, 1)}
+    assert scheduled(TWO_PARCELS) == {(Step.LABEL, 1, 1), (Step.LABEL, 2, 1)}
+    assert scheduled(failed(TWO_PARCELS, Step.LABEL, 1)) == {(Step.LABEL, 1, 1)}
 
 
 def test_dead_letter_blocks_backorder_replanning() -> None:
-    assert wanted(failed(ONE_AND_A_BACKORDER, Step.LABEL, 1)) == {(Step.LABEL, 1, 1)}
+    assert scheduled(failed(ONE_AND_A_BACKORDER, Step.LABEL, 1)) == {(Step.LABEL, 1, 1)}
 
 
 def test_shipped_parcel_is_captured_and_tracked_despite_a_dead_letter() -> None:
     after_handover = {(Step.CAPTURE, 1, 1), (Step.DELIVER, 1, 1), (Step.NOTIFY, 1, Template.SHIPPED)}
-    assert wanted(failed(handed_over(TWO_PARCELS), Step.LABEL, 2)) == {(Step.LABEL, 2, 1), *after_handover}
-    assert wanted(failed(handed_over(TWO_PARCELS), Step.DELIVER, 1)) == after_handover
+    assert scheduled(failed(handed_over(TWO_PARCELS), Step.LABEL, 2)) == {(Step.LABEL, 2, 1), *after_handover}
+    assert scheduled(failed(handed_over(TWO_PARCELS), Step.DELIVER, 1)) == after_handover
 
 
 def test_pending_calls_continue_despite_a_dead_letter() -> None:
     pending = parcel(TWO_PARCELS, 2, fulfillments.LabelStarted(key="o1+2:label:1", ordinal=1, at=NOON))
-    assert wanted(failed(pending, Step.LABEL, 1)) == {(Step.LABEL, 1, 1), (Step.LABEL, 2, 1)}
+    assert scheduled(failed(pending, Step.LABEL, 1)) == {(Step.LABEL, 1, 1), (Step.LABEL, 2, 1)}
     capturing = failed(having(CAPTURE_STARTED, view=handed_over(TWO_PARCELS)), Step.LABEL, 2)
-    assert (Step.CAPTURE, 1, 1) in wanted(capturing)
+    assert (Step.CAPTURE, 1, 1) in scheduled(capturing)
 
 
 def test_retry_unblocks_the_order() -> None:
     view = with_decision(failed(TWO_PARCELS, Step.LABEL, 1), StepRetried, LABEL)
-    assert wants(view) == wants(TWO_PARCELS)
+    assert desired_runs(view) == desired_runs(TWO_PARCELS)
 
 
 def test_late_response_to_a_dead_lettered_run_unblocks_the_order() -> None:
     view = failed(parcel(TWO_PARCELS, 1, LABEL_STARTED), Step.LABEL, 1)
     bought = fulfillments.LabelPurchased(key="o1+1:label:1", tracking="T1", carrier="swift", cost=eur(490), at=LATER)
-    assert wanted(parcel(view, 1, bought)) == {(Step.HAND_OVER, 1, 1), (Step.LABEL, 2, 1)}
+    assert scheduled(parcel(view, 1, bought)) == {(Step.HAND_OVER, 1, 1), (Step.LABEL, 2, 1)}
 
 
 def test_failed_email_does_not_block_the_order() -> None:
     view = failed(handed_over(TWO_PARCELS), Step.NOTIFY, 1, Template.SHIPPED)
-    assert wanted(view) == wanted(handed_over(TWO_PARCELS)) - {(Step.NOTIFY, 1, Template.SHIPPED)}
+    assert scheduled(view) == scheduled(handed_over(TWO_PARCELS)) - {(Step.NOTIFY, 1, Template.SHIPPED)}
 
 
 def test_dead_lettered_run_stays_scheduled_during_a_hold() -> None:
     view = having(HELD, view=failed(TWO_PARCELS, Step.LABEL, 1))
-    assert wants(view) == {DesiredRun(LABEL), DesiredRun(RunKey("o1", Step.EXPIRE, 0, 1), LATER)}
+    assert desired_runs(view) == {DesiredRun(LABEL), DesiredRun(RunKey("o1", Step.EXPIRE, 0, 1), LATER)}
 
 
 @pytest.mark.parametrize(
@@ -106,16 +106,16 @@ def test_dead_lettered_run_stays_scheduled_during_a_hold() -> None:
     ],
 )
 def test_blocked_order_without_a_pending_call_can_be_cancelled(view: OrderView, step: Step, part: int) -> None:
-    assert wanted(having(CANCELLATION, view=failed(view, step, part))) == {(Step.CANCEL, 0, view.order.plans + 1)}
+    assert scheduled(having(CANCELLATION, view=failed(view, step, part))) == {(Step.CANCEL, 0, view.order.plans + 1)}
 
 
 def test_cancellation_waits_for_a_dead_lettered_pending_call() -> None:
     view = having(CANCELLATION, view=failed(parcel(TWO_PARCELS, 1, LABEL_STARTED), Step.LABEL, 1))
-    assert wants(view) == {DesiredRun(LABEL)}
+    assert desired_runs(view) == {DesiredRun(LABEL)}
     assert awaited(view) == ("o1+1:label:1",)
     refused = fulfillments.LabelFailed(key="o1+1:label:1", code="no", at=LATER)
     ended = parcel(view, 1, refused)
-    assert wanted(ended) == {(Step.CANCEL, 0, 2)}
+    assert scheduled(ended) == {(Step.CANCEL, 0, 2)}
     assert not awaited(ended)
 
 
@@ -128,15 +128,15 @@ def test_failed_compensation_does_not_block_the_others() -> None:
     for number in (1, 2):
         view = parcel(view, number, fulfillments.StoodDown(reason="cancelled", at=NOON))
     compensations = {(Step.REFUND_LABEL, 1, 1), (Step.REFUND_LABEL, 2, 1), (Step.VOID, 0, 1)}
-    assert compensations <= wanted(failed(view, Step.REFUND_LABEL, 1))
-    assert (Step.CLOSE, 0, 1) not in wanted(failed(view, Step.VOID))
+    assert compensations <= scheduled(failed(view, Step.REFUND_LABEL, 1))
+    assert (Step.CLOSE, 0, 1) not in scheduled(failed(view, Step.VOID))
 
 
 def test_discarded_run_leaves_the_order_stuck() -> None:
     view = failed(TWO_PARCELS, Step.LABEL, 1)
     assert not is_stuck(view, POLICY)
     view = with_decision(view, StepDiscarded, LABEL)
-    assert wants(view) == {DesiredRun(LABEL)}
+    assert desired_runs(view) == {DesiredRun(LABEL)}
     assert is_stuck(view, POLICY)
     assert not is_stuck(having(CANCELLATION, view=view), POLICY)
     assert not is_stuck(with_decision(view, StepRestored, LABEL), POLICY)
@@ -144,7 +144,7 @@ def test_discarded_run_leaves_the_order_stuck() -> None:
 
 def test_retry_clears_the_discarded_state() -> None:
     view = with_decision(with_decision(failed(TWO_PARCELS, Step.LABEL, 1), StepDiscarded, LABEL), StepRetried, LABEL)
-    assert wants(view) == wants(TWO_PARCELS)
+    assert desired_runs(view) == desired_runs(TWO_PARCELS)
     assert not is_stuck(failed(view, Step.LABEL, 1), POLICY)
 
 
