@@ -196,7 +196,7 @@ def test_nobody_is_sure_of_a_parcel_that_was_asked_about_before(attempts: int, c
 def test_an_answer_that_makes_no_sense_is_a_dead_letter() -> None:
     result = turn(PLACED, answers=[(run(Step.RISK), outside.PaymentVoided(reference="r"))])
     assert states(result) == ["dead"]
-    assert "PaymentVoided is no answer" in result.unit.settled[0].error
+    assert "PaymentVoided is not a valid response" in result.unit.settled[0].error
 
 
 def test_the_failure_of_one_run_does_not_stop_the_others_of_the_turn() -> None:

@@ -37,7 +37,7 @@ def test_a_letter_tells_what_a_retry_would_do_and_does_it(shop: PostgresShop, he
 def test_what_failed_is_tried_again_from_the_page_of_its_order(shop: PostgresShop, here: Browser) -> None:
     die(shop, outside.AssessRisk, Poison("nonsense"), "o1")
     page = " ".join(here.page("/order/o1").text.split())
-    assert "Judge the risk dead 1" in page
+    assert "Assess the fraud risk dead 1" in page
     assert "It was tried again" in here.said(here.send("/order/o1", "/retry/", note="mended"))
     drive(shop, lambda: shop.closed("o1"))
 

@@ -33,7 +33,7 @@ def test_the_pipeline_tells_what_there_is_to_do_at_each_step(shop: PostgresShop,
     shop.store.sql("UPDATE step_runs SET due_at = due_at - interval '1 h'")
     page = " ".join(here.page("/pipeline").text.split())
     assert "The oldest work that is due has waited for 1 h" in page
-    assert "Judge the risk 2 1 h 0 0" in page
+    assert "Assess the fraud risk 2 1 h 0 0" in page
 
 
 def test_whoever_looks_hears_how_old_it_is_while_no_projector_runs(

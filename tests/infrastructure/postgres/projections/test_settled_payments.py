@@ -22,7 +22,7 @@ ROW = "SELECT payment, authorized, captured, voided, parcel_details FROM order_s
 
 @pytest.mark.parametrize(("known", "payment"), [(True, "paid"), (False, "unpaid")])
 def test_stored_payments_are_told_right(database: str, known: bool, payment: str) -> None:
-    shop = make_shop(cups=0, one_capture=True, known=known)
+    shop = make_shop(cups=0, one_capture=True, configured=known)
     place(shop)
     shop.run_until_idle()
     restock(shop, CUPS_NORTH, 3)
