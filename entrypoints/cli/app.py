@@ -4,13 +4,15 @@ from typing import Annotated
 
 import typer
 
+from orderwright.entrypoints.cli.aliases import canonical_name
+
 HELP = "Takes orders from acceptance to delivery: event sourced on PostgreSQL, safe against a kill at any instruction."
 
 app = typer.Typer(
     help=HELP,
     no_args_is_help=True,
     pretty_exceptions_enable=False,
-    context_settings={"help_option_names": ["-h", "--help"]},
+    context_settings={"help_option_names": ["-h", "--help"], "token_normalize_func": canonical_name},
 )
 
 

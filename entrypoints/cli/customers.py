@@ -28,7 +28,7 @@ LAW = """Amounts, articles and countries of the orders stay, so that money and s
 your accounts, not here: this command does not touch them. Backups hold the person until they expire (docs/operations/personal-data.md)."""
 
 
-@command(app, "forget")
+@command(app, "erase")
 def forget(  # noqa: PLR0913 - one option each
     cli: Cli,
     *,
@@ -115,7 +115,7 @@ def rewrap(cli: Cli) -> int:
     return 0
 
 
-@command(app, "seal")
+@command(app, "encrypt")
 def seal(cli: Cli) -> int:
     """Seal the orders, notes and dead letters that earlier releases stored in plain text. For the owner of the database, while everything runs."""
     with cli.runtime() as runtime, stopping() as stopper, progress("sealed") as show:

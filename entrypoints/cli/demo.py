@@ -39,7 +39,7 @@ def demo(
     payment_service: Annotated[
         PaymentService, typer.Option(help="stripe: a stand-in of it plays the payment gateway")
     ] = PaymentService.SIMULATOR,
-    patience: Annotated[float, typer.Option(help="seconds until it is given up", min=5)] = 120.0,
+    timeout: Annotated[float, typer.Option(help="seconds until it is given up", min=5)] = 120.0,
 ) -> int:
     """Carry the 830 orders of the Northwind sample to their end, with declines, holds, lost answers and empty shelves.
 
@@ -56,7 +56,7 @@ def demo(
     cli.log_quietly()
     folder = Path(cli.flags.get("data_dir", FOLDER))
     options = Options(
-        workers=workers, seed=seed, rate=rate, patience_s=patience, stripe=payment_service is PaymentService.STRIPE
+        workers=workers, seed=seed, rate=rate, patience_s=timeout, stripe=payment_service is PaymentService.STRIPE
     )
     with stopping() as stopper, fresh_folder(folder), show_for(sys.stderr.isatty()) as show:
         run = Run(folder, options, show, stopper)

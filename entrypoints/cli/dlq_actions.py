@@ -46,7 +46,7 @@ def restore(cli: Cli, asked: Asked) -> int:
     return change(cli, "restore", lambda review, ids, who: review.restore(ids, who), asked, DeadLetterState.DISCARDED)
 
 
-@command(app, "conclude")
+@command(app, "resolve")
 def conclude(
     cli: Cli,
     *,
@@ -57,7 +57,7 @@ def conclude(
     ] = None,
     reference: Annotated[str, typer.Option(help="what the other side calls it, if it happened")] = "",
     taken: Annotated[
-        bool, typer.Option("--taken", help="of an authorization: the money is not only reserved, it was taken")
+        bool, typer.Option("--captured", help="of an authorization: the money is not only reserved, it was taken")
     ] = False,
     reason: Reason = "",
 ) -> int:

@@ -35,7 +35,7 @@ def list_orders(  # noqa: PLR0913 - one option each
     hold: Annotated[HoldReason | None, typer.Option(help="only held for this reason")] = None,
     prefix: Annotated[str | None, typer.Option(help="only ids that begin like this")] = None,
     *,
-    article: Annotated[str | None, typer.Option(help="only orders of this article")] = None,
+    sku: Annotated[str | None, typer.Option(help="only orders with this SKU")] = None,
     email: Annotated[str | None, typer.Option(help="only orders of whoever ordered with this address")] = None,
     stuck: Annotated[
         bool,
@@ -48,7 +48,7 @@ def list_orders(  # noqa: PLR0913 - one option each
     from orderwright.application.projections.read_models import OrderFilter
 
     begins = beginning(prefix) if prefix else None
-    sku = parse_id(article, "--article") if article else None
+    encoded_sku = parse_id(sku, "--sku") if sku else None
     with cli.runtime() as runtime:
         orders = runtime.queries.orders
         customers = orders.customers_by_email(email) if email is not None else None
@@ -57,7 +57,7 @@ def list_orders(  # noqa: PLR0913 - one option each
             payment=payment,
             fulfillment=fulfillment,
             hold=hold,
-            article=sku,
+            article=encoded_sku,
             prefix=begins,
             stuck=stuck,
             customers=customers,

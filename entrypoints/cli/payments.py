@@ -68,7 +68,7 @@ def withdraw(
     return execute(cli, request, key=key, dry_run=dry_run)
 
 
-@command(app, "bounced")
+@command(app, "refund-failed")
 def bounced(
     cli: Cli,
     *,

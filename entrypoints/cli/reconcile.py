@@ -36,7 +36,7 @@ def reconcile(
     count: Annotated[
         Path | None, typer.Option(help="counted stock to compare with: CSV of warehouse,sku,on_hand", exists=True)
     ] = None,
-    patience: Annotated[
+    timeout: Annotated[
         float, typer.Option(help="seconds that an operation may be under way before it is a difference", min=0)
     ] = 300,
     limit: Annotated[int, typer.Option(help="list at most so many", min=1)] = 1000,
@@ -51,7 +51,7 @@ def reconcile(
         elif statement and (export := runtime.gateway.export(statement)):
             money = _export(runtime, export, sums)
         else:
-            money = _money(runtime, statement, timedelta(seconds=patience), sums)
+            money = _money(runtime, statement, timedelta(seconds=timeout), sums)
         found = Listed(chain(money, _goods(runtime, counted)))
         cli.rows((asdict(one) for one in found.first(limit)), COLUMNS, empty="no differences")
         for line in sums:
@@ -75,10 +75,10 @@ class Listed:
                 yield difference
 
 
-def _money(runtime: "Runtime", statement: Path | None, patience: timedelta, sums: list[str]) -> "Iterator[Difference]":
+def _money(runtime: "Runtime", statement: Path | None, timeout: timedelta, sums: list[str]) -> "Iterator[Difference]":
     """The differences; then the sums are complete, too."""
     with progress("reading payments") as show:
-        money = runtime.queries.reconciliation.statement(runtime.gateway.books(statement), patience, show)
+        money = runtime.queries.reconciliation.statement(runtime.gateway.books(statement), timeout, show)
         yield from money.compare()
     for operation, currency in sorted({*money.here, *money.there}):
         here, there = money.here[operation, currency], money.there[operation, currency]

@@ -38,14 +38,14 @@ __all__ = ["app"]
 PANELS = {
     "Try it": ("demo", "dev"),
     "Orders": ("submit", "orders", "parcels", "payments", "customers", "stock"),
-    "Roles": ("worker", "relay", "projector", "intake", "keeper", "watch", "web", "simulator"),
+    "Roles": ("worker", "relay", "projector", "intake", "dlq-consumer", "alerts", "web", "simulator"),
     "Operate": (
         "migrate",
         "doctor",
         "health",
         "reconcile",
         "services",
-        "work",
+        "jobs",
         "leases",
         "breakers",
         "broker",

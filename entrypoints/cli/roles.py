@@ -114,7 +114,7 @@ def intake(cli: Cli, *, with_parent: WithParent = False) -> int:
     )
 
 
-@command(app, "keeper")
+@command(app, "dlq-consumer")
 def keeper(cli: Cli, *, with_parent: WithParent = False) -> int:
     """Store the broker's dead letters in the database."""
     from orderwright.entrypoints.bootstrap import roles

@@ -38,7 +38,7 @@ def check(  # noqa: PLR0913 - one option each
     currency: Annotated[str, typer.Option(help="payment, risk: what it deals in")] = "EUR",
     sku: Annotated[str, typer.Option(help="warehouse: an article that is there")] = "CHECK",
     email: Annotated[str, typer.Option(help="mail: who gets the letters, if it writes to addresses")] = "",
-    patience: Annotated[float, typer.Option(help="seconds that a decision may be pending", min=0)] = 30,
+    timeout: Annotated[float, typer.Option(help="seconds that a decision may be pending", min=0)] = 30,
 ) -> int:
     """Ask a service in test mode for what the pipeline asks for, and say which promises it keeps.
 
@@ -61,7 +61,7 @@ def check(  # noqa: PLR0913 - one option each
             email=email,
             one_capture=cli.settings.one_capture,
             hands_over=not cli.settings.warehouse_service,
-            patience_s=patience,
+            patience_s=timeout,
         )
         states: set[str] = set()
         found = _noted(examine(PROMISES[name], trial), states)

@@ -73,7 +73,7 @@ def submit(
             else:
                 report = submit_side_by_side(source, helpers, rejects=refused, on_progress=show, stop=stop)
         if report.accepted and runtime.settings.replica_url:
-            cli.say(f"to see them in lists of the replica: --at-least {runtime.queries.event_log.head()}")
+            cli.say(f"to see them in lists of the replica: --min-position {runtime.queries.event_log.head()}")
     _tell(cli, report, rejects)
     return exit_code(report)
 

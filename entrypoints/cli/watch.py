@@ -10,7 +10,7 @@ from orderwright.entrypoints.cli.exit_codes import FAILED
 from orderwright.entrypoints.cli.roles import WithParent, serve
 
 
-@command(app, "watch", settings=GATEWAY)
+@command(app, "alerts", settings=GATEWAY)
 def watch(
     cli: Cli,
     *,

@@ -14,7 +14,7 @@ from orderwright.entrypoints.cli.progress import progress
 if TYPE_CHECKING:
     from orderwright.domain.process.runs import RunRow
 
-app = group("work", "The work list: what is wanted, due, running or dead.")
+app = group("jobs", "The work list: what is wanted, due, running or dead.")
 
 COLUMNS = ["order_id", "step", "part", "ordinal", "state", "attempts", "due_at", "last_error"]
 

@@ -12,6 +12,7 @@ import typer.main
 import yaml
 
 from orderwright.application.settings.model import Settings
+from orderwright.entrypoints.cli.aliases import canonical_name
 from orderwright.entrypoints.cli.registry import app
 
 ROOT = Path(__file__).parents[2]
@@ -106,7 +107,7 @@ def containers(document: Document) -> Iterator[Document]:
 def is_command(words: list[str]) -> bool:
     """There is such a command of ours, and it has these options."""
     here: Any = typer.main.get_command(app)
-    rest = list(words)
+    rest = [*map(canonical_name, words[:1]), *words[1:]]
     while rest and rest[0] in getattr(here, "commands", {}):
         here = here.commands[rest.pop(0)]
     options = {name for parameter in here.params for name in parameter.opts}

@@ -15,11 +15,11 @@ from orderwright.entrypoints.cli.registry import app
 GROUPS = {
     "orders": {"list", "show", "timeline", "cancel", "hold", "release", "change", "collect", "parcel"},
     "parcels": {"list", "shipped", "short"},
-    "payments": {"refund", "withdraw", "bounced"},
-    "customers": {"forget", "export", "seal", "master-key", "rewrap"},
+    "payments": {"refund", "withdraw", "refund-failed"},
+    "customers": {"erase", "export", "encrypt", "master-key", "rewrap"},
     "stock": {"receive", "adjust", "show"},
     "migrate": {"up", "status", "check", "wait", "sql", "grants"},
-    "work": {"list", "rebuild", "audit"},
+    "jobs": {"list", "rebuild", "audit"},
     "health": {"live", "ready"},
     "leases": {"list"},
     "settings": {"get", "set", "unset", "rollback", "restore", "history", "diff", "watch"},
@@ -30,12 +30,12 @@ GROUPS = {
     "config": {"show"},
     "schemas": {"export"},
     "services": {"check", "openapi"},
-    "dlq": {"list", "groups", "show", "export", "retry", "discard", "restore", "edit", "conclude"},
+    "dlq": {"list", "groups", "show", "export", "retry", "discard", "restore", "edit", "resolve"},
 }
 SINGLE = {
     "reconcile",
     *("demo", "dev", "submit", "replay", "doctor"),
-    *("worker", "relay", "projector", "intake", "keeper", "watch", "web", "simulator"),
+    *("worker", "relay", "projector", "intake", "dlq-consumer", "alerts", "web", "simulator"),
 }
 SLOW_TO_IMPORT = ("kombu", "psycopg", "pydantic", "structlog", "orderwright.entrypoints.bootstrap", "urllib3")
 

@@ -1,0 +1,67 @@
+"""Former command and option names still work, and are hidden from help."""
+
+from unittest.mock import MagicMock
+
+import pytest
+import typer.main
+from typer.testing import CliRunner
+
+from orderwright.entrypoints.cli.registry import app
+
+ROOT = typer.main.get_command(app)
+
+
+def parse(line):
+    """Return the command and the parameter values that a command line resolves to, without running it."""
+    command, arguments, context = ROOT, line.split(), None
+    while hasattr(command, "commands"):
+        context = command.make_context(command.name, list(arguments), parent=context)
+        _, command, arguments = command.resolve_command(context, arguments)
+    return command, command.make_context(command.name, arguments, parent=context).params
+
+
+@pytest.mark.parametrize(
+    ("line", "old", "new"),
+    [
+        ("dlq {} 1", "conclude", "resolve"),
+        ("customers {} c-1", "forget", "erase"),
+        ("customers {}", "seal", "encrypt"),
+        ("payments {} A-1 re_1", "bounced", "refund-failed"),
+        ("{} --once", "watch", "alerts"),
+        ("{}", "keeper", "dlq-consumer"),
+        ("{} list", "work", "jobs"),
+        ("orders list {} CUP-BLUE", "--article", "--sku"),
+        ("orders list {}=7", "--at-least", "--min-position"),
+        ("stock show {} 7", "--at-least", "--min-position"),
+        ("demo {} 9", "--patience", "--timeout"),
+        ("reconcile {}=9", "--patience", "--timeout"),
+        ("services check mail {} 9", "--patience", "--timeout"),
+        ("dlq resolve 1 {}", "--taken", "--captured"),
+    ],
+)
+def test_former_name_is_equivalent_and_hidden(line, old, new, monkeypatch):
+    assert parse(line.format(old)) == parse(line.format(new))
+    monkeypatch.setattr("typer.testing._get_command", lambda _: ROOT)
+    result = CliRunner().invoke(
+        app, [*line.partition("{}")[0].split(), "--help"], env={"COLUMNS": "200", "TERM": "dumb"}
+    )
+    assert f"│ {new} " in result.output
+    assert f"│ {old} " not in result.output
+
+
+def test_values_and_current_commands_that_match_an_alias_are_unchanged():
+    assert parse("orders list --article watch")[1]["sku"] == "watch"
+    assert parse("orders show work")[1]["order_id"] == "work"
+    assert parse("orders hold A-1 --note --article")[1]["note"] == "--article"
+    assert parse("settings watch")[0].name == "watch"
+
+
+def test_serve_accepts_former_and_current_values(monkeypatch):
+    web_role = MagicMock()
+    monkeypatch.setattr("orderwright.entrypoints.web.role.web_role", web_role)
+    monkeypatch.setattr("orderwright.entrypoints.cli.web.serve", lambda _cli, _name, make, **_: make(None, None) and 0)
+    for value in ("pages,hooks", "dashboard, webhooks,pages"):
+        assert CliRunner().invoke(app, ["web", "--serve", value]).exit_code == 0
+    former, current = (call.args[1] for call in web_role.call_args_list)
+    assert former == current
+    assert len(current) == 2
