@@ -52,7 +52,7 @@ lowest: venv-dev ## test the lowest dependency versions that pyproject.toml allo
 	@tools/lowest.sh
 
 .PHONY: bench
-bench: venv-dev ## run the benchmarks (ARGS=--markdown updates docs/measured.md)
+bench: venv-dev ## run the benchmarks (ARGS=--markdown updates docs/reference/benchmarks.md)
 	@$(BIN)/python -m benchmarks $(ARGS)
 
 .PHONY: bench-check
@@ -93,7 +93,7 @@ migration: venv-dev ## make the next migration from the changed files of migrati
 	@$(BIN)/python -m tools.migration "$(NAME)"
 
 .PHONY: reference
-reference: venv-dev ## write the tables of docs/orders.md from the schema of orders
+reference: venv-dev ## write the tables of docs/reference/order-schema.md from the schema of orders
 	@$(BIN)/python -m tools.order_reference
 
 .PHONY: screenshots

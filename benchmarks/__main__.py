@@ -124,7 +124,7 @@ def _options() -> argparse.Namespace:
         "--only", default="", help="letters in the names of what is measured: ceilings, flow, history ..."
     )
     parser.add_argument("--json", action="store_true", help="JSON instead of a table")
-    parser.add_argument("--markdown", action="store_true", help="renew the table of docs/measured.md, too")
+    parser.add_argument("--markdown", action="store_true", help="renew the table of docs/reference/benchmarks.md, too")
     options = parser.parse_args()
     if options.markdown and options.only:
         parser.error("the table of the manual is renewed as a whole: leave out --only")

@@ -1,4 +1,4 @@
-"""Figures of several rounds, as a table for people, as JSON for programs, and as the table of `docs/measured.md`."""
+"""Figures of several rounds, as a table for people, as JSON for programs, and as the table of `docs/reference/benchmarks.md`."""
 
 import re
 from collections.abc import Iterable, Sequence
@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
 
-PAGE = Path(__file__).parent.parent / "docs" / "measured.md"
+PAGE = Path(__file__).parent.parent / "docs/reference/benchmarks.md"
 PLACE = re.compile(r"(?<=<!-- figures -->\n).*(?=<!-- end of the figures -->)", re.DOTALL)
 
 

@@ -1,4 +1,4 @@
-"""Writes the tables of docs/orders.md from the schema that every order is held against: `make reference`."""
+"""Writes the tables of docs/reference/order-schema.md from the schema that every order is held against: `make reference`."""
 
 import re
 import sys
@@ -8,7 +8,7 @@ from typing import Any
 
 from orderwright.application.submission.schema import OrderSubmission
 
-PAGE = Path(__file__).parents[1] / "docs" / "orders.md"
+PAGE = Path(__file__).parents[1] / "docs/reference/order-schema.md"
 PLACE = re.compile(r"(<!-- reference: (\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
 
 Schema = Mapping[str, Any]

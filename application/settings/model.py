@@ -138,7 +138,7 @@ class Settings(BaseModel):
     stripe_secret_key: SecretStr | None = Field(None, description="payment_service=stripe: sk_... or rk_...")
     stripe_webhook_secret: SecretStr | None = Field(
         None,
-        description="payment_service=stripe: signs its events, whsec_...; several with blanks between (docs/web.md)",
+        description="payment_service=stripe: signs its events, whsec_...; several with blanks between (docs/how-to/webhooks.md)",
     )
     stripe_url: str = Field("https://api.stripe.com", description="payment_service=stripe: where it is")
     carrier_service: Annotated[str, Field(pattern=rf"^(manual|{_URL}|{_FACTORY})?$")] = Field(
@@ -156,7 +156,7 @@ class Settings(BaseModel):
     letters: tuple[MoreLetters, ...] = Field(
         (), description="to customers, beside those that go out anyway: placed, delayed"
     )
-    mail_templates: Path | None = Field(None, description="a folder with letters of your own (docs/mail.md)")
+    mail_templates: Path | None = Field(None, description="a folder with letters of your own (docs/how-to/email.md)")
     alert_mail: str = Field(
         "", description="who of the staff is told by mail what a person must decide or mend (`orderwright watch`)"
     )
@@ -187,7 +187,7 @@ class Settings(BaseModel):
     )
     warehouse_service: Annotated[str, Field(pattern=rf"^(manual|{_URL}|{_FACTORY})?$")] = Field(
         "",
-        description="who sends parcels: https://... (a service, docs/warehouse.md), manual (people, `orderwright parcels`); none: the carrier is asked to take them",
+        description="who sends parcels: https://... (a service, docs/how-to/warehouse.md), manual (people, `orderwright parcels`); none: the carrier is asked to take them",
     )
     data_dir: Path = Field(Path(".orderwright"), description="the embedded server and other files of this installation")
     runtime_dir: Path | None = Field(

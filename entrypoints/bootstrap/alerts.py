@@ -28,9 +28,13 @@ class Alerts:
         """Letters to `alert_mail`, by the mail server that also writes to customers. Raises `Misconfigured`."""
         settings = self._settings
         if not settings.alert_mail:
-            raise Misconfigured("nobody is to be told: set alert_mail to an address of your staff (docs/trouble.md)")
+            raise Misconfigured(
+                "nobody is to be told: set alert_mail to an address of your staff (docs/how-to/troubleshooting.md)"
+            )
         if not settings.mail_service.startswith("smtp"):
-            raise Misconfigured("alert_mail needs a mail server: set mail_service to smtps://user@host (docs/mail.md)")
+            raise Misconfigured(
+                "alert_mail needs a mail server: set mail_service to smtps://user@host (docs/how-to/email.md)"
+            )
         from orderwright.infrastructure.gateways.mail.alerts import staff_mail
 
         password = settings.mail_password

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 EXPOSURE_WARNING = (
     "warning: other machines can reach the dashboard. Remote users must sign in (orderwright users add), and their\n"
-    "passwords are sent unencrypted unless a reverse proxy provides TLS (docs/pages.md)"
+    "passwords are sent unencrypted unless a reverse proxy provides TLS (docs/how-to/dashboard.md)"
 )
 
 

@@ -12,9 +12,18 @@ from tests.docs.page import ROOT, Page
 from tests.docs.reader import reader
 from tests.waiting import await_that
 
-RUNNING = Page("docs/running.md")
-LIFE = Page("docs/life-of-an-order.md")
-PAGES = [Page(f"docs/{name}.md") for name in ("trouble", "submitting", "orders", "managing", "settings")]
+RUNNING = Page("docs/how-to/run-the-pipeline.md")
+LIFE = Page("docs/design/order-lifecycle.md")
+PAGES = [
+    Page(f"docs/{name}.md")
+    for name in (
+        "how-to/troubleshooting",
+        "how-to/submit-orders",
+        "reference/order-schema",
+        "how-to/manage-orders",
+        "reference/settings",
+    )
+]
 LINK = re.compile(r"\]\((?!https?:)([^)#]*)(?:#([^)]*))?\)")
 
 

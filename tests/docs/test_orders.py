@@ -5,7 +5,7 @@ from orderwright.application.submission.schema import Line, OrderSubmission
 from tests.docs.page import Page
 from tools.order_reference import renewed
 
-PAGE = Page("docs/orders.md")
+PAGE = Page("docs/reference/order-schema.md")
 
 
 def test_the_tables_are_those_of_the_schema() -> None:

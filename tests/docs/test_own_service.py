@@ -13,7 +13,7 @@ from orderwright.application.settings.model import load
 from tests.docs.page import ROOT, Page, type_in
 from tests.servers.ports import lasting_port
 
-PAGE = Page("docs/own-service.md")
+PAGE = Page("docs/how-to/custom-integrations.md")
 
 
 @pytest.mark.e2e

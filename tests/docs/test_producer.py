@@ -1,4 +1,4 @@
-"""`docs/producer.md` is true: its examples run as one program, and each error of its table is met where the table says."""
+"""`docs/how-to/submit-from-python.md` is true: its examples run as one program, and each error of its table is met where the table says."""
 
 import re
 from collections.abc import Callable, Mapping
@@ -14,7 +14,7 @@ from tests.docs.page import Page
 from tests.docs.reader import reader
 from tests.servers.ports import lasting_port
 
-PAGE = Page("docs/producer.md")
+PAGE = Page("docs/how-to/submit-from-python.md")
 
 
 @pytest.fixture(autouse=True)

@@ -7,7 +7,7 @@ from orderwright.application.settings.model import PREFIX, load
 from tests.docs.page import Page
 from tests.docs.reader import reader
 
-AT_START = Page("docs/settings.md")
+AT_START = Page("docs/reference/settings.md")
 LIVE = Page("docs/operations/settings.md")
 ONLY_LIVE = {"paused", "rates", "intake_open"}
 ROW = re.compile(r"^\| (`[a-z_]+`(?:, `[a-z_]+`)*) \| (?:`(.+?)`)? ?\|", re.MULTILINE)

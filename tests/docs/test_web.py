@@ -12,7 +12,7 @@ from orderwright.infrastructure.gateways.stripe.client import VERSION
 from orderwright.infrastructure.gateways.stripe.webhook_events import hint_of
 from tests.docs.page import Page, type_in
 
-PAGE = Page("docs/web.md")
+PAGE = Page("docs/how-to/webhooks.md")
 
 
 def free_port() -> str:

@@ -30,7 +30,7 @@ def hooks(runtime: Runtime) -> tuple["WSGIApplication", InboxProcessor]:
         doors["/services"] = service_endpoint(secrets)
     if not doors:
         raise Misconfigured(
-            "hooks need stripe_webhook_secret or service_token, by which senders are known (docs/web.md)"
+            "hooks need stripe_webhook_secret or service_token, by which senders are known (docs/how-to/webhooks.md)"
         )
     kept, follower = runtime.hints.kept(), inbox_processor(runtime)
 

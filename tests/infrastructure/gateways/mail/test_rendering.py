@@ -16,7 +16,7 @@ from tests.docs.page import ROOT
 
 Write = Callable[[str, str], None]
 
-MANUAL = ROOT / "docs" / "mail.md"
+MANUAL = ROOT / "docs/how-to/email.md"
 REFUND = {"amount": "123450", "currency": "EUR"}
 
 
