@@ -1,14 +1,14 @@
-"""Shared fixtures: fresh databases, servers, and an environment without the developer's settings.
+"""Shared pytest fixtures: databases, servers, and an environment without the developer's settings.
 
-`database`         a fresh migrated database for one test, as a DSN
-`module_database`  the same for one module, for tests that only read or that keep to their own streams
-`empty_database`   without any schema
-`make_postgres`    a server of one's own, durable, to kill and to start again
-`pooled`           the fresh database of this test, through pgbouncer in transaction mode
-`rabbitmq`         the URL of a private node, shared by the session
-`make_rabbitmq`    a node of one's own, to kill and to start again
-`etcd`             a cluster of three etcd members, shared by the module; whatever a test did to it is undone after the test
-`certificates`     a certificate authority for the module
+database         DSN of a new, migrated database for one test
+module_database  the same per module, for tests that only read or that use separate streams
+empty_database   DSN of a database without a schema
+make_postgres    factory for a dedicated, durable server that a test can kill and restart
+pooled           the test's database, through PgBouncer in transaction mode
+rabbitmq         URL of a private node shared by the session
+make_rabbitmq    factory for a dedicated node that a test can kill and restart
+etcd             three-member cluster shared by the module; faults are reverted after each test
+certificates     certificate authority for the module
 """
 
 import gc
@@ -44,7 +44,7 @@ def pytest_configure() -> None:
 
 
 def pytest_report_header() -> str:
-    """Say which servers the tests run with; see `tests.servers.choice`."""
+    """Report which servers the tests use. See `tests.servers.choice`."""
     return choose().sentence()
 
 
@@ -118,22 +118,22 @@ def pooled(database: str, pgbouncer: PgBouncer) -> str:
 
 @pytest.fixture
 def make_postgres(tmp_path: Path) -> Iterator[Callable[[], EmbeddedPostgres]]:
-    made: list[EmbeddedPostgres] = []
+    servers: list[EmbeddedPostgres] = []
 
     def make() -> EmbeddedPostgres:
-        made.append(EmbeddedPostgres(tmp_path / f"postgres{len(made)}"))
-        return made[-1]
+        servers.append(EmbeddedPostgres(tmp_path / f"postgres{len(servers)}"))
+        return servers[-1]
 
     yield make
-    for server in made:
+    for server in servers:
         server.stop()
 
 
 @pytest.fixture(scope="session")
 def rabbitmq(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    node, end = new_rabbitmq(tmp_path_factory.mktemp("rabbitmq"))
+    node, cleanup = new_rabbitmq(tmp_path_factory.mktemp("rabbitmq"))
     yield node.start()
-    end()
+    cleanup()
 
 
 @pytest.fixture
@@ -141,8 +141,8 @@ def make_rabbitmq(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable
     with ExitStack() as stack:
 
         def make() -> Node:
-            node, end = new_rabbitmq(tmp_path_factory.mktemp("rabbitmq"))
-            stack.callback(end)
+            node, cleanup = new_rabbitmq(tmp_path_factory.mktemp("rabbitmq"))
+            stack.callback(cleanup)
             return node
 
         yield make
@@ -157,7 +157,7 @@ def certificates(tmp_path_factory: pytest.TempPathFactory) -> Certificates:
 
 @pytest.fixture(scope="module")
 def etcd_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdCluster]:
-    """Not for the session: its proxies are threads and files of this process, where other tests count these."""
+    """Use module scope: the cluster's proxies would distort other tests' thread and file descriptor counts."""
     if find_etcd() is None and os.environ.get(REQUIRE_ETCD) == "1":
         pytest.fail(f"etcd is not installed, but {REQUIRE_ETCD}=1", pytrace=False)
     if find_etcd() is None:

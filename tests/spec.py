@@ -1,4 +1,7 @@
-"""given / when / then for aggregates: `Spec(order.DECIDER).given(placed).when(CloseOrder(at=NOON)).then_refused("open units")`."""
+"""A given/when/then helper for testing aggregates.
+
+Spec(order.DECIDER).given(placed).when(CloseOrder(at=NOON)).then_refused("open units")
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -16,45 +19,45 @@ E = TypeVar("E")
 
 @dataclass(frozen=True)
 class Spec(Generic[C, S, E]):
-    """An aggregate, what happened to it, and the command that is next."""
+    """An aggregate, its event history and the command under test."""
 
     decider: Decider[C, S, E]
     history: tuple[E, ...] = ()
     command: C | None = None
 
     def given(self, *events: E) -> "Spec[C, S, E]":
-        """Happened before."""
+        """Add events to the history."""
         return Spec(self.decider, self.history + events)
 
     def when(self, command: C) -> "Spec[C, S, E]":
-        """What is asked now; what the former command led to has happened."""
-        return Spec(self.decider, self.history + tuple(self._decided()), command)
+        """Set the command under test, after adding the previous command's events to the history."""
+        return Spec(self.decider, self.history + tuple(self._new_events()), command)
 
     def then(self, *events: E) -> "Spec[C, S, E]":
-        """These events follow, and the command repeated leads to none."""
-        assert list(self._decided()) == list(events)
+        """Assert that the command produces these events, and none when repeated."""
+        assert list(self._new_events()) == list(events)
         if self.command is not None:
             after = self.decider.fold((*self.history, *events))
-            assert not self.decider.decide(self.command, after), "a repeated command must be no event"
+            assert not self.decider.decide(self.command, after), "a repeated command must produce no events"
         return self
 
     def then_nothing(self) -> None:
-        """There is nothing to do."""
-        assert not self._decided()
+        """Assert that the command produces no events."""
+        assert not self._new_events()
 
     def then_refused(self, reason: str) -> None:
-        """The rules forbid it."""
+        """Assert that the command raises `CommandRefused`."""
         with pytest.raises(CommandRefused, match=reason):
-            self._decided()
+            self._new_events()
 
     def then_incident(self, reason: str) -> None:
-        """The other side did something else than it was asked."""
+        """Assert that the command raises `Incident`: an external service did not do what was requested."""
         with pytest.raises(Incident, match=reason):
-            self._decided()
+            self._new_events()
 
     def state(self) -> S:
-        """The state after all that happened, the last command included."""
-        return self.decider.fold((*self.history, *self._decided()))
+        """Return the state after the history and the command."""
+        return self.decider.fold((*self.history, *self._new_events()))
 
-    def _decided(self) -> Sequence[E]:
+    def _new_events(self) -> Sequence[E]:
         return [] if self.command is None else self.decider.decide(self.command, self.decider.fold(self.history))

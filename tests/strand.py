@@ -1,4 +1,4 @@
-"""What a strand does, as a future: for tests that wait for it."""
+"""Run a function in a greenlet and return a future that a test can wait for."""
 
 from collections.abc import Callable
 from concurrent.futures import Future
@@ -7,14 +7,14 @@ from typing import Any
 from orderwright.application.support.greenlets import GreenletScheduler
 
 
-def begun(strands: GreenletScheduler, work: Callable[[], Any]) -> Future[Any]:
-    result: Future[Any] = Future()
+def begun(scheduler: GreenletScheduler, function: Callable[[], Any]) -> Future[Any]:
+    future: Future[Any] = Future()
 
-    def strand() -> None:
+    def run() -> None:
         try:
-            result.set_result(work())
-        except Exception as error:  # noqa: BLE001 - for who asks for the result
-            result.set_exception(error)
+            future.set_result(function())
+        except Exception as error:  # noqa: BLE001 - raised again by Future.result()
+            future.set_exception(error)
 
-    strands.start(strand)
-    return result
+    scheduler.start(run)
+    return future

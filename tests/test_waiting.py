@@ -1,17 +1,17 @@
-"""Waiting says what it waited for."""
+"""Tests for the polling helpers and their timeout messages."""
 
 import pytest
 
 from tests.waiting import await_that, comes_true
 
 
-def test_what_holds_in_the_end_is_waited_for() -> None:
-    answers = iter([False, False, True])
-    await_that(lambda: next(answers))
-    assert not list(answers)
+def test_polls_until_the_condition_is_true() -> None:
+    results = iter([False, False, True])
+    await_that(lambda: next(results))
+    assert not list(results)
 
 
-def test_who_waited_in_vain_says_for_what() -> None:
+def test_timeout_message_describes_the_condition() -> None:
     orders: list[str] = []
     with pytest.raises(AssertionError, match=r"not within 0 s: await_that\(lambda: len\(orders\) == 3"):
         await_that(lambda: len(orders) == 3, within_s=0)
@@ -21,6 +21,6 @@ def test_who_waited_in_vain_says_for_what() -> None:
         await_that(lambda: orders.append("A-1"), lambda: orders, within_s=0)
 
 
-def test_who_has_something_else_to_do_is_told() -> None:
+def test_comes_true_returns_a_boolean_instead_of_raising() -> None:
     assert comes_true(lambda: True, within_s=0)
     assert not comes_true(lambda: False, within_s=0)

@@ -1,4 +1,4 @@
-"""The checker judges the product, so it may share nothing with it: neither code nor anything that imports it."""
+"""Verify that the invariant checker is independent: it imports no product code, directly or indirectly."""
 
 import ast
 import subprocess
@@ -24,7 +24,7 @@ def _imported(path: Path) -> set[str]:
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.name)
-def test_the_checker_imports_nothing_of_what_it_judges(path: Path) -> None:
+def test_checker_imports_only_allowed_packages(path: Path) -> None:
     for name in _imported(path):
         assert name.split(".")[0] in ALLOWED
         assert not name.startswith("tests.") or name.startswith("tests.checker")
@@ -32,7 +32,7 @@ def test_the_checker_imports_nothing_of_what_it_judges(path: Path) -> None:
 
 def test_running_the_checker_loads_no_module_of_the_product() -> None:
     script = "import sys, tests.checker.__main__; print(*sorted({name.split('.')[0] for name in sys.modules}))"
-    seen = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", script], cwd=ROOT, capture_output=True, text=True, check=True, timeout=60
     )
-    assert not PRODUCT & set(seen.stdout.split())
+    assert not PRODUCT & set(result.stdout.split())

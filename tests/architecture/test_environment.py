@@ -1,4 +1,4 @@
-"""What the tests stand on: their groups, the locked packages, and one module for each file."""
+"""Sanity checks for the test environment: xdist groups, lock files and module aliases."""
 
 import subprocess
 import sys
@@ -11,24 +11,24 @@ ROOT = Path(__file__).parents[2]
 
 
 @pytest.mark.xdist_group("together")
-def test_tests_of_one_group_are_given_to_one_process(request: pytest.FixtureRequest) -> None:
-    """By their names: pytest-xdist adds the group, and some versions of pytest do not hear of it."""
+def test_xdist_group_is_appended_to_the_node_id(request: pytest.FixtureRequest) -> None:
+    """Grouping relies on this suffix, and some pytest versions ignore it."""
     if not request.config.getoption("loadgroup", default=False):
         pytest.skip("not in one of several processes (--dist loadgroup)")
     assert request.node.nodeid.endswith("@together")
 
 
-def test_the_locks_hold_whatever_their_packages_need() -> None:
-    """They are installed without looking for dependencies."""
+def test_lock_files_include_all_transitive_dependencies() -> None:
+    """Lock files are installed without dependency resolution."""
     check = [sys.executable, "-m", "pip", "check"]
     if find_spec("pip") is None:
         check = ["uv", "pip", "check", "--python", sys.executable]
-    seen = subprocess.run(check, capture_output=True, text=True, check=False, timeout=60)
-    assert seen.returncode == 0, seen.stdout + seen.stderr
+    result = subprocess.run(check, capture_output=True, text=True, check=False, timeout=60)
+    assert result.returncode == 0, result.stdout + result.stderr
 
 
 def test_no_module_is_loaded_under_two_names() -> None:
-    """The short names lead to the same modules, also where the folders themselves are on the import path."""
+    """Aliases resolve to the same modules, even with the source directories on the import path."""
     program = """
 import importlib, os, pkgutil, sys
 import orderwright, domain.errors, infrastructure.intake, workers.intake, workers.producer
@@ -40,9 +40,9 @@ ours = [file for file in files if file.startswith(os.getcwd() + os.sep) and ".ve
 ours = [file for file in ours if "former_names" not in file]  # aliases define nothing
 print(len(ours), *{file for file in ours if ours.count(file) > 1})
 """
-    seen = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, timeout=60, check=True
     )
-    number, *twice = seen.stdout.split()
-    assert int(number) > 300
-    assert twice == []
+    module_count, *duplicates = result.stdout.split()
+    assert int(module_count) > 300
+    assert duplicates == []

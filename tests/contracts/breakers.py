@@ -1,4 +1,4 @@
-"""The contract of the place where the breakers of a fleet are kept, and what a fleet that shares it may do."""
+"""Contract tests for circuit breaker stores. Subclasses provide a `board` fixture that returns the store."""
 
 import time
 from collections.abc import Callable, Iterator
@@ -19,7 +19,7 @@ from orderwright.domain.process.runs import Run, RunKey, Step
 AT = datetime(2026, 1, 31, 12, 0, 0, 123456, tzinfo=UTC)
 OPENED = Changed(before=State.CLOSED, after=State.OPEN, why="20 of the last 20 calls failed")
 FORCED = Changed(before=State.OPEN, after=State.OPEN, why="fraud", who="ann")
-FULL = Breaker(
+FULL_BREAKER = Breaker(
     dependency="payment",
     state=State.HALF_OPEN,
     since=AT,
@@ -42,7 +42,7 @@ FULL = Breaker(
     tokens_at=AT,
     failing=(FailingOrder(order_id="o-1", passed=True, times=2), FailingOrder(order_id="o-2")),
 )
-DEADLINE_S = 20.0
+TIMEOUT_S = 20.0
 
 
 def run(number: int = 1) -> Run:
@@ -50,12 +50,12 @@ def run(number: int = 1) -> Run:
 
 
 @contextmanager
-def all_at_once(count: int) -> Iterator[Callable[[Callable[[int], int]], list[int]]]:
-    """Run one function in so many threads that begin together."""
+def concurrent_runner(count: int) -> Iterator[Callable[[Callable[[int], int]], list[int]]]:
+    """Yield a function that runs a callable in `count` threads, all starting together."""
     barrier = Barrier(count)
 
     def begin(function: Callable[[int], int], number: int) -> int:
-        barrier.wait(DEADLINE_S)
+        barrier.wait(TIMEOUT_S)
         return function(number)
 
     with ThreadPoolExecutor(count) as threads:
@@ -63,59 +63,59 @@ def all_at_once(count: int) -> Iterator[Callable[[Callable[[int], int]], list[in
 
 
 class BoardContract:
-    """What is written is read back; who was not the first writes nothing."""
+    """Persistence and optimistic concurrency control of circuit breaker state."""
 
-    def test_nothing_was_ever_changed_at_first(self, board: BreakerStore) -> None:
+    def test_store_is_initially_empty(self, board: BreakerStore) -> None:
         now, breakers = board.read()
         assert breakers == {}
         assert now.tzinfo is not None
 
-    def test_all_of_a_breaker_is_kept(self, board: BreakerStore) -> None:
-        assert board.change(FULL, [], process="w1")
-        kept = board.read()[1]["payment"]
-        assert replace(kept, version=0, why=FULL.why) == FULL
-        assert kept.version == 1
+    def test_all_fields_round_trip(self, board: BreakerStore) -> None:
+        assert board.change(FULL_BREAKER, [], process="w1")
+        stored = board.read()[1]["payment"]
+        assert replace(stored, version=0, why=FULL_BREAKER.why) == FULL_BREAKER
+        assert stored.version == 1
 
-    def test_every_change_makes_a_version(self, board: BreakerStore) -> None:
-        board.change(FULL, [], process="w1")
-        assert board.change(replace(FULL, version=1, state=State.OPEN, permits=()), [], process="w1")
-        kept = board.read()[1]["payment"]
-        assert (kept.version, kept.state, kept.permits) == (2, State.OPEN, ())
+    def test_each_change_increments_the_version(self, board: BreakerStore) -> None:
+        board.change(FULL_BREAKER, [], process="w1")
+        assert board.change(replace(FULL_BREAKER, version=1, state=State.OPEN, permits=()), [], process="w1")
+        stored = board.read()[1]["payment"]
+        assert (stored.version, stored.state, stored.permits) == (2, State.OPEN, ())
 
     @pytest.mark.parametrize("version", [0, 2])
-    def test_who_knows_another_version_changes_nothing(self, board: BreakerStore, version: int) -> None:
-        board.change(FULL, [], process="w1")
-        assert not board.change(replace(FULL, version=version, state=State.OPEN), [OPENED], process="w2")
+    def test_change_with_the_wrong_version_is_rejected(self, board: BreakerStore, version: int) -> None:
+        board.change(FULL_BREAKER, [], process="w1")
+        assert not board.change(replace(FULL_BREAKER, version=version, state=State.OPEN), [OPENED], process="w2")
         assert board.read()[1]["payment"].state is State.HALF_OPEN
         assert board.transitions() == []
 
-    def test_nobody_can_change_what_nobody_has_written(self, board: BreakerStore) -> None:
-        assert not board.change(replace(FULL, version=3), [OPENED], process="w2")
+    def test_update_of_a_missing_breaker_is_rejected(self, board: BreakerStore) -> None:
+        assert not board.change(replace(FULL_BREAKER, version=3), [OPENED], process="w2")
         assert board.read()[1] == {}
 
-    def test_every_transition_is_recorded_with_who_when_and_why(self, board: BreakerStore) -> None:
+    def test_transitions_record_actor_time_and_reason(self, board: BreakerStore) -> None:
         before, _ = board.read()
-        board.change(FULL, [OPENED, FORCED], process="w1")
+        board.change(FULL_BREAKER, [OPENED, FORCED], process="w1")
         forced, opened = board.transitions("payment")
         assert (opened.before, opened.after, opened.why, opened.who) == ("closed", "open", OPENED.why, "")
         assert (forced.why, forced.who, forced.process) == ("fraud", "ann", "w1")
         assert before <= opened.at <= forced.at
 
-    def test_the_record_can_be_asked_for_one_dependency(self, board: BreakerStore) -> None:
-        board.change(FULL, [OPENED], process="w1")
-        board.change(replace(FULL, dependency="mail"), [OPENED, FORCED], process="w1")
-        assert [one.dependency for one in board.transitions(limit=2)] == ["mail", "mail"]
-        assert [one.dependency for one in board.transitions("payment")] == ["payment"]
+    def test_transitions_can_be_filtered_by_service(self, board: BreakerStore) -> None:
+        board.change(FULL_BREAKER, [OPENED], process="w1")
+        board.change(replace(FULL_BREAKER, dependency="mail"), [OPENED, FORCED], process="w1")
+        assert [entry.dependency for entry in board.transitions(limit=2)] == ["mail", "mail"]
+        assert [entry.dependency for entry in board.transitions("payment")] == ["payment"]
 
-    def test_the_normal_rate_is_neither_that_of_a_lull_nor_that_of_a_rush(self, board: BreakerStore) -> None:
+    def test_normal_rate_ignores_dips_and_spikes(self, board: BreakerStore) -> None:
         slot = int(board.read()[0].timestamp() // 2)
         counts = [20, 200, 200, 900, 30, 200, 200, 210]
-        for back, count in enumerate(counts, start=1):
-            board.count({("payment", slot - back): count // 2, ("mail", slot - back): 1}, slot_s=2.0)
-            board.count({("payment", slot - back): count - count // 2}, slot_s=2.0)
+        for age, count in enumerate(counts, start=1):
+            board.count({("payment", slot - age): count // 2, ("mail", slot - age): 1}, slot_s=2.0)
+            board.count({("payment", slot - age): count - count // 2}, slot_s=2.0)
         assert board.normal_rate("payment", slot_s=2.0) == 100.0
 
-    def test_a_rate_is_not_learnt_from_a_moment_nor_from_what_is_not_over(self, board: BreakerStore) -> None:
+    def test_normal_rate_requires_three_completed_slots(self, board: BreakerStore) -> None:
         slot = int(board.read()[0].timestamp() // 2)
         board.count({("payment", slot - 1): 500, ("payment", slot - 2): 500, ("payment", slot + 60): 500}, slot_s=2.0)
         assert board.normal_rate("payment", slot_s=2.0) == 0.0
@@ -123,27 +123,27 @@ class BoardContract:
 
 
 class FleetContract:
-    """Many processes that share a board."""
+    """Circuit breaker behavior when several processes share one store."""
 
-    def test_at_the_half_open_moment_a_fleet_gets_no_more_than_the_permits(self, board: BreakerStore) -> None:
+    def test_half_open_permit_limit_holds_across_processes(self, board: BreakerStore) -> None:
         fleet = [FleetBreakers(board, process=f"w{number}", limits=LIMITS) for number in range(20)]
         self.open(board)
         for breakers in fleet:
             breakers.refresh()
-        with all_at_once(20) as at_once:
-            granted = at_once(lambda number: fleet[number].grant("payment", 10))
+        with concurrent_runner(20) as run_concurrently:
+            granted = run_concurrently(lambda number: fleet[number].grant("payment", 10))
         assert sum(granted) == LIMITS.permits
-        kept = board.read()[1]["payment"]
-        assert (kept.state, len(kept.permits)) == (State.HALF_OPEN, LIMITS.permits)
+        stored = board.read()[1]["payment"]
+        assert (stored.state, len(stored.permits)) == (State.HALF_OPEN, LIMITS.permits)
 
-    def test_the_threads_of_one_process_get_no_more_than_the_permits_either(self, board: BreakerStore) -> None:
+    def test_half_open_permit_limit_holds_across_threads(self, board: BreakerStore) -> None:
         breakers = FleetBreakers(board, process="w", limits=LIMITS)
         self.open(board)
         breakers.refresh()
-        with all_at_once(20) as at_once:
-            assert sum(at_once(lambda _: breakers.grant("payment", 10))) == LIMITS.permits
+        with concurrent_runner(20) as run_concurrently:
+            assert sum(run_concurrently(lambda _: breakers.grant("payment", 10))) == LIMITS.permits
 
-    def test_many_that_fail_together_open_it_once(self, board: BreakerStore) -> None:
+    def test_concurrent_failures_open_the_breaker_once(self, board: BreakerStore) -> None:
         fleet = [FleetBreakers(board, process=f"w{number}", limits=LIMITS) for number in range(10)]
 
         def fail(number: int) -> int:
@@ -151,37 +151,41 @@ class FleetContract:
                 fleet[number].report("payment", run(order), ConnectionError("refused"), 0.0)
             return 0
 
-        with all_at_once(10) as at_once:
-            at_once(fail)
-        assert [(one.before, one.after) for one in board.transitions()] == [(State.CLOSED, State.OPEN)]
+        with concurrent_runner(10) as run_concurrently:
+            run_concurrently(fail)
+        assert [(entry.before, entry.after) for entry in board.transitions()] == [(State.CLOSED, State.OPEN)]
 
-    def test_the_permit_of_a_process_that_died_expires(self, board: BreakerStore) -> None:
-        died, lives = (FleetBreakers(board, process=name, limits=QUICK, look_s=0.0) for name in ("died", "lives"))
+    def test_permits_of_a_crashed_process_expire(self, board: BreakerStore) -> None:
+        crashed, survivor = (
+            FleetBreakers(board, process=name, limits=SHORT_PERMITS, look_s=0.0) for name in ("died", "lives")
+        )
         self.open(board)
-        died.refresh()
-        assert died.grant("payment", 10) == QUICK.permits
-        until = time.monotonic() + DEADLINE_S
+        crashed.refresh()
+        assert crashed.grant("payment", 10) == SHORT_PERMITS.permits
+        deadline = time.monotonic() + TIMEOUT_S
         granted = 0
-        while not granted and time.monotonic() < until:
-            lives.refresh()
-            granted = lives.grant("payment", 10)
-        assert granted == QUICK.permits
+        while not granted and time.monotonic() < deadline:
+            survivor.refresh()
+            granted = survivor.grant("payment", 10)
+        assert granted == SHORT_PERMITS.permits
 
-    def test_probes_that_succeed_in_different_processes_count_together(self, board: BreakerStore) -> None:
-        one, other = (FleetBreakers(board, process=name, limits=LIMITS, look_s=0.0) for name in ("one", "other"))
+    def test_successful_probes_are_counted_across_processes(self, board: BreakerStore) -> None:
+        first, second = (FleetBreakers(board, process=name, limits=LIMITS, look_s=0.0) for name in ("one", "other"))
         self.open(board)
-        for number, breakers in enumerate((one, other)):
+        for number, breakers in enumerate((first, second)):
             breakers.refresh()
             assert breakers.grant("payment", 1) == 1
             breakers.admit("payment", run(number))
-        for number, breakers in enumerate((one, other)):
+        for number, breakers in enumerate((first, second)):
             breakers.report("payment", run(number), None, 0.0)
         assert board.read()[1]["payment"].state is State.RECOVERING
 
-    def test_tokens_are_shared_by_the_fleet(self, board: BreakerStore, monkeypatch: pytest.MonkeyPatch) -> None:
+    def test_rate_limit_tokens_are_shared_across_processes(
+        self, board: BreakerStore, monkeypatch: pytest.MonkeyPatch
+    ) -> None:
         monkeypatch.setattr(board, "waiting", lambda _, limit: limit)
         now, _ = board.read()
-        rate, slip_s = 200.0, 0.1  # a process reckons the board's time from the last answer that it had
+        rate, skew_s = 200.0, 0.1  # each process estimates the store's clock from its last response
         state = Breaker(
             dependency="payment",
             state=State.RECOVERING,
@@ -194,20 +198,20 @@ class FleetContract:
         fleet = [FleetBreakers(board, process=f"w{number}", look_s=0.0) for number in range(8)]
         for breakers in fleet:
             breakers.refresh()
-        with all_at_once(8) as at_once:
-            granted = sum(at_once(lambda number: sum(fleet[number].grant("payment", 5) for _ in range(20))))
-        passed_s = (board.read()[0] - now).total_seconds()
-        assert granted <= rate * (passed_s + slip_s) + 1
+        with concurrent_runner(8) as run_concurrently:
+            granted = sum(run_concurrently(lambda number: sum(fleet[number].grant("payment", 5) for _ in range(20))))
+        elapsed_s = (board.read()[0] - now).total_seconds()
+        assert granted <= rate * (elapsed_s + skew_s) + 1
 
     @staticmethod
     def open(board: BreakerStore) -> None:
-        """Forced open, and let go: it may be probed now."""
+        """Force the breaker open, then clear the override so that it can be probed immediately."""
         now, _ = board.read()
         breaker = Breaker(dependency="payment")
         for to in (State.OPEN, None):
-            breaker, _ = apply(breaker, Force(to=to, until=None, who="ann", why="x"), now, QUICK)
+            breaker, _ = apply(breaker, Force(to=to, until=None, who="ann", why="x"), now, SHORT_PERMITS)
         assert board.change(breaker, [], process="test")
 
 
 LIMITS = Limits()
-QUICK = Limits(permit_s=0.3)
+SHORT_PERMITS = Limits(permit_s=0.3)

@@ -1,4 +1,4 @@
-"""What the pipeline may rely on, whichever broker is behind the URL. A subclass supplies the broker and how to do it harm."""
+"""Contract tests that every message broker adapter must pass."""
 
 import gc
 import random
@@ -21,7 +21,7 @@ from tests.waiting import await_that
 
 
 class BrokerContract:
-    """Inherit and supply the fixture `broker` and `delete_queue`."""
+    """Publishing and consuming. Subclasses provide the `broker` fixture and implement `delete_queue`."""
 
     @pytest.fixture
     def broker(self) -> Broker:
@@ -39,7 +39,7 @@ class BrokerContract:
         with broker.publisher() as publisher:
             yield publisher
 
-    def test_a_message_arrives_with_its_labels(self, broker: Broker, publisher: KombuPublisher, queue: str) -> None:
+    def test_message_arrives_with_its_properties(self, broker: Broker, publisher: KombuPublisher, queue: str) -> None:
         inbox = Inbox()
         sent = Outbound(
             queue=queue, body=b'{"a":1}', message_id="m", correlation_id="c", reply_to="r", headers={"ow": "x", "n": 1}
@@ -71,7 +71,9 @@ class BrokerContract:
             assert inbox.has(300)
         assert inbox.bodies() == bodies
 
-    def test_a_settled_message_does_not_come_again(self, broker: Broker, publisher: KombuPublisher, queue: str) -> None:
+    def test_acknowledged_message_is_not_redelivered(
+        self, broker: Broker, publisher: KombuPublisher, queue: str
+    ) -> None:
         first, second = Inbox(), Inbox()
         publisher.publish([Outbound(queue=queue, body=b"1")])
         with receiving(broker, queue, first):
@@ -81,7 +83,7 @@ class BrokerContract:
             assert second.has(1)
         assert second.bodies() == [b"2"]
 
-    def test_an_unsettled_message_comes_again_when_its_consumer_stops(
+    def test_unacknowledged_message_is_redelivered_when_its_consumer_stops(
         self, broker: Broker, publisher: KombuPublisher, queue: str
     ) -> None:
         first, second = Inbox(settling=False), Inbox()
@@ -91,9 +93,7 @@ class BrokerContract:
         with receiving(broker, queue, second):
             assert second.has(1)
 
-    def test_what_is_settled_after_the_end_of_its_connection_is_ignored(
-        self, broker: Broker, publisher: KombuPublisher, queue: str
-    ) -> None:
+    def test_ack_after_disconnect_is_ignored(self, broker: Broker, publisher: KombuPublisher, queue: str) -> None:
         first, second = Inbox(settling=False), Inbox()
         publisher.publish([Outbound(queue=queue, body=b"1")])
         with receiving(broker, queue, first):
@@ -102,19 +102,19 @@ class BrokerContract:
         with receiving(broker, queue, second):
             assert second.has(1)
 
-    def test_a_released_message_comes_again(self, broker: Broker, publisher: KombuPublisher, queue: str) -> None:
-        seen: list[bytes] = []
+    def test_released_message_is_redelivered(self, broker: Broker, publisher: KombuPublisher, queue: str) -> None:
+        received: list[bytes] = []
 
         def release_once(inbound: Inbound) -> None:
-            seen.append(inbound.body)
-            (inbound.settle if len(seen) > 1 else inbound.release)()
+            received.append(inbound.body)
+            (inbound.settle if len(received) > 1 else inbound.release)()
 
         publisher.publish([Outbound(queue=queue, body=b"1")])
         with consuming(broker, queue, release_once, nothing_refused):
-            await_that(lambda: len(seen) == 2, within_s=PATIENCE_S)
+            await_that(lambda: len(received) == 2, within_s=PATIENCE_S)
             await_that(lambda: publisher.depth(queue) == 0, within_s=PATIENCE_S)
 
-    def test_settling_twice_is_settling(self, broker: Broker, publisher: KombuPublisher, queue: str) -> None:
+    def test_ack_is_idempotent(self, broker: Broker, publisher: KombuPublisher, queue: str) -> None:
         inbox = Inbox(settling=False)
         with receiving(broker, queue, inbox) as consumer:
             publisher.publish([Outbound(queue=queue, body=b"1"), Outbound(queue=queue, body=b"2")])
@@ -127,21 +127,21 @@ class BrokerContract:
             assert consumer.connected
         assert inbox.bodies() == [b"1", b"2", b"3"]
 
-    def test_no_more_than_the_prefetch_is_in_hand_and_settling_elsewhere_lets_more_come(
+    def test_prefetch_limits_deliveries_until_other_threads_ack(
         self, broker: Broker, publisher: KombuPublisher, queue: str
     ) -> None:
         inbox = Inbox(settling=False)
         publisher.publish([Outbound(queue=queue, body=b"%d" % number) for number in range(20)])
         with receiving(broker, queue, inbox, prefetch=5):
             assert inbox.has(5)
-            for taken in range(5, 20, 5):
-                assert len(inbox.messages) == taken
+            for delivered in range(5, 20, 5):
+                assert len(inbox.messages) == delivered
                 threads = [threading.Thread(target=message.settle) for message in inbox.messages[-5:]]
                 for thread in threads:
                     thread.start()
-                assert inbox.has(taken + 5)
+                assert inbox.has(delivered + 5)
 
-    def test_a_queue_deleted_under_consumer_and_publisher_comes_back(
+    def test_queue_deleted_while_in_use_is_redeclared(
         self, broker: Broker, publisher: KombuPublisher, queue: str
     ) -> None:
         inbox = Inbox()
@@ -153,7 +153,7 @@ class BrokerContract:
             assert inbox.has(2)
         assert inbox.bodies() == [b"1", b"2"]
 
-    def test_depth_counts_what_waits_and_is_none_without_a_queue(
+    def test_depth_counts_queued_messages_and_is_none_for_a_missing_queue(
         self, broker: Broker, publisher: KombuPublisher, queue: str
     ) -> None:
         assert publisher.depth(queue) is None
@@ -162,13 +162,13 @@ class BrokerContract:
         publisher.publish([Outbound(queue=queue, body=b"1")] * 3)
         await_that(lambda: publisher.depth(queue) == 3, within_s=PATIENCE_S)
 
-    def test_declaring_twice_is_declaring(self, broker: Broker, publisher: KombuPublisher, queue: str) -> None:
+    def test_declare_is_idempotent(self, broker: Broker, publisher: KombuPublisher, queue: str) -> None:
         broker.declare([queue])
         publisher.publish([Outbound(queue=queue, body=b"1")])
         broker.declare([queue])
         await_that(lambda: publisher.depth(queue) == 1, within_s=PATIENCE_S)
 
-    def test_a_dropped_queue_is_gone_with_its_messages_and_dropping_it_again_is_nothing(
+    def test_drop_deletes_the_queue_and_its_messages_and_is_idempotent(
         self, broker: Broker, publisher: KombuPublisher, queue: str
     ) -> None:
         publisher.publish([Outbound(queue=queue, body=b"1")])
@@ -181,23 +181,23 @@ class BrokerContract:
             assert inbox.has(1)
         assert inbox.bodies() == [b"2"]
 
-    def test_a_queue_for_answers_works_like_any_other_and_is_not_tidied_away_under_its_reader(
+    def test_reply_queue_survives_cleanup_while_in_use_and_is_not_recreated(
         self, broker: Broker, publisher: KombuPublisher, queue: str
     ) -> None:
-        inbox, answers = Inbox(), f"{TEMPORARY_REPLIES}{queue}"
-        with receiving(broker, answers, inbox):
-            publisher.publish([Outbound(queue=answers, body=b"1")])
+        inbox, reply_queue = Inbox(), f"{TEMPORARY_REPLIES}{queue}"
+        with receiving(broker, reply_queue, inbox):
+            publisher.publish([Outbound(queue=reply_queue, body=b"1")])
             assert inbox.has(1)
             assert publisher.tidy() == 0
-            publisher.publish([Outbound(queue=answers, body=b"2")])
+            publisher.publish([Outbound(queue=reply_queue, body=b"2")])
             assert inbox.has(2)
-        publisher.drop(answers)
+        publisher.drop(reply_queue)
         with pytest.raises(BrokerUnavailable, match="deleted"):
-            publisher.publish([Outbound(queue=answers, body=b"3")])
-        assert publisher.depth(answers) is None, "an answer does not bring back the queue of a reader who has left"
+            publisher.publish([Outbound(queue=reply_queue, body=b"3")])
+        assert publisher.depth(reply_queue) is None, "a reply must not recreate a deleted reply queue"
 
     @pytest.mark.parametrize("name", ["orders.new", "Orders", "", "a" * 41, "ow-x"])
-    def test_a_queue_name_that_could_collide_is_refused(
+    def test_queue_name_that_could_collide_is_rejected(
         self, broker: Broker, publisher: KombuPublisher, name: str
     ) -> None:
         with pytest.raises(Misconfigured, match="queue name"):
@@ -208,7 +208,7 @@ class BrokerContract:
             publisher.drop(name)
 
     @pytest.mark.parametrize("name", honest_labels)
-    def test_the_label_of_a_body_decides_nothing(self, broker: Broker, queue: str, name: str) -> None:
+    def test_content_type_and_charset_are_ignored(self, broker: Broker, queue: str, name: str) -> None:
         inbox, body = Inbox(), '{"a":"ü"}'.encode()
         with receiving(broker, queue, inbox):
             send_raw(broker, queue, body, honest_labels[name])
@@ -216,18 +216,20 @@ class BrokerContract:
         assert (inbox.bodies(), inbox.refused) == ([body], [])
 
     @pytest.mark.parametrize("name", unreadable_labels)
-    def test_a_message_that_cannot_be_ours_is_handed_over_unread(self, broker: Broker, queue: str, name: str) -> None:
-        body, labels = unreadable_labels[name]
+    def test_compressed_empty_or_oversized_message_is_rejected_unread(
+        self, broker: Broker, queue: str, name: str
+    ) -> None:
+        body, properties = unreadable_labels[name]
         inbox = Inbox()
         with receiving(broker, queue, inbox):
-            send_raw(broker, queue, body, labels)
+            send_raw(broker, queue, body, properties)
             send_raw(broker, queue, b"{}", JSON)
             assert inbox.has_refused(1)
             assert inbox.has(1)
         assert [(inbound.body, bool(reason)) for inbound, reason in inbox.refused] == [(body, True)]
 
     @pytest.mark.parametrize("name", unreadable_frames)
-    def test_what_the_handler_cannot_decode_is_handed_over(self, broker: Broker, queue: str, name: str) -> None:
+    def test_undecodable_message_is_rejected(self, broker: Broker, queue: str, name: str) -> None:
         inbox = Inbox()
 
         def decode(inbound: Inbound) -> None:
@@ -241,23 +243,23 @@ class BrokerContract:
             assert inbox.has(1)
         assert [inbound.body for inbound, _ in inbox.refused] == [unreadable_frames[name]]
 
-    def test_hostile_messages_leave_no_memory_behind(self, broker: Broker, queue: str) -> None:
+    def test_oversized_messages_do_not_leak_memory(self, broker: Broker, queue: str) -> None:
         inbox = Inbox()
-        bomb, labels = unreadable_labels["a compressed bomb"]
+        bomb, properties = unreadable_labels["a compressed bomb"]
         with receiving(broker, queue, inbox):
-            send_raw(broker, queue, bomb, labels)
+            send_raw(broker, queue, bomb, properties)
             assert inbox.has_refused(1)
             before = resident_bytes()
             for _ in range(10):
                 inbox.refused.clear()
-                send_raw(broker, queue, bomb, labels)
+                send_raw(broker, queue, bomb, properties)
                 send_raw(broker, queue, b" " * 4_000_000, JSON)
                 assert inbox.has_refused(2)
             inbox.refused.clear()
             gc.collect()
             assert resident_bytes() - before < 50_000_000
 
-    def test_a_handler_that_fails_does_not_end_the_loop(
+    def test_handler_exception_does_not_stop_the_consumer(
         self, broker: Broker, publisher: KombuPublisher, queue: str
     ) -> None:
         inbox = Inbox()
@@ -272,13 +274,13 @@ class BrokerContract:
             assert inbox.has(1)
         assert [reason for _, reason in inbox.refused] == ["the message handler failed: ZeroDivisionError"]
 
-    def test_a_message_whose_refusal_fails_comes_again(
+    def test_message_is_redelivered_if_the_rejection_handler_fails(
         self, broker: Broker, publisher: KombuPublisher, queue: str
     ) -> None:
         inbox = Inbox()
         failures: list[str] = []
 
-        def refuse(inbound: Inbound, reason: str) -> None:
+        def reject(inbound: Inbound, reason: str) -> None:
             if not failures:
                 failures.append(reason)
                 raise ConnectionError("no place to put it")
@@ -287,71 +289,71 @@ class BrokerContract:
         def undecodable(inbound: Inbound) -> None:
             raise UndecodableMessage("no")
 
-        with consuming(broker, queue, undecodable, refuse):
+        with consuming(broker, queue, undecodable, reject):
             publisher.publish([Outbound(queue=queue, body=b"bad")])
             assert inbox.has_refused(1)
         assert failures == ["no"]
 
-    def test_a_refused_message_is_moved_to_the_dead_letters_with_its_reason(
+    def test_rejected_message_is_dead_lettered_with_its_reason(
         self, broker: Broker, publisher: KombuPublisher, queue: str
     ) -> None:
-        inbox, dead = Inbox(), f"{queue}_dead"
-        with consuming(broker, queue, inbox.take, DeadLetterSender(publisher=publisher, queue=dead)):
+        inbox, dlq = Inbox(), f"{queue}_dead"
+        with consuming(broker, queue, inbox.take, DeadLetterSender(publisher=publisher, queue=dlq)):
             send_raw(broker, queue, b"<xml/>", {**JSON, "content_encoding": "gzip"})
-            keeper = broker.consumer([dead], on_unreadable=nothing_refused, check=anything)
-            keeper.start(inbox.take)
+            dlq_consumer = broker.consumer([dlq], on_unreadable=nothing_refused, check=anything)
+            dlq_consumer.start(inbox.take)
             assert inbox.has(1)
-            assert keeper.stop(PATIENCE_S)
-        letter = inbox.messages[0]
-        assert (letter.body, letter.headers["ow-queue"]) == (b"<xml/>", queue)
-        assert "compressed" in str(letter.headers["ow-reason"])
+            assert dlq_consumer.stop(PATIENCE_S)
+        dead_letter = inbox.messages[0]
+        assert (dead_letter.body, dead_letter.headers["ow-queue"]) == (b"<xml/>", queue)
+        assert "compressed" in str(dead_letter.headers["ow-reason"])
 
-    def test_a_message_that_is_put_back_afresh_has_no_past(
+    def test_republishing_resets_the_delivery_count(
         self, broker: Broker, publisher: KombuPublisher, queue: str
     ) -> None:
-        past: list[int] = []
+        delivery_counts: list[int] = []
         sender, inbox = DeadLetterSender(publisher=publisher), Inbox()
 
-        def take(inbound: Inbound) -> None:
-            past.append(inbound.deliveries)
-            if len(past) < 3:
+        def handle(inbound: Inbound) -> None:
+            delivery_counts.append(inbound.deliveries)
+            if len(delivery_counts) < 3:
                 inbound.release()
-            elif len(past) == 3:
+            elif len(delivery_counts) == 3:
                 sender.afresh(inbound)
             else:
                 inbox.take(inbound)
 
-        with consuming(broker, queue, take, inbox.refuse):
+        with consuming(broker, queue, handle, inbox.refuse):
             publisher.publish([Outbound(queue=queue, body=b"1", correlation_id="c", reply_to="r")])
             assert inbox.has(1)
-        assert past[-1] == 1
+        assert delivery_counts[-1] == 1
         assert (inbox.messages[0].correlation_id, inbox.messages[0].reply_to) == ("c", "r")
 
-    def test_answers_go_to_queues_of_any_name_and_those_without_one_come_back(
+    def test_replies_accept_any_queue_name_and_unroutable_ones_are_returned(
         self, broker: Broker, publisher: KombuPublisher, queue: str
     ) -> None:
-        theirs = f"Shop_{queue[-20:]}"
+        client_queue = f"Shop_{queue[-20:]}"
         reader = broker._new_connection(consuming=False)
         reader.open()
-        reader.declare([theirs])
-        answers = [Outbound(queue=name, body=b"{}") for name in (theirs, "No_Body", "no.body", theirs)]
-        assert [lost.queue for lost in publisher.answer(answers)] == ["No_Body", "no.body"]
-        await_that(lambda: reader.depth(theirs) == 2, within_s=PATIENCE_S)
-        reader.drop(theirs)
+        reader.declare([client_queue])
+        replies = [Outbound(queue=name, body=b"{}") for name in (client_queue, "No_Body", "no.body", client_queue)]
+        assert [lost.queue for lost in publisher.answer(replies)] == ["No_Body", "no.body"]
+        await_that(lambda: reader.depth(client_queue) == 2, within_s=PATIENCE_S)
+        reader.drop(client_queue)
         reader.close()
 
-    def test_an_idle_consumer_hears_at_once(self, broker: Broker, publisher: KombuPublisher, queue: str) -> None:
-        """Prints the figure; nothing about time is asserted."""
+    def test_idle_consumer_receives_a_new_message(self, broker: Broker, publisher: KombuPublisher, queue: str) -> None:
+        """The latency is printed but not asserted."""
         inbox = Inbox()
         publisher.publish([Outbound(queue=queue, body=b"0")])
         with receiving(broker, queue, inbox):
             assert inbox.has(1)
-            began = perf_counter()
+            start = perf_counter()
             publisher.publish([Outbound(queue=queue, body=b"1")])
             assert inbox.has(2)
-            print(f"idle to received, with publishing: {(perf_counter() - began) * 1e3:.1f} ms")  # noqa: T201
+            print(f"idle to received, with publishing: {(perf_counter() - start) * 1e3:.1f} ms")  # noqa: T201
 
-    def test_a_paused_queue_keeps_its_messages_and_the_others_go_on(
+    def test_pausing_a_queue_keeps_its_messages_and_does_not_affect_others(
         self, broker: Broker, publisher: KombuPublisher, queue: str
     ) -> None:
         inbox, other = Inbox(), f"{queue}_b"
@@ -368,5 +370,5 @@ class BrokerContract:
         assert consumer.stop(PATIENCE_S)
         assert inbox.bodies()[2:] == [b"later"]
 
-    def test_a_consumer_that_never_started_stops(self, broker: Broker, queue: str) -> None:
+    def test_unstarted_consumer_can_be_stopped(self, broker: Broker, queue: str) -> None:
         assert broker.consumer([queue], on_unreadable=nothing_refused).stop(0.0)

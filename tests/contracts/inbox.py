@@ -1,4 +1,4 @@
-"""How tests of messaging receive, and how strangers send."""
+"""Helpers for messaging tests: collect delivered messages and publish raw ones."""
 
 import os
 from collections.abc import Callable, Iterator, Mapping
@@ -15,7 +15,7 @@ PATIENCE_S = 20.0
 
 
 class Inbox:
-    """What a consumer was handed, readable and not; may be waited for."""
+    """A collector of the messages that a consumer accepted or rejected, with methods to wait for them."""
 
     def __init__(self, *, settling: bool = True) -> None:
         self.messages: list[Inbound] = []
@@ -65,16 +65,16 @@ def receiving(broker: Broker, queue: str, inbox: Inbox, *, prefetch: int = 20) -
         yield consumer
 
 
-def send_raw(broker: Broker, queue: str, body: bytes, labels: Mapping[str, object]) -> None:
-    """Send as a stranger does, with labels and patience of their own."""
-    wire = connect(replace(broker.settings, io_timeout_s=PATIENCE_S))._new_connection(consuming=False)
-    wire.open()
-    wire.declare([queue])
-    prepared = wire.channel.prepare_message(body, properties={}, **labels)
-    wire.channel.basic_publish(prepared, exchange="", routing_key=queue)
-    if hasattr(wire.channel, "flush"):
-        wire.channel.flush()
-    wire.close()
+def send_raw(broker: Broker, queue: str, body: bytes, properties: Mapping[str, object]) -> None:
+    """Publish with arbitrary properties and a long timeout, as a third-party client might."""
+    connection = connect(replace(broker.settings, io_timeout_s=PATIENCE_S))._new_connection(consuming=False)
+    connection.open()
+    connection.declare([queue])
+    prepared = connection.channel.prepare_message(body, properties={}, **properties)
+    connection.channel.basic_publish(prepared, exchange="", routing_key=queue)
+    if hasattr(connection.channel, "flush"):
+        connection.channel.flush()
+    connection.close()
 
 
 def resident_bytes() -> int:

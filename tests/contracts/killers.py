@@ -1,4 +1,4 @@
-"""What a message that ends its consumer may do to others: nothing. For brokers that count how often a message was given out."""
+"""Contract tests for poison messages, which crash their consumer. For brokers that count deliveries."""
 
 import multiprocessing
 import os
@@ -16,70 +16,70 @@ from orderwright.infrastructure.messaging.settings import BrokerSettings
 from tests.contracts.inbox import PATIENCE_S, Inbox, consuming
 from tests.waiting import await_that
 
-INNOCENTS = 30
-GIVE_UP_AFTER = 5
-KILLED = 77
+VALID_MESSAGES = 30
+MAX_DELIVERIES = 5
+CRASH_EXIT_CODE = 77
 
 
-def consume_until_killed(settings: BrokerSettings, queue: str, book: Path) -> None:
-    """Write down and settle whatever comes; poison ends the process. End in peace when the poison was refused."""
+def consume_until_killed(settings: BrokerSettings, queue: str, log_file: Path) -> None:
+    """Log and acknowledge each message. Crash on the poison message, and exit cleanly once it is rejected."""
     done = threading.Event()
 
-    def note(verb: str, inbound: Inbound) -> None:
-        with book.open("a") as file:
+    def record(verb: str, inbound: Inbound) -> None:
+        with log_file.open("a") as file:
             file.write(f"{verb} {inbound.body.decode()} {inbound.deliveries}\n")
         inbound.settle()
 
-    def take(inbound: Inbound) -> None:
+    def handle(inbound: Inbound) -> None:
         if inbound.body == b"poison":
-            os._exit(KILLED)
-        note("took", inbound)
+            os._exit(CRASH_EXIT_CODE)
+        record("took", inbound)
 
-    def refuse(inbound: Inbound, _reason: str) -> None:
-        note("refused", inbound)
+    def reject(inbound: Inbound, _reason: str) -> None:
+        record("refused", inbound)
         done.set()
 
-    consumer = connect(settings).consumer([queue], on_unreadable=refuse, prefetch=INNOCENTS + 1)
-    consumer.start(take)
+    consumer = connect(settings).consumer([queue], on_unreadable=reject, prefetch=VALID_MESSAGES + 1)
+    consumer.start(handle)
     assert done.wait(PATIENCE_S)
     consumer.stop(PATIENCE_S)
     os._exit(0)
 
 
 class KillersContract:
-    """Inherit and supply the fixtures `broker` and `hasten`, which lets messages that nobody settled be given out again."""
+    """Subclasses provide the fixtures `broker` and `hasten`, which makes unacknowledged messages visible again."""
 
     @pytest.fixture
     def queue(self) -> str:
         return f"ow_test_{random.randrange(10**9)}"
 
-    def test_a_message_that_ends_its_consumers_is_refused_and_takes_nobody_with_it(
+    def test_poison_message_is_rejected_without_losing_other_messages(
         self, broker: Broker, queue: str, hasten: Callable[[str], None], tmp_path: Path
     ) -> None:
-        settings, book = replace(broker.settings, give_up_after=GIVE_UP_AFTER), tmp_path / "book"
-        bodies = [b"%d" % number for number in range(INNOCENTS)]
+        settings, log_file = replace(broker.settings, give_up_after=MAX_DELIVERIES), tmp_path / "log"
+        bodies = [b"%d" % number for number in range(VALID_MESSAGES)]
         with broker.publisher() as publisher:
             publisher.publish([Outbound(queue=queue, body=body) for body in [b"poison", *bodies]])
         exits: list[int | None] = []
-        while (not exits or exits[-1] == KILLED) and len(exits) < 2 * GIVE_UP_AFTER:
+        while (not exits or exits[-1] == CRASH_EXIT_CODE) and len(exits) < 2 * MAX_DELIVERIES:
             process = multiprocessing.get_context("spawn").Process(
-                target=consume_until_killed, args=(settings, queue, book)
+                target=consume_until_killed, args=(settings, queue, log_file)
             )
             process.start()
             process.join(60)
             exits.append(process.exitcode)
             hasten(queue)
-        assert exits == [KILLED] * GIVE_UP_AFTER + [0]
-        rest = Inbox()
-        with consuming(broker, queue, rest.take, rest.refuse), broker.publisher() as publisher:
+        assert exits == [CRASH_EXIT_CODE] * MAX_DELIVERIES + [0]
+        remaining = Inbox()
+        with consuming(broker, queue, remaining.take, remaining.refuse), broker.publisher() as publisher:
             publisher.publish([Outbound(queue=queue, body=b"last")])
-            await_that(lambda: b"last" in rest.bodies(), within_s=PATIENCE_S)
-        lines = [line.split() for line in book.read_text().splitlines()]
+            await_that(lambda: b"last" in remaining.bodies(), within_s=PATIENCE_S)
+        lines = [line.split() for line in log_file.read_text().splitlines()]
         assert [body for verb, body, _ in lines if verb == "refused"] == ["poison"]
-        taken = {body.encode() for verb, body, _ in lines if verb == "took"} | set(rest.bodies())
-        assert taken == {*bodies, b"last"}
+        handled = {body.encode() for verb, body, _ in lines if verb == "took"} | set(remaining.bodies())
+        assert handled == {*bodies, b"last"}
 
-    def test_what_came_back_again_and_again_is_handed_over_alone(
+    def test_repeatedly_redelivered_messages_are_handled_one_at_a_time(
         self, broker: Broker, queue: str, hasten: Callable[[str], None]
     ) -> None:
         with broker.publisher() as publisher:
@@ -89,12 +89,12 @@ class KillersContract:
             with consuming(broker, queue, inbox.take, inbox.refuse):
                 assert inbox.has(5)
             hasten(queue)
-        out = Inbox(settling=False)
-        with consuming(broker, queue, out.take, out.refuse), broker.publisher() as publisher:
-            assert out.has(1)
+        redelivered = Inbox(settling=False)
+        with consuming(broker, queue, redelivered.take, redelivered.refuse), broker.publisher() as publisher:
+            assert redelivered.has(1)
             publisher.publish([Outbound(queue=queue, body=b"fresh")])
             for number in range(1, 6):
-                assert (len(out.messages), out.messages[-1].deliveries) == (number, 4)
-                out.messages[-1].settle()
-                assert out.has(number + 1)
-            assert out.bodies()[5] == b"fresh"
+                assert (len(redelivered.messages), redelivered.messages[-1].deliveries) == (number, 4)
+                redelivered.messages[-1].settle()
+                assert redelivered.has(number + 1)
+            assert redelivered.bodies()[5] == b"fresh"

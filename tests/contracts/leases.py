@@ -1,8 +1,13 @@
-"""What every table of leases promises: `application.ports.leases.LeaseTable`.
+"""Contract tests for lease stores.
 
-Fixtures of an adapter: `table`; `advance` lets time pass for it; `write` runs a guarded transaction that does nothing else, and
-whatever is given to it in the midst of it. `vanish` lets a holder end as a killed process does, and its leases with it: at once where
-there are beacons, when the time is over where there are none. A table whose clock counts seconds may be off by two.
+Subclasses provide these fixtures:
+
+    table    the store under test
+    advance  moves the store's clock forward
+    write    runs a fenced transaction, optionally calling a function inside it
+    vanish   simulates a crash of the owner; its leases end at once with liveness locks, otherwise on expiry
+
+A store whose clock has one-second resolution may be off by two seconds.
 """
 
 from collections.abc import Callable
@@ -23,13 +28,13 @@ HALF = timedelta(seconds=6)
 
 
 class Write(Protocol):
-    """A guarded transaction. Raises `LeaseLost`."""
+    """Run a fenced transaction. Raise `LeaseLost` if the lease is no longer held."""
 
     def __call__(self, grant: Grant, meanwhile: Callable[[], object] = ..., /) -> None: ...
 
 
 class Vanish(Protocol):
-    """The end of a holder."""
+    """Simulate a crash of a lease owner."""
 
     def __call__(self, holder: Holder, /) -> object: ...
 
@@ -50,40 +55,42 @@ def rival(table: LeaseTable) -> Holder:
 
 
 def take(table: LeaseTable, holder: Holder, name: str = "thing", *, outside: bool = False) -> Grant:
-    """Take the lease, which must be free."""
+    """Acquire a lease and assert that it was free."""
     grant = table.take(name, holder, TIME, outside=outside)
     assert grant is not None
     return grant
 
 
 class TakingContract:
-    """Who gets a lease."""
+    """Lease acquisition."""
 
-    def test_a_lease_is_had_by_one(self, table: LeaseTable, holder: Holder, rival: Holder) -> None:
+    def test_lease_is_exclusive(self, table: LeaseTable, holder: Holder, rival: Holder) -> None:
         take(table, holder)
         assert table.take("thing", rival, TIME) is None
         assert table.take("thing", holder, TIME) is None
 
-    def test_leases_of_different_names_do_not_meet(self, table: LeaseTable, holder: Holder, rival: Holder) -> None:
+    def test_leases_with_different_names_are_independent(
+        self, table: LeaseTable, holder: Holder, rival: Holder
+    ) -> None:
         assert take(table, holder, "one").epoch != take(table, rival, "two").epoch
 
-    def test_a_lease_that_was_given_back_is_free(self, table: LeaseTable, holder: Holder, rival: Holder) -> None:
+    def test_released_lease_can_be_acquired(self, table: LeaseTable, holder: Holder, rival: Holder) -> None:
         assert table.release(take(table, holder)) is True
         take(table, rival)
 
-    def test_a_lease_whose_time_is_over_is_free(self, table: LeaseTable, advance: Advance, holder: Holder) -> None:
+    def test_expired_lease_can_be_acquired(self, table: LeaseTable, advance: Advance, holder: Holder) -> None:
         take(table, holder)
         advance(LONG)
         take(table, table.enter("third", TIME))
 
-    def test_a_lease_whose_holder_is_gone_is_free(
+    def test_lease_of_a_crashed_owner_can_be_acquired(
         self, table: LeaseTable, vanish: Vanish, holder: Holder, rival: Holder
     ) -> None:
         take(table, holder)
         vanish(holder)
         await_that(lambda: table.take("thing", rival, TIME))
 
-    def test_a_lease_on_the_outside_is_kept_until_its_time_is_over(
+    def test_external_lease_is_held_until_expiry_after_a_crash(
         self, table: LeaseTable, advance: Advance, holder: Holder
     ) -> None:
         take(table, holder, outside=True)
@@ -94,12 +101,12 @@ class TakingContract:
         advance(LONG)
         take(table, rival)
 
-    def test_who_is_no_holder_gets_nothing(self, table: LeaseTable, holder: Holder) -> None:
+    def test_unregistered_owner_cannot_acquire(self, table: LeaseTable, holder: Holder) -> None:
         table.leave(holder)
         with pytest.raises(StoreUnavailable):
             table.take("thing", holder, TIME)
 
-    def test_epochs_only_grow(self, table: LeaseTable, advance: Advance) -> None:
+    def test_fencing_tokens_increase(self, table: LeaseTable, advance: Advance) -> None:
         epochs = []
         for end in ("release", "expire", "leave", "release"):
             holder = table.enter("one of many", TIME)
@@ -118,9 +125,7 @@ class TakingContract:
 class KeepingContract:
     """Renewal and release."""
 
-    def test_a_lease_that_is_renewed_lives_on(
-        self, table: LeaseTable, advance: Advance, holder: Holder, rival: Holder
-    ) -> None:
+    def test_renewal_extends_a_lease(self, table: LeaseTable, advance: Advance, holder: Holder, rival: Holder) -> None:
         grant = take(table, holder)
         for _ in range(3):
             advance(HALF)
@@ -128,57 +133,55 @@ class KeepingContract:
         rival = table.enter("third", TIME)
         assert table.take("thing", rival, TIME) is None
 
-    def test_renewal_tells_which_leases_are_left(self, table: LeaseTable, holder: Holder) -> None:
-        kept, given_back = take(table, holder, "one"), take(table, holder, "two")
-        table.release(given_back)
+    def test_renewal_returns_the_remaining_leases(self, table: LeaseTable, holder: Holder) -> None:
+        kept, released = take(table, holder, "one"), take(table, holder, "two")
+        table.release(released)
         assert table.renew(holder, TIME) == frozenset({kept.epoch})
 
-    def test_a_holder_without_leases_is_renewed_too(self, table: LeaseTable, advance: Advance, holder: Holder) -> None:
+    def test_owner_without_leases_can_renew(self, table: LeaseTable, advance: Advance, holder: Holder) -> None:
         advance(HALF)
         assert table.renew(holder, TIME) == frozenset()
         advance(HALF)
         assert table.renew(holder, TIME) == frozenset()
 
-    def test_a_holder_whose_time_is_over_is_none(self, table: LeaseTable, advance: Advance, holder: Holder) -> None:
+    def test_expired_owner_cannot_renew(self, table: LeaseTable, advance: Advance, holder: Holder) -> None:
         take(table, holder)
         advance(LONG)
         assert table.renew(holder, TIME) is None
 
-    def test_a_holder_that_is_gone_keeps_nothing(self, table: LeaseTable, holder: Holder) -> None:
+    def test_crashed_owner_cannot_renew(self, table: LeaseTable, holder: Holder) -> None:
         take(table, holder)
         assert table.is_lit(holder)
         table.forget(holder)
         assert not table.is_lit(holder)
         assert table.renew(holder, TIME) is None
 
-    def test_a_former_owner_gives_nothing_back(
+    def test_previous_owner_cannot_release(
         self, table: LeaseTable, advance: Advance, holder: Holder, rival: Holder
     ) -> None:
-        former = take(table, holder)
+        stale = take(table, holder)
         advance(LONG)
         rival = table.enter("third", TIME)
         grant = take(table, rival)
-        assert table.release(former) is False
+        assert table.release(stale) is False
         assert [row.epoch for row in table.rows()] == [grant.epoch]
         assert table.release(grant) is True
         assert table.release(grant) is False
 
-    def test_a_lease_taken_again_by_its_own_holder_is_not_given_back_by_the_former_grant(
-        self, table: LeaseTable, holder: Holder
-    ) -> None:
-        former = take(table, holder)
-        table.release(former)
+    def test_stale_grant_cannot_release_a_reacquired_lease(self, table: LeaseTable, holder: Holder) -> None:
+        stale = take(table, holder)
+        table.release(stale)
         take(table, holder)
-        assert table.release(former) is False
+        assert table.release(stale) is False
 
-    def test_who_leaves_gives_everything_back(self, table: LeaseTable, holder: Holder, rival: Holder) -> None:
+    def test_unregistering_releases_all_leases(self, table: LeaseTable, holder: Holder, rival: Holder) -> None:
         take(table, holder, "one", outside=True)
         take(table, holder, "two")
         table.leave(holder)
         assert table.rows() == []
         take(table, rival, "one")
 
-    def test_people_see_who_has_what(self, table: LeaseTable, holder: Holder, rival: Holder) -> None:
+    def test_listing_shows_leases_and_owners(self, table: LeaseTable, holder: Holder, rival: Holder) -> None:
         grant = take(table, holder, "b")
         take(table, rival, "a", outside=True)
         first, second = table.rows()
@@ -191,18 +194,16 @@ class KeepingContract:
 class GuardingContract:
     """Writes under a lease."""
 
-    def test_the_owner_writes(self, table: LeaseTable, write: Write, holder: Holder) -> None:
+    def test_owner_can_write(self, table: LeaseTable, write: Write, holder: Holder) -> None:
         write(take(table, holder))
 
-    def test_nobody_writes_under_a_lease_that_was_given_back(
-        self, table: LeaseTable, write: Write, holder: Holder
-    ) -> None:
+    def test_write_under_a_released_lease_is_fenced(self, table: LeaseTable, write: Write, holder: Holder) -> None:
         grant = take(table, holder)
         table.release(grant)
         with pytest.raises(LeaseLost, match="thing"):
             write(grant)
 
-    def test_nobody_writes_under_a_lease_whose_time_is_over(
+    def test_write_under_an_expired_lease_is_fenced(
         self, table: LeaseTable, write: Write, advance: Advance, holder: Holder
     ) -> None:
         grant = take(table, holder)
@@ -210,16 +211,16 @@ class GuardingContract:
         with pytest.raises(LeaseLost):
             write(grant)
 
-    def test_a_former_owner_does_not_write_beside_the_new_one(
+    def test_previous_owner_is_fenced_after_a_takeover(
         self, table: LeaseTable, write: Write, vanish: Vanish, holder: Holder, rival: Holder
     ) -> None:
-        former = take(table, holder)
+        stale = take(table, holder)
         vanish(holder)
         await_that(lambda: table.take("thing", rival, TIME))
         with pytest.raises(LeaseLost) as lost:
-            write(former)
-        assert (lost.value.name, lost.value.epoch) == ("thing", former.epoch)
+            write(stale)
+        assert (lost.value.name, lost.value.epoch) == ("thing", stale.epoch)
 
-    def test_a_lease_is_renewed_while_its_owner_writes(self, table: LeaseTable, write: Write, holder: Holder) -> None:
+    def test_lease_can_be_renewed_during_a_write(self, table: LeaseTable, write: Write, holder: Holder) -> None:
         grant = take(table, holder)
         write(grant, lambda: table.renew(holder, TIME) == frozenset({grant.epoch}) or pytest.fail("not renewed"))

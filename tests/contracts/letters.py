@@ -1,7 +1,4 @@
-"""The contract of the dead letters: how a run or a message becomes one, how they are found, and how they are decided about.
-
-An adapter's module subclasses `LettersContract` and brings the fixtures `store`, `letters` and `advance`.
-"""
+"""Contract tests for dead letter stores. Subclasses provide the fixtures `store`, `letters` and `advance`."""
 
 import hashlib
 import threading
@@ -42,101 +39,108 @@ def message(body: bytes = b"{", **changes: object) -> Message:
     return Message(**values)  # type: ignore[arg-type]
 
 
-def where(field: str, *values: object, **how: bool) -> Filter:
-    return Filter((Term(field, values, **how),))
+def where(field: str, *values: object, **options: bool) -> Filter:
+    return Filter((Term(field, values, **options),))
 
 
 def die(store: Store, holder: Holder, key: RunKey, reason: str) -> None:
-    """Let a run be given up."""
+    """Enqueue and claim a run, then fail it permanently."""
     want(store, key)
     settle(store, claim(store, key, holder), "dead", error=reason)
 
 
-def ids(found: Sequence[DeadLetterRecord]) -> list[int]:
-    return [letter.id for letter in found]
+def ids(records: Sequence[DeadLetterRecord]) -> list[int]:
+    return [record.id for record in records]
 
 
 class LettersContract(WorkFixtures):
-    """What is kept, found and decided."""
+    """Recording, querying and resolving dead letters."""
 
     @pytest.fixture
-    def three(self, store: Store, letters: Letters, holder: Holder) -> list[int]:
+    def sample_ids(self, store: Store, letters: Letters, holder: Holder) -> list[int]:
         die(store, holder, run_key("o1", Step.CAPTURE), "Transient: HTTP 503 for order o1 after 12.5 s")
         die(store, holder, run_key("o2", Step.CAPTURE), "Transient: HTTP 503 for order o2 after 7 s")
         letters.keep(message())
         return ids(letters.page(ALL))
 
-    def test_a_given_up_run_is_a_letter(self, store: Store, letters: Letters, holder: Holder) -> None:
+    def test_permanently_failed_run_creates_a_dead_letter(self, store: Store, letters: Letters, holder: Holder) -> None:
         die(store, holder, run_key("o1", Step.CAPTURE), "OutcomeUnknown: no answer in 5 s")
-        [letter] = letters.page(ALL)
-        assert (letter.run, letter.kind, letter.place) == (run_key("o1", Step.CAPTURE), "run", "capture")
-        assert (letter.state, letter.attempts, letter.deaths) == (DeadLetterState.OPEN, 1, 1)
-        assert (letter.cause, letter.reason) == ("OutcomeUnknown", "OutcomeUnknown: no answer in 5 s")
-        assert letter.first_tried_at is not None
-        assert letter.first_tried_at <= letter.first_died_at <= letter.died_at
+        [record] = letters.page(ALL)
+        assert (record.run, record.kind, record.place) == (run_key("o1", Step.CAPTURE), "run", "capture")
+        assert (record.state, record.attempts, record.deaths) == (DeadLetterState.OPEN, 1, 1)
+        assert (record.cause, record.reason) == ("OutcomeUnknown", "OutcomeUnknown: no answer in 5 s")
+        assert record.first_tried_at is not None
+        assert record.first_tried_at <= record.first_died_at <= record.died_at
 
-    def test_a_run_that_dies_again_is_the_same_letter_opened_again(
-        self, store: Store, letters: Letters, holder: Holder
-    ) -> None:
+    def test_run_that_fails_again_reopens_its_dead_letter(self, store: Store, letters: Letters, holder: Holder) -> None:
         key = run_key("o1", Step.CAPTURE)
         die(store, holder, key, "first")
-        [letter] = letters.page(ALL)
+        [record] = letters.page(ALL)
         with letters.deciding() as decision:
-            decision.note([Note(letter_id=letter.id, state=DeadLetterState.RETRIED, by="ada", reason="again")])
+            decision.note([Note(letter_id=record.id, state=DeadLetterState.RETRIED, by="ada", reason="again")])
             decision.append([unit({}, revived=[key])])
         settle(store, claim(store, key, holder), "dead", error="second")
-        [again] = letters.page(ALL)
-        assert (again.id, again.state, again.deaths, again.reason) == (letter.id, DeadLetterState.OPEN, 2, "second")
-        assert again.first_died_at == letter.first_died_at <= again.died_at
+        [reopened] = letters.page(ALL)
+        assert (reopened.id, reopened.state, reopened.deaths, reopened.reason) == (
+            record.id,
+            DeadLetterState.OPEN,
+            2,
+            "second",
+        )
+        assert reopened.first_died_at == record.first_died_at <= reopened.died_at
 
-    def test_the_letter_of_a_dead_run_that_its_order_does_not_want_any_more_is_obsolete(
+    def test_dead_letter_of_a_dropped_run_becomes_obsolete(
         self, store: Store, letters: Letters, holder: Holder
     ) -> None:
         for order_id in ("o1", "o2"):
             die(store, holder, run_key(order_id), "no")
         want(store, run_key("o3"))
         store.append([unit({}, dropped=[run_key("o1"), run_key("o3")])])
-        assert [letter.state.value for letter in letters.page(ALL)] == ["obsolete", "open"]
+        assert [record.state.value for record in letters.page(ALL)] == ["obsolete", "open"]
 
-    def test_a_message_is_kept_as_it_came(self, letters: Letters) -> None:
-        kept = letters.keep(message(b"\x00\xff", message_id="m1", headers={"x": 1}))
-        [letter] = letters.get([kept])
-        assert (letter.kind, letter.run, letter.place) == ("message", None, "ow_orders")
-        assert (letter.body, letter.size, letter.is_whole) == (b"\x00\xff", 2, True)
-        assert (letter.message_id, dict(letter.headers), letter.reason) == ("m1", {"x": 1}, "no JSON")
+    def test_message_is_stored_unchanged(self, letters: Letters) -> None:
+        record_id = letters.keep(message(b"\x00\xff", message_id="m1", headers={"x": 1}))
+        [record] = letters.get([record_id])
+        assert (record.kind, record.run, record.place) == ("message", None, "ow_orders")
+        assert (record.body, record.size, record.is_whole) == (b"\x00\xff", 2, True)
+        assert (record.message_id, dict(record.headers), record.reason) == ("m1", {"x": 1}, "no JSON")
 
-    def test_a_body_is_cut_and_what_it_was_is_told(self, letters: Letters) -> None:
-        long = b"x" * 3_000_000
-        [letter] = letters.get([letters.keep(message(long))])
-        assert letter.body == b"x" * 2_621_440
-        assert (letter.size, letter.sha256, letter.is_whole) == (3_000_000, hashlib.sha256(long).hexdigest(), False)
+    def test_large_body_is_truncated_but_its_size_and_hash_are_kept(self, letters: Letters) -> None:
+        large_body = b"x" * 3_000_000
+        [record] = letters.get([letters.keep(message(large_body))])
+        assert record.body == b"x" * 2_621_440
+        assert (record.size, record.sha256, record.is_whole) == (
+            3_000_000,
+            hashlib.sha256(large_body).hexdigest(),
+            False,
+        )
 
-    def test_a_message_brought_twice_is_one_letter_that_counts_once(self, letters: Letters) -> None:
+    def test_redelivered_message_is_counted_once(self, letters: Letters) -> None:
         first = letters.keep(message(copy_id="c1"))
         assert letters.keep(message(copy_id="c1")) == first
         assert letters.keep(message(copy_id="")) == first
-        assert [letter.deaths for letter in letters.page(ALL)] == [1]
+        assert [record.deaths for record in letters.page(ALL)] == [1]
 
-    def test_a_message_that_dies_again_opens_its_letter(self, letters: Letters) -> None:
+    def test_message_that_fails_again_reopens_its_dead_letter(self, letters: Letters) -> None:
         first = letters.keep(message(copy_id="c1"))
         with letters.deciding() as decision:
             decision.note([Note(letter_id=first, state=DeadLetterState.RETRIED, by="ada", reason="again")])
         assert letters.keep(message(copy_id="c2", reason="still no JSON")) == first
-        [letter] = letters.page(ALL)
-        assert (letter.state, letter.deaths, letter.reason) == (DeadLetterState.OPEN, 2, "still no JSON")
+        [record] = letters.page(ALL)
+        assert (record.state, record.deaths, record.reason) == (DeadLetterState.OPEN, 2, "still no JSON")
 
     @pytest.mark.parametrize("other", [{"message_id": "m2"}, {"origin": "ow_label"}, {"sha256": "0" * 64}])
-    def test_another_message_is_another_letter(self, letters: Letters, other: dict[str, Any]) -> None:
+    def test_different_messages_create_separate_dead_letters(self, letters: Letters, other: dict[str, Any]) -> None:
         letters.keep(message())
         letters.keep(message(**other))
         assert letters.count(ALL) == 2
 
-    def test_lists_hold_no_bodies(self, letters: Letters) -> None:
+    def test_listing_omits_bodies(self, letters: Letters) -> None:
         letters.keep(message(b"secret"))
-        assert [letter.body for letter in letters.page(ALL)] == [None]
+        assert [record.body for record in letters.page(ALL)] == [None]
 
     @pytest.mark.parametrize(
-        ("wanted", "found"),
+        ("criteria", "expected"),
         [
             (ALL, [0, 1, 2]),
             (where("kind", "message"), [2]),
@@ -153,73 +157,75 @@ class LettersContract(WorkFixtures):
             (Filter((Term("kind", ("run",)), Term("order", ("o1", "x")))), [0]),
         ],
     )
-    def test_a_filter_finds_what_it_names(
-        self, letters: Letters, three: list[int], wanted: Filter, found: list[int]
+    def test_filter_selects_matching_dead_letters(
+        self, letters: Letters, sample_ids: list[int], criteria: Filter, expected: list[int]
     ) -> None:
-        assert ids(letters.page(wanted)) == [three[place] for place in found]
-        assert letters.count(wanted) == len(found)
+        assert ids(letters.page(criteria)) == [sample_ids[index] for index in expected]
+        assert letters.count(criteria) == len(expected)
 
     def test_a_filter_by_id_and_by_time(
-        self, store: Store, letters: Letters, holder: Holder, three: list[int], advance: Advance
+        self, store: Store, letters: Letters, holder: Holder, sample_ids: list[int], advance: Advance
     ) -> None:
-        assert ids(letters.page(where("id", three[1], 10**12))) == [three[1]]
+        assert ids(letters.page(where("id", sample_ids[1], 10**12))) == [sample_ids[1]]
         future = store.now() + timedelta(hours=1)
         assert letters.count(where("since", future)) == 0
         assert letters.count(where("until", future)) == 3
 
-    def test_pages_go_on_where_the_last_one_ended(self, letters: Letters, three: list[int]) -> None:
-        assert ids(letters.page(ALL, limit=2)) == three[:2]
-        assert ids(letters.page(ALL, limit=2, after=three[1])) == three[2:]
-        assert ids(letters.page(ALL, limit=2, newest=True)) == three[:0:-1]
-        assert ids(letters.page(ALL, limit=2, newest=True, after=three[1])) == three[:1]
+    def test_pagination_works_in_both_directions(self, letters: Letters, sample_ids: list[int]) -> None:
+        assert ids(letters.page(ALL, limit=2)) == sample_ids[:2]
+        assert ids(letters.page(ALL, limit=2, after=sample_ids[1])) == sample_ids[2:]
+        assert ids(letters.page(ALL, limit=2, newest=True)) == sample_ids[:0:-1]
+        assert ids(letters.page(ALL, limit=2, newest=True, after=sample_ids[1])) == sample_ids[:1]
 
-    def test_letters_of_one_cause_are_one_group(self, letters: Letters, three: list[int]) -> None:
+    def test_dead_letters_are_grouped_by_cause(self, letters: Letters, sample_ids: list[int]) -> None:
         first, second = letters.groups(ALL)
         assert (first.letters, first.place, first.cause) == (2, "capture", "Transient")
         assert first.example == "Transient: HTTP 503 for order o2 after 7 s"
         assert (second.letters, second.place) == (1, "ow_orders")
-        assert ids(letters.page(where("group", first.group))) == three[:2]
+        assert ids(letters.page(where("group", first.group))) == sample_ids[:2]
 
-    def test_what_a_decision_writes_is_seen_together(self, store: Store, letters: Letters, three: list[int]) -> None:
+    def test_resolution_commits_events_and_state_together(
+        self, store: Store, letters: Letters, sample_ids: list[int]
+    ) -> None:
         with letters.deciding() as decision:
-            assert decision.take(three)[three[2]].state is DeadLetterState.OPEN
+            assert decision.take(sample_ids)[sample_ids[2]].state is DeadLetterState.OPEN
             decision.append([unit({}, ("letter-9", "noted"))])
-            decision.note([Note(letter_id=three[2], state=DeadLetterState.DISCARDED, by="ada", reason="rubbish")])
-        [letter] = letters.page(where("state", "discarded"))
-        assert (letter.noted_by, letter.noted_reason) == ("ada", "rubbish")
+            decision.note([Note(letter_id=sample_ids[2], state=DeadLetterState.DISCARDED, by="ada", reason="rubbish")])
+        [record] = letters.page(where("state", "discarded"))
+        assert (record.noted_by, record.noted_reason) == ("ada", "rubbish")
         assert len(store.read({"letter-9": 0})) == 1
 
-    def test_a_decision_that_fails_wrote_nothing(self, store: Store, letters: Letters, three: list[int]) -> None:
+    def test_failed_resolution_is_rolled_back(self, store: Store, letters: Letters, sample_ids: list[int]) -> None:
         with pytest.raises(RuntimeError), letters.deciding() as decision:
-            _decide_and_fail(decision, three[0])
+            _decide_and_fail(decision, sample_ids[0])
         assert letters.count(where("state", "open")) == 3
         assert list(store.read({"letter-9": 0})) == []
 
-    def test_who_decides_later_sees_what_was_decided(self, letters: Letters, three: list[int]) -> None:
-        seen: list[DeadLetterState] = []
+    def test_concurrent_resolutions_are_serialized(self, letters: Letters, sample_ids: list[int]) -> None:
+        states: list[DeadLetterState] = []
 
-        def look() -> None:
+        def read_state() -> None:
             with letters.deciding() as decision:
-                seen.append(decision.take(three[:1])[three[0]].state)
+                states.append(decision.take(sample_ids[:1])[sample_ids[0]].state)
 
         with letters.deciding() as decision:
-            decision.take(three[:1])
-            other = threading.Thread(target=look)
+            decision.take(sample_ids[:1])
+            other = threading.Thread(target=read_state)
             other.start()
-            decision.note([Note(letter_id=three[0], state=DeadLetterState.DISCARDED, by="ada", reason="")])
+            decision.note([Note(letter_id=sample_ids[0], state=DeadLetterState.DISCARDED, by="ada", reason="")])
         other.join(10)
-        assert seen == [DeadLetterState.DISCARDED]
+        assert states == [DeadLetterState.DISCARDED]
 
-    def test_a_copy_is_a_letter_of_its_own(self, letters: Letters, three: list[int]) -> None:
-        [original] = letters.get([three[2]])
+    def test_edited_copy_is_a_separate_dead_letter(self, letters: Letters, sample_ids: list[int]) -> None:
+        [original] = letters.get([sample_ids[2]])
         note = Note(letter_id=original.id, state=DeadLetterState.EDITED, by="ada", reason="comma")
         digest = hashlib.sha256(b"{}").hexdigest()
         with letters.deciding() as decision:
-            made = decision.copy(original, b"{}", digest, note)
-        [copy] = letters.get([made])
+            copy_id = decision.copy(original, b"{}", digest, note)
+        [copy] = letters.get([copy_id])
         assert (copy.original_of, copy.body, copy.origin, copy.state) == (original.id, b"{}", "ow_orders", "open")
         assert copy.message_id not in ("", original.message_id)
-        assert letters.keep(message(b"{}", message_id=copy.message_id, copy_id="c9")) == made
+        assert letters.keep(message(b"{}", message_id=copy.message_id, copy_id="c9")) == copy_id
 
 
 def _decide_and_fail(decision: Decision, letter_id: int) -> None:

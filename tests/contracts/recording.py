@@ -1,11 +1,8 @@
-"""Writing down what is asked of a settings store and what it answers, for the checker (K29).
+"""Record the calls to a settings store for the linearizability check in `tests.checker.configuration` (K29).
 
-    calls: list[dict] = []
-    store = Recorded(store, calls, client="reader 3")
-    ...
-    assert wrongs(calls) == []           # tests.checker.configuration; or {"settings": call} as lines of a history
-
-Appending to a list is atomic, so threads may share one. Times are those of the machine's monotonic clock, so processes may be put together.
+Pass the recorded list to the checker, or write each call to a history file as `{"settings": call}`. Threads can share a
+list because `append` is atomic. Timestamps use the system's monotonic clock, so records from several processes can be
+merged.
 """
 
 import time
@@ -17,7 +14,7 @@ from orderwright.domain.errors import StoreUnavailable
 
 
 class Recorded:
-    """A `SettingsStore` that keeps a record. What `wait` returns is written down as read while it waited."""
+    """A `SettingsStore` wrapper that records calls. A successful `wait` is recorded as a read."""
 
     def __init__(self, store: SettingsStore, calls: list[dict[str, Any]], client: str) -> None:
         self._store = store
@@ -27,20 +24,20 @@ class Recorded:
     def read(self) -> Revision:
         began = time.monotonic()
         revision = self._store.read()
-        self._read(began, revision)
+        self._record_read(began, revision)
         return revision
 
     def change(self, expected: int, values: Mapping[str, Value], *, who: str, why: str, request: str) -> Revision:
-        told = {"expected": expected, "values": dict(values), "began": time.monotonic()}
+        fields = {"expected": expected, "values": dict(values), "began": time.monotonic()}
         try:
             revision = self._store.change(expected, values, who=who, why=why, request=request)
         except StaleVersion as stale:
-            self._note("change", **told, ended=time.monotonic(), outcome="refused", version=stale.found)
+            self._record("change", **fields, ended=time.monotonic(), outcome="refused", version=stale.found)
             raise
         except StoreUnavailable:
-            self._note("change", **told, outcome="unknown")
+            self._record("change", **fields, outcome="unknown")
             raise
-        self._note("change", **told, ended=time.monotonic(), outcome="done", version=revision.version)
+        self._record("change", **fields, ended=time.monotonic(), outcome="done", version=revision.version)
         return revision
 
     def history(self, *, limit: int = 50, before: int | None = None) -> Sequence[Change]:
@@ -50,19 +47,19 @@ class Recorded:
         began = time.monotonic()
         revision = self._store.wait(after, timeout_s)
         if revision is not None:
-            self._read(began, revision)
+            self._record_read(began, revision)
         return revision
 
     def close(self) -> None:
         self._store.close()
 
     def seen(self, revision: Revision) -> None:
-        """From now on the client goes by this."""
-        self._note("seen", at=time.monotonic(), version=revision.version, values=dict(revision.values))
+        """Record that the client has started to use this revision."""
+        self._record("seen", at=time.monotonic(), version=revision.version, values=dict(revision.values))
 
-    def _read(self, began: float, revision: Revision) -> None:
-        told = {"version": revision.version, "values": dict(revision.values)}
-        self._note("read", began=began, ended=time.monotonic(), **told)
+    def _record_read(self, began: float, revision: Revision) -> None:
+        fields = {"version": revision.version, "values": dict(revision.values)}
+        self._record("read", began=began, ended=time.monotonic(), **fields)
 
-    def _note(self, call: str, **told: Any) -> None:
-        self._calls.append({"client": self._client, "call": call, **told})
+    def _record(self, call: str, **fields: Any) -> None:
+        self._calls.append({"client": self._client, "call": call, **fields})

@@ -1,7 +1,7 @@
-"""What every store of settings promises: `application.ports.settings_store.SettingsStore`.
+"""Contract tests for `SettingsStore` adapters.
 
-Fixtures of an adapter: `store`, and `other`, which leads to the same place by connections of its own. A place may have a history
-already, so every test counts from the version that it finds.
+Subclasses provide the fixtures `store` and `other`, a second client of the same backend. The backend may already have a
+history, so each test starts from the current version.
 """
 
 import threading
@@ -25,7 +25,7 @@ CHANGES_EACH = 6
 
 
 def put(store: SettingsStore, values: Mapping[str, Value], *, who: str = "cli:ada", why: str = "a test") -> Revision:
-    """Change the settings from whatever is in force."""
+    """Replace the current settings, retrying on version conflicts."""
     while True:
         try:
             return store.change(store.read().version, values, who=who, why=why, request=uuid4().hex)
@@ -34,9 +34,9 @@ def put(store: SettingsStore, values: Mapping[str, Value], *, who: str = "cli:ad
 
 
 class ChangingContract:
-    """One version after the other."""
+    """Versioned updates."""
 
-    def test_what_was_set_is_read(self, store: SettingsStore, other: SettingsStore) -> None:
+    def test_values_round_trip(self, store: SettingsStore, other: SettingsStore) -> None:
         version = store.read().version
         values: dict[str, Value] = {
             "batch": 5,
@@ -49,14 +49,12 @@ class ChangingContract:
         assert store.change(version, values, who="cli:ada", why="why", request=uuid4().hex).version == version + 1
         assert other.read() == Revision(version=version + 1, values=values)
 
-    def test_an_empty_document_is_a_version_as_well(self, store: SettingsStore) -> None:
+    def test_empty_document_creates_a_version(self, store: SettingsStore) -> None:
         version = put(store, {"batch": 5}).version
         assert put(store, {}) == Revision(version=version + 1, values={})
         assert store.read() == Revision(version=version + 1, values={})
 
-    def test_a_change_of_what_is_not_in_force_any_more_is_refused_and_changes_nothing(
-        self, store: SettingsStore
-    ) -> None:
+    def test_change_with_the_wrong_version_is_rejected(self, store: SettingsStore) -> None:
         before = put(store, {"batch": 5})
         for expected in (before.version - 1, before.version + 1, -1):
             with pytest.raises(StaleVersion) as stale:
@@ -64,20 +62,20 @@ class ChangingContract:
             assert (stale.value.expected, stale.value.found) == (expected, before.version)
         assert store.read() == before
 
-    def test_a_change_that_is_repeated_is_made_once(self, store: SettingsStore, other: SettingsStore) -> None:
+    def test_repeated_request_is_applied_once(self, store: SettingsStore, other: SettingsStore) -> None:
         version, request = store.read().version, uuid4().hex
-        made = store.change(version, {"batch": 5}, who="cli:ada", why="why", request=request)
+        applied = store.change(version, {"batch": 5}, who="cli:ada", why="why", request=request)
         later = put(store, {"batch": 6})
-        assert other.change(version, {"batch": 5}, who="cli:ada", why="why", request=request) == made
+        assert other.change(version, {"batch": 5}, who="cli:ada", why="why", request=request) == applied
         assert store.read() == later
 
-    def test_what_was_returned_is_the_callers_own(self, store: SettingsStore) -> None:
+    def test_mutating_returned_values_does_not_affect_the_store(self, store: SettingsStore) -> None:
         revision = put(store, {"steps": ["a"]})
         steps: Any = store.read().values["steps"]
         steps.append("b")
         assert store.read().values == revision.values == {"steps": ["a"]}
 
-    def test_a_document_has_a_bound(self, store: SettingsStore) -> None:
+    def test_document_size_is_limited(self, store: SettingsStore) -> None:
         overhead = len('{"text":""}')
         fits: dict[str, Value] = {"text": "x" * (DOCUMENT_LIMIT - overhead)}
         assert put(store, fits).values == fits
@@ -86,7 +84,7 @@ class ChangingContract:
         assert store.read().values == fits
 
     @pytest.mark.parametrize(
-        ("field", "values", "words"),
+        ("field", "values", "metadata"),
         [
             ("values", {"a": float("nan")}, {}),
             ("values", {"a": ("b",)}, {}),
@@ -98,105 +96,105 @@ class ChangingContract:
             ("request", {}, {"request": "x" * 501}),
         ],
     )
-    def test_what_cannot_be_kept_as_it_is_is_refused(
-        self, store: SettingsStore, field: str, values: Any, words: Mapping[str, str]
+    def test_invalid_values_and_metadata_are_rejected(
+        self, store: SettingsStore, field: str, values: Any, metadata: Mapping[str, str]
     ) -> None:
         before = store.read()
-        with pytest.raises(CommandRefused) as refused:
-            store.change(before.version, values, **{"who": "cli:ada", "why": "why", "request": uuid4().hex, **words})
-        assert refused.value.field == field
+        with pytest.raises(CommandRefused) as rejected:
+            store.change(before.version, values, **{"who": "cli:ada", "why": "why", "request": uuid4().hex, **metadata})
+        assert rejected.value.field == field
         assert store.read() == before
 
 
 class HistoryContract:
-    """Who did what, and why."""
+    """The audit history of changes."""
 
     def test_the_history_is_complete_with_the_newest_first(self, store: SettingsStore) -> None:
         first = store.read().version + 1
         for number in range(5):
             put(store, {"batch": number + 1}, who=f"cli:{number}", why=f"because {number}")
-        found = store.history(limit=5)
-        assert [(one.version, one.values, one.who, one.why) for one in found] == [
+        history = store.history(limit=5)
+        assert [(entry.version, entry.values, entry.who, entry.why) for entry in history] == [
             (first + number, {"batch": number + 1}, f"cli:{number}", f"because {number}") for number in (4, 3, 2, 1, 0)
         ]
-        assert all(later.at >= earlier.at and later.at.tzinfo for later, earlier in pairwise(found))
+        assert all(later.at >= earlier.at and later.at.tzinfo for later, earlier in pairwise(history))
 
-    def test_the_history_comes_in_pages(self, store: SettingsStore) -> None:
+    def test_history_is_paginated(self, store: SettingsStore) -> None:
         last = [put(store, {"batch": number + 1}).version for number in range(5)][-1]
-        assert [one.version for one in store.history(limit=2)] == [last, last - 1]
-        assert [one.version for one in store.history(limit=2, before=last - 1)] == [last - 2, last - 3]
+        assert [entry.version for entry in store.history(limit=2)] == [last, last - 1]
+        assert [entry.version for entry in store.history(limit=2, before=last - 1)] == [last - 2, last - 3]
         assert list(store.history(before=1)) == []
 
-    def test_a_refused_or_repeated_change_leaves_no_trace(self, store: SettingsStore) -> None:
+    def test_rejected_and_repeated_changes_are_not_recorded(self, store: SettingsStore) -> None:
         request = uuid4().hex
-        made = store.change(store.read().version, {"batch": 5}, who="cli:ada", why="why", request=request)
-        store.change(made.version - 1, {"batch": 5}, who="cli:ada", why="why", request=request)
+        applied = store.change(store.read().version, {"batch": 5}, who="cli:ada", why="why", request=request)
+        store.change(applied.version - 1, {"batch": 5}, who="cli:ada", why="why", request=request)
         with pytest.raises(StaleVersion):
-            store.change(made.version - 1, {"batch": 7}, who="cli:ada", why="why", request=uuid4().hex)
-        assert store.history(limit=1)[0].version == made.version
+            store.change(applied.version - 1, {"batch": 7}, who="cli:ada", why="why", request=uuid4().hex)
+        assert store.history(limit=1)[0].version == applied.version
 
 
 class WaitingContract:
-    """Who waits hears of the newest version, and of nothing older than he knows."""
+    """Watching for changes: `wait` returns the latest version and never an older one."""
 
-    def test_nobody_waits_for_what_is_there_already(self, store: SettingsStore) -> None:
+    def test_wait_returns_immediately_if_a_newer_version_exists(self, store: SettingsStore) -> None:
         version = put(store, {"batch": 5}).version
         revision = put(store, {"batch": 6})
         assert store.wait(version, 0.0) == revision
         assert store.wait(version - 1, SOON_S) == revision
 
-    def test_a_wait_without_news_ends_at_its_time(self, store: SettingsStore) -> None:
+    def test_wait_times_out_without_a_change(self, store: SettingsStore) -> None:
         version = put(store, {"batch": 5}).version
         assert store.wait(version, 0.05) is None
         assert store.wait(version + 3, 0.0) is None
 
-    def test_a_wait_ends_with_the_change_of_another(self, store: SettingsStore, other: SettingsStore) -> None:
+    def test_wait_returns_a_change_by_another_client(self, store: SettingsStore, other: SettingsStore) -> None:
         version = store.read().version
         with ThreadPoolExecutor(1) as pool:
             waiting = pool.submit(store.wait, version, SOON_S)
-            made = put(other, {"batch": 7})
-            assert waiting.result(SOON_S) == made
+            applied = put(other, {"batch": 7})
+            assert waiting.result(SOON_S) == applied
 
-    def test_a_follower_comes_to_the_newest_version_and_never_goes_back(
+    def test_watcher_sees_increasing_versions_up_to_the_latest(
         self, store: SettingsStore, other: SettingsStore
     ) -> None:
         version = store.read().version
         last = version + 20
-        seen = [version]
+        versions = [version]
 
         def follow() -> None:
-            until = monotonic() + 2 * SOON_S
-            while seen[-1] < last and monotonic() < until:
-                revision = store.wait(seen[-1], SOON_S)
+            deadline = monotonic() + 2 * SOON_S
+            while versions[-1] < last and monotonic() < deadline:
+                revision = store.wait(versions[-1], SOON_S)
                 if revision is not None:
                     assert revision.values == {"batch": revision.version}
-                    seen.append(revision.version)
+                    versions.append(revision.version)
 
         with ThreadPoolExecutor(1) as pool:
             following = pool.submit(follow)
             for number in range(version, last):
                 other.change(number, {"batch": number + 1}, who="cli:ada", why="why", request=uuid4().hex)
             following.result(2 * SOON_S)
-        assert seen[-1] == last
-        assert all(earlier < later for earlier, later in pairwise(seen))
+        assert versions[-1] == last
+        assert all(earlier < later for earlier, later in pairwise(versions))
 
-    def test_closing_ends_a_wait(self, store: SettingsStore, other: SettingsStore) -> None:
+    def test_close_interrupts_a_wait(self, store: SettingsStore, other: SettingsStore) -> None:
         version = store.read().version
-        began = threading.Event()
+        started = threading.Event()
 
         def wait() -> Revision | None:
-            began.set()
+            started.set()
             return other.wait(version, 3 * SOON_S)
 
         with ThreadPoolExecutor(1) as pool:
             waiting = pool.submit(wait)
-            assert began.wait(SOON_S)
+            assert started.wait(SOON_S)
             other.close()
-            assert ended(waiting.result, SOON_S)
+            assert wait_ended(waiting.result, SOON_S)
 
 
-def ended(result: Callable[[float], Revision | None], within_s: float) -> bool:
-    """In time and without news; that the store is closed is an answer as well."""
+def wait_ended(result: Callable[[float], Revision | None], within_s: float) -> bool:
+    """Return whether the wait ended in time, either with None or with `StoreUnavailable`."""
     from orderwright.domain.errors import StoreUnavailable
 
     try:
@@ -206,42 +204,44 @@ def ended(result: Callable[[float], Revision | None], within_s: float) -> bool:
 
 
 class ConcurrencyContract:
-    """Many at once are as if one by one (K29)."""
+    """Linearizability of concurrent changes (checker rule K29)."""
 
-    def test_changes_at_once_are_made_one_after_the_other(self, store: SettingsStore, other: SettingsStore) -> None:
+    def test_concurrent_changes_are_linearizable(self, store: SettingsStore, other: SettingsStore) -> None:
         first, calls = store.read(), list[dict[str, Any]]()
         calls.append({"client": "-", "call": "start", "version": first.version, "values": dict(first.values)})
         barrier = threading.Barrier(CLIENTS)
 
         def change(client: int) -> None:
-            mine = Recorded(other if client % 2 else store, calls, client=f"client {client}")
+            client_store = Recorded(other if client % 2 else store, calls, client=f"client {client}")
             barrier.wait(SOON_S)
             for number in range(CHANGES_EACH):
-                until_made(mine, {"who": client, "count": number})
+                until_made(client_store, {"who": client, "count": number})
 
         with ThreadPoolExecutor(CLIENTS) as pool:
-            for done in [pool.submit(change, client) for client in range(CLIENTS)]:
-                done.result(6 * SOON_S)
+            for future in [pool.submit(change, client) for client in range(CLIENTS)]:
+                future.result(6 * SOON_S)
         assert store.read().version == first.version + CLIENTS * CHANGES_EACH
         assert wrongs(calls) == []
 
-    def test_one_request_of_many_at_once_is_made_once(self, store: SettingsStore, other: SettingsStore) -> None:
+    def test_concurrent_duplicates_of_a_request_are_applied_once(
+        self, store: SettingsStore, other: SettingsStore
+    ) -> None:
         version, request = store.read().version, uuid4().hex
         barrier = threading.Barrier(CLIENTS)
 
         def change(client: int) -> Revision:
-            mine = other if client % 2 else store
+            client_store = other if client % 2 else store
             barrier.wait(SOON_S)
-            return mine.change(version, {"batch": 5}, who="cli:ada", why="why", request=request)
+            return client_store.change(version, {"batch": 5}, who="cli:ada", why="why", request=request)
 
         with ThreadPoolExecutor(CLIENTS) as pool:
-            made = [done.result(SOON_S) for done in [pool.submit(change, client) for client in range(CLIENTS)]]
-        assert made == [Revision(version=version + 1, values={"batch": 5})] * CLIENTS
+            applied = [future.result(SOON_S) for future in [pool.submit(change, client) for client in range(CLIENTS)]]
+        assert applied == [Revision(version=version + 1, values={"batch": 5})] * CLIENTS
         assert store.read().version == version + 1
 
 
 def until_made(store: SettingsStore, values: Mapping[str, Value]) -> None:
-    """Read and change, again and again, as people do."""
+    """Retry a read-modify-write until it succeeds."""
     while True:
         try:
             store.change(store.read().version, values, who="cli:ada", why="why", request=uuid4().hex)

@@ -1,4 +1,4 @@
-"""Random lives of a settings store with two clients, compared with a list of documents after every step."""
+"""Stateful property test that compares a settings store with a reference model, using two clients."""
 
 from typing import Any, ClassVar
 from uuid import uuid4
@@ -33,7 +33,7 @@ CLIENT = st.integers(0, 1)
 
 
 class SettingsMachine(RuleBasedStateMachine):
-    """The model: what every version since the beginning of this life held, and which request made it."""
+    """A model of each version's values and the request that created it."""
 
     clients: ClassVar[list[SettingsStore]]
 
@@ -43,7 +43,7 @@ class SettingsMachine(RuleBasedStateMachine):
         self.base = start.version
         self.documents: list[Any] = [start.values]
         self.requests: list[tuple[str, int]] = []
-        self.told: list[tuple[str, str]] = []
+        self.audit: list[tuple[str, str]] = []
 
     @property
     def version(self) -> int:
@@ -52,42 +52,46 @@ class SettingsMachine(RuleBasedStateMachine):
     @rule(client=CLIENT, values=DOCUMENTS, who=st.sampled_from(["cli:ada", "cli:grace"]))
     def change(self, client: int, values: dict[str, Value], who: str) -> None:
         request = uuid4().hex
-        made = self.clients[client].change(
+        revision = self.clients[client].change(
             self.version, values, who=who, why=f"version {self.version + 1}", request=request
         )
-        self.told.append((who, f"version {self.version + 1}"))
+        self.audit.append((who, f"version {self.version + 1}"))
         self.documents.append(values)
         self.requests.append((request, self.version))
-        assert made == Revision(version=self.version, values=values)
+        assert revision == Revision(version=self.version, values=values)
 
-    @rule(client=CLIENT, values=DOCUMENTS, off=st.sampled_from([-2, -1, 1, 7]))
-    def change_too_late(self, client: int, values: dict[str, Value], off: int) -> None:
+    @rule(client=CLIENT, values=DOCUMENTS, offset=st.sampled_from([-2, -1, 1, 7]))
+    def change_with_wrong_version(self, client: int, values: dict[str, Value], offset: int) -> None:
         with pytest.raises(StaleVersion) as stale:
-            self.clients[client].change(self.version + off, values, who="cli:ada", why="why", request=uuid4().hex)
-        assert (stale.value.expected, stale.value.found) == (self.version + off, self.version)
+            self.clients[client].change(self.version + offset, values, who="cli:ada", why="why", request=uuid4().hex)
+        assert (stale.value.expected, stale.value.result) == (self.version + offset, self.version)
 
     @precondition(lambda self: self.requests)
-    @rule(client=CLIENT, which=st.integers(0, 100))
-    def repeat(self, client: int, which: int) -> None:
-        request, version = self.requests[which % len(self.requests)]
+    @rule(client=CLIENT, index=st.integers(0, 100))
+    def repeat(self, client: int, index: int) -> None:
+        request, version = self.requests[index % len(self.requests)]
         values = self.documents[version - self.base]
-        again = self.clients[client].change(version - 1, values, who="cli:ada", why="why", request=request)
-        assert again == Revision(version=version, values=values)
+        revision = self.clients[client].change(version - 1, values, who="cli:ada", why="why", request=request)
+        assert revision == Revision(version=version, values=values)
 
-    @rule(client=CLIENT, back=st.integers(-1, 3))
-    def look_for_news(self, client: int, back: int) -> None:
-        found = self.clients[client].wait(self.version - back, 0.0)
-        assert found == (Revision(version=self.version, values=self.documents[-1]) if back > 0 else None)
+    @rule(client=CLIENT, lag=st.integers(-1, 3))
+    def poll(self, client: int, lag: int) -> None:
+        result = self.clients[client].wait(self.version - lag, 0.0)
+        assert result == (Revision(version=self.version, values=self.documents[-1]) if lag > 0 else None)
 
     @rule(client=CLIENT, limit=st.integers(1, 4))
-    def look_back(self, client: int, limit: int) -> None:
-        found = self.clients[client].history(limit=limit, before=self.version + 1)
-        mine = [(one.version, one.values, (one.who, one.why)) for one in found if one.version > self.base]
+    def read_history(self, client: int, limit: int) -> None:
+        result = self.clients[client].history(limit=limit, before=self.version + 1)
+        entries = [
+            (entry.version, entry.values, (entry.who, entry.why)) for entry in result if entry.version > self.base
+        ]
         versions = range(self.version, max(self.base, self.version - limit), -1)
-        assert mine == [(one, self.documents[one - self.base], self.told[one - self.base - 1]) for one in versions]
+        assert entries == [
+            (number, self.documents[number - self.base], self.audit[number - self.base - 1]) for number in versions
+        ]
 
     @invariant()
-    def everybody_reads_the_newest(self) -> None:
+    def all_clients_read_the_latest_version(self) -> None:
         for client in self.clients:
             assert client.read() == Revision(version=self.version, values=self.documents[-1])
 
@@ -95,7 +99,7 @@ class SettingsMachine(RuleBasedStateMachine):
 def run_settings_machine(
     store: SettingsStore, other: SettingsStore, *, max_examples: int, stateful_step_count: int
 ) -> None:
-    """Live through it; both clients lead to the same place."""
+    """Run the state machine. Both clients must use the same backend."""
 
     class Machine(SettingsMachine):
         clients: ClassVar[list[SettingsStore]] = [store, other]

@@ -1,6 +1,7 @@
-"""What a store should hold, in the simplest words: lists of texts, a dictionary of runs, a dictionary of leases.
+"""Reference model of the event store and job queue, used by the stateful property test.
 
-Time is a number of hours. The model does not foresee verdicts; it checks that the given ones can be defended, and follows them.
+Time is measured in hours. The model does not predict append results; it checks that each result is valid and then
+applies it.
 """
 
 from collections.abc import Iterable, Sequence
@@ -10,18 +11,18 @@ from orderwright.application.ports.store import AppendRequest, AppendResult, Hol
 from orderwright.domain.process.runs import Run, RunKey, Step
 from tests.contracts.stores import HOUR, Store, texts
 
-SUSPECT = 2
-SOON = 0.01  # hours: longer than the store waits for announcements, shorter than any step of the clock
+POISON_CRASH_THRESHOLD = 2
+WAKEUP_DELAY = 0.01  # hours; longer than the store's wake-up delays, shorter than any clock advance
 
 
 @dataclass(frozen=True, kw_only=True)
 class Row:
-    """A run as it should be; `wake` is when it may be announced at the latest, `soonest` when at the earliest."""
+    """The expected state of a run, including the interval in which its wake-up becomes due."""
 
     state: str
     due: float
-    soonest: float
-    wake: float
+    earliest_wake: float
+    latest_wake: float
     attempts: int = 0
     holder: int | None = None
     epoch: int | None = None
@@ -30,7 +31,7 @@ class Row:
 
 @dataclass(kw_only=True)
 class StoreModel:
-    """The state, and what each operation does to it."""
+    """The expected state of a store and the effect of each operation on it."""
 
     now: float = 0.0
     streams: dict[str, list[str]] = field(default_factory=dict)
@@ -38,67 +39,72 @@ class StoreModel:
     commands: set[str] = field(default_factory=set)
     rows: dict[RunKey, Row] = field(default_factory=dict)
     leases: dict[int, float] = field(default_factory=dict)
-    letters: set[RunKey] = field(default_factory=set)
+    dead_letters: set[RunKey] = field(default_factory=set)
 
     def version(self, stream: str) -> int:
         return len(self.streams.get(stream, []))
 
-    def is_ours(self, settled: RunDisposition) -> bool:
+    def has_valid_token(self, settled: RunDisposition) -> bool:
         row = self.rows.get(settled.key)
         return row is not None and row.state == "running" and row.epoch == settled.epoch
 
     def append(
         self,
-        units: Sequence[AppendRequest],
-        verdicts: Sequence[AppendResult],
+        requests: Sequence[AppendRequest],
+        results: Sequence[AppendResult],
         holder: Holder,
-        dues: dict[RunKey, float],
+        due_times: dict[RunKey, float],
     ) -> None:
-        """Check each verdict, then do what the accepted units say; `dues` are the hours of the wanted timers."""
-        assert len(verdicts) == len(units)
+        """Validate each result, then apply the accepted requests. `due_times` gives each timer's due hour."""
+        assert len(results) == len(requests)
         before = set(self.commands)
-        fences = [all(map(self.is_ours, unit.settled)) for unit in units]
-        for place in range(len(units)):
-            self._check(units, verdicts, place, fences[place], before)
-        good = [unit for unit, verdict in zip(units, verdicts, strict=True) if verdict.outcome == "appended"]
-        self._settle([settled for unit in good for settled in unit.settled])
-        for key in [key for unit in good for key in unit.dropped]:
+        valid_tokens = [all(map(self.has_valid_token, request.settled)) for request in requests]
+        for index in range(len(requests)):
+            self._check(requests, results, index, valid_tokens[index], before)
+        accepted = [request for request, result in zip(requests, results, strict=True) if result.outcome == "appended"]
+        self._settle([settled for request in accepted for settled in request.settled])
+        for key in [key for request in accepted for key in request.dropped]:
             if key in self.rows and self.rows[key].state != "running":
                 del self.rows[key]
-        for key in [key for unit in good for key in unit.revived]:
+        for key in [key for request in accepted for key in request.revived]:
             if key in self.rows and self.rows[key].state == "dead":
-                self.rows[key] = Row(state="ready", due=self.now, soonest=self.now, wake=self.now)
-        for unit in good:
-            self._want(unit, holder, dues)
-        for order_id in [order_id for unit in good for order_id in unit.due_now]:
-            self._hasten(order_id)
+                self.rows[key] = Row(state="ready", due=self.now, earliest_wake=self.now, latest_wake=self.now)
+        for request in accepted:
+            self._enqueue(request, holder, due_times)
+        for order_id in [order_id for request in accepted for order_id in request.due_now]:
+            self._expedite(order_id)
 
     def _check(
-        self, units: Sequence[AppendRequest], verdicts: Sequence[AppendResult], place: int, ours: bool, before: set[str]
+        self,
+        requests: Sequence[AppendRequest],
+        results: Sequence[AppendResult],
+        index: int,
+        valid_token: bool,
+        before: set[str],
     ) -> None:
-        unit, verdict = units[place], verdicts[place]
-        match verdict.outcome:
+        request, result = requests[index], results[index]
+        match result.outcome:
             case "appended":
-                assert ours
-                assert unit.settled or unit.meta.command_id not in self.commands
-                assert {stream: self.version(stream) for stream in unit.expected} == dict(unit.expected)
-                for stream, event in unit.events:
+                assert valid_token
+                assert request.settled or request.meta.command_id not in self.commands
+                assert {stream: self.version(stream) for stream in request.expected} == dict(request.expected)
+                for stream, event in request.events:
                     self.streams.setdefault(stream, []).append(event.note)
                     self.log.append(event.note)
-                if not unit.settled:
-                    self.commands.add(unit.meta.command_id)
+                if not request.settled:
+                    self.commands.add(request.meta.command_id)
             case "fenced":
-                assert not ours
+                assert not valid_token
             case "repeated":
-                assert not unit.settled
-                assert unit.meta.command_id in self.commands
+                assert not request.settled
+                assert request.meta.command_id in self.commands
             case "conflict":
-                assert ours
-                assert unit.settled or unit.meta.command_id not in before
-                assert self._is_stale(verdict) or _leans_on_a_refused_one(units, verdicts, place)
+                assert valid_token
+                assert request.settled or request.meta.command_id not in before
+                assert self._is_stale(result) or _depends_on_rejected(requests, results, index)
 
-    def _is_stale(self, verdict: AppendResult) -> bool:
-        return verdict.stream != "" and verdict.current != verdict.expected
+    def _is_stale(self, result: AppendResult) -> bool:
+        return result.stream != "" and result.current != result.expected
 
     def _settle(self, settlements: Iterable[RunDisposition]) -> None:
         for settled in settlements:
@@ -110,37 +116,46 @@ class StoreModel:
                 attempts = row.attempts - (0 if settled.keep_attempt else 1)
                 attempts = 0 if settled.state == "answered" else attempts
                 state = "dead" if settled.state == "dead" else "ready"
-                self.rows[settled.key] = Row(state=state, due=due, soonest=due, wake=due, attempts=attempts)
-                self.letters |= {settled.key} if settled.state == "dead" else set()
+                self.rows[settled.key] = Row(
+                    state=state, due=due, earliest_wake=due, latest_wake=due, attempts=attempts
+                )
+                self.dead_letters |= {settled.key} if settled.state == "dead" else set()
 
-    def _want(self, unit: AppendRequest, holder: Holder, dues: dict[RunKey, float]) -> None:
-        for want in unit.wanted:
-            if want.key in self.rows:
+    def _enqueue(self, request: AppendRequest, holder: Holder, due_times: dict[RunKey, float]) -> None:
+        for desired in request.wanted:
+            if desired.key in self.rows:
                 continue
-            due = self.now if want.due is None else dues[want.key]
-            row = Row(state="ready", due=due, soonest=due, wake=due + (SOON if want.due is None else 0))
-            if want.key in unit.carried:
+            due = self.now if desired.due is None else due_times[desired.key]
+            row = Row(
+                state="ready",
+                due=due,
+                earliest_wake=due,
+                latest_wake=due + (WAKEUP_DELAY if desired.due is None else 0),
+            )
+            if desired.key in request.carried:
                 row = replace(row, state="running", attempts=1, holder=holder.id, epoch=holder.epoch)
-            self.rows[want.key] = row
+            self.rows[desired.key] = row
 
-    def _hasten(self, order_id: str) -> None:
+    def _expedite(self, order_id: str) -> None:
         for key, row in self.rows.items():
             if (key.order_id, key.step, row.state) == (order_id, Step.ALLOCATE, "ready") and row.due > self.now:
-                self.rows[key] = replace(row, due=self.now, soonest=self.now, wake=self.now)
+                self.rows[key] = replace(row, due=self.now, earliest_wake=self.now, latest_wake=self.now)
 
     def due(self, steps: Sequence[Step]) -> set[RunKey]:
-        return {k for k in self.ready(steps) if self.rows[k].crashes < SUSPECT}
+        return {k for k in self.ready(steps) if self.rows[k].crashes < POISON_CRASH_THRESHOLD}
 
     def suspects(self, steps: Sequence[Step]) -> set[RunKey]:
-        return {k for k in self.ready(steps) if self.rows[k].crashes >= SUSPECT}
+        return {k for k in self.ready(steps) if self.rows[k].crashes >= POISON_CRASH_THRESHOLD}
 
     def ready(self, steps: Sequence[Step]) -> set[RunKey]:
         return {k for k, row in self.rows.items() if row.state == "ready" and row.due <= self.now and k.step in steps}
 
     def overdue(self, steps: Sequence[Step]) -> tuple[set[RunKey], set[RunKey]]:
-        """Runs that must be seen as overdue, and those that may be."""
+        """Return the runs that must be overdue and those that may be."""
         due = self.due(steps)
-        return {k for k in due if self.rows[k].wake <= self.now}, {k for k in due if self.rows[k].soonest <= self.now}
+        return {k for k in due if self.rows[k].latest_wake <= self.now}, {
+            k for k in due if self.rows[k].earliest_wake <= self.now
+        }
 
     def claimed(self, runs: Sequence[Run], holder: Holder) -> None:
         epochs = {row.epoch for row in self.rows.values()}
@@ -150,23 +165,28 @@ class StoreModel:
             assert run.epoch not in epochs
             self.rows[run.key] = replace(row, state="running", attempts=run.attempts, holder=holder.id, epoch=run.epoch)
 
-    def announced(self, keys: Iterable[RunKey]) -> None:
+    def woken(self, keys: Iterable[RunKey]) -> None:
         for key in keys:
-            self.rows[key] = replace(self.rows[key], soonest=self.now, wake=self.now + SOON)
+            self.rows[key] = replace(self.rows[key], earliest_wake=self.now, latest_wake=self.now + WAKEUP_DELAY)
 
-    def set_free(self, holders: Iterable[int], *, crashed: bool) -> int:
+    def requeue(self, holders: Iterable[int], *, crashed: bool) -> int:
         lost = {k: r for k, r in self.rows.items() if r.state == "running" and r.holder in set(holders)}
         for key, row in lost.items():
             crashes, attempts = row.crashes + crashed, row.attempts - 1
             self.rows[key] = Row(
-                state="ready", due=self.now, soonest=self.now, wake=self.now, attempts=attempts, crashes=crashes
+                state="ready",
+                due=self.now,
+                earliest_wake=self.now,
+                latest_wake=self.now,
+                attempts=attempts,
+                crashes=crashes,
             )
         return len(lost)
 
     def check(self, store: Store, after: int) -> None:
-        """Everything that the store holds after this position is what it should hold."""
-        found = {r.key: (r.state, r.attempts, r.holder, r.epoch, r.crashes) for r in store.runs()}
-        assert found == {k: (r.state, r.attempts, r.holder, r.epoch, r.crashes) for k, r in self.rows.items()}
+        """Assert that the store's runs, and its events after the given position, match the model."""
+        actual = {r.key: (r.state, r.attempts, r.holder, r.epoch, r.crashes) for r in store.runs()}
+        assert actual == {k: (r.state, r.attempts, r.holder, r.epoch, r.crashes) for k, r in self.rows.items()}
         assert texts(store.read_all(after=after)) == self.log
         for stream, expected in self.streams.items():
             events = store.read({stream: 0})
@@ -174,12 +194,12 @@ class StoreModel:
             assert [event.version for event in events] == list(range(1, len(expected) + 1))
 
 
-def _leans_on_a_refused_one(units: Sequence[AppendRequest], verdicts: Sequence[AppendResult], place: int) -> bool:
-    """Another unit was refused, and the two look at a common stream or are one command."""
-    unit = units[place]
+def _depends_on_rejected(requests: Sequence[AppendRequest], results: Sequence[AppendResult], index: int) -> bool:
+    """Return whether another rejected request shares a stream or a command ID with this one."""
+    request = requests[index]
     return any(
-        verdict.outcome != "appended"
-        and other is not unit
-        and (set(other.expected) & set(unit.expected) or other.meta.command_id == unit.meta.command_id)
-        for other, verdict in zip(units, verdicts, strict=True)
+        result.outcome != "appended"
+        and other is not request
+        and (set(other.expected) & set(request.expected) or other.meta.command_id == request.meta.command_id)
+        for other, result in zip(requests, results, strict=True)
     )

@@ -1,6 +1,7 @@
-"""What the contracts of the store share: the type of a store, and short ways to write units.
+"""Types and builders shared by the event store and job queue contract tests.
 
-A text stands for an event: `note` makes one that every codec knows, and `texts` gets it back. The lock of a unit is its order.
+Tests represent events as strings: `text_event` wraps a string in an event, and `texts` unwraps it. A request's lock key
+is its order ID.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -29,7 +30,7 @@ _numbers = count(1)
 
 
 class Store(EventStore, WorkList, Protocol):
-    """Both ports in one object, as every adapter has them, and what people see of the work list."""
+    """An adapter that implements the event store, the job queue and the queue's inspection methods."""
 
     def transaction(self) -> AbstractContextManager[Transaction]: ...
 
@@ -47,7 +48,7 @@ class Store(EventStore, WorkList, Protocol):
 
 
 class Advance(Protocol):
-    """Let so much time pass for the store."""
+    """Move the store's clock forward."""
 
     def __call__(self, time: timedelta, /) -> None: ...
 
@@ -65,22 +66,22 @@ def meta(command_id: str | None = None) -> Meta:
 
 
 def unit(
-    expected: Mapping[str, int], *events: tuple[str, str], command: str | None = None, **rest: Any
+    expected: Mapping[str, int], *events: tuple[str, str], command: str | None = None, **fields: Any
 ) -> AppendRequest:
-    """Make a unit that appends the texts and has seen `expected`; a stream that is written but not named is new."""
-    looked_at = {**{stream: 0 for stream, _ in events}, **expected}
+    """Build a request that appends (stream, text) pairs. Streams not listed in `expected` must be new."""
+    versions = {**{stream: 0 for stream, _ in events}, **expected}
     written = [(stream, note(text)) for stream, text in events]
-    rest.setdefault("lock", "o1")
-    return AppendRequest(expected=looked_at, events=written, meta=meta(command), **rest)
+    fields.setdefault("lock", "o1")
+    return AppendRequest(expected=versions, events=written, meta=meta(command), **fields)
 
 
-def work(**rest: Any) -> AppendRequest:
-    """Make a unit that changes nothing but the work list."""
-    return unit({}, **rest)
+def work(**fields: Any) -> AppendRequest:
+    """Build a request that changes only the job queue."""
+    return unit({}, **fields)
 
 
-def outcomes(verdicts: Iterable[AppendResult]) -> list[str]:
-    return [verdict.outcome for verdict in verdicts]
+def outcomes(results: Iterable[AppendResult]) -> list[str]:
+    return [result.outcome for result in results]
 
 
 def run_key(order_id: str = "o1", step: Step = Step.LABEL, part: int = 0, ordinal: int = 1) -> RunKey:
@@ -88,7 +89,7 @@ def run_key(order_id: str = "o1", step: Step = Step.LABEL, part: int = 0, ordina
 
 
 def want(store: Store, *keys: RunKey, due: datetime | None = None) -> None:
-    """Put ready runs on the list."""
+    """Enqueue ready runs."""
     assert outcomes(store.append([work(wanted=[DesiredRun(key, due) for key in keys])])) == ["appended"]
 
 
@@ -98,11 +99,11 @@ def claim(store: Store, key: RunKey, holder: Holder) -> Run:
     return run
 
 
-def settle(store: Store, run: Run, state: str, **rest: Any) -> str:
-    """Settle a claimed run; returns the outcome."""
-    settled = RunDisposition(key=run.key, epoch=run.epoch, state=state, **rest)  # type: ignore[arg-type]
-    [verdict] = store.append([work(settled=[settled])])
-    return verdict.outcome
+def settle(store: Store, run: Run, state: str, **fields: Any) -> str:
+    """Record the result of a claimed run and return the append outcome."""
+    settled = RunDisposition(key=run.key, epoch=run.epoch, state=state, **fields)  # type: ignore[arg-type]
+    [result] = store.append([work(settled=[settled])])
+    return result.outcome
 
 
 def row(store: Store, key: RunKey) -> RunRow | None:
@@ -110,5 +111,5 @@ def row(store: Store, key: RunKey) -> RunRow | None:
 
 
 def state(store: Store, key: RunKey) -> str | None:
-    found = row(store, key)
-    return found and found.state
+    stored = row(store, key)
+    return stored and stored.state

@@ -1,4 +1,4 @@
-"""Messages as other languages label them, and those that no consumer of ours can read: by their size, or by what the body turns out to be."""
+"""Sample broker messages: valid ones with third-party content types, and malformed ones that must be rejected."""
 
 import gzip
 import zlib
@@ -11,12 +11,12 @@ honest_labels: dict[str, Mapping[str, object]] = {
     "no content type": {"content_type": None, "content_encoding": None},
     "plain text": {**JSON, "content_type": "text/plain"},
     "bytes": {"content_type": "application/octet-stream", "content_encoding": None},
-    "bytes as kombu calls them": {"content_type": "application/data", "content_encoding": "binary"},
+    "kombu binary": {"content_type": "application/data", "content_encoding": "binary"},
     "json with a parameter": {"content_type": "application/json; charset=utf-8", "content_encoding": None},
     "json in capitals": {"content_type": "Application/JSON", "content_encoding": "UTF-8"},
-    "a codec that nobody applies": {**JSON, "content_encoding": "punycode"},
+    "an ignored codec": {**JSON, "content_encoding": "punycode"},
     "an unknown encoding": {**JSON, "content_encoding": "x" * 100},
-    "a pickle that is none": {"content_type": "application/x-python-serialize", "content_encoding": "binary"},
+    "json labeled as pickle": {"content_type": "application/x-python-serialize", "content_encoding": "binary"},
 }
 
 unreadable_labels: dict[str, tuple[bytes, Mapping[str, object]]] = {

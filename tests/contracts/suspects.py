@@ -1,4 +1,4 @@
-"""The contract of `application.ports.store.WorkList` about runs whose holders vanished, attempts that are given back, and rows that are missing."""
+"""Job queue contract tests for suspected poison runs, outage accounting and rebuilding missing runs."""
 
 from datetime import timedelta
 from typing import Any
@@ -12,9 +12,9 @@ from tests.contracts.work_list import ALL, WorkFixtures
 
 
 class SuspectContract(WorkFixtures):
-    """Runs with which holders vanish again and again, and attempts that were nobody's fault."""
+    """Runs that repeatedly crash their workers, and attempts lost to an outage."""
 
-    def test_a_run_with_which_two_holders_vanished_is_claimed_as_a_suspect_only(
+    def test_run_with_two_crashes_is_claimed_only_as_a_poison_suspect(
         self, store: Store, advance: Advance, holder: Holder
     ) -> None:
         want(store, run_key("o1"), run_key("o2"))
@@ -33,27 +33,29 @@ class SuspectContract(WorkFixtures):
         assert (suspect.key, suspect.attempts, suspect.crashes) == (run_key("o1"), 1, 2)
         assert store.claim_suspect(ALL, holder) is None
 
-    def test_suspects_are_claimed_one_by_one(self, store: Store, advance: Advance, holder: Holder) -> None:
+    def test_poison_suspects_are_claimed_one_at_a_time(self, store: Store, advance: Advance, holder: Holder) -> None:
         want(store, run_key("o1"), run_key("o2"))
         for key in (run_key("o1"), run_key("o2")):
             crash(store, advance, key, times=2)
         claimed = [store.claim_suspect(ALL, holder), store.claim_suspect(ALL, holder)]
         assert {run.key for run in claimed if run} == {run_key("o1"), run_key("o2")}
 
-    @pytest.mark.parametrize(("how", "crashes"), [({}, 0), ({"keep_attempt": False}, 0), ({"parked_on": "carrier"}, 2)])
-    def test_who_settles_a_run_has_survived_it_unless_it_was_only_parked(
-        self, store: Store, advance: Advance, holder: Holder, how: dict[str, Any], crashes: int
+    @pytest.mark.parametrize(
+        ("options", "crashes"), [({}, 0), ({"keep_attempt": False}, 0), ({"parked_on": "carrier"}, 2)]
+    )
+    def test_recording_a_result_resets_the_crash_count_unless_parked(
+        self, store: Store, advance: Advance, holder: Holder, options: dict[str, Any], crashes: int
     ) -> None:
         want(store, run_key())
         crash(store, advance, run_key(), times=2)
         suspect = store.claim_suspect(ALL, holder)
         assert suspect is not None
-        settle(store, suspect, "ready", **how)
-        found = row(store, run_key())
-        assert found is not None
-        assert found.crashes == crashes
+        settle(store, suspect, "ready", **options)
+        stored = row(store, run_key())
+        assert stored is not None
+        assert stored.crashes == crashes
 
-    def test_a_holder_who_leaves_has_not_crashed(self, store: Store, holder: Holder, other: Holder) -> None:
+    def test_graceful_release_does_not_count_as_a_crash(self, store: Store, holder: Holder, other: Holder) -> None:
         want(store, run_key("o1"), run_key("o2"))
         claim(store, run_key("o1"), holder)
         store.disown(holder.id, [])
@@ -61,7 +63,7 @@ class SuspectContract(WorkFixtures):
         store.release(holder)
         assert [claim(store, run_key(order_id), other).crashes for order_id in ("o1", "o2")] == [0, 0]
 
-    def test_the_oldest_are_claimed_first_and_nobody_has_to_be_late_for_them(
+    def test_claim_oldest_takes_due_runs_in_order_without_a_grace_period(
         self, store: Store, advance: Advance, holder: Holder
     ) -> None:
         for order_id in ("o1", "o2", "o3"):
@@ -73,7 +75,7 @@ class SuspectContract(WorkFixtures):
         assert {run.key.order_id for run in store.claim_oldest(2, [Step.LABEL], holder)} == {"o1", "o2"}
         assert {run.key.order_id for run in store.claim_oldest(9, [Step.LABEL], holder)} == {"o3", "o4"}
 
-    def test_attempts_that_failed_in_an_outage_are_given_back(
+    def test_attempts_that_failed_in_an_outage_are_restored(
         self, store: Store, advance: Advance, holder: Holder
     ) -> None:
         want(store, run_key("o1"), run_key("o2", Step.RISK), run_key("o3"))
@@ -84,14 +86,12 @@ class SuspectContract(WorkFixtures):
         running = claim(store, run_key("o1"), holder)
         assert store.forgive([Step.LABEL], store.now() - HOUR / 2) == 1
         assert store.forgive([Step.LABEL], store.now() - HOUR / 2) == 0
-        found = row(store, run_key("o1"))
-        assert found is not None
-        assert (found.state, found.attempts) == ("running", running.attempts - 2)
+        stored = row(store, run_key("o1"))
+        assert stored is not None
+        assert (stored.state, stored.attempts) == ("running", running.attempts - 2)
         assert claim(store, run_key("o2", Step.RISK), holder).attempts == 2
 
-    def test_the_time_of_an_outage_does_not_make_failures_older(
-        self, store: Store, advance: Advance, holder: Holder
-    ) -> None:
+    def test_outage_time_is_excluded_from_failure_age(self, store: Store, advance: Advance, holder: Holder) -> None:
         want(store, run_key("o1"), run_key("o2", Step.RISK), run_key("o3"))
         for key in (run_key("o1"), run_key("o2", Step.RISK)):
             settle(store, claim(store, key, holder), "ready")
@@ -99,30 +99,30 @@ class SuspectContract(WorkFixtures):
         now = store.now()
         assert store.overlook([Step.LABEL], now - 29 * HOUR, now) == 1
         assert store.overlook([Step.LABEL], now - 29 * HOUR, now) == 0
-        assert age(store, claim(store, run_key("o1"), holder)) < 2 * HOUR
-        assert age(store, claim(store, run_key("o2", Step.RISK), holder)) >= 30 * HOUR
+        assert failure_age(store, claim(store, run_key("o1"), holder)) < 2 * HOUR
+        assert failure_age(store, claim(store, run_key("o2", Step.RISK), holder)) >= 30 * HOUR
 
 
-def age(store: Store, run: Run) -> timedelta:
-    """How long ago the first failure was that counts."""
+def failure_age(store: Store, run: Run) -> timedelta:
+    """Return the time since the run's first counted failure."""
     assert run.failing_since is not None
     return store.now() - run.failing_since
 
 
 def crash(store: Store, advance: Advance, key: RunKey, *, times: int) -> None:
-    """Let holders vanish with the run."""
+    """Simulate workers that crash while holding the run."""
     for _ in range(times):
-        doomed = store.register("doomed", HOUR)
-        assert [run.key for run in store.claim([key.order_id], [key.step], doomed)] == [key]
+        worker = store.register("crashing worker", HOUR)
+        assert [run.key for run in store.claim([key.order_id], [key.step], worker)] == [key]
         advance(2 * HOUR)
         assert store.orphans() == 1
         advance(HOUR)
 
 
 class MendingContract(WorkFixtures):
-    """What deriving the list again does."""
+    """Rebuilding the job queue from events."""
 
-    def test_what_is_missing_is_inserted_and_the_rest_left(self, store: Store, holder: Holder) -> None:
+    def test_rebuild_inserts_only_missing_runs(self, store: Store, holder: Holder) -> None:
         want(store, run_key("o1"))
         claim(store, run_key("o1"), holder)
         before = store.runs()
@@ -131,6 +131,6 @@ class MendingContract(WorkFixtures):
         assert store.runs("o1") == before
         assert store.want([DesiredRun(run_key("o2"))]) == 0
 
-    def test_what_is_inserted_is_announced_at_once(self, store: Store) -> None:
+    def test_rebuilt_due_run_gets_an_immediate_wakeup(self, store: Store) -> None:
         store.want([DesiredRun(run_key("o1")), DesiredRun(run_key("o2"), store.now() + HOUR)])
         assert list(store.wake(9, ALL)) == [(Step.LABEL, "o1")]

@@ -1,7 +1,4 @@
-"""The contract of `application.ports.store.Transaction` and of appending from several threads.
-
-An adapter's module subclasses `TransactionContract` and brings a fixture `store`.
-"""
+"""Contract tests for store transactions and concurrent appends. Subclasses provide a `store` fixture."""
 
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -16,16 +13,16 @@ DEADLINE_S = 60.0
 
 
 def in_threads(count: int, job: Callable[[int], None]) -> None:
-    """Run the job in so many threads at once; a failure of one is the failure of all."""
+    """Run `job` in `count` threads and propagate any exception."""
     with ThreadPoolExecutor(count) as pool:
-        for done in [pool.submit(job, number) for number in range(count)]:
-            done.result(DEADLINE_S)
+        for future in [pool.submit(job, number) for number in range(count)]:
+            future.result(DEADLINE_S)
 
 
 class TransactionContract:
-    """Lock, read, append: all of it or nothing."""
+    """Atomicity and isolation of lock, read and append."""
 
-    def test_a_transaction_is_kept_when_its_block_ends(self, store: Store) -> None:
+    def test_transaction_commits_when_the_block_exits(self, store: Store) -> None:
         with store.transaction() as transaction:
             transaction.lock(["o1", "stock-w+s"])
             assert transaction.read({"stock-w+s": 0}) == []
@@ -33,20 +30,20 @@ class TransactionContract:
         assert texts(store.read({"stock-w+s": 0})) == ["a"]
         assert len(store.runs("o1")) == 1
 
-    def test_the_locks_come_with_what_was_appended_before(self, store: Store) -> None:
+    def test_lock_returns_previously_appended_events(self, store: Store) -> None:
         store.append([unit({}, ("stock-w+s", "a"), ("stock-w+s", "b"))])
         with store.transaction() as transaction:
             assert transaction.lock(["o1"]) == []
             assert texts(transaction.lock(["stock-w+s"], {"stock-w+s": 1})) == ["b"]
 
-    def test_a_transaction_sees_what_it_appended(self, store: Store) -> None:
+    def test_transaction_reads_its_own_writes(self, store: Store) -> None:
         with store.transaction() as transaction:
             transaction.append([unit({}, ("order-o1", "a"))])
             assert texts(transaction.read({"order-o1": 0})) == ["a"]
             assert outcomes(transaction.append([unit({"order-o1": 1}, ("order-o1", "b"))])) == ["appended"]
         assert texts(store.read({"order-o1": 0})) == ["a", "b"]
 
-    def test_a_transaction_that_fails_leaves_nothing(self, store: Store) -> None:
+    def test_failed_transaction_is_rolled_back(self, store: Store) -> None:
         store.append([unit({}, ("order-o1", "before"), wanted=[DesiredRun(run_key())])])
         holder = store.register("test", lease=HOUR)
         [run] = store.claim(["o1"], [run_key().step], holder)
@@ -57,24 +54,24 @@ class TransactionContract:
         assert store.read_orders(["o2"]) == []
         assert outcomes(store.append([unit({}, ("order-o2", "x"), command="c-9")])) == ["appended"]
 
-    def test_a_refused_unit_does_not_sink_the_transaction(self, store: Store) -> None:
+    def test_conflict_does_not_abort_the_transaction(self, store: Store) -> None:
         with store.transaction() as transaction:
-            verdicts = transaction.append([unit({"order-o1": 4}, ("order-o1", "a")), unit({}, ("order-o2", "b"))])
-            assert outcomes(verdicts) == ["conflict", "appended"]
+            results = transaction.append([unit({"order-o1": 4}, ("order-o1", "a")), unit({}, ("order-o2", "b"))])
+            assert outcomes(results) == ["conflict", "appended"]
         assert texts(store.read_all(after=0)) == ["b"]
 
-    def test_who_holds_the_keys_has_no_conflicts(self, store: Store) -> None:
+    def test_locking_prevents_version_conflicts(self, store: Store) -> None:
         def count_up(number: int) -> None:
             for _ in range(5):
                 with store.transaction() as transaction:
                     version = len(transaction.lock(["stock-w+s"], {"stock-w+s": 0}))
-                    verdicts = transaction.append([unit({"stock-w+s": version}, ("stock-w+s", str(number)))])
-                    assert outcomes(verdicts) == ["appended"]
+                    results = transaction.append([unit({"stock-w+s": version}, ("stock-w+s", str(number)))])
+                    assert outcomes(results) == ["appended"]
 
         in_threads(4, count_up)
         assert [event.version for event in store.read({"stock-w+s": 0})] == list(range(1, 21))
 
-    def test_keys_in_opposite_order_do_not_block_each_other_for_ever(self, store: Store) -> None:
+    def test_locking_keys_in_opposite_order_does_not_deadlock(self, store: Store) -> None:
         keys = [f"stock-w+{n}" for n in range(6)]
 
         def lock_all(number: int) -> None:
@@ -84,13 +81,13 @@ class TransactionContract:
 
         in_threads(4, lock_all)
 
-    def test_of_many_that_append_to_one_version_one_wins(self, store: Store) -> None:
+    def test_only_one_concurrent_append_per_version_succeeds(self, store: Store) -> None:
         won: list[int] = []
 
         def race(number: int) -> None:
             for version in range(5):
-                one = unit({"order-o1": version}, ("order-o1", str(number)))
-                [outcome] = outcomes(store.append([one]))
+                request = unit({"order-o1": version}, ("order-o1", str(number)))
+                [outcome] = outcomes(store.append([request]))
                 if outcome == "appended":
                     won.append(version)
 
@@ -98,19 +95,19 @@ class TransactionContract:
         versions = [event.version for event in store.read({"order-o1": 0})]
         assert versions == list(range(1, len(won) + 1))
 
-    def test_a_command_that_comes_from_many_at_once_is_done_once(self, store: Store) -> None:
-        seen: list[str] = []
+    def test_concurrent_duplicates_of_a_command_are_applied_once(self, store: Store) -> None:
+        results: list[str] = []
 
         def send(number: int) -> None:
             command = unit({}, (f"order-o{number}", "a"), command="c-1", lock=f"o{number}")
-            seen.extend(outcomes(store.append([command])))
+            results.extend(outcomes(store.append([command])))
 
         in_threads(4, send)
-        assert sorted(seen) == ["appended", "repeated", "repeated", "repeated"]
+        assert sorted(results) == ["appended", "repeated", "repeated", "repeated"]
 
 
 class _Interrupted(Exception):
-    """What a test raises in the middle of a transaction."""
+    """Raised to abort a transaction."""
 
 
 def _append_and_fail(store: Store, run: Run) -> None:

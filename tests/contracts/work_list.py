@@ -1,8 +1,7 @@
-"""The contract of `application.ports.store.WorkList`, with the part of `append` that changes it.
+"""Contract tests for the job queue: enqueueing, claims, wake-ups and worker leases.
 
-An adapter's module subclasses `ClaimingContract`, `AnnouncingContract`, `HoldingContract`, those of
-`suspects` and `settling.SettlingContract`, and brings the fixtures `store`
-and `advance`, which lets time pass for the store.
+Subclasses provide the fixtures `store` and `advance`, which moves the store's clock forward. An adapter must also pass
+the contracts in `poison_runs` and `run_disposition`.
 """
 
 from collections import Counter
@@ -21,7 +20,7 @@ LONG = timedelta(days=1)
 
 
 class WorkFixtures:
-    """A holder who stays for a day."""
+    """Fixtures for two workers with one-day leases."""
 
     @pytest.fixture
     def holder(self, store: Store) -> Holder:
@@ -33,15 +32,15 @@ class WorkFixtures:
 
 
 class ClaimingContract(WorkFixtures):
-    """Wanting and claiming."""
+    """Enqueueing and claiming runs."""
 
-    def test_what_is_wanted_can_be_claimed_and_the_attempt_counts(self, store: Store, holder: Holder) -> None:
+    def test_claiming_a_run_counts_an_attempt(self, store: Store, holder: Holder) -> None:
         want(store, run_key())
         [run] = store.claim(["o1"], [Step.LABEL], holder)
         assert (run.key, run.attempts) == (run_key(), 1)
-        found = row(store, run_key())
-        assert found is not None
-        assert (found.state, found.attempts, found.holder, found.epoch) == ("running", 1, holder.id, run.epoch)
+        stored = row(store, run_key())
+        assert stored is not None
+        assert (stored.state, stored.attempts, stored.holder, stored.epoch) == ("running", 1, holder.id, run.epoch)
 
     def test_a_claimed_run_is_not_claimed_again(self, store: Store, holder: Holder, other: Holder) -> None:
         want(store, run_key())
@@ -49,7 +48,7 @@ class ClaimingContract(WorkFixtures):
         assert list(store.claim(["o1"], ALL, other)) == []
         assert list(store.claim(["o1"], ALL, holder)) == []
 
-    def test_only_the_orders_and_steps_that_were_named_are_claimed(self, store: Store, holder: Holder) -> None:
+    def test_claim_filters_by_order_and_step(self, store: Store, holder: Holder) -> None:
         wanted = [run_key("o1"), run_key("o1", Step.RISK), run_key("o2"), run_key("o3")]
         want(store, *wanted)
         claimed = {run.key for run in store.claim(["o1", "o2", "o1", "o9"], [Step.LABEL, Step.VOID], holder)}
@@ -57,17 +56,17 @@ class ClaimingContract(WorkFixtures):
         assert list(store.claim([], ALL, holder)) == []
         assert list(store.claim(["o1"], [], holder)) == []
 
-    def test_wanting_twice_is_one_run(self, store: Store) -> None:
+    def test_enqueue_is_idempotent(self, store: Store) -> None:
         want(store, run_key(), run_key())
         want(store, run_key())
-        assert [found.key for found in store.runs()] == [run_key()]
+        assert [stored.key for stored in store.runs()] == [run_key()]
 
-    def test_parts_and_ordinals_tell_runs_apart(self, store: Store, holder: Holder) -> None:
+    def test_part_and_ordinal_distinguish_runs(self, store: Store, holder: Holder) -> None:
         keys = {run_key(part=1), run_key(part=2), run_key(part=1, ordinal=2)}
         want(store, *keys)
         assert {run.key for run in store.claim(["o1"], ALL, holder)} == keys
 
-    def test_wanting_leaves_a_run_that_exists_as_it_is(self, store: Store, holder: Holder) -> None:
+    def test_enqueue_does_not_modify_an_existing_run(self, store: Store, holder: Holder) -> None:
         want(store, run_key("o1"), run_key("o2"))
         claim(store, run_key("o1"), holder)
         settle(store, claim(store, run_key("o2"), holder), "dead", error="no")
@@ -75,27 +74,27 @@ class ClaimingContract(WorkFixtures):
         want(store, run_key("o1"), run_key("o2"), due=store.now() + HOUR)
         assert store.runs() == before
 
-    def test_a_timer_is_not_claimed_before_its_time(self, store: Store, advance: Advance, holder: Holder) -> None:
+    def test_timer_cannot_be_claimed_before_it_is_due(self, store: Store, advance: Advance, holder: Holder) -> None:
         want(store, run_key(), due=store.now() + HOUR)
         assert list(store.claim(["o1"], ALL, holder)) == []
         advance(2 * HOUR)
         assert len(store.claim(["o1"], ALL, holder)) == 1
 
-    def test_what_the_appender_carries_on_runs_at_once_under_his_epoch(self, store: Store, holder: Holder) -> None:
+    def test_carried_run_is_claimed_with_the_appending_workers_token(self, store: Store, holder: Holder) -> None:
         wanted = [DesiredRun(run_key("o1")), DesiredRun(run_key("o2"))]
         carried = frozenset({run_key("o1")})
         store.append([work(wanted=wanted, carried=carried)], holder=holder)
-        found = row(store, run_key("o1"))
-        assert found is not None
-        assert (found.state, found.attempts, found.holder, found.epoch) == ("running", 1, holder.id, holder.epoch)
+        stored = row(store, run_key("o1"))
+        assert stored is not None
+        assert (stored.state, stored.attempts, stored.holder, stored.epoch) == ("running", 1, holder.id, holder.epoch)
         assert state(store, run_key("o2")) == "ready"
         assert settle(store, Run(run_key("o1"), 1, holder.epoch), "done") == "appended"
 
-    def test_who_carries_runs_on_must_say_who_he_is(self, store: Store) -> None:
-        with pytest.raises(ValueError, match="who"):
+    def test_carried_runs_require_a_lease_owner(self, store: Store) -> None:
+        with pytest.raises(ValueError, match="owner"):
             store.append([work(wanted=[DesiredRun(run_key())], carried=frozenset({run_key()}))])
 
-    def test_every_claim_has_an_epoch_of_its_own(self, store: Store, holder: Holder, other: Holder) -> None:
+    def test_each_claim_gets_a_new_fencing_token(self, store: Store, holder: Holder, other: Holder) -> None:
         want(store, run_key("o1"), run_key("o2"))
         first = store.claim(["o1", "o2"], ALL, holder)
         for run in first:
@@ -105,26 +104,24 @@ class ClaimingContract(WorkFixtures):
         assert len(set(epochs)) == 6
         assert max(run.epoch for run in first) < min(run.epoch for run in second)
 
-    def test_two_claimers_never_get_the_same_run(self, store: Store) -> None:
+    def test_concurrent_workers_never_claim_the_same_run(self, store: Store) -> None:
         orders = [f"o{n}" for n in range(60)]
         want(store, *[run_key(order_id) for order_id in orders])
-        got: list[RunKey] = []
+        claimed: list[RunKey] = []
 
         def claim_some(number: int) -> None:
             holder = store.register(f"worker {number}", LONG)
             for start in range(0, 60, 10):
-                got.extend(run.key for run in store.claim(orders[start : start + 20], ALL, holder))
+                claimed.extend(run.key for run in store.claim(orders[start : start + 20], ALL, holder))
 
         in_threads(4, claim_some)
-        assert len(got) == len(set(got)) == 60
+        assert len(claimed) == len(set(claimed)) == 60
 
 
 class AnnouncingContract(WorkFixtures):
-    """Who looks after runs that nobody came for."""
+    """Wake-ups and polling for runs that no worker has claimed."""
 
-    def test_fresh_work_is_left_to_its_appender_for_a_while(
-        self, store: Store, advance: Advance, holder: Holder
-    ) -> None:
+    def test_new_run_has_a_grace_period_before_its_wakeup(self, store: Store, advance: Advance, holder: Holder) -> None:
         want(store, run_key())
         assert list(store.wake(9, ALL)) == []
         assert list(store.claim_due(9, ALL, holder)) == []
@@ -138,9 +135,7 @@ class AnnouncingContract(WorkFixtures):
         assert claimed == {run_key("o1"), run_key("o2")}
         assert list(store.claim_due(9, [Step.LABEL], holder)) == []
 
-    def test_no_more_than_the_limit_is_claimed_or_announced(
-        self, store: Store, advance: Advance, holder: Holder
-    ) -> None:
+    def test_claims_and_wakeups_respect_the_limit(self, store: Store, advance: Advance, holder: Holder) -> None:
         want(store, *[run_key(f"o{n}") for n in range(7)])
         advance(HOUR)
         assert len(store.wake(3, ALL)) == 3
@@ -148,7 +143,7 @@ class AnnouncingContract(WorkFixtures):
         assert len(store.claim_due(4, ALL, holder)) == 4
         assert len(store.claim_due(4, ALL, holder)) == 3
 
-    def test_an_announcement_is_repeated_only_after_a_while(self, store: Store, advance: Advance) -> None:
+    def test_wakeup_is_repeated_only_after_an_interval(self, store: Store, advance: Advance) -> None:
         want(store, run_key())
         advance(HOUR)
         assert len(store.wake(9, ALL)) == 1
@@ -156,45 +151,41 @@ class AnnouncingContract(WorkFixtures):
         advance(HOUR)
         assert len(store.wake(9, ALL)) == 1
 
-    def test_only_the_steps_that_were_asked_for_are_announced(self, store: Store, advance: Advance) -> None:
+    def test_wakeups_are_filtered_by_step(self, store: Store, advance: Advance) -> None:
         want(store, run_key("o1"), run_key("o2", Step.RISK))
         advance(HOUR)
         assert list(store.wake(9, [Step.RISK])) == [(Step.RISK, "o2")]
         assert list(store.wake(9, ALL)) == [(Step.LABEL, "o1")]
 
-    def test_portions_announce_every_order_once_between_them(self, store: Store, advance: Advance) -> None:
+    def test_partition_sets_together_wake_each_order_once(self, store: Store, advance: Advance) -> None:
         orders = {f"o{number}" for number in range(30)}
         want(store, *map(run_key, sorted(orders)))
         advance(timedelta(seconds=20))
-        announced = [
+        woken = [
             order_id
-            for mine in ({0, 2}, {1})
-            for _, order_id in store.wake(99, ALL, portion=PartitionSet(partitions=3, mine=mine, patience=HOUR))
+            for owned in ({0, 2}, {1})
+            for _, order_id in store.wake(99, ALL, portion=PartitionSet(partitions=3, mine=owned, patience=HOUR))
         ]
-        assert Counter(announced) == dict.fromkeys(orders, 1)
+        assert Counter(woken) == dict.fromkeys(orders, 1)
 
-    def test_a_portion_leaves_alone_what_is_not_its_own_unless_it_has_waited_for_long(
-        self, store: Store, advance: Advance
-    ) -> None:
+    def test_other_partitions_are_woken_only_after_a_timeout(self, store: Store, advance: Advance) -> None:
         want(store, *map(run_key, ("o1", "o2", "o3")))
-        portion = PartitionSet(partitions=64, mine={partition_of("o2", 64)}, patience=HOUR)
-        nothing = PartitionSet(partitions=64, mine=frozenset(), patience=HOUR)
+        assigned = PartitionSet(partitions=64, mine={partition_of("o2", 64)}, patience=HOUR)
+        unassigned = PartitionSet(partitions=64, mine=frozenset(), patience=HOUR)
         advance(timedelta(seconds=20))
-        assert list(store.wake(9, ALL, portion=nothing)) == []
-        assert list(store.wake(9, ALL, portion=portion)) == [(Step.LABEL, "o2")]
+        assert list(store.wake(9, ALL, portion=unassigned)) == []
+        assert list(store.wake(9, ALL, portion=assigned)) == [(Step.LABEL, "o2")]
         advance(2 * HOUR)
-        assert len(store.wake(2, ALL, portion=nothing)) == 2
-        assert len(store.wake(9, ALL, portion=portion)) == 1
+        assert len(store.wake(2, ALL, portion=unassigned)) == 2
+        assert len(store.wake(9, ALL, portion=assigned)) == 1
 
-    def test_an_announcement_claims_nothing(self, store: Store, advance: Advance, holder: Holder) -> None:
+    def test_wakeup_does_not_claim_the_run(self, store: Store, advance: Advance, holder: Holder) -> None:
         want(store, run_key())
         advance(HOUR)
         store.wake(9, ALL)
         assert claim(store, run_key(), holder).attempts == 1
 
-    def test_a_timer_is_announced_when_it_is_due_and_not_before(
-        self, store: Store, advance: Advance, holder: Holder
-    ) -> None:
+    def test_timer_is_woken_only_when_due(self, store: Store, advance: Advance, holder: Holder) -> None:
         want(store, run_key(step=Step.EXPIRE), due=store.now() + 2 * HOUR)
         advance(HOUR)
         assert list(store.wake(9, ALL)) == []
@@ -202,7 +193,7 @@ class AnnouncingContract(WorkFixtures):
         advance(2 * HOUR)
         assert list(store.wake(9, ALL)) == [(Step.EXPIRE, "o1")]
 
-    def test_a_retry_is_announced_as_soon_as_it_is_due(self, store: Store, advance: Advance, holder: Holder) -> None:
+    def test_retry_is_woken_as_soon_as_it_is_due(self, store: Store, advance: Advance, holder: Holder) -> None:
         want(store, run_key("o1"), run_key("o2"))
         settle(store, claim(store, run_key("o1"), holder), "ready")
         settle(store, claim(store, run_key("o2"), holder), "ready", due_in=HOUR)
@@ -210,7 +201,7 @@ class AnnouncingContract(WorkFixtures):
         advance(2 * HOUR)
         assert ("label", "o2") in list(store.wake(9, ALL))
 
-    def test_what_runs_is_not_announced(self, store: Store, advance: Advance, holder: Holder) -> None:
+    def test_claimed_run_is_not_woken(self, store: Store, advance: Advance, holder: Holder) -> None:
         want(store, run_key())
         claim(store, run_key(), holder)
         advance(HOUR)
@@ -218,46 +209,44 @@ class AnnouncingContract(WorkFixtures):
 
 
 class HoldingContract(WorkFixtures):
-    """Leases of holders, and what becomes of their runs."""
+    """Worker leases and the recovery of orphaned runs."""
 
-    def test_the_runs_of_a_holder_who_is_there_are_no_orphans(self, store: Store, holder: Holder) -> None:
+    def test_runs_of_a_live_worker_are_not_orphans(self, store: Store, holder: Holder) -> None:
         want(store, run_key())
         claim(store, run_key(), holder)
         assert store.orphans() == 0
 
-    def test_the_runs_of_a_holder_whose_lease_ran_out_are_set_free(
-        self, store: Store, advance: Advance, other: Holder
-    ) -> None:
-        lost = store.register("slow worker", HOUR)
+    def test_runs_are_requeued_when_the_lease_expires(self, store: Store, advance: Advance, other: Holder) -> None:
+        expired = store.register("slow worker", HOUR)
         want(store, run_key("o1"), run_key("o2"))
-        late = claim(store, run_key("o1"), lost)
+        late = claim(store, run_key("o1"), expired)
         kept = claim(store, run_key("o2"), other)
         advance(2 * HOUR)
         assert store.orphans() == 1
         advance(HOUR)
         assert list(store.wake(9, ALL)) == [(Step.LABEL, "o1")]
-        again = claim(store, run_key("o1"), other)
-        assert (again.attempts, again.crashes) == (1, 1)
+        reclaimed = claim(store, run_key("o1"), other)
+        assert (reclaimed.attempts, reclaimed.crashes) == (1, 1)
         assert settle(store, late, "done") == "fenced"
-        assert settle(store, again, "done") == "appended"
+        assert settle(store, reclaimed, "done") == "appended"
         assert settle(store, kept, "done") == "appended"
 
-    def test_what_was_carried_on_becomes_an_orphan_too(self, store: Store, advance: Advance) -> None:
-        lost = store.register("slow worker", HOUR)
-        store.append([work(wanted=[DesiredRun(run_key())], carried=frozenset({run_key()}))], holder=lost)
+    def test_carried_run_is_requeued_when_the_lease_expires(self, store: Store, advance: Advance) -> None:
+        expired = store.register("slow worker", HOUR)
+        store.append([work(wanted=[DesiredRun(run_key())], carried=frozenset({run_key()}))], holder=expired)
         advance(2 * HOUR)
         assert store.orphans() == 1
-        assert settle(store, Run(run_key(), 1, lost.epoch), "done") == "fenced"
+        assert settle(store, Run(run_key(), 1, expired.epoch), "done") == "fenced"
 
-    def test_who_vanished_a_long_time_ago_is_still_noticed(self, store: Store, advance: Advance) -> None:
-        lost = store.register("slow worker", HOUR)
+    def test_run_claimed_after_lease_expiry_is_an_orphan(self, store: Store, advance: Advance) -> None:
+        expired = store.register("slow worker", HOUR)
         advance(2 * HOUR)
         assert store.orphans() == 0
         want(store, run_key())
-        claim(store, run_key(), lost)
+        claim(store, run_key(), expired)
         assert store.orphans() == 1
 
-    def test_who_comes_back_gives_back_what_he_had_and_it_was_no_crash(
+    def test_worker_wrongly_presumed_dead_releases_its_runs_without_a_crash_count(
         self, store: Store, advance: Advance, holder: Holder
     ) -> None:
         frozen = store.register("frozen worker", HOUR)
@@ -274,7 +263,7 @@ class HoldingContract(WorkFixtures):
         assert [claim(store, run_key(order_id), holder).crashes for order_id in ("o1", "o3")] == [0, 0]
         assert not store.renew(frozen, HOUR)
 
-    def test_a_renewed_lease_goes_on(self, store: Store, advance: Advance) -> None:
+    def test_renewal_extends_the_lease(self, store: Store, advance: Advance) -> None:
         holder = store.register("worker", 2 * HOUR)
         want(store, run_key())
         claim(store, run_key(), holder)
@@ -284,45 +273,47 @@ class HoldingContract(WorkFixtures):
         assert store.orphans() == 0
         assert store.renew(holder, HOUR)
 
-    def test_a_lease_that_ran_out_is_not_renewed(self, store: Store, advance: Advance) -> None:
+    def test_expired_lease_cannot_be_renewed(self, store: Store, advance: Advance) -> None:
         holder = store.register("worker", HOUR)
         advance(2 * HOUR)
         assert not store.renew(holder, HOUR)
         assert not store.renew(holder, HOUR)
 
-    def test_who_was_never_a_holder_renews_nothing(self, store: Store) -> None:
+    def test_unregistered_worker_cannot_renew(self, store: Store) -> None:
         assert not store.renew(Holder(id=4711, epoch=1), HOUR)
 
-    def test_holders_are_told_apart(self, store: Store, holder: Holder, other: Holder) -> None:
+    def test_workers_get_distinct_ids_and_fencing_tokens(self, store: Store, holder: Holder, other: Holder) -> None:
         assert holder.id != other.id
         assert holder.epoch != other.epoch
 
-    def test_a_holder_who_leaves_gives_back_what_he_has(self, store: Store, holder: Holder, other: Holder) -> None:
+    def test_release_requeues_the_workers_runs(self, store: Store, holder: Holder, other: Holder) -> None:
         want(store, run_key("o1"), run_key("o2"), run_key("o3"))
-        mine, his = claim(store, run_key("o1"), holder), claim(store, run_key("o2"), other)
+        own_run, other_run = claim(store, run_key("o1"), holder), claim(store, run_key("o2"), other)
         store.append([work(wanted=[DesiredRun(run_key("o4"))], carried=frozenset({run_key("o4")}))], holder=holder)
         assert store.release(holder) == 2
         assert sorted(order_id for _, order_id in store.wake(9, ALL)) == ["o1", "o4"]
-        assert settle(store, mine, "done") == "fenced"
-        assert settle(store, his, "done") == "appended"
+        assert settle(store, own_run, "done") == "fenced"
+        assert settle(store, other_run, "done") == "appended"
         assert claim(store, run_key("o1"), other).attempts == 1
         assert claim(store, run_key("o4"), other).attempts == 1
 
-    def test_who_left_is_no_holder_any_more(self, store: Store, holder: Holder) -> None:
+    def test_released_lease_cannot_be_renewed(self, store: Store, holder: Holder) -> None:
         assert store.release(holder) == 0
         assert not store.renew(holder, HOUR)
         assert store.release(holder) == 0
 
-    def test_runs_that_their_holder_does_not_know_of_are_given_back(
+    def test_runs_that_the_worker_does_not_track_are_released(
         self, store: Store, holder: Holder, other: Holder
     ) -> None:
         want(store, run_key("o1"), run_key("o2"), run_key("o3"))
-        known, unknown, his = (claim(store, run_key(o), h) for o, h in [("o1", holder), ("o2", holder), ("o3", other)])
-        assert store.disown(holder.id, [(known.key, known.epoch), (unknown.key, unknown.epoch + 1000)]) == 1
-        assert [state(store, run.key) for run in (known, unknown, his)] == ["running", "ready", "running"]
-        assert claim(store, unknown.key, other).attempts == 1, "nobody had begun it"
+        tracked, untracked, other_run = (
+            claim(store, run_key(o), h) for o, h in [("o1", holder), ("o2", holder), ("o3", other)]
+        )
+        assert store.disown(holder.id, [(tracked.key, tracked.epoch), (untracked.key, untracked.epoch + 1000)]) == 1
+        assert [state(store, run.key) for run in (tracked, untracked, other_run)] == ["running", "ready", "running"]
+        assert claim(store, untracked.key, other).attempts == 1, "the run was never started"
 
-    def test_holders_who_are_long_gone_are_forgotten(self, store: Store, advance: Advance, other: Holder) -> None:
+    def test_long_expired_leases_without_runs_are_deleted(self, store: Store, advance: Advance, other: Holder) -> None:
         idle, busy = store.register("idle", HOUR), store.register("busy", HOUR)
         want(store, run_key())
         claim(store, run_key(), busy)

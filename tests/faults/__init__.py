@@ -1,1 +1,1 @@
-"""Faults to inject: signals, a proxy that loses bytes, servers to freeze and to kill. Without root, and only on what the tests started."""
+"""Fault injection for the processes, servers, networks, disks and clocks that the tests set up."""

@@ -1,12 +1,12 @@
-"""A part of the network of its own, from which packets can get lost: a namespace, a pair of virtual cables, and a packet filter.
+"""Simulate packet loss with a network namespace, a veth pair and iptables.
 
-A proxy that falls silent still has a kernel that acknowledges what it is sent, so only a real loss shows whether the time limits of TCP
-itself are set. Making a namespace needs root and `ip` and `iptables`; where they are missing, `why_not` says so.
+The kernel still acknowledges packets sent to a stalled proxy, so only real packet loss exercises TCP timeouts. Requires
+root, `ip` and `iptables`.
 
-    with Island() as island:
-        island.bridge(5432)                    # 127.0.0.1:5432 is the same from within as from without
-        child = [*island.prefix, "psql", ...]  # or a child of the nursery with island.environment
-        island.lose(); island.heal()
+    with NetworkNamespace() as namespace:
+        namespace.bridge(5432)                      # make 127.0.0.1:5432 reachable from inside
+        command = [*namespace.prefix, "psql", ...]  # or pass namespace.environment to the fork server
+        namespace.drop_packets(); namespace.heal()
 """
 
 import ctypes
@@ -22,12 +22,12 @@ from tests.faults.proxy import Proxy
 
 NETWORK = "TEST_NETWORK"
 PATH = "/usr/sbin:/sbin:/usr/bin:/bin"
-NEW_NETWORK = 0x40000000  # CLONE_NEWNET
+CLONE_NEWNET = 0x40000000
 _numbers = count(1)
 
 
 def why_not() -> str:
-    """Why there can be no island here; empty if there can."""
+    """Return the reason a network namespace cannot be created here, or an empty string."""
     if os.geteuid() != 0:
         return "only root can make a network namespace"
     for program in ("ip", "iptables"):
@@ -35,39 +35,39 @@ def why_not() -> str:
             return f"{program} is not installed"
     name = f"ow-probe-{os.getpid()}"
     if subprocess.run(["ip", "netns", "add", name], capture_output=True, check=False, timeout=10).returncode != 0:
-        return "this system makes no network namespaces"
+        return "this system does not support network namespaces"
     _run("ip", "netns", "del", name)
     return ""
 
 
 def enter(name: str) -> None:
-    """Move this process there; it must have one thread only."""
+    """Move this process into the namespace. The process must be single-threaded."""
     with Path(f"/var/run/netns/{name}").open("rb") as namespace:
         libc = ctypes.CDLL(None, use_errno=True)
-        if libc.setns(namespace.fileno(), NEW_NETWORK) != 0:
+        if libc.setns(namespace.fileno(), CLONE_NEWNET) != 0:
             raise OSError(ctypes.get_errno(), f"the namespace {name} cannot be entered")
 
 
 class Island:
-    """One namespace. Whoever is in it reaches nothing but what was bridged."""
+    """A network namespace whose processes can reach only the bridged ports."""
 
     def __init__(self) -> None:
         number = next(_numbers)
         self.name = f"ow-{os.getpid()}-{number}"
-        place = os.getpid() % 250
-        self._gate = f"10.213.{place}.{4 * number + 1}"
-        self._within = f"10.213.{place}.{4 * number + 2}"
-        self._cable = f"ow{os.getpid()}.{number}"[:13]
+        subnet = os.getpid() % 250
+        self._host_ip = f"10.213.{subnet}.{4 * number + 1}"
+        self._namespace_ip = f"10.213.{subnet}.{4 * number + 2}"
+        self._veth = f"ow{os.getpid()}.{number}"[:13]
         self._proxies: list[Proxy] = []
 
     @property
     def environment(self) -> dict[str, str]:
-        """For a child of the nursery that is to live there."""
+        """Environment variables that make a fork server child enter this namespace."""
         return {NETWORK: self.name}
 
     @property
     def prefix(self) -> list[str]:
-        """Before a command that is to run there."""
+        """The prefix that runs a command in this namespace."""
         return ["ip", "netns", "exec", self.name]
 
     @property
@@ -77,10 +77,10 @@ class Island:
     def __enter__(self) -> Self:
         _run("ip", "netns", "add", self.name)
         try:
-            _run("ip", "link", "add", self._cable, "type", "veth", "peer", "name", "eth0", "netns", self.name)
-            _run("ip", "addr", "add", f"{self._gate}/30", "dev", self._cable)
-            _run("ip", "link", "set", self._cable, "up")
-            _run(*self.prefix, "ip", "addr", "add", f"{self._within}/30", "dev", "eth0")
+            _run("ip", "link", "add", self._veth, "type", "veth", "peer", "name", "eth0", "netns", self.name)
+            _run("ip", "addr", "add", f"{self._host_ip}/30", "dev", self._veth)
+            _run("ip", "link", "set", self._veth, "up")
+            _run(*self.prefix, "ip", "addr", "add", f"{self._namespace_ip}/30", "dev", "eth0")
             for device in ("lo", "eth0"):
                 _run(*self.prefix, "ip", "link", "set", device, "up")
             _run(*self.prefix, "sysctl", "-w", "net.ipv4.conf.all.route_localnet=1")
@@ -96,15 +96,24 @@ class Island:
         self.close()
 
     def bridge(self, *ports: int) -> None:
-        """Who dials these ports of 127.0.0.1 over there gets what is behind them here."""
+        """Forward these ports from the namespace's 127.0.0.1 to the host's."""
         for port in ports:
-            proxy = Proxy("127.0.0.1", port, listen=self._gate)
+            proxy = Proxy("127.0.0.1", port, listen=self._host_ip)
             self._proxies.append(proxy)
-            dialled = ["-d", "127.0.0.1", "-p", "tcp", "--dport", str(port)]
-            _run(*self._nat, "-A", "OUTPUT", *dialled, "-j", "DNAT", "--to-destination", f"{self._gate}:{proxy.port}")
+            destination = ["-d", "127.0.0.1", "-p", "tcp", "--dport", str(port)]
+            _run(
+                *self._nat,
+                "-A",
+                "OUTPUT",
+                *destination,
+                "-j",
+                "DNAT",
+                "--to-destination",
+                f"{self._host_ip}:{proxy.port}",
+            )
 
     def lose(self) -> None:
-        """From now on no packet passes, in either direction, and nobody is told."""
+        """Silently drop all packets in both directions."""
         for chain in ("INPUT", "OUTPUT"):
             _run(*self.prefix, "iptables", "-A", chain, "-j", "DROP")
 
@@ -112,10 +121,10 @@ class Island:
         _run(*self.prefix, "iptables", "-F")
 
     def close(self) -> None:
-        """The cable ends with the namespace."""
+        """Close the proxies and delete the veth pair and the namespace."""
         for proxy in self._proxies:
             proxy.close()
-        _run("ip", "link", "del", self._cable, check=False)
+        _run("ip", "link", "del", self._veth, check=False)
         _run("ip", "netns", "del", self.name, check=False)
 
 

@@ -1,12 +1,11 @@
-"""A nursery: one process that has imported the whole program and forks a copy of itself for every command.
+"""A fork server that imports Orderwright once and forks a child for each command a test runs.
 
-The interpreter's start and the imports are most of the life of a short command and of a worker that is killed soon; here they are paid
-once. A copy is a process like any other: own pid, own connections, killed by signal. It opens nothing before the fork. When the
-nursery's standard input ends, with the test that started it, it kills what it has forked and leaves.
+Interpreter startup and imports dominate the run time of short-lived processes; forking pays that cost once. The server
+opens no connections, so each child has its own. When its standard input closes, the server kills its children and
+exits.
 
-    nursery = Nursery(folder)
-    child = nursery.start(["worker"], environment={...}, folder=folder, log=folder / "worker.log")
-    child.kill(); child.wait(5)            # as with subprocess.Popen
+    child = fork_server().start(["worker"], environment={...}, folder=path, log=path / "worker.log")
+    child.kill(); child.wait(5)  # as with subprocess.Popen
 """
 
 import faulthandler
@@ -33,7 +32,7 @@ from tests.faults.clocks import CLOCK, follow
 from tests.faults.islands import NETWORK, enter
 
 ROOT = Path(__file__).parents[2]
-START_S = 60.0
+START_TIMEOUT_S = 60.0
 PRELOADED = (
     *(
         "orderwright.entrypoints.cli.registry",
@@ -82,13 +81,13 @@ class Child:
         self.send_signal(signal.SIGKILL)
 
     def end(self, code: int) -> None:
-        """It has ended, says the nursery."""
+        """Record the exit code that the fork server reported."""
         self.returncode = code
         self._ended.set()
 
 
 class Nursery:
-    """May be used by many threads."""
+    """A thread-safe handle to a fork server process."""
 
     def __init__(self, log: Path) -> None:
         with log.open("ab") as errors:
@@ -103,7 +102,7 @@ class Nursery:
         self._lock = threading.Lock()
         self._started: SimpleQueue[Child] = SimpleQueue()
         self._children: dict[int, Child] = {}
-        threading.Thread(target=self._listen, name="nursery", daemon=True).start()
+        threading.Thread(target=self._listen, name="fork-server", daemon=True).start()
 
     def start(
         self,
@@ -114,20 +113,20 @@ class Nursery:
         log: Path,
         errors: Path | None = None,
     ) -> Child:
-        """Run the program with these arguments; its output is appended to the log, its errors to a file of their own if there is one."""
+        """Run Orderwright with these arguments. Append stdout to `log`, and stderr to `errors` or else `log`."""
         files = {"log": str(log), "errors": str(errors or log)}
-        wanted = {"argv": list(arguments), "env": dict(environment), "cwd": str(folder), **files}
+        request = {"argv": list(arguments), "env": dict(environment), "cwd": str(folder), **files}
         assert self._process.stdin is not None
         with self._lock:
-            self._process.stdin.write(json.dumps(wanted).encode() + b"\n")
+            self._process.stdin.write(json.dumps(request).encode() + b"\n")
             self._process.stdin.flush()
             try:
-                return self._started.get(timeout=START_S)
+                return self._started.get(timeout=START_TIMEOUT_S)
             except Empty:
-                raise RuntimeError("the nursery does not answer; see its log") from None
+                raise RuntimeError("the fork server did not respond; see its log") from None
 
     def close(self) -> None:
-        """Kill what is left of it."""
+        """Stop the server and kill its remaining children."""
         assert self._process.stdin is not None
         with suppress(OSError):
             self._process.stdin.close()
@@ -136,98 +135,98 @@ class Nursery:
     def _listen(self) -> None:
         assert self._process.stdout is not None
         for line in self._process.stdout:
-            told = json.loads(line)
-            if "started" in told:
-                child = self._children[told["started"]] = Child(told["started"])
+            report = json.loads(line)
+            if "started" in report:
+                child = self._children[report["started"]] = Child(report["started"])
                 self._started.put(child)
             else:
-                self._children.pop(told["ended"]).end(told["code"])
+                self._children.pop(report["ended"]).end(report["code"])
 
 
 @cache
 def nursery() -> Nursery:
-    """One for this process; it ends with it."""
-    return Nursery(Path(tempfile.gettempdir()) / "orderwright-nursery.log")
+    """Return the shared fork server, which exits with this process."""
+    return Nursery(Path(tempfile.gettempdir()) / "orderwright-fork-server.log")
 
 
 class _Forker:
-    """The other end: reads wishes, forks, tells who ended. Returns, in the child, what to become."""
+    """The server loop: read requests, fork and report exits. In a child, `serve` returns the request."""
 
     def __init__(self) -> None:
-        self._rest = b""
+        self._buffer = b""
         self._open = True
-        self._mine: set[int] = set()
-        self._bell, ring = socket.socketpair()
-        self._ring = ring
-        self._bell.setblocking(False)
-        ring.setblocking(False)
+        self._child_pids: set[int] = set()
+        self._wakeup_reader, writer = socket.socketpair()
+        self._wakeup_writer = writer
+        self._wakeup_reader.setblocking(False)
+        writer.setblocking(False)
         signal.signal(signal.SIGCHLD, lambda *_: None)
-        signal.set_wakeup_fd(ring.fileno(), warn_on_full_buffer=False)
+        signal.set_wakeup_fd(writer.fileno(), warn_on_full_buffer=False)
         self._selector = selectors.DefaultSelector()
         self._selector.register(0, selectors.EVENT_READ)
-        self._selector.register(self._bell, selectors.EVENT_READ)
+        self._selector.register(self._wakeup_reader, selectors.EVENT_READ)
 
     def serve(self) -> dict[str, Any] | None:
         while True:
             for key, _ in self._selector.select():
                 if key.fileobj == 0:
-                    if (become := self._read()) is not None:
-                        return become
+                    if (request := self._read()) is not None:
+                        return request
                     if not self._open:
                         return None
                 else:
                     with suppress(BlockingIOError):
-                        self._bell.recv(4096)
+                        self._wakeup_reader.recv(4096)
                     self._reap()
 
     def _read(self) -> dict[str, Any] | None:
         data = os.read(0, 65536)
         self._open = bool(data)
         if not data:
-            for pid in self._mine:
+            for pid in self._child_pids:
                 os.kill(pid, signal.SIGKILL)
             return None
-        *lines, self._rest = (self._rest + data).split(b"\n")
+        *lines, self._buffer = (self._buffer + data).split(b"\n")
         for line in lines:
             pid = os.fork()
             if pid == 0:
-                self._leave()
-                become: dict[str, Any] = json.loads(line)
-                return become
-            self._mine.add(pid)
-            _tell(started=pid)
+                self._reset_after_fork()
+                request: dict[str, Any] = json.loads(line)
+                return request
+            self._child_pids.add(pid)
+            _report(started=pid)
         return None
 
-    def _leave(self) -> None:
+    def _reset_after_fork(self) -> None:
         signal.set_wakeup_fd(-1)
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
         self._selector.close()
-        self._bell.close()
-        self._ring.close()
+        self._wakeup_reader.close()
+        self._wakeup_writer.close()
 
     def _reap(self) -> None:
-        for pid in list(self._mine):
+        for pid in list(self._child_pids):
             ended, status = os.waitpid(pid, os.WNOHANG)
             if ended:
-                self._mine.discard(pid)
-                _tell(ended=pid, code=os.waitstatus_to_exitcode(status))
+                self._child_pids.discard(pid)
+                _report(ended=pid, code=os.waitstatus_to_exitcode(status))
 
 
-def _tell(**what: int) -> None:
-    os.write(1, json.dumps(what).encode() + b"\n")
+def _report(**fields: int) -> None:
+    os.write(1, json.dumps(fields).encode() + b"\n")
 
 
-def _become(wanted: dict[str, Any]) -> None:
-    """Turn into the program: its environment, its folder, its log, its arguments."""
-    nothing = os.open(os.devnull, os.O_RDONLY)
-    log, errors = (os.open(wanted[name], os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644) for name in ("log", "errors"))
-    for source, number in ((nothing, 0), (log, 1), (errors, 2)):
+def _configure_child(request: dict[str, Any]) -> None:
+    """Apply the requested environment, working directory, log files and arguments."""
+    devnull = os.open(os.devnull, os.O_RDONLY)
+    log, errors = (os.open(request[name], os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644) for name in ("log", "errors"))
+    for source, number in ((devnull, 0), (log, 1), (errors, 2)):
         os.dup2(source, number)
         os.close(source)
     os.setsid()
     os.environ.clear()
-    os.environ.update(wanted["env"])
-    os.chdir(wanted["cwd"])
+    os.environ.update(request["env"])
+    os.chdir(request["cwd"])
     time.tzset()
     if "PYTHONFAULTHANDLER" in os.environ:
         faulthandler.enable()
@@ -235,7 +234,7 @@ def _become(wanted: dict[str, Any]) -> None:
         enter(network)
     if clock := os.environ.get(CLOCK):
         follow(Path(clock))
-    sys.argv = ["orderwright", *wanted["argv"]]
+    sys.argv = ["orderwright", *request["argv"]]
 
 
 def main() -> None:
@@ -243,14 +242,14 @@ def main() -> None:
         importlib.import_module(name)
     gc.collect()
     gc.freeze()
-    wanted = _Forker().serve()
-    if wanted is None:
+    request = _Forker().serve()
+    if request is None:
         return
-    _become(wanted)
-    if wanted["argv"][0] == "watch":
+    _configure_child(request)
+    if request["argv"][0] == "watch":
         from tests.checker.watch import main as watch
 
-        sys.argv = wanted["argv"]
+        sys.argv = request["argv"]
         sys.exit(watch())
     from orderwright.entrypoints.cli import main as run
 

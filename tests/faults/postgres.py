@@ -1,9 +1,9 @@
-"""A PostgreSQL server of one's own, to be hurt in every way that needs no root.
+"""A dedicated PostgreSQL server with fault injection that does not require root.
 
-cluster = Cluster(folder)             # fsync on, TCP on 127.0.0.1 so that a proxy can stand before it
+cluster = Cluster(directory)  # fsync on; listens on 127.0.0.1 so that it can be proxied
 cluster.kill_backend(); cluster.stop(immediate=True); cluster.start()
 with cluster.frozen(): ...
-with cluster.crowded(): ...           # every connection is taken by somebody else
+with cluster.connections_exhausted(): ...
 with cluster.idle_writer("postgres"): ...
 """
 
@@ -26,7 +26,7 @@ from tests.waiting import await_that
 
 
 class Cluster:
-    """One server; whatever happens to it, `start` brings it back with its files and on its port."""
+    """A PostgreSQL server. After any fault, `start` restarts it with the same data and port."""
 
     def __init__(
         self,
@@ -44,7 +44,7 @@ class Cluster:
     @property
     def pid(self) -> int:
         pid = self._server.status().pid
-        assert pid is not None, "the server does not run"
+        assert pid is not None, "the server is not running"
         return pid
 
     def runs(self) -> bool:
@@ -54,22 +54,22 @@ class Cluster:
         assert self._server.start().tcp_dsn == self.dsn
 
     def stop(self, *, immediate: bool = False) -> None:
-        """As `pg_ctl stop -m fast`, or `-m immediate`, which is a crash with better manners."""
+        """Stop like `pg_ctl stop -m fast`, or like `-m immediate`, which forces crash recovery."""
         pid = self.pid
         signals.send(pid, signal.SIGQUIT if immediate else signal.SIGINT)
-        _await_end(pid)
+        _wait_for_exit(pid)
 
     def kill(self) -> None:
-        """Signal 9 to the postmaster; its children end when they notice."""
+        """Send SIGKILL to the postmaster. Its children exit when they notice."""
         pid = self.pid
         signals.kill(pid)
-        _await_end(pid)
+        _wait_for_exit(pid)
 
     @staticmethod
     def kill_all(processes: Sequence[int]) -> None:
-        """Signal 9 to what `processes` gave, the postmaster first, and to what it began since then."""
-        later = signals.children_of(processes[0])
-        for pid in dict.fromkeys([*processes, *later]):
+        """Send SIGKILL to the PIDs from `processes()`, postmaster first, and to any children started since."""
+        new_children = signals.children_of(processes[0])
+        for pid in dict.fromkeys([*processes, *new_children]):
             signals.kill(pid)
 
     def close(self) -> None:
@@ -77,16 +77,16 @@ class Cluster:
         self._server.stop()
 
     def processes(self) -> list[int]:
-        """The postmaster and all of its children."""
+        """Return the PIDs of the postmaster and its children."""
         pid = self._server.status().pid
         return [] if pid is None else [pid, *signals.children_of(pid)]
 
     def frozen(self) -> AbstractContextManager[None]:
-        """Nothing answers but the kernel."""
+        """Suspend all server processes. The kernel still acknowledges packets."""
         return signals.frozen(self.processes())
 
     def kill_backend(self, application: str = "orderwright%") -> int:
-        """Signal 9 to one backend, on which the server restarts all of itself; returns how many were killed (0 or 1)."""
+        """Send SIGKILL to one backend, which restarts the whole server. Return the number killed (0 or 1)."""
         with self.ask() as connection:
             rows = connection.execute(
                 "SELECT pid FROM pg_stat_activity WHERE application_name LIKE %s AND pid <> pg_backend_pid()",
@@ -98,7 +98,7 @@ class Cluster:
         return 1
 
     def terminate_backends(self, application: str = "orderwright%") -> int:
-        """`pg_terminate_backend` on all that match; returns how many there were."""
+        """Call `pg_terminate_backend` on all matching backends and return their number."""
         with self.ask() as connection:
             return len(
                 connection.execute(
@@ -109,12 +109,12 @@ class Cluster:
             )
 
     def ask(self, database: str | None = None) -> psycopg.Connection[tuple[Any, ...]]:
-        """A connection of a superuser, with a deadline."""
+        """Open a superuser connection with a connect timeout."""
         dsn = make_conninfo(self.dsn, **({"dbname": database} if database else {}), application_name="the test")
         return psycopg.connect(dsn, autocommit=True, connect_timeout=5)
 
     def alter(self, **settings: str) -> None:
-        """`ALTER SYSTEM` and reload; an empty value resets."""
+        """Run `ALTER SYSTEM` and reload. An empty value resets the setting."""
         with self.ask() as connection:
             for name, value in settings.items():
                 statement = "ALTER SYSTEM SET {} = {}" if value else "ALTER SYSTEM RESET {}"
@@ -124,7 +124,7 @@ class Cluster:
 
     @contextmanager
     def crowded(self) -> Iterator[int]:
-        """Others take every connection that is left, the reserved ones as well; yields how many they took."""
+        """Occupy all free connection slots, including reserved ones, and yield their number."""
         with ExitStack() as stack:
             taken = 0
             while taken < 1000:
@@ -137,21 +137,21 @@ class Cluster:
 
     @contextmanager
     def idle_writer(self, database: str) -> Iterator[None]:
-        """A stranger that has written something and does not commit."""
+        """Keep an unrelated write transaction open."""
         with self.ask(database) as connection:
-            connection.execute("CREATE TABLE IF NOT EXISTS a_strangers (x int)")
+            connection.execute("CREATE TABLE IF NOT EXISTS unrelated_table (x int)")
             with connection.transaction(force_rollback=True):
-                connection.execute("INSERT INTO a_strangers VALUES (1)")
+                connection.execute("INSERT INTO unrelated_table VALUES (1)")
                 yield
 
     @contextmanager
     def long_reader(self) -> Iterator[None]:
-        """A read-only transaction that holds its snapshot."""
+        """Keep a read-only transaction and its snapshot open."""
         with self.ask() as connection, connection.transaction():
             connection.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ READ ONLY")
             connection.execute("SELECT count(*) FROM events")
             yield
 
 
-def _await_end(pid: int) -> None:
+def _wait_for_exit(pid: int) -> None:
     await_that(lambda: signals.state(pid) in {"", "Z"}, within_s=30)

@@ -1,8 +1,8 @@
-"""A disk that loses power: what was written and not synchronized is gone, as after a real power cut.
+"""Simulate a power failure that loses all writes not yet synced to disk.
 
-It is an ext4 file system in a file, which only root can mount. Its `shutdown` call stops it at one instant without letting the journal
-out: from then on nothing reaches the file, every write and every synchronization fails, and so nobody can promise anything any more.
-The journal's own interval is set so high that only a synchronization brings data to the file.
+The disk is a loop-mounted ext4 image, which requires root. The ext4 shutdown ioctl stops it without flushing the
+journal; every later write and fsync fails. The journal commit interval is long enough that only an explicit sync writes
+to the image.
 """
 
 import fcntl
@@ -17,13 +17,13 @@ from pathlib import Path
 from tests.waiting import await_that
 
 SHUTDOWN = 0x8004587D  # EXT4_IOC_SHUTDOWN
-WITHOUT_THE_JOURNAL = struct.pack("I", 2)
+NO_JOURNAL_FLUSH = struct.pack("I", 2)
 OPTIONS = "loop,commit=300"
-GONE_S = 30.0
+UNMOUNT_TIMEOUT_S = 30.0
 
 
 def why_not() -> str:
-    """Why no disk can lose power here; empty if one can."""
+    """Return the reason a power failure cannot be simulated here, or an empty string."""
     if os.geteuid() != 0:
         return "only root can mount a disk that loses power"
     if shutil.which("mkfs.ext4", path=_path()) is None:
@@ -32,7 +32,7 @@ def why_not() -> str:
 
 
 class Disk:
-    """Mounted at a folder."""
+    """A mounted ext4 image."""
 
     def __init__(self, image: Path, folder: Path) -> None:
         self.folder = folder
@@ -40,23 +40,23 @@ class Disk:
         self._canary = folder / "unsynchronized"
 
     def synchronize(self) -> None:
-        """What is there now was written long ago."""
+        """Flush all pending writes to the image."""
         _run("sync", "--file-system", str(self.folder))
 
     def lose_power(self) -> None:
-        """At this instant. Something that nobody synchronized was written just before."""
+        """Write an unsynced canary file, then shut down the file system immediately."""
         self._canary.write_text("gone", encoding="ascii")
         folder = os.open(self.folder, os.O_RDONLY)
         try:
-            fcntl.ioctl(folder, SHUTDOWN, WITHOUT_THE_JOURNAL)
+            fcntl.ioctl(folder, SHUTDOWN, NO_JOURNAL_FLUSH)
         finally:
             os.close(folder)
 
     def restore_power(self) -> None:
-        """As after a boot: everybody who had a file open must be gone, and the journal is played back."""
-        await_that(lambda: _run("umount", str(self.folder), check=False) == 0, within_s=GONE_S)
+        """Remount and replay the journal, as after a reboot. All open files must be closed first."""
+        await_that(lambda: _run("umount", str(self.folder), check=False) == 0, within_s=UNMOUNT_TIMEOUT_S)
         self.mount()
-        assert not self._canary.exists(), "the disk has kept what nobody synchronized"
+        assert not self._canary.exists(), "an unsynced write survived the power failure"
 
     def mount(self) -> None:
         _run("mount", "-o", OPTIONS, str(self._image), str(self.folder))
@@ -64,15 +64,15 @@ class Disk:
 
 @contextmanager
 def disk(image: Path, folder: Path, megabytes: int) -> Iterator[Disk]:
-    """A new one; it is gone with all that it held at the end of the block."""
+    """Create and mount a disk image, and delete it when the block exits."""
     folder.mkdir(parents=True, exist_ok=True)
     with image.open("wb") as file:
         file.truncate(megabytes * 1024 * 1024)
     _run("mkfs.ext4", "-q", "-F", "-m", "0", str(image))
-    made = Disk(image, folder)
-    made.mount()
+    new_disk = Disk(image, folder)
+    new_disk.mount()
     try:
-        yield made
+        yield new_disk
     finally:
         _run("umount", "--lazy", str(folder), check=False)
         image.unlink()

@@ -1,16 +1,16 @@
-"""A TCP proxy that loses, holds, slows down and cuts what passes; switchable while it runs.
+"""A TCP proxy that injects network faults, which can be switched at run time.
 
-    with Proxy("127.0.0.1", 5432) as proxy:           # clients connect to 127.0.0.1:proxy.port
-        proxy.blackhole()        # nothing passes, nothing is closed; what was held goes on at `heal`
-        proxy.one_way()          # requests arrive, answers are lost
+    with Proxy("127.0.0.1", 5432) as proxy:  # clients connect to 127.0.0.1:proxy.port
+        proxy.blackhole()     # hold all traffic until `heal`, without closing connections
+        proxy.one_way()       # deliver requests, drop responses
         proxy.delay(0.2); proxy.throttle(1000)
-        proxy.cut_after(500)     # so many more bytes of answers, then a reset
-        proxy.half_close()       # the servers' side of each connection ends
+        proxy.cut_after(500)  # reset after 500 more response bytes
+        proxy.half_close()    # close the server-to-client direction
         proxy.reset(); proxy.refuse()
-        proxy.heal()             # pass again; connections that lost bytes are reset, since they would make no sense
+        proxy.heal()          # clear all faults and reset the connections that lost data
 
-Its own kernel answers for both sides, so it cannot lose packets: a blackhole here is a peer that has gone silent. Two threads a
-connection, which is plenty for a test.
+The kernel acknowledges packets on both sides, so a blackhole simulates an unresponsive peer, not packet loss. Each
+connection uses two threads.
 """
 
 import socket
@@ -20,12 +20,12 @@ from contextlib import suppress
 from types import TracebackType
 from typing import Self
 
-CONNECT_S = 5.0
+CONNECT_TIMEOUT_S = 5.0
 RESET = struct.pack("ii", 1, 0)
 
 
 class Proxy:
-    """In front of one server."""
+    """A fault-injecting proxy for one server."""
 
     def __init__(self, host: str, port: int, *, listen: str = "127.0.0.1") -> None:
         self._target = (host, port)
@@ -33,16 +33,16 @@ class Proxy:
         self.port: int = self._listener.getsockname()[1]
         self._lock = threading.Lock()
         self._pairs: set[_Pair] = set()
-        self._passing = threading.Event()
+        self._forwarding = threading.Event()
         self._closed = threading.Event()
         self._refusing = False
-        self.answers_lost = False
+        self.drop_responses = False
         self.delay_s = 0.0
         self.bytes_per_s = 0.0
-        self.left: int | None = None
+        self.remaining_bytes: int | None = None
         self.accepted = 0
         self.cut = 0
-        self._passing.set()
+        self._forwarding.set()
         threading.Thread(target=self._accept, name=f"proxy-{self.port}", daemon=True).start()
 
     def __enter__(self) -> Self:
@@ -54,10 +54,10 @@ class Proxy:
         self.close()
 
     def blackhole(self) -> None:
-        self._passing.clear()
+        self._forwarding.clear()
 
     def one_way(self) -> None:
-        self.answers_lost = True
+        self.drop_responses = True
 
     def delay(self, seconds: float) -> None:
         self.delay_s = seconds
@@ -65,11 +65,11 @@ class Proxy:
     def throttle(self, bytes_per_s: float) -> None:
         self.bytes_per_s = bytes_per_s
 
-    def cut_after(self, answer_bytes: int) -> None:
-        self.left = answer_bytes
+    def cut_after(self, response_bytes: int) -> None:
+        self.remaining_bytes = response_bytes
 
     def reset(self) -> int:
-        """Reset every connection there is; returns how many."""
+        """Reset all open connections and return their number."""
         with self._lock:
             pairs = list(self._pairs)
         for pair in pairs:
@@ -78,45 +78,45 @@ class Proxy:
         return len(pairs)
 
     def half_close(self) -> None:
-        """The clients read the end of their streams, but can go on writing."""
+        """Send EOF to the clients, which can still write."""
         with self._lock:
             for pair in self._pairs:
-                pair.end_answers()
+                pair.close_responses()
 
     def refuse(self) -> None:
-        """Reset what there is, and whoever comes."""
+        """Reset all open and future connections."""
         self._refusing = True
         self.reset()
 
     def heal(self) -> None:
-        self._refusing = self.answers_lost = False
+        self._refusing = self.drop_responses = False
         self.delay_s = self.bytes_per_s = 0.0
-        self.left = None
+        self.remaining_bytes = None
         with self._lock:
-            harmed = [pair for pair in self._pairs if pair.harmed]
-        for pair in harmed:
+            corrupted = [pair for pair in self._pairs if pair.corrupted]
+        for pair in corrupted:
             pair.reset()
-        self._passing.set()
+        self._forwarding.set()
 
     def close(self) -> None:
         self._closed.set()
-        self._passing.set()
+        self._forwarding.set()
         self._listener.close()
         self.reset()
 
     def adopt(self, client: socket.socket) -> None:
-        """Serve a connection that came in by another door."""
+        """Serve a connection that another listener accepted."""
         threading.Thread(target=self._connect, args=(client,), daemon=True).start()
 
     def hold(self) -> None:
-        """Returns once bytes may pass."""
-        self._passing.wait()
+        """Block while the proxy is a blackhole."""
+        self._forwarding.wait()
 
     def pause(self, seconds: float) -> None:
-        """Ends early when the proxy is closed."""
+        """Sleep, but return early if the proxy is closed."""
         self._closed.wait(seconds)
 
-    def forget(self, pair: "_Pair") -> None:
+    def unregister(self, pair: "_Pair") -> None:
         with self._lock:
             self._pairs.discard(pair)
 
@@ -135,13 +135,13 @@ class Proxy:
             _reset(client)
             return
         try:
-            server = socket.create_connection(self._target, timeout=CONNECT_S)
+            server = socket.create_connection(self._target, timeout=CONNECT_TIMEOUT_S)
         except OSError:
             _reset(client)
             return
-        for end in (client, server):
-            end.settimeout(None)
-            end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        for sock in (client, server):
+            sock.settimeout(None)
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         pair = _Pair(self, client, server)
         with self._lock:
             self._pairs.add(pair)
@@ -149,7 +149,7 @@ class Proxy:
 
 
 class _Pair:
-    """One client's connection and ours to the server."""
+    """A client connection and its upstream connection."""
 
     def __init__(self, proxy: Proxy, client: socket.socket, server: socket.socket) -> None:
         self._proxy = proxy
@@ -158,29 +158,27 @@ class _Pair:
         self._open = 2
         self._lock = threading.Lock()
         self._is_reset = False
-        self.harmed = False
+        self.corrupted = False
 
     def start(self) -> None:
-        for source, sink, answers in ((self._client, self._server, False), (self._server, self._client, True)):
-            threading.Thread(target=self._pump, args=(source, sink, answers), daemon=True).start()
+        for source, sink, is_response in ((self._client, self._server, False), (self._server, self._client, True)):
+            threading.Thread(target=self._pump, args=(source, sink, is_response), daemon=True).start()
 
     def reset(self) -> None:
-        self._is_reset = (
-            True  # first: our own threads take what wakes them for an end of the stream, and would pass that on
-        )
-        for end in (self._client, self._server):
-            _reset(end)
+        self._is_reset = True  # set first, or the pump threads would forward an EOF
+        for sock in (self._client, self._server):
+            _reset(sock)
 
-    def end_answers(self) -> None:
-        self.harmed = True
+    def close_responses(self) -> None:
+        self.corrupted = True
         with suppress(OSError):
             self._client.shutdown(socket.SHUT_WR)
 
-    def _pump(self, source: socket.socket, sink: socket.socket, answers: bool) -> None:
+    def _pump(self, source: socket.socket, sink: socket.socket, is_response: bool) -> None:
         try:
             while data := source.recv(65536):
                 self._proxy.hold()
-                self._pass(data, sink, answers)
+                self._forward(data, sink, is_response)
             if not self._is_reset:
                 sink.shutdown(socket.SHUT_WR)
         except OSError:
@@ -188,35 +186,35 @@ class _Pair:
         finally:
             self._finish()
 
-    def _pass(self, data: bytes, sink: socket.socket, answers: bool) -> None:
+    def _forward(self, data: bytes, sink: socket.socket, is_response: bool) -> None:
         proxy = self._proxy
         if proxy.delay_s:
             proxy.pause(proxy.delay_s)
-        if answers and proxy.answers_lost:
-            self.harmed = True
+        if is_response and proxy.drop_responses:
+            self.corrupted = True
             return
-        if answers and proxy.left is not None:
-            self._pass_the_rest(data, sink)
+        if is_response and proxy.remaining_bytes is not None:
+            self._forward_until_limit(data, sink)
             return
         if proxy.bytes_per_s:
-            self._drip(data, sink)
+            self._forward_throttled(data, sink)
             return
         sink.sendall(data)
 
-    def _pass_the_rest(self, data: bytes, sink: socket.socket) -> None:
-        left = self._proxy.left or 0
-        self._proxy.left = max(0, left - len(data))
-        sink.sendall(data[:left])
-        if len(data) >= left:
+    def _forward_until_limit(self, data: bytes, sink: socket.socket) -> None:
+        remaining_bytes = self._proxy.remaining_bytes or 0
+        self._proxy.remaining_bytes = max(0, remaining_bytes - len(data))
+        sink.sendall(data[:remaining_bytes])
+        if len(data) >= remaining_bytes:
             self._proxy.cut += 1
             raise ConnectionResetError("cut here")
 
-    def _drip(self, data: bytes, sink: socket.socket) -> None:
+    def _forward_throttled(self, data: bytes, sink: socket.socket) -> None:
         rate = self._proxy.bytes_per_s
-        piece = max(1, int(rate / 20))
-        for start in range(0, len(data), piece):
-            sink.sendall(data[start : start + piece])
-            self._proxy.pause(piece / rate)
+        chunk_size = max(1, int(rate / 20))
+        for start in range(0, len(data), chunk_size):
+            sink.sendall(data[start : start + chunk_size])
+            self._proxy.pause(chunk_size / rate)
 
     def _finish(self) -> None:
         with self._lock:
@@ -225,13 +223,13 @@ class _Pair:
                 return
         self._client.close()
         self._server.close()
-        self._proxy.forget(self)
+        self._proxy.unregister(self)
 
 
-def _reset(end: socket.socket) -> None:
-    """Closed without a goodbye: the other side reads ECONNRESET."""
+def _reset(sock: socket.socket) -> None:
+    """Abort the connection so that the peer gets ECONNRESET."""
     with suppress(OSError):
-        end.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET)
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET)
     with suppress(OSError):
-        end.shutdown(socket.SHUT_RD)  # wakes our own thread that reads it
-    end.close()
+        sock.shutdown(socket.SHUT_RD)  # unblocks the thread that reads this socket
+    sock.close()

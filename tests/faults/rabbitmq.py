@@ -1,4 +1,4 @@
-"""What can happen to a RabbitMQ node: frozen, wiped, out of memory, a queue that is full or gone."""
+"""Inject RabbitMQ faults: a suspended or reset node, a memory alarm, and full or deleted queues."""
 
 import subprocess
 from collections.abc import Iterator, Sequence
@@ -11,22 +11,22 @@ from tests.faults import signals
 from tests.servers.rabbitmq import RabbitNode
 from tests.waiting import await_that
 
-CONTROL_S = 60.0
-QUEUES_WITHIN_S = 60.0
+CONTROL_TIMEOUT_S = 60.0
+QUEUE_TIMEOUT_S = 60.0
 
 
 def control(node: RabbitNode, *arguments: str) -> str:
-    """`rabbitmqctl` on this node; returns what it printed."""
+    """Run `rabbitmqctl` on the node and return its output."""
     program = node._script.with_name("rabbitmqctl")
-    seen = subprocess.run(
+    result = subprocess.run(
         [program, "-n", node._name, *arguments],
         env=node._environment(),
         capture_output=True,
         text=True,
         check=True,
-        timeout=CONTROL_S,
+        timeout=CONTROL_TIMEOUT_S,
     )
-    return seen.stdout
+    return result.stdout
 
 
 def pid_of(node: RabbitNode) -> int:
@@ -34,13 +34,13 @@ def pid_of(node: RabbitNode) -> int:
 
 
 def frozen(node: RabbitNode) -> AbstractContextManager[None]:
-    """Connected to everybody, answering nobody."""
+    """Suspend the node. Its connections stay open."""
     return signals.frozen([pid_of(node)])
 
 
 @contextmanager
 def out_of_memory(node: RabbitNode) -> Iterator[None]:
-    """The memory alarm: publishers are blocked, consumers are not."""
+    """Trigger the memory alarm, which blocks publishers but not consumers."""
     control(node, "set_vm_memory_high_watermark", "0.0000001")
     try:
         yield
@@ -50,7 +50,7 @@ def out_of_memory(node: RabbitNode) -> Iterator[None]:
 
 @contextmanager
 def full_queues(node: RabbitNode) -> Iterator[None]:
-    """Every queue refuses more than one message: the broker nacks."""
+    """Limit each queue to one message. The broker nacks further messages."""
     control(node, "set_policy", "full", "^ow_", '{"max-length":1,"overflow":"reject-publish"}', "--apply-to", "queues")
     try:
         yield
@@ -59,17 +59,17 @@ def full_queues(node: RabbitNode) -> Iterator[None]:
 
 
 def reset(node: RabbitNode) -> None:
-    """Forget everything: queues, messages, exchanges, users. The user of the tests is made again."""
+    """Delete all queues, messages, exchanges and users. The test user is recreated."""
     for command in ("stop_app", "reset", "start_app"):
         control(node, command)
 
 
 def delete_queues(url: str, names: Sequence[str]) -> int:
-    """With whatever waits in them, once all of them are there; returns how many there were.
+    """Wait until all the queues exist, delete them with their messages, and return their number.
 
-    A queue that is deleted in the very moment in which it is made is broken until the node starts again (rabbitmq-server issue 17457).
+    Deleting a queue during its creation breaks it until the node restarts (rabbitmq-server issue 17457).
     """
-    await_that(lambda: set(names) == existing(url, names), lambda: existing(url, names), within_s=QUEUES_WITHIN_S)
+    await_that(lambda: set(names) == existing(url, names), lambda: existing(url, names), within_s=QUEUE_TIMEOUT_S)
     with Connection(url) as connection:
         for queue in names:
             connection.default_channel.queue_delete(queue)

@@ -1,4 +1,4 @@
-"""Signals to processes that the tests started, and what the process table says of them."""
+"""Send signals to processes that the tests started, and inspect them through /proc."""
 
 import os
 import signal
@@ -8,29 +8,29 @@ from pathlib import Path
 
 from tests.waiting import await_that
 
-STOPPED_WITHIN_S = 10.0
+STOP_TIMEOUT_S = 10.0
 
 
 def send(pid: int, number: signal.Signals) -> None:
-    """One that has ended already is none the worse for it."""
+    """Send a signal. Do nothing if the process has exited."""
     with suppress(ProcessLookupError):
         os.kill(pid, number)
 
 
 def kill(pid: int) -> None:
-    """As a crash or the kernel's killer would end it."""
+    """Send SIGKILL, simulating a crash or the OOM killer."""
     send(pid, signal.SIGKILL)
 
 
 def freeze(pids: Iterable[int]) -> None:
-    """They do nothing any more, but hold all that they hold; their kernel goes on answering for them.
+    """Suspend the processes with SIGSTOP. They keep their locks and connections.
 
-    Returns when every thread stands still: on a busy machine some go on for a while after the signal was sent.
+    Wait until every thread has stopped: on a busy machine, threads can run for a while after the signal is sent.
     """
-    some = list(pids)
-    for pid in some:
+    targets = list(pids)
+    for pid in targets:
         send(pid, signal.SIGSTOP)
-    await_that(lambda: all(map(_stands_still, some)), lambda: some, within_s=STOPPED_WITHIN_S)
+    await_that(lambda: all(map(_is_stopped, targets)), lambda: targets, within_s=STOP_TIMEOUT_S)
 
 
 def thaw(pids: Iterable[int]) -> None:
@@ -40,24 +40,24 @@ def thaw(pids: Iterable[int]) -> None:
 
 @contextmanager
 def frozen(pids: Iterable[int]) -> Iterator[None]:
-    """Frozen for the length of the block."""
-    some = list(pids)
-    freeze(some)
+    """Suspend the processes for the duration of the block."""
+    targets = list(pids)
+    freeze(targets)
     try:
         yield
     finally:
-        thaw(some)
+        thaw(targets)
 
 
 def state(pid: int) -> str:
-    """The letter of the process table (R, S, T ...); empty if there is no such process."""
+    """Return the process state code (R, S, T, ...), or an empty string if the process does not exist."""
     return _fields(pid)[0] if _fields(pid) else ""
 
 
 def children_of(pid: int) -> list[int]:
-    """Direct children only."""
-    numbers = [int(entry.name) for entry in Path("/proc").iterdir() if entry.name.isdigit()]
-    return [one for one in numbers if (fields := _fields(one)) and int(fields[1]) == pid]
+    """Return the PIDs of the direct children."""
+    pids = [int(entry.name) for entry in Path("/proc").iterdir() if entry.name.isdigit()]
+    return [candidate for candidate in pids if (fields := _fields(candidate)) and int(fields[1]) == pid]
 
 
 def open_files(pid: int) -> int:
@@ -67,7 +67,7 @@ def open_files(pid: int) -> int:
 
 
 def resident_mb(pid: int) -> float:
-    """Memory that is really there."""
+    """Return the resident set size in MiB."""
     with suppress(OSError):
         pages = int(Path(f"/proc/{pid}/statm").read_text(encoding="ascii").split()[1])
         return pages * os.sysconf("SC_PAGE_SIZE") / 2**20
@@ -75,12 +75,12 @@ def resident_mb(pid: int) -> float:
 
 
 def address_space(pid: int) -> int:
-    """All the memory that it has asked for, in bytes."""
+    """Return the virtual memory size in bytes."""
     return int(Path(f"/proc/{pid}/statm").read_text(encoding="ascii").split()[0]) * os.sysconf("SC_PAGE_SIZE")
 
 
-def _stands_still(pid: int) -> bool:
-    """Also if it has ended."""
+def _is_stopped(pid: int) -> bool:
+    """Return whether all threads have stopped or exited."""
     return all(
         _stat(thread / "stat")[:1] in ([], ["T"], ["t"], ["Z"], ["X"]) for thread in Path(f"/proc/{pid}/task").glob("*")
     )
@@ -91,7 +91,7 @@ def _fields(pid: int) -> list[str]:
 
 
 def _stat(file: Path) -> list[str]:
-    """From the state on: what stands before it may hold blanks."""
+    """Return the fields after the command name, which may itself contain spaces."""
     with suppress(OSError):
         return file.read_text(encoding="utf-8").rpartition(")")[2].split()
     return []

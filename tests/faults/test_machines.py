@@ -1,4 +1,4 @@
-"""The faults of machines do what they say; where there is no root or no library they are not looked at."""
+"""Tests for network, disk and clock fault injection. Skipped without root or the required tools."""
 
 import errno
 import socket
@@ -12,8 +12,8 @@ from tests.faults import disk, islands, power
 from tests.faults.clocks import Clock
 from tests.faults.nursery import ROOT
 
-DIAL = "import socket, sys; socket.create_connection(('127.0.0.1', int(sys.argv[1])), timeout=1).close()"
-FOLLOW = """
+CONNECT_SCRIPT = "import socket, sys; socket.create_connection(('127.0.0.1', int(sys.argv[1])), timeout=1).close()"
+CLOCK_SCRIPT = """
 import sys, threading
 from pathlib import Path
 from tests.faults.clocks import follow
@@ -23,25 +23,25 @@ threading.Event().wait(60)
 
 
 @pytest.mark.skipif(bool(islands.why_not()), reason=islands.why_not())
-def test_an_island_reaches_what_was_bridged_until_its_packets_are_lost() -> None:
-    with socket.create_server(("127.0.0.1", 0)) as server, islands.Island() as island:
+def test_namespace_reaches_bridged_ports_unless_packets_are_dropped() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server, islands.Island() as namespace:
         port = server.getsockname()[1]
-        assert not reaches(island, port)
-        island.bridge(port)
-        assert reaches(island, port)
-        island.lose()
-        assert not reaches(island, port)
-        island.heal()
-        assert reaches(island, port)
+        assert not reaches(namespace, port)
+        namespace.bridge(port)
+        assert reaches(namespace, port)
+        namespace.lose()
+        assert not reaches(namespace, port)
+        namespace.heal()
+        assert reaches(namespace, port)
 
 
-def reaches(island: islands.Island, port: int) -> bool:
-    command = [*island.prefix, sys.executable, "-c", DIAL, str(port)]
+def reaches(namespace: islands.Island, port: int) -> bool:
+    command = [*namespace.prefix, sys.executable, "-c", CONNECT_SCRIPT, str(port)]
     return subprocess.run(command, capture_output=True, timeout=20, check=False).returncode == 0
 
 
 @pytest.mark.skipif(bool(disk.why_not()), reason=disk.why_not())
-def test_a_disk_is_full_to_the_last_byte_while_the_block_runs(tmp_path: Path) -> None:
+def test_filled_disk_has_no_free_space_until_the_block_exits(tmp_path: Path) -> None:
     folder = tmp_path / "disk"
     with disk.small_disk(folder, 2):
         with disk.filled(folder):
@@ -54,28 +54,28 @@ def test_a_disk_is_full_to_the_last_byte_while_the_block_runs(tmp_path: Path) ->
 
 
 @pytest.mark.skipif(bool(power.why_not()), reason=power.why_not())
-def test_a_disk_that_loses_power_keeps_only_what_was_synchronized(tmp_path: Path) -> None:
+def test_power_failure_loses_only_unsynced_writes(tmp_path: Path) -> None:
     folder = tmp_path / "disk"
-    with power.disk(tmp_path / "image", folder, 16) as plugged:
+    with power.disk(tmp_path / "image", folder, 16) as mounted:
         (folder / "kept").write_text("kept")
-        plugged.synchronize()
+        mounted.synchronize()
         (folder / "lost").write_text("lost")
-        plugged.lose_power()
+        mounted.lose_power()
         with pytest.raises(OSError, match=r"Input/output error|Read-only"):
             (folder / "late").write_text("late")
-        plugged.restore_power()
+        mounted.restore_power()
         assert (folder / "kept").read_text() == "kept"
         assert not (folder / "lost").exists()
 
 
-def test_a_process_follows_a_wrong_clock_and_says_so(tmp_path: Path) -> None:
+def test_process_applies_and_reports_a_clock_offset(tmp_path: Path) -> None:
     clock = Clock(tmp_path / "clock")
-    follower = subprocess.Popen([sys.executable, "-c", FOLLOW, str(tmp_path / "clock")], cwd=ROOT)
+    process = subprocess.Popen([sys.executable, "-c", CLOCK_SCRIPT, str(tmp_path / "clock")], cwd=ROOT)
     try:
         clock.jump(3600.0)
         assert clock.seen_s() == pytest.approx(3600.0, abs=60)
         clock.jump(-3600.0)
         assert clock.seen_s() == pytest.approx(-3600.0, abs=60)
     finally:
-        follower.kill()
-        follower.wait(10)
+        process.kill()
+        process.wait(10)

@@ -1,4 +1,4 @@
-"""The proxy does what it says: otherwise every row of the fault matrix behind it proves nothing."""
+"""Tests for the fault-injecting TCP proxy, on which the chaos tests depend."""
 
 import socket
 import threading
@@ -13,7 +13,7 @@ from tests.waiting import await_that
 
 @pytest.fixture
 def proxy() -> Iterator[Proxy]:
-    """Before a server that sends back whatever it gets."""
+    """Yield a proxy in front of an echo server."""
     server = socket.create_server(("127.0.0.1", 0))
     threading.Thread(target=_serve, args=(server,), daemon=True).start()
     with Proxy("127.0.0.1", server.getsockname()[1]) as proxy:
@@ -45,19 +45,19 @@ def client(proxy: Proxy) -> Iterator[socket.socket]:
         yield connection
 
 
-def says(client: socket.socket, data: bytes = b"hello") -> bytes:
+def round_trip(client: socket.socket, data: bytes = b"hello") -> bytes:
     client.sendall(data)
     return receive(client, len(data))
 
 
 def receive(client: socket.socket, size: int) -> bytes:
     data = b""
-    while len(data) < size and (some := client.recv(size - len(data))):
-        data += some
+    while len(data) < size and (chunk := client.recv(size - len(data))):
+        data += chunk
     return data
 
 
-def hears_nothing(client: socket.socket, within_s: float = 0.2) -> bool:
+def read_times_out(client: socket.socket, within_s: float = 0.2) -> bool:
     client.settimeout(within_s)
     try:
         return not client.recv(1) and False
@@ -77,69 +77,69 @@ def is_reset(client: socket.socket) -> bool:
 
 
 def is_refused(proxy: Proxy) -> bool:
-    """The reset may come before we know that we are connected."""
+    """Return whether a new connection is reset, which can happen before `connect` returns."""
     try:
-        with socket.create_connection(("127.0.0.1", proxy.port), timeout=5) as late:
-            return is_reset(late)
+        with socket.create_connection(("127.0.0.1", proxy.port), timeout=5) as new_client:
+            return is_reset(new_client)
     except ConnectionResetError:
         return True
 
 
-def test_it_passes_what_it_gets(client: socket.socket) -> None:
-    assert says(client) == b"hello"
-    assert says(client, bytes(100_000)) == bytes(100_000)
+def test_forwards_data_unchanged(client: socket.socket) -> None:
+    assert round_trip(client) == b"hello"
+    assert round_trip(client, bytes(100_000)) == bytes(100_000)
 
 
-def test_a_blackhole_holds_everything_and_gives_it_back_later(proxy: Proxy, client: socket.socket) -> None:
+def test_blackhole_holds_data_until_healed(proxy: Proxy, client: socket.socket) -> None:
     proxy.blackhole()
     client.sendall(b"hello")
-    assert hears_nothing(client)
+    assert read_times_out(client)
     proxy.heal()
     assert receive(client, 5) == b"hello"
 
 
-def test_a_blackhole_lets_nobody_in(proxy: Proxy) -> None:
+def test_blackhole_stalls_new_connections(proxy: Proxy) -> None:
     proxy.blackhole()
-    with socket.create_connection(("127.0.0.1", proxy.port), timeout=5) as late:
-        late.sendall(b"hello")
-        assert hears_nothing(late)
+    with socket.create_connection(("127.0.0.1", proxy.port), timeout=5) as new_client:
+        new_client.sendall(b"hello")
+        assert read_times_out(new_client)
         proxy.heal()
-        assert receive(late, 5) == b"hello"
+        assert receive(new_client, 5) == b"hello"
 
 
-def test_one_way_loses_answers_and_the_connection_ends_when_it_heals(proxy: Proxy, client: socket.socket) -> None:
-    assert says(client) == b"hello"
+def test_one_way_drops_responses_and_resets_when_healed(proxy: Proxy, client: socket.socket) -> None:
+    assert round_trip(client) == b"hello"
     proxy.one_way()
     client.sendall(b"hello")
-    assert hears_nothing(client)
+    assert read_times_out(client)
     proxy.heal()
     assert is_reset(client)
 
 
-def test_a_reset_is_read_as_one_and_newcomers_are_served(proxy: Proxy, client: socket.socket) -> None:
-    assert says(client) == b"hello"
+def test_reset_affects_only_open_connections(proxy: Proxy, client: socket.socket) -> None:
+    assert round_trip(client) == b"hello"
     assert proxy.reset() == 1
     assert is_reset(client)
-    with socket.create_connection(("127.0.0.1", proxy.port), timeout=5) as late:
-        assert says(late) == b"hello"
+    with socket.create_connection(("127.0.0.1", proxy.port), timeout=5) as new_client:
+        assert round_trip(new_client) == b"hello"
 
 
-def test_who_is_refused_is_reset_until_it_heals(proxy: Proxy) -> None:
+def test_refuse_resets_new_connections_until_healed(proxy: Proxy) -> None:
     proxy.refuse()
     assert is_refused(proxy)
     proxy.heal()
-    with socket.create_connection(("127.0.0.1", proxy.port), timeout=5) as later:
-        assert says(later) == b"hello"
+    with socket.create_connection(("127.0.0.1", proxy.port), timeout=5) as new_client:
+        assert round_trip(new_client) == b"hello"
 
 
-def test_half_a_close_ends_the_answers_only(proxy: Proxy, client: socket.socket) -> None:
-    assert says(client) == b"hello"
+def test_half_close_still_lets_the_client_write(proxy: Proxy, client: socket.socket) -> None:
+    assert round_trip(client) == b"hello"
     proxy.half_close()
     assert client.recv(1) == b""
     client.sendall(b"still writing")
 
 
-def test_it_cuts_within_an_answer(proxy: Proxy, client: socket.socket) -> None:
+def test_cut_after_truncates_a_response(proxy: Proxy, client: socket.socket) -> None:
     proxy.cut_after(3)
     client.sendall(b"hello")
     assert receive(client, 3) == b"hel"
@@ -147,18 +147,18 @@ def test_it_cuts_within_an_answer(proxy: Proxy, client: socket.socket) -> None:
     assert proxy.cut == 1
 
 
-@pytest.mark.parametrize("slow", ["delay", "throttle"])
-def test_it_slows_down(proxy: Proxy, client: socket.socket, slow: str) -> None:
-    if slow == "delay":
+@pytest.mark.parametrize("fault", ["delay", "throttle"])
+def test_delay_and_throttle_slow_down_traffic(proxy: Proxy, client: socket.socket, fault: str) -> None:
+    if fault == "delay":
         proxy.delay(0.1)
     else:
         proxy.throttle(100)
     started = time.monotonic()
-    assert says(client, bytes(20)) == bytes(20)
+    assert round_trip(client, bytes(20)) == bytes(20)
     assert time.monotonic() - started >= 0.15
 
 
-def test_a_client_that_leaves_is_forgotten(proxy: Proxy, client: socket.socket) -> None:
-    assert says(client) == b"hello"
+def test_closed_connection_is_unregistered(proxy: Proxy, client: socket.socket) -> None:
+    assert round_trip(client) == b"hello"
     client.close()
     await_that(lambda: not proxy._pairs, within_s=5)

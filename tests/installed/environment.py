@@ -1,4 +1,4 @@
-"""A virtual environment with nothing but what a test installs into it. Packages that others made are borrowed from the tests' own."""
+"""An empty virtual environment for installation tests. Third-party packages come from the test environment."""
 
 import os
 import subprocess
@@ -11,7 +11,7 @@ from pathlib import Path
 
 
 class Environment:
-    """`run` starts its programs; `folder` is where they are when nobody says otherwise."""
+    """A virtual environment. `folder` is the default working directory for `run`."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder / "empty"
@@ -20,27 +20,30 @@ class Environment:
         venv.create(self._root, symlinks=True)
         self._python = str(self._root / "bin" / "python")
 
-    def install(self, what: str | Path) -> None:
-        """Without looking for what it needs, and without a network."""
-        self._pip("install", "--no-deps", "--no-index", str(what))
+    def install(self, package: str | Path) -> None:
+        """Install a package offline, without its dependencies."""
+        self._pip("install", "--no-deps", "--no-index", str(package))
 
     def uninstall(self, name: str) -> None:
-        """As a person would."""
         self._pip("uninstall", *([] if find_spec("pip") is None else ["--yes"]), name)
 
     def run(self, program: str, *arguments: str, at: Path | None = None, within_s: float = 60) -> str:
-        """What it prints; fails the test if it fails. The current folder is on the import path of `PYTHONPATH=. program`."""
-        done = subprocess.run(
+        """Run a program with its working directory on the import path, assert success and return its stdout."""
+        result = subprocess.run(
             [str(self._root / "bin" / program), *arguments],
             cwd=at or self.folder,
-            env={**_without_settings(os.environ), "PYTHONPATH": os.pathsep.join([".", _borrowed()]), "COLUMNS": "200"},
+            env={
+                **_without_settings(os.environ),
+                "PYTHONPATH": os.pathsep.join([".", _test_site_packages()]),
+                "COLUMNS": "200",
+            },
             capture_output=True,
             text=True,
             timeout=within_s,
             check=False,
         )
-        assert done.returncode == 0, done.stdout[-3000:] + done.stderr[-5000:]
-        return done.stdout
+        assert result.returncode == 0, result.stdout[-3000:] + result.stderr[-5000:]
+        return result.stdout
 
     def _pip(self, command: str, *arguments: str) -> None:
         pip = [sys.executable, "-m", "pip", "--python", self._python, "--disable-pip-version-check", command]
@@ -49,15 +52,15 @@ class Environment:
 
 
 def write(folder: Path, files: Mapping[str, str]) -> Path:
-    """The files of a shop."""
+    """Write a project's files, given as a mapping from path to content."""
     for name, text in files.items():
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).write_text(text, encoding="utf-8")
     return folder
 
 
-def _borrowed() -> str:
-    """A folder on the import path lends its packages; the editable install of ours is not among them."""
+def _test_site_packages() -> str:
+    """Return the test environment's site-packages. On PYTHONPATH it does not expose the editable install."""
     return sysconfig.get_path("purelib")
 
 

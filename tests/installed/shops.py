@@ -1,4 +1,4 @@
-"""Small shops whose own packages are called like the folders of this repository. Each file is a text, by its path."""
+"""Sample user projects whose package names match this repository's directories. Each maps paths to contents."""
 
 IMPORTS = """
 from domain.order import Order
@@ -7,22 +7,22 @@ import infrastructure, migrations, workers
 print(Order.__module__, OrderProducer.__name__, workers.SHOP, infrastructure.SHOP, migrations.SHOP)
 """
 
-# Regular packages of all four names, beside the program that uses ours.
-OF_PACKAGES = {
+# Regular packages with all four names, next to a script that imports Orderwright.
+REGULAR_PACKAGES = {
     "shop.py": IMPORTS,
     "domain/__init__.py": "",
     "domain/order.py": "class Order: ...\n",
     **{f"{name}/__init__.py": "SHOP = 'its own'\n" for name in ("infrastructure", "migrations", "workers")},
 }
 
-# Folders without __init__.py, in a shop that does not use us at all. One file even has the name of one of ours.
-OF_FOLDERS = {
+# Namespace packages in a project that does not use Orderwright. `domain/errors.py` exists in both.
+NAMESPACE_PACKAGES = {
     "app.py": "import domain.money, domain.errors\nprint(domain.money.price(), domain.errors.OURS)\n",
     "domain/money.py": "def price(): return '19.90'\n",
     "domain/errors.py": "OURS = 'the shop'\n",
 }
 
-# A shop that is installed itself, into the same site-packages.
+# A project installed into the same site-packages.
 INSTALLED = {
     "pyproject.toml": """
 [build-system]

@@ -1,4 +1,4 @@
-"""What a shop gets that installs Orderwright: one package, beside which its own go on as before, and which leaves nothing behind."""
+"""Tests for the built wheel: its contents, coexistence with user packages, and clean removal."""
 
 import zipfile
 from pathlib import Path
@@ -11,7 +11,7 @@ from tests.installed import shops
 from tests.installed.environment import Environment, write
 
 ROOT = Path(__file__).parents[2]
-FORMER_IMPORTS = """
+LEGACY_IMPORTS = """
 import orderwright
 from domain.errors import StoreUnavailable
 from infrastructure.intake import Refusal
@@ -42,9 +42,9 @@ def names(wheel: Path) -> set[str]:
         return {name for name in archive.namelist() if ".dist-info/" not in name}
 
 
-def test_the_wheel_holds_one_package_with_all_its_data(wheel: Path) -> None:
-    found = names(wheel)
-    assert {name.split("/")[0] for name in found} == {"orderwright", "zz_orderwright_former_names.pth"}
+def test_wheel_contains_one_package_and_all_data_files(wheel: Path) -> None:
+    files = names(wheel)
+    assert {name.split("/")[0] for name in files} == {"orderwright", "zz_orderwright_former_names.pth"}
     data = {
         f"orderwright/{path.relative_to(ROOT)}"
         for folder in ("domain", "application", "infrastructure", "workers", "entrypoints", "migrations")
@@ -52,36 +52,34 @@ def test_the_wheel_holds_one_package_with_all_its_data(wheel: Path) -> None:
         if path.suffix in {".sql", ".json", ".jsonl"}
     }
     assert len(data) > 20
-    assert data <= found
+    assert data <= files
 
 
-def test_the_source_archive_makes_the_same_wheel(wheel: Path, tmp_path: Path) -> None:
-    """It is what installers build from where there is no wheel; links have become folders in it."""
+def test_sdist_builds_a_wheel_with_the_same_files(wheel: Path, tmp_path: Path) -> None:
+    """Installers fall back to the sdist, in which symlinks are replaced by directories."""
     import tarfile
 
     (archive,) = SdistBuilder(str(ROOT)).build(directory=str(tmp_path))
     with tarfile.open(archive) as packed:
         packed.extractall(tmp_path)
     (unpacked,) = (path for path in tmp_path.iterdir() if path.is_dir())
-    (again,) = WheelBuilder(str(unpacked)).build(directory=str(tmp_path))
-    assert names(Path(again)) == names(wheel)
+    (rebuilt,) = WheelBuilder(str(unpacked)).build(directory=str(tmp_path))
+    assert names(Path(rebuilt)) == names(wheel)
 
 
-def test_a_shop_with_packages_of_the_same_names_imports_its_own_and_ours(
-    installed: Environment, tmp_path: Path
-) -> None:
-    shop = write(tmp_path, shops.OF_PACKAGES)
+def test_user_packages_with_the_same_names_do_not_conflict(installed: Environment, tmp_path: Path) -> None:
+    shop = write(tmp_path, shops.REGULAR_PACKAGES)
     assert installed.run("python", "shop.py", at=shop) == "domain.order OrderProducer its own its own its own\n"
     assert "Usage: orderwright" in installed.run("orderwright", "--help", at=shop)
     assert "Usage: orderwright" in installed.run("python", "-m", "orderwright", "--help", at=shop)
 
 
-def test_a_shop_with_folders_of_the_same_names_sees_its_own_files_first(installed: Environment, tmp_path: Path) -> None:
-    assert installed.run("python", "app.py", at=write(tmp_path, shops.OF_FOLDERS)) == "19.90 the shop\n"
+def test_user_namespace_packages_take_precedence(installed: Environment, tmp_path: Path) -> None:
+    assert installed.run("python", "app.py", at=write(tmp_path, shops.NAMESPACE_PACKAGES)) == "19.90 the shop\n"
 
 
-def test_programs_written_for_the_former_names_find_the_same_objects(installed: Environment) -> None:
-    installed.run("python", "-c", FORMER_IMPORTS)
+def test_legacy_imports_resolve_to_the_same_objects(installed: Environment) -> None:
+    installed.run("python", "-c", LEGACY_IMPORTS)
     assert "Usage: orderwright" in installed.run("python", "-m", "workers", "--help")
 
 
@@ -98,16 +96,16 @@ def test_released_simulator_commands_still_run(installed: Environment, module: s
     assert "--port-file" in installed.run("python", "-m", module, "--help")
 
 
-def test_importing_the_package_loads_nothing_of_it(installed: Environment) -> None:
+def test_importing_the_package_loads_no_submodules(installed: Environment) -> None:
     loaded = "import sys; before = set(sys.modules); import orderwright; print(*sorted(set(sys.modules) - before))"
     assert installed.run("python", "-c", loaded) == "orderwright\n"
 
 
-def test_an_uninstall_leaves_the_packages_of_a_shop_alone(wheel: Path, tmp_path: Path) -> None:
+def test_uninstall_preserves_user_packages(wheel: Path, tmp_path: Path) -> None:
     environment = Environment(tmp_path)
     (shop,) = WheelBuilder(str(write(tmp_path / "source", shops.INSTALLED))).build(directory=str(tmp_path))
-    for what in (wheel, shop):
-        environment.install(what)
+    for package in (wheel, shop):
+        environment.install(package)
     assert environment.run("python", "-m", "teashop.sell") == "domain.order\n"
     assert "Usage: orderwright" in environment.run("orderwright", "--help")
     environment.uninstall("orderwright")
@@ -115,5 +113,5 @@ def test_an_uninstall_leaves_the_packages_of_a_shop_alone(wheel: Path, tmp_path:
     assert not list(tmp_path.rglob("*orderwright*former*"))
 
 
-def test_the_main_job_runs_from_the_wheel_in_an_empty_folder(installed: Environment) -> None:
+def test_demo_runs_from_the_wheel_in_an_empty_directory(installed: Environment) -> None:
     assert "830 orders" in installed.run("orderwright", "demo", "--workers", "1", within_s=180)

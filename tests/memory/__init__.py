@@ -1,5 +1,5 @@
-"""The ports of the store, of leases, breakers, settings and dead letters, kept in one process's memory.
+"""In-memory fakes of the event store, job queue, lease, circuit breaker, settings and dead letter ports.
 
-They hold the same contracts as the adapters on PostgreSQL (`tests/contracts`), so what is tested or simulated on them is tested on what the
-product is promised.
+They pass the same contract tests (`tests/contracts`) as the PostgreSQL adapters, so tests and simulations can rely on
+the same behavior. The ports document the methods.
 """

@@ -1,4 +1,4 @@
-"""The breakers of the fleet in memory: `application.breakers.model.BreakerStore`."""
+"""In-memory fake of the circuit breaker store."""
 
 import threading
 from collections import Counter
@@ -9,12 +9,12 @@ from datetime import datetime
 from orderwright.application.breakers.model import Breaker, Changed, Transition
 from orderwright.domain.process.runs import Step
 
-_LEAST_SLOTS = 3
-_REMEMBERED_S = 3600
+_MIN_SLOTS = 3
+_HISTORY_S = 3600
 
 
 class MemoryBreakers:
-    """Thread-safe. `waiting` tells how many runs of some steps are due and not taken."""
+    """A thread-safe `BreakerStore`. `waiting` counts the due, unclaimed runs of the given steps."""
 
     def __init__(
         self, clock: Callable[[], datetime], waiting: Callable[[Sequence[Step], int], int] = lambda _, __: 0
@@ -27,12 +27,10 @@ class MemoryBreakers:
         self._calls: Counter[tuple[str, int]] = Counter()
 
     def read(self) -> tuple[datetime, Mapping[str, Breaker]]:
-        """See `application.breakers.model.BreakerStore.read`."""
         with self._lock:
             return self._clock(), dict(self._breakers)
 
     def change(self, after: Breaker, changes: Sequence[Changed], *, process: str) -> bool:
-        """See `application.breakers.model.BreakerStore.change`."""
         name = after.dependency
         with self._lock:
             current = self._breakers.get(name)
@@ -54,28 +52,24 @@ class MemoryBreakers:
             return True
 
     def count(self, calls: Mapping[tuple[str, int], int], *, slot_s: float) -> None:
-        """See `application.breakers.model.BreakerStore.count`."""
         with self._lock:
             self._calls.update(calls)
 
     def normal_rate(self, dependency: str, *, slot_s: float) -> float:
-        """See `application.breakers.model.BreakerStore.normal_rate`."""
-        this = int(self._clock().timestamp() // slot_s)
+        current_slot = int(self._clock().timestamp() // slot_s)
         with self._lock:
-            seen = sorted(
+            counts = sorted(
                 count
                 for (name, slot), count in self._calls.items()
-                if name == dependency and this - _REMEMBERED_S / slot_s <= slot < this
+                if name == dependency and current_slot - _HISTORY_S / slot_s <= slot < current_slot
             )
-        if len(seen) < _LEAST_SLOTS:
+        if len(counts) < _MIN_SLOTS:
             return 0.0
-        return seen[(len(seen) - 1) // 2] / slot_s
+        return counts[(len(counts) - 1) // 2] / slot_s
 
     def waiting(self, steps: Sequence[Step], limit: int) -> int:
-        """See `application.breakers.model.BreakerStore.waiting`."""
         return min(self._waiting(steps, limit), limit)
 
     def transitions(self, dependency: str | None = None, limit: int = 100) -> Sequence[Transition]:
-        """See `application.breakers.model.BreakerStore.transitions`."""
         with self._lock:
-            return [one for one in reversed(self._transitions) if dependency in (None, one.dependency)][:limit]
+            return [entry for entry in reversed(self._transitions) if dependency in (None, entry.dependency)][:limit]

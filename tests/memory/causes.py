@@ -1,6 +1,6 @@
-"""What makes two dead letters cases of one cause: the class of the error and its words without what varies from case to case.
+"""Group dead letters by error class and normalized error message.
 
-The twin of `letter_cause`, `letter_words` and `letter_group` in `migrations/functions/`; one test compares the two.
+Mirrors the SQL functions `letter_cause`, `letter_words` and `letter_group`. A test compares the two implementations.
 """
 
 import hashlib
@@ -14,17 +14,17 @@ _VARYING = re.compile(
 
 
 def cause_of(reason: str) -> str:
-    """The class of the error that a reason begins with; empty if it begins with none."""
+    """Return the error class at the start of `reason`, or an empty string."""
     match = _CLASS.match(reason)
     return match[1] if match else ""
 
 
 def words_of(reason: str) -> str:
-    """The reason without quoted texts and words with a digit; a number of three digits is a status code and stays."""
+    """Mask quoted strings and words that contain digits. Keep three-digit status codes."""
     return _VARYING.sub("#", _QUOTED.sub("*", reason[:500]))
 
 
 def group_of(place: str, reason: str) -> str:
-    """The name of the group: eight hexadecimal digits of a hash over the step or queue and the words."""
+    """Return the group ID: eight hex digits of a hash of the step or queue and the normalized reason."""
     text = f"{place} {words_of(reason)}".replace("\\", "/")
     return hashlib.sha256(text.encode()).hexdigest()[:8]

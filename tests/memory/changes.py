@@ -1,7 +1,7 @@
-"""All or nothing in memory: one lock, and a list of how to undo what the current block did.
+"""Transactions for the in-memory store, implemented with a lock and an undo log.
 
-Whoever changes something notes how to undo it first. Blocks nest: an inner block that fails takes back its own changes, the outermost
-one takes back everything. Nobody sees a half-done block, because the lock is held until its end.
+Callers register an undo action before each change. Transactions nest like savepoints: a failed block rolls back the
+changes made inside it. The lock is held until the block exits, so other threads never see partial changes.
 """
 
 from collections.abc import Callable, Iterator
@@ -10,7 +10,7 @@ from threading import RLock
 
 
 class Changes:
-    """The transactions of one store."""
+    """The lock and undo log of one store."""
 
     def __init__(self) -> None:
         self._lock = RLock()
@@ -19,14 +19,14 @@ class Changes:
 
     @contextmanager
     def block(self) -> Iterator[None]:
-        """Keep what is done inside if the block ends well, else take it back."""
+        """Run a block atomically, rolling back its changes if it raises."""
         with self._lock:
             start = len(self._undo)
             self._depth += 1
             try:
                 yield
             except BaseException:
-                self._take_back(start)
+                self._roll_back(start)
                 raise
             finally:
                 self._depth -= 1
@@ -34,9 +34,9 @@ class Changes:
                     self._undo.clear()
 
     def note(self, undo: Callable[[], object]) -> None:
-        """Remember how to undo what comes next."""
+        """Register the undo action for the next change."""
         self._undo.append(undo)
 
-    def _take_back(self, start: int) -> None:
+    def _roll_back(self, start: int) -> None:
         while len(self._undo) > start:
             self._undo.pop()()

@@ -1,4 +1,4 @@
-"""A clock for tests of what lives in memory."""
+"""A fake clock for the in-memory adapters."""
 
 from datetime import datetime, timedelta
 
@@ -6,7 +6,7 @@ from tests.contracts.stores import AT
 
 
 class Clock:
-    """It goes when it is told to."""
+    """A clock that moves only when `advance` is called."""
 
     def __init__(self) -> None:
         self.now = AT

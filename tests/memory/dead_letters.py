@@ -1,4 +1,4 @@
-"""Dead letters in memory, with the same promises as those on Postgres; the store's one lock makes every decision alone."""
+"""In-memory fake of the dead letter store. The event store's lock serializes its transactions."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -9,81 +9,72 @@ from tests.memory.store import MemoryStore, MemoryTransaction
 
 
 class MemoryDeadLetters:
-    """`application.ports.dead_letters.Letters`."""
+    """Dead letter queries and transactions backed by a `MemoryStore`."""
 
     def __init__(self, store: MemoryStore) -> None:
         self._store = store
         self._table = store.letters
 
     def keep(self, message: Message) -> int:
-        """See `application.ports.dead_letters.Letters.keep`."""
         with self._store.transaction():
             return self._table.keep(message)
 
     def page(
         self, wanted: Filter, *, after: int = 0, limit: int = 100, newest: bool = False
     ) -> Sequence[DeadLetterRecord]:
-        """See `application.ports.dead_letters.Letters.page`."""
-        found = sorted(self._matching(wanted), key=lambda letter: letter.id, reverse=newest)
-        beyond = [one for one in found if (one.id < after if newest and after else one.id > after)]
-        return [_without_body(one) for one in beyond[:limit]]
+        matching = sorted(self._matching(wanted), key=lambda record: record.id, reverse=newest)
+        remaining = [record for record in matching if (record.id < after if newest and after else record.id > after)]
+        return [_without_body(record) for record in remaining[:limit]]
 
     def count(self, wanted: Filter) -> int:
-        """See `application.ports.dead_letters.Letters.count`."""
         return len(list(self._matching(wanted)))
 
     def groups(self, wanted: Filter, *, limit: int = 100) -> Sequence[Group]:
-        """See `application.ports.dead_letters.Letters.groups`."""
         members: dict[str, list[DeadLetterRecord]] = {}
-        for letter in self._matching(wanted):
-            members.setdefault(letter.group, []).append(letter)
-        groups = [_group(letters) for letters in members.values()]
-        return sorted(groups, key=lambda one: (-one.letters, one.group))[:limit]
+        for record in self._matching(wanted):
+            members.setdefault(record.group, []).append(record)
+        groups = [_group(records) for records in members.values()]
+        return sorted(groups, key=lambda group: (-group.letters, group.group))[:limit]
 
     def get(self, ids: Sequence[int]) -> Sequence[DeadLetterRecord]:
-        """See `application.ports.dead_letters.Letters.get`."""
         with self._store.transaction():
             return self._table.get(ids)
 
     @contextmanager
     def deciding(self) -> Iterator["MemoryDecision"]:
-        """See `application.ports.dead_letters.Letters.deciding`."""
         with self._store.transaction():
             yield MemoryDecision(self._store)
 
     def _matching(self, wanted: Filter) -> Iterable[DeadLetterRecord]:
         with self._store.transaction():
-            return [letter for letter in self._table.all() if matches(wanted, letter)]
+            return [record for record in self._table.all() if matches(wanted, record)]
 
 
 class MemoryDecision(MemoryTransaction):
-    """`application.ports.dead_letters.Decision`."""
+    """A transaction that can also update dead letters."""
 
     def take(self, ids: Sequence[int]) -> Mapping[int, DeadLetterRecord]:
-        """See `application.ports.dead_letters.Decision.take`."""
-        return {letter.id: _without_body(letter) for letter in self._store.letters.get(ids)}
+        return {record.id: _without_body(record) for record in self._store.letters.get(ids)}
 
     def note(self, notes: Sequence[Note]) -> None:
-        """See `application.ports.dead_letters.Decision.note`."""
         self._store.letters.note(notes)
 
     def copy(self, original: DeadLetterRecord, body: bytes, sha256: str, note: Note) -> int:
-        """See `application.ports.dead_letters.Decision.copy`."""
         return self._store.letters.copy(original, body, sha256, note)
 
 
-def _without_body(letter: DeadLetterRecord) -> DeadLetterRecord:
-    return replace(letter, body=None)
+def _without_body(record: DeadLetterRecord) -> DeadLetterRecord:
+    return replace(record, body=None)
 
 
-def _group(letters: Sequence[DeadLetterRecord]) -> Group:
-    newest = max(letters, key=lambda letter: letter.id)
+def _group(records: Sequence[DeadLetterRecord]) -> Group:
+    newest = max(records, key=lambda record: record.id)
     return Group(
         group=newest.group,
         place=newest.place,
         cause=newest.cause,
         example=newest.reason,
-        letters=len(letters),
-        first_died_at=min(letter.first_died_at for letter in letters),
-        died_at=max(letter.died_at for letter in letters),
+        letters=len(records),
+        first_died_at=min(record.first_died_at for record in records),
+        died_at=max(record.died_at for record in records),
     )

@@ -1,7 +1,6 @@
-"""The events in memory: one list in the global order, the same events by stream, and the streams of each order.
+"""In-memory event storage, indexed by global position, stream and order.
 
-An event is kept as the object it is, but only after the codec has written and read it, so nothing gets in here that a database would
-refuse.
+Events are stored as objects. `MemoryStore` encodes them first to reject anything that PostgreSQL would reject.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -12,14 +11,14 @@ from tests.memory.changes import Changes
 
 
 class EventLog:
-    """Append-only; taking back belongs to the transaction alone."""
+    """An append-only log. Only a rollback removes events."""
 
     def __init__(self, changes: Changes, clock: Callable[[], datetime]) -> None:
         self._changes = changes
         self._clock = clock
-        self._all: list[RecordedEvent] = []
+        self._events: list[RecordedEvent] = []
         self._streams: dict[str, list[RecordedEvent]] = {}
-        self._of_order: dict[str, dict[str, None]] = {}
+        self._streams_by_order: dict[str, dict[str, None]] = {}
         self._commands: set[str] = set()
 
     def version(self, stream: str) -> int:
@@ -28,18 +27,18 @@ class EventLog:
     def append(self, stream: str, event: object, meta: Meta) -> None:
         """Add an event as the next version of its stream."""
         recorded = RecordedEvent(
-            position=len(self._all) + 1,
+            position=len(self._events) + 1,
             stream=stream,
             version=self.version(stream) + 1,
             event=event,
             meta=meta,
             recorded_at=self._clock(),
         )
-        self._changes.note(lambda: (self._all.pop(), self._streams[stream].pop()))
-        self._all.append(recorded)
+        self._changes.note(lambda: (self._events.pop(), self._streams[stream].pop()))
+        self._events.append(recorded)
         self._streams.setdefault(stream, []).append(recorded)
         if order_id := _order_of(stream):
-            self._of_order.setdefault(order_id, {})[stream] = None
+            self._streams_by_order.setdefault(order_id, {})[stream] = None
 
     def is_done(self, command_id: str) -> bool:
         return command_id in self._commands
@@ -53,17 +52,17 @@ class EventLog:
 
     def read_orders(self, order_ids: Iterable[str]) -> list[RecordedEvent]:
         orders = dict.fromkeys(order_ids)
-        return self.read({stream: 0 for order_id in orders for stream in self._of_order.get(order_id, ())})
+        return self.read({stream: 0 for order_id in orders for stream in self._streams_by_order.get(order_id, ())})
 
     def read_all(self, after: int, up_to: int | None, limit: int, category: str | None) -> Sequence[RecordedEvent]:
         return [event for _, event in zip(range(limit), self._between(after, up_to, category), strict=False)]
 
     def last_position(self) -> int:
-        return len(self._all)
+        return len(self._events)
 
     def _between(self, after: int, up_to: int | None, category: str | None) -> Iterator[RecordedEvent]:
-        for index in range(max(after, 0), len(self._all) if up_to is None else min(up_to, len(self._all))):
-            event = self._all[index]
+        for index in range(max(after, 0), len(self._events) if up_to is None else min(up_to, len(self._events))):
+            event = self._events[index]
             if category is None or event.stream.startswith(f"{category}-"):
                 yield event
 

@@ -1,7 +1,7 @@
-"""Leases in memory: the same promises as on Postgres.
+"""In-memory fake of the lease store.
 
-A guarded transaction holds the lock of the table until its end, so nothing can be taken in the meantime. A holder that was
-forgotten is like one that was killed.
+A guarded transaction holds the table lock, so no lease can change owner during it. Dropping an owner without releasing
+its leases simulates a killed process.
 """
 
 import threading
@@ -17,7 +17,7 @@ from orderwright.domain.errors import StoreUnavailable
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Held:
+class _Lease:
     grant: Grant
     since: datetime
     expires_at: datetime
@@ -25,93 +25,86 @@ class _Held:
 
 
 class MemoryLeases:
-    """`application.ports.leases.LeaseTable`. Thread-safe."""
+    """A thread-safe lease table."""
 
     def __init__(self, clock: Callable[[], datetime]) -> None:
         self._clock = clock
         self._lock = threading.RLock()
         self._numbers = count(1)
         self._holders: dict[int, tuple[str, datetime]] = {}
-        self._held: dict[str, _Held] = {}
+        self._leases: dict[str, _Lease] = {}
 
     def enter(self, name: str, time: timedelta) -> Holder:
-        """See `application.ports.leases.LeaseTable.enter`."""
         with self._lock:
             number = next(self._numbers)
             self._holders[number] = name, self._clock() + time
             return Holder(id=number, epoch=next(self._numbers))
 
     def take(self, name: str, holder: Holder, time: timedelta, *, outside: bool = False) -> Grant | None:
-        """See `application.ports.leases.LeaseTable.take`."""
         with self._lock:
             if holder.id not in self._holders:
-                raise StoreUnavailable("this holder is none any more")
-            if self._is_held(self._held.get(name)):
+                raise StoreUnavailable("the lease owner is no longer registered")
+            if self._is_held(self._leases.get(name)):
                 return None
             now, grant = self._clock(), Grant(name=name, holder=holder.id, epoch=next(self._numbers))
-            self._held[name] = _Held(grant=grant, since=now, expires_at=now + time, outside=outside)
+            self._leases[name] = _Lease(grant=grant, since=now, expires_at=now + time, outside=outside)
             return grant
 
     def renew(self, holder: Holder, time: timedelta) -> frozenset[int] | None:
-        """See `application.ports.leases.LeaseTable.renew`."""
         with self._lock:
             now = self._clock()
             name, expires_at = self._holders.get(holder.id, ("", now))
             if expires_at <= now:
                 return None
             self._holders[holder.id] = name, now + time
-            kept = [one for one in self._held.values() if one.grant.holder == holder.id and one.expires_at > now]
-            self._held |= {one.grant.name: replace(one, expires_at=now + time) for one in kept}
-            return frozenset(one.grant.epoch for one in kept)
+            active = [
+                lease for lease in self._leases.values() if lease.grant.holder == holder.id and lease.expires_at > now
+            ]
+            self._leases |= {lease.grant.name: replace(lease, expires_at=now + time) for lease in active}
+            return frozenset(lease.grant.epoch for lease in active)
 
     def is_lit(self, holder: Holder) -> bool:
-        """See `application.ports.leases.LeaseTable.is_lit`."""
         return holder.id in self._holders
 
     @contextmanager
     def transaction(self) -> Iterator[None]:
-        """What `guard` is used in."""
+        """Open a transaction in which `guard` can be called."""
         with self._lock:
             yield
 
     def guard(self, transaction: object, grant: Grant) -> None:
-        """See `application.ports.leases.LeaseTable.guard`."""
         with self._lock:
-            held = self._held.get(grant.name)
+            held = self._leases.get(grant.name)
             if held is None or held.grant != grant or held.expires_at <= self._clock():
                 raise LeaseLost(grant.name, grant.epoch)
 
     def release(self, grant: Grant) -> bool:
-        """See `application.ports.leases.LeaseTable.release`."""
         with self._lock:
-            held = self._held.get(grant.name)
+            held = self._leases.get(grant.name)
             if held is None or held.grant != grant:
                 return False
-            del self._held[grant.name]
+            del self._leases[grant.name]
             return True
 
     def leave(self, holder: Holder) -> None:
-        """See `application.ports.leases.LeaseTable.leave`."""
         with self._lock:
-            self._held = {name: one for name, one in self._held.items() if one.grant.holder != holder.id}
+            self._leases = {name: lease for name, lease in self._leases.items() if lease.grant.holder != holder.id}
             self.forget(holder)
 
     def forget(self, holder: Holder) -> None:
-        """See `application.ports.leases.LeaseTable.forget`."""
         with self._lock:
             self._holders.pop(holder.id, None)
 
     def rows(self) -> Sequence[LeaseRow]:
-        """See `application.ports.leases.LeaseTable.rows`."""
         with self._lock:
-            return [self._row(self._held[name]) for name in sorted(self._held)]
+            return [self._row(self._leases[name]) for name in sorted(self._leases)]
 
-    def _is_held(self, held: _Held | None) -> bool:
+    def _is_held(self, held: _Lease | None) -> bool:
         if held is None or held.expires_at <= self._clock():
             return False
         return held.outside or held.grant.holder in self._holders
 
-    def _row(self, held: _Held) -> LeaseRow:
+    def _row(self, held: _Lease) -> LeaseRow:
         grant = held.grant
         name, _ = self._holders.get(grant.holder, (f"holder {grant.holder}", None))
         return LeaseRow(

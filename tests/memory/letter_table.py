@@ -1,4 +1,4 @@
-"""The dead letters in memory: the rows, and how a run or a message becomes one."""
+"""The in-memory dead letter table, which records failed runs and rejected messages."""
 
 import hashlib
 from collections.abc import Callable, Iterable, Sequence
@@ -12,52 +12,52 @@ from tests.memory.changes import Changes
 
 
 class LetterTable:
-    """The caller holds the lock of the store. Every change notes how to undo it."""
+    """Dead letter rows. The caller must hold the store's lock. Changes are recorded in the undo log."""
 
     def __init__(self, changes: Changes, clock: Callable[[], datetime]) -> None:
         self._changes = changes
         self._clock = clock
         self._rows: dict[int, DeadLetterRecord] = {}
-        self._copies: dict[int, str] = {}
+        self._copy_ids: dict[int, str] = {}
 
     def all(self) -> list[DeadLetterRecord]:
         return list(self._rows.values())
 
     def get(self, ids: Iterable[int]) -> list[DeadLetterRecord]:
-        return [self._rows[one] for one in sorted(set(ids)) if one in self._rows]
+        return [self._rows[record_id] for record_id in sorted(set(ids)) if record_id in self._rows]
 
     def run_died(self, row: RunRow, reason: str, first_tried_at: datetime | None) -> None:
-        """Like the INSERT of `change_work`: the letter of a run that dies again is opened again."""
-        before = next((letter for letter in self._rows.values() if letter.run == row.key), None)
-        if before is None:
+        """Insert or reopen the run's dead letter, as the SQL function `change_work` does."""
+        existing = next((record for record in self._rows.values() if record.run == row.key), None)
+        if existing is None:
             self._put(replace(self._new(reason, row.key), attempts=row.attempts, first_tried_at=first_tried_at))
             return
-        self._die_again(before, reason, attempts=row.attempts)
+        self._reopen(existing, reason, attempts=row.attempts)
 
     def run_is_not_wanted(self, key: RunKey) -> None:
-        """The order went another way: nobody has to decide about its letter any more."""
-        for letter in self.all():
-            if letter.run == key and letter.state is DeadLetterState.OPEN:
-                self._put(replace(letter, state=DeadLetterState.OBSOLETE))
+        """Mark the run's open dead letter obsolete, because the order no longer needs the run."""
+        for record in self.all():
+            if record.run == key and record.state is DeadLetterState.OPEN:
+                self._put(replace(record, state=DeadLetterState.OBSOLETE))
 
     def keep(self, message: Message) -> int:
         identity = (message.origin, message.message_id, message.sha256)
-        before = next((one for one in self._rows.values() if one.run is None and _identity(one) == identity), None)
-        if before is None:
-            letter = self._message(message)
-            self._put(letter)
-            self._copies[letter.id] = message.copy_id
-            return letter.id
-        if message.copy_id not in ("", self._copies.get(before.id, "")):
-            self._die_again(before, message.reason, attempts=0)
-            self._copies[before.id] = message.copy_id
-        return before.id
+        existing = next((row for row in self._rows.values() if row.run is None and _identity(row) == identity), None)
+        if existing is None:
+            record = self._message(message)
+            self._put(record)
+            self._copy_ids[record.id] = message.copy_id
+            return record.id
+        if message.copy_id not in ("", self._copy_ids.get(existing.id, "")):
+            self._reopen(existing, message.reason, attempts=0)
+            self._copy_ids[existing.id] = message.copy_id
+        return existing.id
 
     def note(self, notes: Sequence[Note]) -> None:
         for note in notes:
-            letter = self._rows[note.letter_id]
+            record = self._rows[note.letter_id]
             self._put(
-                replace(letter, state=note.state, noted_by=note.by, noted_reason=note.reason, noted_at=self._clock())
+                replace(record, state=note.state, noted_by=note.by, noted_reason=note.reason, noted_at=self._clock())
             )
 
     def copy(self, original: DeadLetterRecord, body: bytes, sha256: str, note: Note) -> int:
@@ -77,22 +77,22 @@ class LetterTable:
             noted_reason=note.reason,
             noted_at=self._clock(),
         )
-        known = next((one for one in self._rows.values() if _identity(one) == _identity(copy)), None)
-        self._put(replace(known, state=DeadLetterState.OPEN) if known else copy)
-        return known.id if known else copy.id
+        existing = next((row for row in self._rows.values() if _identity(row) == _identity(copy)), None)
+        self._put(replace(existing, state=DeadLetterState.OPEN) if existing else copy)
+        return existing.id if existing else copy.id
 
-    def _die_again(self, letter: DeadLetterRecord, reason: str, *, attempts: int) -> None:
-        again = replace(
-            letter,
+    def _reopen(self, record: DeadLetterRecord, reason: str, *, attempts: int) -> None:
+        reopened = replace(
+            record,
             state=DeadLetterState.OPEN,
             attempts=attempts,
-            deaths=letter.deaths + 1,
+            deaths=record.deaths + 1,
             reason=reason,
             cause=cause_of(reason),
-            group=group_of(letter.place, reason),
+            group=group_of(record.place, reason),
             died_at=self._clock(),
         )
-        self._put(again)
+        self._put(reopened)
 
     def _message(self, message: Message) -> DeadLetterRecord:
         return replace(
@@ -126,14 +126,14 @@ class LetterTable:
     def _next_id(self) -> int:
         return len(self._rows) + 1
 
-    def _put(self, letter: DeadLetterRecord) -> None:
-        before = self._rows.get(letter.id)
-        if before is None:
-            self._changes.note(lambda: self._rows.pop(letter.id))
+    def _put(self, record: DeadLetterRecord) -> None:
+        existing = self._rows.get(record.id)
+        if existing is None:
+            self._changes.note(lambda: self._rows.pop(record.id))
         else:
-            self._changes.note(lambda: self._rows.update({before.id: before}))
-        self._rows[letter.id] = letter
+            self._changes.note(lambda: self._rows.update({existing.id: existing}))
+        self._rows[record.id] = record
 
 
-def _identity(letter: DeadLetterRecord) -> tuple[str, str, str]:
-    return letter.origin, letter.message_id, letter.sha256
+def _identity(record: DeadLetterRecord) -> tuple[str, str, str]:
+    return record.origin, record.message_id, record.sha256

@@ -1,4 +1,4 @@
-"""The keys of people in memory: `domain.personal.KeyTable`."""
+"""In-memory fake of the table of per-customer encryption keys."""
 
 import threading
 from collections.abc import Mapping, Sequence
@@ -9,7 +9,7 @@ from orderwright.domain.personal import KeyRow
 
 
 class MemoryPersonKeys:
-    """Thread-safe."""
+    """A thread-safe `KeyTable`."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()

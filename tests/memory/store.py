@@ -1,8 +1,7 @@
-"""The event store and the work list in memory, in one object because they change in one transaction.
+"""In-memory fake of the event store and job queue, combined because they change in one transaction.
 
-It keeps the promises of `application.ports.store` with one lock: whoever holds it sees everything and nobody else anything, so consistency keys need no
-locks of their own and the low-water mark is the last position. A transaction holds the lock until its end; a thread that waits inside one
-for another thread of the same store waits in vain.
+A single lock serializes all access, so consistency keys need no locks and the low-water mark is the last position. A
+transaction holds the lock until it ends: waiting inside one for another thread that uses the store deadlocks.
 """
 
 import re
@@ -21,11 +20,11 @@ from tests.memory.verdicts import Facts, judge
 from tests.memory.work_list import MemoryWorkList
 
 _UNSTORABLE = re.compile("[\x00\ud800-\udfff]")
-_NUL = re.compile(rb"(?<!\\)(?:\\\\)*\\u0000")  # the escape itself, not a text that looks like it
+_NUL = re.compile(rb"(?<!\\)(?:\\\\)*\\u0000")  # matches an escaped NUL, but not the literal text
 
 
 class MemoryStore(MemoryWorkList):
-    """`application.ports.store.EventStore` and `application.ports.store.WorkList`. Thread-safe."""
+    """A thread-safe event store and job queue."""
 
     def __init__(self, clock: Callable[[], datetime], random: Callable[[], float] = chance.random) -> None:
         changes = Changes()
@@ -34,92 +33,90 @@ class MemoryStore(MemoryWorkList):
         self.stock = MemoryStock(self.read)
 
     def append(self, units: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
-        """See `application.ports.store.EventStore.append`."""
-        _refuse_what_no_database_takes(units, holder)
-        facts = Facts(version=self._log.version, is_done=self._log.is_done, is_ours=self._work.is_ours)
+        _validate(units, holder)
+        lookups = Facts(version=self._log.version, is_done=self._log.is_done, is_ours=self._work.is_ours)
         with self._changes.block():
-            verdicts = judge(units, facts)
-            good = [unit for unit, verdict in zip(units, verdicts, strict=True) if verdict.outcome == "appended"]
-            for unit in good:
-                self._write(unit)
-            self._work.change(good, holder)
-            return verdicts
+            results = judge(units, lookups)
+            accepted = [request for request, result in zip(units, results, strict=True) if result.outcome == "appended"]
+            for request in accepted:
+                self._write(request)
+            self._work.change(accepted, holder)
+            return results
 
     @contextmanager
     def transaction(self) -> Iterator["MemoryTransaction"]:
-        """A transaction that commits when the block ends and takes everything back when it raises."""
+        """Open a transaction that commits when the block exits and rolls back if it raises."""
         with self._changes.block():
             yield MemoryTransaction(self)
 
     def read(self, streams: Mapping[str, int]) -> Sequence[RecordedEvent]:
-        """See `application.ports.store.Reader.read`."""
         with self._changes.block():
             return self._log.read(streams)
 
     def read_orders(self, order_ids: Sequence[str]) -> Sequence[RecordedEvent]:
-        """See `application.ports.store.Reader.read_orders`."""
         with self._changes.block():
             return self._log.read_orders(order_ids)
 
     def read_all(
         self, *, after: int, up_to: int | None = None, limit: int = 1000, category: str | None = None
     ) -> Sequence[RecordedEvent]:
-        """See `application.ports.store.Reader.read_all`."""
         with self._changes.block():
             return self._log.read_all(after, up_to, limit, category)
 
     def low_water_mark(self) -> int:
-        """See `application.ports.store.Reader.low_water_mark`."""
         with self._changes.block():
             return self._log.last_position()
 
     def head(self) -> int:
-        """See `application.ports.store.Reader.head`."""
         return self.low_water_mark()
 
     def now(self) -> datetime:
-        """See `application.ports.store.EventStore.now`."""
         return self._clock()
 
     def close(self) -> None:
-        """Runs that were not released become orphans at once."""
+        """End all leases, so unreleased runs become orphans immediately."""
         self.forget_all()
 
-    def _write(self, unit: AppendRequest) -> None:
-        for stream, event in unit.events:
-            self._log.append(stream, event, unit.meta)
-        if not unit.settled:
-            self._log.mark_done(unit.meta.command_id)
+    def _write(self, request: AppendRequest) -> None:
+        for stream, event in request.events:
+            self._log.append(stream, event, request.meta)
+        if not request.settled:
+            self._log.mark_done(request.meta.command_id)
 
 
 class MemoryTransaction:
-    """`application.ports.store.Transaction`; the store's one lock is held already."""
+    """A `Transaction` that runs under the store's lock."""
 
     def __init__(self, store: MemoryStore) -> None:
         self._store = store
 
     def lock(self, keys: Sequence[str], streams: Mapping[str, int] | None = None) -> Sequence[RecordedEvent]:
-        """Nothing to lock: nobody else is in."""
+        """Read the streams. The store's lock already covers all keys."""
         del keys
         return self.read(streams or {})
 
     def read(self, streams: Mapping[str, int]) -> Sequence[RecordedEvent]:
-        """As the store's `read`, with what this transaction appended."""
+        """Read events, including those appended in this transaction."""
         return self._store.read(streams)
 
     def append(self, units: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
-        """As the store's `append`, kept or taken back with the transaction."""
+        """Append events as part of this transaction."""
         return self._store.append(units, holder=holder)
 
 
-def _refuse_what_no_database_takes(units: Sequence[AppendRequest], holder: Holder | None) -> None:
-    for unit in units:
-        if unit.carried and holder is None:
-            raise ValueError("who carries runs on must say who he is")
-        for text in (unit.meta.command_id, unit.meta.causation_id, unit.meta.correlation_id, unit.meta.actor):
+def _validate(units: Sequence[AppendRequest], holder: Holder | None) -> None:
+    for request in units:
+        if request.carried and holder is None:
+            raise ValueError("carried runs require a lease owner")
+        for text in (
+            request.meta.command_id,
+            request.meta.causation_id,
+            request.meta.correlation_id,
+            request.meta.actor,
+        ):
             if _UNSTORABLE.search(text):
-                raise Poison("metadata with a character that no database takes")
-        for _, event in unit.events:
+                raise Poison("metadata contains a character that PostgreSQL cannot store")
+        for _, event in request.events:
             name, _, data = codec.encode(event)
             if _NUL.search(data):
-                raise Poison(f"{name} with a character that no database takes")
+                raise Poison(f"{name} contains a character that PostgreSQL cannot store")

@@ -1,4 +1,4 @@
-"""The contract of the breakers' board, against memory."""
+"""Run the circuit breaker store contract tests against the in-memory fake."""
 
 from collections.abc import Sequence
 from datetime import UTC, datetime
@@ -16,14 +16,14 @@ def board() -> MemoryBreakers:
 
 
 class TestBoard(breakers.BoardContract):
-    """Against memory."""
+    pass
 
 
 class TestFleet(breakers.FleetContract):
-    """Against memory."""
+    pass
 
 
-def test_whoever_knows_tells_how_many_wait() -> None:
+def test_waiting_uses_the_callback_and_applies_the_limit() -> None:
     def waiting(steps: Sequence[Step], limit: int) -> int:
         assert limit == 5
         return {Step.CAPTURE: 7, Step.NOTIFY: 3}[steps[0]]

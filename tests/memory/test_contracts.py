@@ -1,4 +1,4 @@
-"""The contracts of the store, against memory."""
+"""Run the event store and job queue contract tests against the in-memory fake."""
 
 import pytest
 
@@ -24,44 +24,44 @@ def advance(clock: Clock) -> Advance:
 
 
 class TestAppending(event_store.AppendingContract):
-    """Against memory."""
+    pass
 
 
-class TestTogether(event_store.TogetherContract):
-    """Against memory."""
+class TestBatchAppend(event_store.TogetherContract):
+    pass
 
 
 class TestReading(event_store.ReadingContract):
-    """Against memory."""
+    pass
 
 
 class TestTransaction(transactions.TransactionContract):
-    """Against memory."""
+    pass
 
 
 class TestClaiming(work_list.ClaimingContract):
-    """Against memory."""
+    pass
 
 
-class TestSettling(settling.SettlingContract):
-    """Against memory."""
+class TestRunDisposition(settling.SettlingContract):
+    pass
 
 
-class TestAnnouncing(work_list.AnnouncingContract):
-    """Against memory."""
+class TestWakeups(work_list.AnnouncingContract):
+    pass
 
 
-class TestHolding(work_list.HoldingContract):
-    """Against memory."""
+class TestWorkerLeases(work_list.HoldingContract):
+    pass
 
 
-class TestSuspects(suspects.SuspectContract):
-    """Against memory."""
+class TestPoisonRuns(suspects.SuspectContract):
+    pass
 
 
-class TestMending(suspects.MendingContract):
-    """Against memory."""
+class TestRebuild(suspects.MendingContract):
+    pass
 
 
 class TestStock(stock.StockContract):
-    """Against memory."""
+    pass

@@ -1,4 +1,4 @@
-"""The contract of leases, against memory."""
+"""Run the lease contract tests against the in-memory fake."""
 
 from collections.abc import Callable
 
@@ -40,13 +40,13 @@ def write(table: MemoryLeases) -> Write:
 holder, rival, vanish = leases.holder, leases.rival, leases.vanish
 
 
-class TestTaking(leases.TakingContract):
-    """Against memory."""
+class TestAcquisition(leases.TakingContract):
+    pass
 
 
-class TestKeeping(leases.KeepingContract):
-    """Against memory."""
+class TestRenewal(leases.KeepingContract):
+    pass
 
 
-class TestGuarding(leases.GuardingContract):
-    """Against memory."""
+class TestFencing(leases.GuardingContract):
+    pass

@@ -1,4 +1,4 @@
-"""The contract of the dead letters, against memory."""
+"""Run the dead letter contract tests against the in-memory fake."""
 
 import pytest
 
@@ -30,5 +30,5 @@ def advance(clock: Clock) -> Advance:
     return clock.advance
 
 
-class TestLetters(LettersContract):
-    """Against memory."""
+class TestDeadLetters(LettersContract):
+    pass

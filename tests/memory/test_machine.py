@@ -1,4 +1,4 @@
-"""Random lives of the store in memory."""
+"""Run the stateful property test against the in-memory store."""
 
 from itertools import count
 
@@ -7,11 +7,11 @@ from tests.memory.clock import Clock
 from tests.memory.store import MemoryStore
 
 
-def test_random_lives_of_a_store_agree_with_the_model() -> None:
+def test_random_operations_match_the_reference_model() -> None:
     numbers = count()
 
-    def fresh() -> Harness:
+    def make_harness() -> Harness:
         clock = Clock()
         return Harness(store=MemoryStore(clock), advance=clock.advance, prefix=f"m{next(numbers)}-")
 
-    run_store_machine(fresh, max_examples=100, stateful_step_count=30)
+    run_store_machine(make_harness, max_examples=100, stateful_step_count=30)

@@ -1,4 +1,4 @@
-"""The contract of settings stores, against memory."""
+"""Run the settings store contract tests against the in-memory fake."""
 
 from datetime import UTC, datetime
 
@@ -21,20 +21,20 @@ def other(store: SettingsStore) -> SettingsStore:
 
 
 class TestChanging(settings.ChangingContract):
-    """Against memory."""
+    pass
 
 
 class TestHistory(settings.HistoryContract):
-    """Against memory."""
+    pass
 
 
 class TestWaiting(settings.WaitingContract):
-    """Against memory."""
+    pass
 
 
 class TestConcurrency(settings.ConcurrencyContract):
-    """Against memory."""
+    pass
 
 
-def test_random_lives_agree_with_the_model(store: SettingsStore) -> None:
+def test_random_operations_match_the_reference_model(store: SettingsStore) -> None:
     run_settings_machine(store, store, max_examples=50, stateful_step_count=30)

@@ -1,8 +1,7 @@
-"""What becomes of each unit of one append, decided before anything is written.
+"""Compute the result of each request in a batch append before the in-memory store writes anything.
 
-Units that build on one another stand or fall together: a unit that looks at a stream which an earlier unit of the call writes
-belongs to the earlier one's group, and one refused unit takes its group with it. A command that comes twice in one call is done
-once; its repeat belongs to no group.
+A request depends on an earlier one if it reads a stream that the earlier one writes. Dependent requests form a group,
+and one rejection rejects the group. A command repeated within a batch is applied once; the duplicate joins no group.
 """
 
 from collections.abc import Callable, Sequence
@@ -15,56 +14,56 @@ APPENDED = AppendResult(outcome="appended")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Facts:
-    """What the judge asks the store."""
+    """The store lookups needed to validate requests."""
 
     version: Callable[[str], int]
     is_done: Callable[[str], bool]
     is_ours: Callable[[RunDisposition], bool]
 
 
-def judge(units: Sequence[AppendRequest], facts: Facts) -> list[AppendResult]:
-    """One verdict a unit. Fences come first: a run that is not ours forbids everything, whatever the versions are."""
-    repeats = repeats_among(units)
-    firsts = [(place, unit) for place, unit in enumerate(units) if place not in repeats]
+def judge(requests: Sequence[AppendRequest], lookups: Facts) -> list[AppendResult]:
+    """Return one result per request. A stale fencing token takes precedence over a version conflict."""
+    duplicates = repeats_among(requests)
+    unique = [(index, request) for index, request in enumerate(requests) if index not in duplicates]
     written: dict[str, int] = {}
-    verdicts = {place: _judge_alone(unit, written, facts) for place, unit in firsts}
-    _refuse_groups(firsts, verdicts)
-    for place, first in repeats.items():
-        verdicts[place] = AppendResult(outcome="repeated") if verdicts[first] == APPENDED else verdicts[first]
-    return [verdicts[place] for place in range(len(units))]
+    results = {index: _validate_request(request, written, lookups) for index, request in unique}
+    _reject_groups(unique, results)
+    for index, first in duplicates.items():
+        results[index] = AppendResult(outcome="repeated") if results[first] == APPENDED else results[first]
+    return [results[index] for index in range(len(requests))]
 
 
-def _judge_alone(unit: AppendRequest, written: dict[str, int], facts: Facts) -> AppendResult:
-    """The verdict if nobody else is refused; adds to `written` the versions after this unit."""
+def _validate_request(request: AppendRequest, written: dict[str, int], lookups: Facts) -> AppendResult:
+    """Validate one request, assuming that the others succeed. Record its new stream versions in `written`."""
     stale = [
         AppendResult(outcome="conflict", stream=stream, expected=expected, current=current)
-        for stream, expected in unit.expected.items()
-        if (current := written.get(stream, facts.version(stream))) != expected
+        for stream, expected in request.expected.items()
+        if (current := written.get(stream, lookups.version(stream))) != expected
     ]
-    for stream, _ in unit.events:
-        written[stream] = written.get(stream, unit.expected[stream]) + 1
-    if not all(map(facts.is_ours, unit.settled)):
+    for stream, _ in request.events:
+        written[stream] = written.get(stream, request.expected[stream]) + 1
+    if not all(map(lookups.is_ours, request.settled)):
         return AppendResult(outcome="fenced")
-    if not unit.settled and facts.is_done(unit.meta.command_id):
+    if not request.settled and lookups.is_done(request.meta.command_id):
         return AppendResult(outcome="repeated")
     return stale[0] if stale else APPENDED
 
 
-def _refuse_groups(units: Sequence[tuple[int, AppendRequest]], verdicts: dict[int, AppendResult]) -> None:
-    groups = _groups(units)
-    refused = {groups[place] for place, verdict in verdicts.items() if verdict != APPENDED}
-    for place, verdict in verdicts.items():
-        if verdict == APPENDED and groups[place] in refused:
-            verdicts[place] = AppendResult(outcome="conflict")
+def _reject_groups(requests: Sequence[tuple[int, AppendRequest]], results: dict[int, AppendResult]) -> None:
+    groups = _groups(requests)
+    rejected = {groups[index] for index, result in results.items() if result != APPENDED}
+    for index, result in results.items():
+        if result == APPENDED and groups[index] in rejected:
+            results[index] = AppendResult(outcome="conflict")
 
 
-def _groups(units: Sequence[tuple[int, AppendRequest]]) -> dict[int, int]:
-    """A number for each unit, the same for units that build on one another, directly or by way of others."""
+def _groups(requests: Sequence[tuple[int, AppendRequest]]) -> dict[int, int]:
+    """Map each request's index to a group ID shared by all directly or transitively dependent requests."""
     groups: dict[int, int] = {}
     writer: dict[str, int] = {}
-    for place, unit in units:
-        groups[place] = place
-        for earlier in {groups[writer[stream]] for stream in unit.expected if stream in writer}:
-            groups = {member: groups[place] if group == earlier else group for member, group in groups.items()}
-        writer.update((stream, place) for stream, _ in unit.events)
+    for index, request in requests:
+        groups[index] = index
+        for earlier in {groups[writer[stream]] for stream in request.expected if stream in writer}:
+            groups = {member: groups[index] if group == earlier else group for member, group in groups.items()}
+        writer.update((stream, index) for stream, _ in request.events)
     return groups

@@ -1,8 +1,8 @@
-"""The work list in memory: rows by order, and what settling, wanting and claiming do to them.
+"""The rows of the in-memory job queue and their state transitions.
 
-Rows are immutable; a change replaces a row, and every replacement notes how to undo it. `wake_at` is when somebody should announce a
-run: five seconds after it became due where the appender announces it himself, at its due time for a timer or a retry, and ten
-seconds after each announcement.
+Rows are immutable: each change replaces a row and registers an undo action. `wake_at` is when the relay should send a
+wake-up. It is five seconds after the due time if the appending process sends its own wake-up, the due time for timers
+and retries, and ten seconds after each wake-up.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -18,111 +18,113 @@ from tests.memory.letter_table import LetterTable
 
 T = TypeVar("T")
 
-SUSPECT = 2
-APPENDER_ANNOUNCES = timedelta(seconds=5)
-ANNOUNCE_AGAIN = timedelta(seconds=10)
+POISON_CRASH_THRESHOLD = 2
+WAKEUP_GRACE = timedelta(seconds=5)
+WAKEUP_INTERVAL = timedelta(seconds=10)
 
 
 class WorkTable:
-    """The rows. The caller holds the lock of the store."""
+    """Job queue rows by order. The caller must hold the store's lock."""
 
     def __init__(
         self, changes: Changes, clock: Callable[[], datetime], next_epoch: Callable[[], int], letters: LetterTable
     ) -> None:
         self._changes = changes
-        self._letters = letters
+        self._dead_letters = letters
         self._clock = clock
         self._next_epoch = next_epoch
         self._orders: dict[str, dict[RunKey, RunRow]] = {}
         self._first_tried: dict[RunKey, datetime] = {}
-        self._failed: dict[RunKey, tuple[datetime, ...]] = {}
-        self._lost_by: dict[RunKey, int] = {}
+        self._failure_times: dict[RunKey, tuple[datetime, ...]] = {}
+        self._crashed_owner: dict[RunKey, int] = {}
 
     def rows(self, order_id: str | None = None) -> Iterator[RunRow]:
         orders = self._orders.values() if order_id is None else [self._orders.get(order_id, {})]
         return (row for order in list(orders) for row in list(order.values()))
 
     def is_ours(self, settled: RunDisposition) -> bool:
-        """Whether the run is still claimed under the epoch of who settles it."""
+        """Return whether the run is still claimed with the disposition's fencing token."""
         row = self._row(settled.key)
         return row is not None and row.state == "running" and row.epoch == settled.epoch
 
-    def change(self, units: Sequence[AppendRequest], holder: Holder | None) -> None:
-        """What the accepted units do, in this order: settle, drop, revive, want, hasten."""
-        for settled in chain.from_iterable(unit.settled for unit in units):
+    def change(self, requests: Sequence[AppendRequest], holder: Holder | None) -> None:
+        """Apply accepted requests in this order: settle, drop, revive, enqueue, expedite."""
+        for settled in chain.from_iterable(request.settled for request in requests):
             self._settle(settled)
-        for key in chain.from_iterable(unit.dropped for unit in units):
+        for key in chain.from_iterable(request.dropped for request in requests):
             self._drop(key)
-        for key in chain.from_iterable(unit.revived for unit in units):
+        for key in chain.from_iterable(request.revived for request in requests):
             self._revive(key)
-        for unit in units:
-            for want in unit.wanted:
-                self.want(want, carrier=holder if want.key in unit.carried else None, grace=APPENDER_ANNOUNCES)
-        for order_id in chain.from_iterable(unit.due_now for unit in units):
-            self._hasten(order_id)
+        for request in requests:
+            for want in request.wanted:
+                self.want(want, owner=holder if want.key in request.carried else None, grace=WAKEUP_GRACE)
+        for order_id in chain.from_iterable(request.due_now for request in requests):
+            self._expedite(order_id)
 
     def due(self, rows: Iterable[RunRow], steps: Sequence[Step]) -> list[RunRow]:
-        """The rows of these steps that are ready and due, but no suspects."""
-        return [row for row in self._ready(rows, steps) if row.crashes < SUSPECT]
+        """Return the ready, due rows of these steps, excluding suspected poison runs."""
+        return [row for row in self._ready(rows, steps) if row.crashes < POISON_CRASH_THRESHOLD]
 
     def suspects(self, steps: Sequence[Step]) -> list[RunRow]:
-        """The suspects of these steps that are ready and due."""
-        return [row for row in self._ready(self.rows(), steps) if row.crashes >= SUSPECT]
+        """Return the suspected poison runs of these steps that are ready and due."""
+        return [row for row in self._ready(self.rows(), steps) if row.crashes >= POISON_CRASH_THRESHOLD]
 
-    def overdue(self, limit: int, steps: Sequence[Step], portion: PartitionSet | None = None) -> list[RunRow]:
-        """The due rows that somebody should have announced or claimed by now, the longest waiting first."""
+    def overdue(self, limit: int, steps: Sequence[Step], partitions: PartitionSet | None = None) -> list[RunRow]:
+        """Return the due rows whose wake-up time has passed, oldest first."""
         now = self._clock()
-        waiting = [row for row in self.due(self.rows(), steps) if row.wake_at <= now and _is_in(row, portion, now)]
+        waiting = [
+            row for row in self.due(self.rows(), steps) if row.wake_at <= now and _in_partitions(row, partitions, now)
+        ]
         return sorted(waiting, key=lambda row: row.wake_at)[:limit]
 
     def claim(self, rows: Iterable[RunRow], holder: Holder) -> list[Run]:
         runs = []
         for row in rows:
-            failing_since = next(iter(self._failed.get(row.key, ())), None)
+            failing_since = next(iter(self._failure_times.get(row.key, ())), None)
             run = Run(row.key, row.attempts + 1, self._next_epoch(), row.crashes, failing_since)
-            self._note_try(row.key)
-            self._remember_loss(row.key, None)
+            self._record_first_attempt(row.key)
+            self._set_crashed_owner(row.key, None)
             claimed = row._replace(state="running", attempts=run.attempts, holder=holder.id, epoch=run.epoch)
             self._put(claimed._replace(parked_on=None))
             runs.append(run)
         return runs
 
-    def want(self, want: DesiredRun, *, carrier: Holder | None = None, grace: timedelta = timedelta(0)) -> bool:
-        """Insert the run if it is missing; claimed at once for who carries it on. Tells whether it was missing."""
+    def want(self, want: DesiredRun, *, owner: Holder | None = None, grace: timedelta = timedelta(0)) -> bool:
+        """Insert the run unless it exists, claimed by `owner` if given. Return whether it was inserted."""
         if self._row(want.key) is not None:
             return False
         now = self._clock()
         row = RunRow(want.key, "ready", 0, want.due or now, want.due or now + grace, None, None, None)
-        if carrier is not None:
-            self._note_try(want.key)
-            row = row._replace(state="running", attempts=1, holder=carrier.id, epoch=carrier.epoch)
+        if owner is not None:
+            self._record_first_attempt(want.key)
+            row = row._replace(state="running", attempts=1, holder=owner.id, epoch=owner.epoch)
         self._put(row)
         return True
 
     def announced(self, row: RunRow) -> None:
-        self._put(row._replace(wake_at=self._clock() + ANNOUNCE_AGAIN))
+        self._put(row._replace(wake_at=self._clock() + WAKEUP_INTERVAL))
 
     def set_free(self, row: RunRow, *, keep_attempt: bool) -> None:
         """Make a running row ready again, due now."""
-        self._put(_free(row, keep_attempt=keep_attempt, due=self._clock()))
+        self._put(_requeued(row, keep_attempt=keep_attempt, due=self._clock()))
 
     def take_from_the_vanished(self, row: RunRow, *, due: datetime) -> None:
-        """Make a row ready whose holder is gone: it gets its attempt back and one crash more."""
+        """Requeue an orphaned run, restoring its attempt and counting a crash."""
         if row.holder is not None:
-            self._remember_loss(row.key, row.holder)
-        self._put(_free(row, keep_attempt=False, due=due)._replace(crashes=row.crashes + 1))
+            self._set_crashed_owner(row.key, row.holder)
+        self._put(_requeued(row, keep_attempt=False, due=due)._replace(crashes=row.crashes + 1))
 
     def excuse(self, holder: int) -> int:
-        """Take back a crash from the rows that were taken from this holder and that nobody has claimed since."""
-        lost = [row for row in self.rows() if row.state == "ready" and self._lost_by.get(row.key) == holder]
-        for row in lost:
-            self._remember_loss(row.key, None)
+        """Undo one crash for each run taken from this owner and not claimed since."""
+        orphaned = [row for row in self.rows() if row.state == "ready" and self._crashed_owner.get(row.key) == holder]
+        for row in orphaned:
+            self._set_crashed_owner(row.key, None)
             self._put(row._replace(crashes=max(row.crashes - 1, 0)))
-        return len(lost)
+        return len(orphaned)
 
     def forgive(self, row: RunRow, since: datetime) -> bool:
-        """Give back the attempts that failed since then; tells whether there were any."""
-        failed = self._failed.get(row.key, ())
+        """Restore the attempts that failed since the given time. Return whether there were any."""
+        failed = self._failure_times.get(row.key, ())
         kept = tuple(at for at in failed if at < since)
         if kept == failed:
             return False
@@ -131,8 +133,8 @@ class WorkTable:
         return True
 
     def overlook(self, row: RunRow, began: datetime, ended: datetime) -> bool:
-        """Take this time out of the age of the failures before it; tells whether there were any."""
-        failed = self._failed.get(row.key, ())
+        """Exclude an outage from the age of earlier failures. Return whether there were any."""
+        failed = self._failure_times.get(row.key, ())
         if not failed or failed[0] >= began:
             return False
         self._set_failed(row.key, tuple(sorted(at + (ended - began) if at < began else at for at in failed)))
@@ -150,21 +152,21 @@ class WorkTable:
             self._remove(row.key)
             return
         if settled.state == "answered":
-            row = _free(row, keep_attempt=False, due=self._clock() + settled.due_in)
+            row = _requeued(row, keep_attempt=False, due=self._clock() + settled.due_in)
             self._put(row._replace(attempts=0, crashes=0, parked_on=None))
             self._set_failed(row.key, ())
             return
         parked = bool(settled.parked_on)
         keep = settled.keep_attempt and not parked
-        row = _free(row, keep_attempt=keep, due=row.due_at if parked else self._clock() + settled.due_in)
+        row = _requeued(row, keep_attempt=keep, due=row.due_at if parked else self._clock() + settled.due_in)
         crashes = row.crashes if parked else 0
         error = settled.error or row.last_error
         row = row._replace(state=settled.state, last_error=error, crashes=crashes, parked_on=settled.parked_on or None)
         self._put(row)
         if keep:
-            self._set_failed(row.key, (*self._failed.get(row.key, ()), self._clock()))
+            self._set_failed(row.key, (*self._failure_times.get(row.key, ()), self._clock()))
         if settled.state == "dead":
-            self._letters.run_died(row, settled.error, self._first_tried.get(row.key))
+            self._dead_letters.run_died(row, settled.error, self._first_tried.get(row.key))
 
     def _revive(self, key: RunKey) -> None:
         row = self._row(key)
@@ -178,27 +180,27 @@ class WorkTable:
         row = self._row(key)
         if row is not None and row.state != "running":
             self._remove(key)
-            self._letters.run_is_not_wanted(key)
+            self._dead_letters.run_is_not_wanted(key)
 
-    def _hasten(self, order_id: str) -> None:
+    def _expedite(self, order_id: str) -> None:
         now = self._clock()
         for row in self.rows(order_id):
             if row.key.step is Step.ALLOCATE and row.state == "ready" and row.due_at > now:
                 self._put(row._replace(due_at=now, wake_at=now))
 
-    def _note_try(self, key: RunKey) -> None:
+    def _record_first_attempt(self, key: RunKey) -> None:
         if key not in self._first_tried:
             self._changes.note(lambda: self._first_tried.pop(key, None))
             self._first_tried[key] = self._clock()
 
     def _set_failed(self, key: RunKey, times: tuple[datetime, ...]) -> None:
-        self._change(self._failed, key, times or None)
+        self._change(self._failure_times, key, times or None)
 
-    def _remember_loss(self, key: RunKey, holder: int | None) -> None:
-        self._change(self._lost_by, key, holder)
+    def _set_crashed_owner(self, key: RunKey, holder: int | None) -> None:
+        self._change(self._crashed_owner, key, holder)
 
     def _change(self, table: dict[RunKey, T], key: RunKey, value: T | None) -> None:
-        """Set what a table says of a run, None: nothing."""
+        """Set a run's entry in `table`, or delete it if `value` is None."""
         before = table.pop(key, None)
         if value is not None:
             table[key] = value
@@ -221,17 +223,17 @@ class WorkTable:
         before, tried = order.pop(key), self._first_tried.pop(key, None)
         self._changes.note(lambda: order.update({key: before}))
         self._set_failed(key, ())
-        self._remember_loss(key, None)
+        self._set_crashed_owner(key, None)
         if tried is not None:
             self._changes.note(lambda: self._first_tried.update({key: tried}))
 
 
-def _is_in(row: RunRow, portion: PartitionSet | None, now: datetime) -> bool:
-    if portion is None or row.wake_at <= now - portion.patience:
+def _in_partitions(row: RunRow, partitions: PartitionSet | None, now: datetime) -> bool:
+    if partitions is None or row.wake_at <= now - partitions.patience:
         return True
-    return partition_of(row.key.order_id, portion.partitions) in portion.mine
+    return partition_of(row.key.order_id, partitions.partitions) in partitions.mine
 
 
-def _free(row: RunRow, *, keep_attempt: bool, due: datetime) -> RunRow:
+def _requeued(row: RunRow, *, keep_attempt: bool, due: datetime) -> RunRow:
     attempts = row.attempts if keep_attempt else row.attempts - 1
     return row._replace(state="ready", attempts=attempts, due_at=due, wake_at=due, holder=None, epoch=None)

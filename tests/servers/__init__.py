@@ -1,1 +1,1 @@
-"""Real servers for tests: private, on 127.0.0.1, gone with the test session."""
+"""Real servers that tests start on 127.0.0.1 and stop by the end of the test session."""

@@ -1,13 +1,13 @@
-"""Which servers the tests run with; the one place where that is decided.
+"""Select the PostgreSQL and RabbitMQ servers for a test run.
 
-    containers   PostgreSQL and RabbitMQ by testcontainers, where a container engine answers and has the images
-    local        RabbitMQ and PostgreSQL as they are installed on this machine: nodes and clusters of our own, gone with the test run
-    embedded     the PostgreSQL of the extra `embedded`; RabbitMQ if it is installed
+    containers   both through testcontainers, if a container engine and the images are available
+    local        temporary instances of the PostgreSQL and RabbitMQ installed on this machine
+    embedded     PostgreSQL from the `embedded` extra, and RabbitMQ if it is installed
 
-The first one that is possible is taken, unless ORDERWRIGHT_TEST_SERVERS names one: then it is that one, or the run fails. With
-ORDERWRIGHT_TEST_DATABASE_URL, PostgreSQL is that server in any case. The tests are the same for all. The choice is made once, before
-the run is divided among processes, which find it in the environment. Tests of TLS, clusters and of the embedded server itself start
-their own servers in any case.
+The first available option is used. ORDERWRIGHT_TEST_SERVERS forces one, and the run fails if it is unavailable.
+ORDERWRIGHT_TEST_DATABASE_URL always overrides the PostgreSQL server. The main process selects once and passes the
+result to the xdist workers in the environment. Tests of TLS, clusters and the embedded server always start their own
+servers.
 """
 
 import os
@@ -33,7 +33,7 @@ KINDS: tuple[Kind, ...] = ("containers", "local", "embedded")
 
 
 class Node(Protocol):
-    """A broker of one's own."""
+    """A dedicated RabbitMQ node."""
 
     @property
     def url(self) -> str: ...
@@ -51,58 +51,58 @@ class Node(Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Choice:
-    """What was chosen, and why nothing before it."""
+    """The selected option and the reasons the preferred ones were skipped."""
 
     kind: Kind
-    because: tuple[str, ...] = ()
+    reasons: tuple[str, ...] = ()
 
     def sentence(self) -> str:
-        """For the head of the run."""
+        """Describe the selection for the pytest header."""
         postgres, rabbitmq = _descriptions(self.kind)
-        why = f" ({'; '.join(self.because)})" if self.because else ""
-        return f"servers: {self.kind}{why}: {postgres}; {rabbitmq}"
+        explanation = f" ({'; '.join(self.reasons)})" if self.reasons else ""
+        return f"servers: {self.kind}{explanation}: {postgres}; {rabbitmq}"
 
 
 def choose() -> Choice:
-    """Made in the first process; the others are told."""
-    if (told := os.environ.get(CHOSEN)) in KINDS:
-        return Choice(kind=told)
-    choice = _forced(wanted) if (wanted := os.environ.get(VARIABLE)) else _possible()
+    """Select the servers, or reuse the parent process's selection."""
+    if (inherited := os.environ.get(CHOSEN)) in KINDS:
+        return Choice(kind=inherited)
+    choice = _forced(requested) if (requested := os.environ.get(VARIABLE)) else _first_available()
     os.environ[CHOSEN] = choice.kind
     return choice
 
 
-def _forced(wanted: str) -> Choice:
-    if wanted not in KINDS:
-        raise pytest.UsageError(f"{VARIABLE} is {wanted!r}; it may be {', '.join(KINDS)}")
+def _forced(requested: str) -> Choice:
+    if requested not in KINDS:
+        raise pytest.UsageError(f"{VARIABLE} is {requested!r}; expected one of {', '.join(KINDS)}")
     try:
-        if wanted == "containers":
+        if requested == "containers":
             containers.check_engine()
     except containers.NoContainers as error:
         raise pytest.UsageError(f"{VARIABLE}=containers, but {error}") from error
-    if wanted == "local" and local_postgres() is None:
+    if requested == "local" and local_postgres() is None:
         raise pytest.UsageError(f"{VARIABLE}=local, but no PostgreSQL is installed on this machine")
-    return Choice(kind=wanted, because=(f"{VARIABLE} says so",))
+    return Choice(kind=requested, reasons=(f"set by {VARIABLE}",))
 
 
-def _possible() -> Choice:
+def _first_available() -> Choice:
     try:
         containers.check_engine()
     except containers.NoContainers as error:
         if local_postgres() is not None:
-            return Choice(kind="local", because=(str(error),))
-        return Choice(kind="embedded", because=(str(error), "no PostgreSQL is installed on this machine"))
+            return Choice(kind="local", reasons=(str(error),))
+        return Choice(kind="embedded", reasons=(str(error), "no PostgreSQL is installed on this machine"))
     return Choice(kind="containers")
 
 
 def local_postgres() -> Binaries | None:
-    """The newest PostgreSQL that is installed on this machine."""
-    return max(filter(None, map(inspect, of_machine())), key=lambda found: found.major, default=None)
+    """Return the newest PostgreSQL installed on this machine."""
+    return max(filter(None, map(inspect, of_machine())), key=lambda binaries: binaries.major, default=None)
 
 
 def _descriptions(kind: Kind) -> tuple[str, str]:
-    found = {"containers": lambda: None, "local": local_postgres, "embedded": find_binaries}[kind]()
-    postgres = f"PostgreSQL {found.major} of {found.folder}" if found else f"image {containers.POSTGRES_IMAGE}"
+    binaries = {"containers": lambda: None, "local": local_postgres, "embedded": find_binaries}[kind]()
+    postgres = f"PostgreSQL {binaries.major} of {binaries.folder}" if binaries else f"image {containers.POSTGRES_IMAGE}"
     if os.environ.get(GIVEN_SERVER):
         postgres = f"PostgreSQL of {GIVEN_SERVER}"
     script = find_server_script()
@@ -112,7 +112,7 @@ def _descriptions(kind: Kind) -> tuple[str, str]:
 
 @contextmanager
 def postgres_in(folder: Path) -> Iterator[PostgresServer]:
-    """A server for a test process."""
+    """Provide a PostgreSQL server for one test process."""
     kind = choose().kind
     if os.environ.get(GIVEN_SERVER):
         with given_server() as server:
@@ -127,7 +127,7 @@ def postgres_in(folder: Path) -> Iterator[PostgresServer]:
 
 
 def new_rabbitmq(folder: Path) -> tuple[Node, Callable[[], None]]:
-    """A node that is not started yet, and what ends it for good; skips the test where there is none to be had."""
+    """Return an unstarted node and its cleanup function. Skip the test if RabbitMQ is unavailable."""
     if choose().kind == "containers":
         container = containers.RabbitContainer()
         return container, container.remove

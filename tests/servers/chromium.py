@@ -1,4 +1,4 @@
-"""A real Chromium with its driver, both found on the path; headless, and it reaches nothing but this machine."""
+"""Run headless Chromium for browser tests. All host names resolve to 127.0.0.1."""
 
 import os
 import shutil
@@ -11,7 +11,7 @@ from selenium.webdriver import Chrome, ChromeOptions, ChromeService
 REQUIRE_CHROMIUM = "ORDERWRIGHT_REQUIRE_CHROMIUM"
 ARGUMENTS = (
     "--headless=new",
-    "--no-sandbox",  # root has none; it sees our own pages only
+    "--no-sandbox",  # required as root; the browser loads only the dashboard under test
     "--no-first-run",
     "--disable-background-networking",
     "--disable-component-update",
@@ -23,24 +23,24 @@ ARGUMENTS = (
 
 
 def find_chromium() -> tuple[str, str] | None:
-    """The browser and its driver, as Debian calls them."""
+    """Return the paths of the browser and its driver, looked up by their Debian names."""
     browser, driver = shutil.which("chromium"), shutil.which("chromedriver")
     return (browser, driver) if browser and driver else None
 
 
 def required_chromium() -> tuple[str, str]:
-    """Both, or the end of the test: a failure where they have to be there, else a skip."""
-    found = find_chromium()
-    if found is None and os.environ.get(REQUIRE_CHROMIUM) == "1":
+    """Return both paths. If they are missing, skip the test, or fail it if Chromium is required."""
+    programs = find_chromium()
+    if programs is None and os.environ.get(REQUIRE_CHROMIUM) == "1":
         pytest.fail(f"Chromium is not installed, but {REQUIRE_CHROMIUM}=1", pytrace=False)
-    if found is None:
+    if programs is None:
         pytest.skip("Chromium is not installed (Debian: apt install chromium chromium-driver)")
-    return found
+    return programs
 
 
 @contextmanager
 def chromium(programs: tuple[str, str]) -> Iterator[Chrome]:
-    """One window, until the block ends."""
+    """Open a browser window for the duration of the block."""
     browser, driver = programs
     options = ChromeOptions()
     options.binary_location = browser

@@ -1,7 +1,7 @@
-"""PostgreSQL and RabbitMQ in containers, by testcontainers, and whether that can be done on this machine at all.
+"""Run PostgreSQL and RabbitMQ with testcontainers, if a container engine is available.
 
-The engine is asked only where one may be: its socket is there, or DOCKER_HOST names it. Images are pulled beforehand and within a
-deadline, so that a machine without a registry says so in a sentence instead of failing a thousand tests. Ports are on 127.0.0.1.
+The engine is contacted only if its socket exists or DOCKER_HOST is set. Images are pulled in advance with a timeout, so
+an unreachable registry produces one message instead of failing every test. Tests connect through 127.0.0.1.
 """
 
 import os
@@ -23,39 +23,39 @@ from tests.waiting import comes_true
 POSTGRES_IMAGE = os.environ.get("ORDERWRIGHT_TEST_POSTGRES_IMAGE", "postgres:17")
 RABBITMQ_IMAGE = os.environ.get("ORDERWRIGHT_TEST_RABBITMQ_IMAGE", "rabbitmq:4")
 SOCKETS = ("/var/run/docker.sock", "~/.docker/run/docker.sock")
-ANSWER_S = 5
-PULL_SILENCE_S = 60
+ENGINE_TIMEOUT_S = 5
+PULL_TIMEOUT_S = 60
 
 
 class NoContainers(Exception):
-    """Why the tests do not run with containers; a whole sentence without its end."""
+    """Containers are unavailable. The message gives the reason, without a final period."""
 
 
 def check_engine() -> None:
-    """Return if an engine answers and has the images. Raises `NoContainers`."""
-    if not (there := os.environ.get("DOCKER_HOST") or next(filter(_is_socket, SOCKETS), "")):
-        raise NoContainers("no container engine is here")
-    if there.startswith("unix://") and not _is_socket(there.removeprefix("unix://")):
-        raise NoContainers("the container engine does not answer (its socket is gone)")
+    """Raise `NoContainers` unless an engine responds and has the images."""
+    if not (address := os.environ.get("DOCKER_HOST") or next(filter(_is_socket, SOCKETS), "")):
+        raise NoContainers("no container engine found")
+    if address.startswith("unix://") and not _is_socket(address.removeprefix("unix://")):
+        raise NoContainers("the container engine does not respond (its socket is gone)")
     import docker
     from docker.errors import DockerException
     from requests.exceptions import RequestException
 
     try:
-        with closing(docker.from_env(timeout=ANSWER_S)) as client:
+        with closing(docker.from_env(timeout=ENGINE_TIMEOUT_S)) as client:
             client.ping()
-        with closing(docker.from_env(timeout=PULL_SILENCE_S)) as client:
+        with closing(docker.from_env(timeout=PULL_TIMEOUT_S)) as client:
             for image in (POSTGRES_IMAGE, RABBITMQ_IMAGE):
-                _have(client, image)
+                _ensure_image(client, image)
     except (DockerException, RequestException, OSError) as error:
-        raise NoContainers(f"the container engine does not answer ({type(error).__name__})") from error
+        raise NoContainers(f"the container engine does not respond ({type(error).__name__})") from error
 
 
 def _is_socket(path: str) -> bool:
     return Path(path).expanduser().is_socket()
 
 
-def _have(client: Any, image: str) -> None:
+def _ensure_image(client: Any, image: str) -> None:
     from docker.errors import APIError, ImageNotFound
     from requests.exceptions import RequestException
 
@@ -65,17 +65,17 @@ def _have(client: Any, image: str) -> None:
         try:
             client.images.pull(*image.rsplit(":", 1))
         except (APIError, RequestException) as error:
-            raise NoContainers(f"image {image} is neither here nor to be had") from error
+            raise NoContainers(f"image {image} could not be pulled") from error
 
 
-def _prepared() -> None:
-    """Without the image of its reaper, testcontainers cannot start anything; then we stop what we started ourselves."""
+def _configure_reaper() -> None:
+    """Disable the Ryuk reaper if its image is missing, or no container could start. The fixtures still clean up."""
     import docker
     from docker.errors import DockerException
     from testcontainers.core.config import testcontainers_config
 
     try:
-        with closing(docker.from_env(timeout=ANSWER_S)) as client:
+        with closing(docker.from_env(timeout=ENGINE_TIMEOUT_S)) as client:
             client.images.get(testcontainers_config.ryuk_image)
     except DockerException:
         testcontainers_config.ryuk_disabled = True
@@ -83,8 +83,8 @@ def _prepared() -> None:
 
 @contextmanager
 def postgres_container() -> Iterator[PostgresServer]:
-    """A server for a test process, fast rather than durable."""
-    _prepared()
+    """Run a non-durable PostgreSQL server for one test process."""
+    _configure_reaper()
     from testcontainers.community.postgres import PostgresContainer
 
     container = PostgresContainer(
@@ -99,10 +99,10 @@ def postgres_container() -> Iterator[PostgresServer]:
 
 
 class RabbitContainer:
-    """One node; it can be stopped, killed, frozen and started again on the same data and the same port."""
+    """A RabbitMQ container that can be stopped, killed, paused and restarted with the same data and port."""
 
     def __init__(self) -> None:
-        _prepared()
+        _configure_reaper()
         from testcontainers.core.container import DockerContainer
 
         self.port = lasting_port()
@@ -119,37 +119,37 @@ class RabbitContainer:
 
     def start(self) -> str:
         if self._started:
-            self._engines().start()
+            self._docker_container().start()
         else:
             self._container.start()
             self._started = True
-        if not comes_true(self._answers, within_s=START_TIMEOUT_S):
-            said = b"".join(self._container.get_logs())[-2000:]
+        if not comes_true(self._accepts_connections, within_s=START_TIMEOUT_S):
+            log_tail = b"".join(self._container.get_logs())[-2000:]
             self.remove()
-            raise ServerStartError(f"RabbitMQ did not start:\n{said.decode(errors='replace')}")
+            raise ServerStartError(f"RabbitMQ did not start:\n{log_tail.decode(errors='replace')}")
         return self.url
 
     def kill(self) -> None:
-        self._engines().kill()
-        self._engines().wait(timeout=START_TIMEOUT_S)
+        self._docker_container().kill()
+        self._docker_container().wait(timeout=START_TIMEOUT_S)
 
     def freeze(self) -> None:
-        self._engines().pause()
+        self._docker_container().pause()
 
     def thaw(self) -> None:
-        self._engines().unpause()
+        self._docker_container().unpause()
 
     def stop(self) -> None:
-        self._engines().stop()
+        self._docker_container().stop()
 
     def remove(self) -> None:
-        """End it for good, whatever became of it."""
+        """Remove the container, whatever its state."""
         if self._started:
             with suppress(Exception):  # it may be frozen or dead
-                self._engines().unpause()
+                self._docker_container().unpause()
             self._container.stop()
 
-    def _answers(self) -> bool:
+    def _accepts_connections(self) -> bool:
         connection = amqp.Connection(
             host=f"127.0.0.1:{self.port}", userid="orderwright", password=self._password, connect_timeout=2
         )
@@ -160,11 +160,11 @@ class RabbitContainer:
         connection.close()
         return True
 
-    def _engines(self) -> Any:
+    def _docker_container(self) -> Any:
         return self._container.get_wrapped_container()
 
 
 def _host(container: Any) -> str:
-    """`localhost` may be another address than the one where the port is."""
+    """Return the container's host, avoiding `localhost`, which may resolve to a different address."""
     host = str(container.get_container_host_ip())
     return "127.0.0.1" if host == "localhost" else host

@@ -1,16 +1,16 @@
-"""A private etcd cluster: real members on 127.0.0.1, ports and data of their own, ended by pid.
+"""A private etcd cluster on 127.0.0.1 with fault injection.
 
-    cluster = EtcdCluster(folder)            # or EtcdCluster(folder, tls=True): client certificates are demanded
-    url = cluster.start()                    # etcd://127.0.0.1:2001,127.0.0.1:2002,127.0.0.1:2003
+    cluster = EtcdCluster(directory)  # tls=True requires client certificates
+    url = cluster.start()             # etcd://127.0.0.1:2001,127.0.0.1:2002,127.0.0.1:2003
     member = cluster.leader()
-    member.kill(); member.start()            # as a power cut would end it; it comes back with its data
-    member.freeze(); member.thaw()           # its kernel goes on answering for it
-    member.cut_off(); member.heal()          # from the other members; clients still reach it
-    cluster.wipe()                           # all data gone, same addresses
-    cluster.snapshot(file); cluster.restore(file)                    # all as it was then
+    member.kill(); member.start()     # crash, then restart with the same data
+    member.freeze(); member.thaw()    # suspend; connections stay open
+    member.cut_off(); member.heal()   # isolate from peers, but not from clients
+    cluster.wipe()                    # delete all data, keep the addresses
+    cluster.snapshot(file); cluster.restore(file)
 
-Members talk to each other through `tests.faults.links`; clients reach them directly. Data are in memory where there is room: what survives
-a kill needs no disk, and many tests share two.
+Peer traffic goes through `tests.faults.links`; clients connect directly. Data is stored in /dev/shm if there is space,
+which survives a killed process and avoids disk contention between tests.
 """
 
 import json
@@ -36,41 +36,45 @@ from tests.waiting import comes_true
 
 START_TIMEOUT_S = 60.0
 STOP_TIMEOUT_S = 15.0
-ASK_S = 1.0
-MEMORY, ROOM = Path("/dev/shm"), 2 * 1024**3
+REQUEST_TIMEOUT_S = 1.0
+SHARED_MEMORY, MIN_FREE_BYTES = Path("/dev/shm"), 2 * 1024**3
 
 
 def find_etcd() -> str | None:
-    """Its program; None where it is not installed."""
+    """Return the path of `etcd`, or None if it is not installed."""
     return shutil.which("etcd")
 
 
 def find_etcdctl() -> str | None:
-    """The program that takes snapshots; None where it is not installed."""
+    """Return the path of `etcdctl`, or None if it is not installed."""
     return shutil.which("etcdctl")
 
 
-def _fastest(folder: Path) -> Path:
-    """Each member sets aside 64 MB at a time."""
-    if MEMORY.is_dir() and os.access(MEMORY, os.W_OK) and shutil.disk_usage(MEMORY).free > ROOM:
-        return MEMORY
+def _data_parent(folder: Path) -> Path:
+    """Prefer /dev/shm if it has enough space. Each member preallocates 64 MB at a time."""
+    if (
+        SHARED_MEMORY.is_dir()
+        and os.access(SHARED_MEMORY, os.W_OK)
+        and shutil.disk_usage(SHARED_MEMORY).free > MIN_FREE_BYTES
+    ):
+        return SHARED_MEMORY
     return folder
 
 
-def _etcdctl(*words: str) -> None:
-    done = subprocess.run(
-        ["etcdctl", *words],
+def _etcdctl(*arguments: str) -> None:
+    result = subprocess.run(
+        ["etcdctl", *arguments],
         env={"PATH": "/usr/bin:/bin", "ETCDCTL_API": "3"},
         capture_output=True,
         text=True,
         check=False,
         timeout=START_TIMEOUT_S,
     )
-    assert done.returncode == 0, done.stdout + done.stderr
+    assert result.returncode == 0, result.stdout + result.stderr
 
 
 class EtcdMember:
-    """One member. What it is told of the others comes from its cluster."""
+    """One etcd process in an `EtcdCluster`."""
 
     def __init__(self, cluster: "EtcdCluster", number: int, folder: Path) -> None:
         self._cluster = cluster
@@ -83,7 +87,7 @@ class EtcdMember:
 
     @property
     def address(self) -> str:
-        """For clients."""
+        """The address for client connections."""
         return f"127.0.0.1:{self.port}"
 
     @property
@@ -91,8 +95,8 @@ class EtcdMember:
         return None if self.process is None else self.process.pid
 
     def start(self) -> None:
-        """Does not wait: a member alone cannot serve."""
-        assert self.process is None, "it runs already"
+        """Start without waiting, because a member cannot serve until there is a quorum."""
+        assert self.process is None, "the member is already running"
         with (self._folder / f"{self.name}.log").open("ab") as log:
             self.process = subprocess.Popen(
                 ["etcd", *self._arguments()],
@@ -104,18 +108,18 @@ class EtcdMember:
                 start_new_session=True,
             )
 
-    def start_again_if_it_ended(self) -> None:
-        """By itself: for a moment its port may be that of somebody's outgoing connection."""
+    def restart_if_exited(self) -> None:
+        """Restart the member if it exited, as it does when an outgoing connection briefly occupies its port."""
         if self.process is not None and self.process.poll() is not None:
             self.process = None
             self.start()
 
     def stop(self) -> None:
-        self._end(signal.SIGTERM)
+        self._terminate(signal.SIGTERM)
 
     def kill(self) -> None:
-        """As a power cut would end it; `start` brings it back with its data."""
-        self._end(signal.SIGKILL)
+        """Send SIGKILL. `start` restarts the member with its data."""
+        self._terminate(signal.SIGKILL)
 
     def freeze(self) -> None:
         assert self.process is not None
@@ -126,35 +130,34 @@ class EtcdMember:
         signals.thaw([self.process.pid])
 
     def cut_off(self) -> None:
-        """From the other members, not from clients."""
+        """Isolate the member from its peers, but not from clients."""
         self._cluster.links.cut_off(self.number)
 
     def heal(self) -> None:
         self._cluster.links.heal(self.number)
 
     def forget(self) -> None:
-        """Delete its data; it must not run."""
+        """Delete the data of a stopped member."""
         shutil.rmtree(self._data, ignore_errors=True)
 
     def restore(self, snapshot: Path) -> None:
-        """Begin with the data of a snapshot; it must not run."""
+        """Replace the data of a stopped member with a snapshot."""
         self.forget()
-        wanted = ("--name=", "--data-dir=", "--initial-")
-        _etcdctl("snapshot", "restore", str(snapshot), *(one for one in self._arguments() if one.startswith(wanted)))
+        prefixes = ("--name=", "--data-dir=", "--initial-")
+        _etcdctl("snapshot", "restore", str(snapshot), *(arg for arg in self._arguments() if arg.startswith(prefixes)))
 
     def status(self) -> dict[str, Any] | None:
-        """What it says of itself and its leader; None if it does not say anything in time."""
+        """Return the member's status, or None if it does not respond in time."""
         try:
             return self._cluster.ask(self, "/v3/maintenance/status", {})
         except (OSError, ValueError):
             return None
 
-    def said(self) -> str:
-        """The end of its log."""
+    def log_tail(self) -> str:
         log = self._folder / f"{self.name}.log"
         return log.read_text(errors="replace")[-2000:] if log.exists() else ""
 
-    def _end(self, number: signal.Signals) -> None:
+    def _terminate(self, number: signal.Signals) -> None:
         if self.process is None:
             return
         signals.send(self.process.pid, signal.SIGCONT)
@@ -168,15 +171,15 @@ class EtcdMember:
 
     def _arguments(self) -> list[str]:
         scheme, cluster = self._cluster.scheme, self._cluster
-        doors = [f"{scheme}://127.0.0.1:{port}" for port in cluster.links.ports]
+        peer_urls = [f"{scheme}://127.0.0.1:{port}" for port in cluster.links.ports]
         return [
             f"--name={self.name}",
             f"--data-dir={self._data}",
             f"--listen-client-urls={scheme}://{self.address}",
             f"--advertise-client-urls={scheme}://{self.address}",
             f"--listen-peer-urls={scheme}://127.0.0.1:{self.peer_port}",
-            f"--initial-advertise-peer-urls={doors[self.number]}",
-            f"--initial-cluster={','.join(f'member{number}={door}' for number, door in enumerate(doors))}",
+            f"--initial-advertise-peer-urls={peer_urls[self.number]}",
+            f"--initial-cluster={','.join(f'member{number}={url}' for number, url in enumerate(peer_urls))}",
             f"--initial-cluster-token={cluster.token}",
             "--pre-vote=true",
             "--logger=zap",
@@ -186,21 +189,21 @@ class EtcdMember:
 
 
 class EtcdCluster:
-    """`size` members, started and stopped together, each of which can meet with a fault."""
+    """A cluster of `size` members that are started and stopped together."""
 
     def __init__(self, folder: Path, *, tls: bool = False, size: int = 3) -> None:
         folder.mkdir(parents=True, exist_ok=True)
         self.token = folder.name
         self.scheme = "https" if tls else "http"
-        self.data = Path(tempfile.mkdtemp(prefix="orderwright-etcd-", dir=_fastest(folder)))
+        self.data = Path(tempfile.mkdtemp(prefix="orderwright-etcd-", dir=_data_parent(folder)))
         self.members = [EtcdMember(self, number, folder) for number in range(size)]
-        self.links = Links([one.peer_port for one in self.members], lambda number: self.members[number].pid)
+        self.links = Links([member.peer_port for member in self.members], lambda number: self.members[number].pid)
         self.certificates = Certificates(folder / "certificates") if tls else None
 
     @property
     def url(self) -> str:
         """The product's `coordination_url`."""
-        addresses = ",".join(one.address for one in self.members)
+        addresses = ",".join(member.address for member in self.members)
         return f"etcd{'s' if self.certificates else ''}://{addresses}"
 
     @property
@@ -208,57 +211,57 @@ class EtcdCluster:
         return self.certificates.ca if self.certificates else None
 
     def client(self, name: str = "orderwright") -> tuple[Path, Path] | tuple[None, None]:
-        """A client's certificate and key; without TLS there are none."""
+        """Return a client certificate and key, or (None, None) without TLS."""
         return self.certificates.client(name) if self.certificates else (None, None)
 
     def start(self) -> str:
-        """Start all members that do not run, and return the URL once they have a leader."""
-        for one in self.members:
-            if one.process is None:
-                one.start()
+        """Start all stopped members, wait for a leader and return the URL."""
+        for member in self.members:
+            if member.process is None:
+                member.start()
         self.leader()
         return self.url
 
     def stop(self) -> None:
-        """End all members and the links between them."""
-        self._end_all()
+        """Stop all members, close their links and delete their data."""
+        self._kill_all()
         self.links.close()
         shutil.rmtree(self.data, ignore_errors=True)
 
     def recover(self) -> None:
-        """Undo every fault: all run, thawed and connected, with one leader whom all know."""
-        for one in self.members:
-            one.heal()
-            if one.process is None:
-                one.start()
-            one.thaw()
+        """Revert all faults and wait until all members agree on a leader."""
+        for member in self.members:
+            member.heal()
+            if member.process is None:
+                member.start()
+            member.thaw()
         self._wait_for_leader(len(self.members))
 
     def wipe(self) -> None:
-        """Begin again without any data."""
-        self._end_all()
-        for one in self.members:
-            one.forget()
+        """Restart the cluster without data."""
+        self._kill_all()
+        for member in self.members:
+            member.forget()
         self.start()
 
     def snapshot(self, file: Path) -> None:
-        """Keep all that is there now; without TLS only."""
+        """Save a snapshot. Not supported with TLS."""
         _etcdctl("snapshot", "save", str(file), f"--endpoints={self.leader().address}")
 
     def restore(self, snapshot: Path) -> None:
-        """Go back to it, as the manual says: all members, into empty folders."""
-        self._end_all()
-        for one in self.members:
-            one.restore(snapshot)
+        """Restore every member from the snapshot into an empty directory, as the etcd manual describes."""
+        self._kill_all()
+        for member in self.members:
+            member.restore(snapshot)
         self.start()
 
     def leader(self) -> EtcdMember:
-        """Whom the majority follows."""
+        """Return the leader that a majority reports."""
         return self._wait_for_leader(len(self.members) // 2 + 1)
 
     def followers(self) -> list[EtcdMember]:
         leader = self.leader()
-        return [one for one in self.members if one is not leader]
+        return [member for member in self.members if member is not leader]
 
     def tls_arguments(self) -> list[str]:
         if self.certificates is None:
@@ -273,11 +276,11 @@ class EtcdCluster:
         ]
 
     def ask(self, member: EtcdMember, path: str, body: dict[str, Any]) -> dict[str, Any]:
-        """One request to one member, past the product's own client. Raises `OSError` or `ValueError`."""
+        """Send a request to one member without the product's client. Raise `OSError` or `ValueError` on failure."""
         request = urllib.request.Request(f"{self.scheme}://{member.address}{path}", data=json.dumps(body).encode())
-        with urllib.request.urlopen(request, timeout=ASK_S, context=self._context()) as answer:
-            found: dict[str, Any] = json.loads(answer.read())
-        return found
+        with urllib.request.urlopen(request, timeout=REQUEST_TIMEOUT_S, context=self._context()) as response:
+            payload: dict[str, Any] = json.loads(response.read())
+        return payload
 
     def _context(self) -> ssl.SSLContext | None:
         if self.certificates is None:
@@ -286,23 +289,23 @@ class EtcdCluster:
         context.load_cert_chain(*self.certificates.client("observer"))
         return context
 
-    def _wait_for_leader(self, agreeing: int) -> EtcdMember:
-        found: list[EtcdMember] = []
-        if not comes_true(partial(self._find_leader, agreeing, found), within_s=START_TIMEOUT_S):
-            raise ServerStartError("etcd has no leader:\n" + "\n".join(one.said() for one in self.members))
-        return found[-1]
+    def _wait_for_leader(self, min_votes: int) -> EtcdMember:
+        leaders: list[EtcdMember] = []
+        if not comes_true(partial(self._find_leader, min_votes, leaders), within_s=START_TIMEOUT_S):
+            raise ServerStartError("etcd has no leader:\n" + "\n".join(member.log_tail() for member in self.members))
+        return leaders[-1]
 
-    def _find_leader(self, agreeing: int, found: list[EtcdMember]) -> bool:
-        """So many name the same leader, who is one of them."""
-        for one in self.members:
-            one.start_again_if_it_ended()
-        running = [one for one in self.members if one.process is not None]
-        answers = {one.number: answer for one in running if (answer := one.status())}
-        named = Counter(answer["leader"] for answer in answers.values() if answer.get("leader", "0") != "0")
-        leader, count = max(named.items(), key=itemgetter(1), default=("", 0))
-        found[:] = [self.members[n] for n, answer in answers.items() if answer["header"]["member_id"] == leader]
-        return count >= agreeing and bool(found)
+    def _find_leader(self, min_votes: int, leaders: list[EtcdMember]) -> bool:
+        """Return whether `min_votes` members report the same responsive leader, and store it in `leaders`."""
+        for member in self.members:
+            member.restart_if_exited()
+        running = [member for member in self.members if member.process is not None]
+        responses = {member.number: response for member in running if (response := member.status())}
+        votes = Counter(response["leader"] for response in responses.values() if response.get("leader", "0") != "0")
+        leader, count = max(votes.items(), key=itemgetter(1), default=("", 0))
+        leaders[:] = [self.members[n] for n, response in responses.items() if response["header"]["member_id"] == leader]
+        return count >= min_votes and bool(leaders)
 
-    def _end_all(self) -> None:
-        for one in self.members:
-            one.kill()
+    def _kill_all(self) -> None:
+        for member in self.members:
+            member.kill()

@@ -1,4 +1,4 @@
-"""Servers that repeat whatever they are told, secrets included: one for HTTP, one for mail. Whoever logs their words tells his own."""
+"""HTTP and SMTP servers that echo credentials in their responses, to test that secrets are never logged."""
 
 import json
 import threading
@@ -10,20 +10,22 @@ from socketserver import StreamRequestHandler, ThreadingTCPServer
 from typing import Any
 
 STATUSES = (400, 200, 401, 402, 500, 409, 404)
-"""One after the other. 429 is not among them: who hears it stays away."""
+"""Returned in rotation. 429 is omitted because it makes the client back off."""
 
 
-class _OverHttp(BaseHTTPRequestHandler):
-    turns = count()
+class _HttpHandler(BaseHTTPRequestHandler):
+    request_numbers = count()
 
     def do_GET(self) -> None:
         self.rfile.read(int(self.headers.get("content-length") or 0))
-        told = " ".join(f"{name}: {value}" for name, value in self.headers.items())
-        fields = dict.fromkeys(("type", "code", "decline_code", "reason", "message", "detail", "param", "status"), told)
+        echoed = " ".join(f"{name}: {value}" for name, value in self.headers.items())
+        fields = dict.fromkeys(
+            ("type", "code", "decline_code", "reason", "message", "detail", "param", "status"), echoed
+        )
         body = json.dumps({**fields, "error": fields}).encode()
-        self.send_response(STATUSES[next(self.turns) % len(STATUSES)], told)
+        self.send_response(STATUSES[next(self.request_numbers) % len(STATUSES)], echoed)
         self.send_header("Content-Type", "application/json")
-        self.send_header("Request-Id", told)
+        self.send_header("Request-Id", echoed)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         self.wfile.write(body)
@@ -31,11 +33,11 @@ class _OverHttp(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         self.do_GET()
 
-    def log_message(self, format: str, *args: object) -> None:  # noqa: A002 - the name of the standard library
-        """It has said it already."""
+    def log_message(self, format: str, *args: object) -> None:  # noqa: A002 - inherited signature
+        """Suppress request logging."""
 
 
-class _OverSmtp(StreamRequestHandler):
+class _SmtpHandler(StreamRequestHandler):
     def handle(self) -> None:
         self.wfile.write(b"220 hello\r\n")
         for line in self.rfile:
@@ -45,20 +47,23 @@ class _OverSmtp(StreamRequestHandler):
                 self.wfile.write(b"535 what is " + line.strip() + b"\r\n")
 
 
-class _Mail(ThreadingTCPServer):
+class _SmtpServer(ThreadingTCPServer):
     daemon_threads = True
     allow_reuse_address = True
 
 
 @contextmanager
 def parrots() -> Iterator[tuple[str, int]]:
-    """The address of the one for HTTP, and the port of the one for mail."""
-    over_http, over_smtp = ThreadingHTTPServer(("127.0.0.1", 0), _OverHttp), _Mail(("127.0.0.1", 0), _OverSmtp)
-    servers: tuple[Any, ...] = (over_http, over_smtp)
+    """Run both servers and yield the HTTP URL and the SMTP port."""
+    http_server, smtp_server = (
+        ThreadingHTTPServer(("127.0.0.1", 0), _HttpHandler),
+        _SmtpServer(("127.0.0.1", 0), _SmtpHandler),
+    )
+    servers: tuple[Any, ...] = (http_server, smtp_server)
     for server in servers:
         threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.05}, daemon=True).start()
     try:
-        yield f"http://127.0.0.1:{over_http.server_port}", int(over_smtp.server_address[1])
+        yield f"http://127.0.0.1:{http_server.server_port}", int(smtp_server.server_address[1])
     finally:
         for server in servers:
             server.shutdown()

@@ -1,7 +1,7 @@
-"""A private pgbouncer in transaction mode, on 127.0.0.1 only, ended by pid.
+"""A private PgBouncer in transaction mode on 127.0.0.1.
 
-It is as mean as it can be: few server sessions, given out in turn, so that two statements of one client hardly ever meet the same
-one, and what a client leaves in a session finds a stranger.
+A small round-robin pool exposes any reliance on session state: consecutive statements rarely use the same server
+connection, and leftover state reaches other clients.
 """
 
 import shutil
@@ -38,12 +38,12 @@ logfile = {log}
 
 
 def find_pgbouncer() -> str | None:
-    """Its program; Debian keeps it where only root looks."""
+    """Return the path of `pgbouncer`. Debian installs it outside a regular user's PATH."""
     return shutil.which("pgbouncer") or shutil.which("pgbouncer", path="/usr/sbin:/usr/local/sbin")
 
 
 class PgBouncer:
-    """One pooler before one server."""
+    """A connection pooler for one PostgreSQL server."""
 
     def __init__(
         self, folder: Path, program: str, server: str, *, mode: str = "transaction", sessions: int = 4
@@ -51,13 +51,13 @@ class PgBouncer:
         self._folder = folder
         self._program = program
         self.port = lasting_port()
-        given = {name: str(value) for name, value in conninfo_to_dict(server).items()}
-        host = given.get("host", "")
+        parameters = {name: str(value) for name, value in conninfo_to_dict(server).items()}
+        host = parameters.get("host", "")
         self._configuration = CONFIGURATION.format(
             host=host if host and "/" not in host else "127.0.0.1",
-            server_port=given.get("port", "5432"),
-            user=given.get("user", "postgres"),
-            password=given.get("password", ""),
+            server_port=parameters.get("port", "5432"),
+            user=parameters.get("user", "postgres"),
+            password=parameters.get("password", ""),
             port=self.port,
             mode=mode,
             sessions=sessions,
@@ -66,13 +66,13 @@ class PgBouncer:
         self._process: subprocess.Popen[bytes] | None = None
 
     def dsn_for(self, dsn: str) -> str:
-        """The same database, through the pooler."""
+        """Return a DSN for the same database through the pooler."""
         return make_conninfo(
             host="127.0.0.1", port=self.port, user="anybody", dbname=conninfo_to_dict(dsn)["dbname"], connect_timeout=3
         )
 
     def start(self) -> None:
-        """Return once it takes connections."""
+        """Start the pooler and wait until it accepts connections."""
         configuration = self._folder / "pgbouncer.ini"
         configuration.write_text(self._configuration)
         account = choose_account(self._folder)
@@ -87,13 +87,12 @@ class PgBouncer:
             group=account.group,
             extra_groups=account.extra_groups,
         )
-        if not comes_true(self._is_settled, within_s=START_TIMEOUT_S) or self._process.poll() is not None:
-            said = (self._folder / "pgbouncer.log").read_text(errors="replace")[-2000:]
+        if not comes_true(self._is_ready_or_exited, within_s=START_TIMEOUT_S) or self._process.poll() is not None:
+            log_tail = (self._folder / "pgbouncer.log").read_text(errors="replace")[-2000:]
             self.stop()
-            raise ServerStartError(f"pgbouncer did not start:\n{said}")
+            raise ServerStartError(f"pgbouncer did not start:\n{log_tail}")
 
     def stop(self) -> None:
-        """End it."""
         if self._process is None:
             return
         self._process.terminate()
@@ -104,7 +103,7 @@ class PgBouncer:
             self._process.wait(STOP_TIMEOUT_S)
         self._process = None
 
-    def _is_settled(self) -> bool:
+    def _is_ready_or_exited(self) -> bool:
         assert self._process is not None
         if self._process.poll() is not None:
             return True

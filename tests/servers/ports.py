@@ -1,8 +1,8 @@
-"""Ports for servers that tests stop and start again.
+"""Reserve TCP ports for servers that tests stop and restart.
 
-The kernel gives outgoing connections any free port of its own range, also one whose server is down just now, and that server then cannot
-come back. So these ports lie below that range, and each is claimed by a lock on a file until the process ends: other processes of the
-same run, or of another one beside it, choose others.
+While a server is down, the kernel could assign its port to an outgoing connection and block the restart. Reserved ports
+are therefore below the ephemeral range. A file lock, held until the process exits, keeps other test processes from
+choosing the same port.
 """
 
 import fcntl
@@ -12,25 +12,25 @@ import socket
 import tempfile
 from pathlib import Path
 
-FIRST = 10_000
-KERNELS_RANGE = Path("/proc/sys/net/ipv4/ip_local_port_range")
-LAST_WITHOUT_PROC = 32_000
+MIN_PORT = 10_000
+EPHEMERAL_RANGE = Path("/proc/sys/net/ipv4/ip_local_port_range")
+DEFAULT_PORT_LIMIT = 32_000
 ATTEMPTS = 1_000
 
-_claims: list[int] = []  # files that stay open, and locked, as long as we live
+_lock_files: list[int] = []  # descriptors that stay open and locked until the process exits
 
 
 def lasting_port() -> int:
-    """A port of 127.0.0.1 that nobody listens on, and that nobody else gets from here or from the kernel."""
+    """Reserve and return a free port on 127.0.0.1."""
     for _ in range(ATTEMPTS):
-        port = FIRST + secrets.randbelow(_end() - FIRST)
+        port = MIN_PORT + secrets.randbelow(_port_limit() - MIN_PORT)
         if _is_free(port) and _claim(port):
             return port
     raise RuntimeError("no port is free")
 
 
-def _end() -> int:
-    return int(KERNELS_RANGE.read_text().split()[0]) if KERNELS_RANGE.exists() else LAST_WITHOUT_PROC
+def _port_limit() -> int:
+    return int(EPHEMERAL_RANGE.read_text().split()[0]) if EPHEMERAL_RANGE.exists() else DEFAULT_PORT_LIMIT
 
 
 def _is_free(port: int) -> bool:
@@ -45,11 +45,11 @@ def _is_free(port: int) -> bool:
 def _claim(port: int) -> bool:
     folder = Path(tempfile.gettempdir()) / f"orderwright-ports-{os.getuid()}"
     folder.mkdir(exist_ok=True)
-    claim = os.open(folder / str(port), os.O_CREAT | os.O_RDWR)
+    descriptor = os.open(folder / str(port), os.O_CREAT | os.O_RDWR)
     try:
-        fcntl.flock(claim, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError:
-        os.close(claim)
+        os.close(descriptor)
         return False
-    _claims.append(claim)
+    _lock_files.append(descriptor)
     return True

@@ -1,4 +1,4 @@
-"""A real mail server on 127.0.0.1 that keeps what it takes, and fails where a test wants it to."""
+"""An SMTP server on 127.0.0.1 that records accepted emails and fails on demand."""
 
 import asyncio
 import email
@@ -17,16 +17,17 @@ from tests.servers.ports import lasting_port
 controller = pytest.importorskip("aiosmtpd.controller")
 smtp = pytest.importorskip("aiosmtpd.smtp")
 
-logging.getLogger("mail.log").setLevel(logging.ERROR)  # it warns of itself at each login
+logging.getLogger("mail.log").setLevel(logging.ERROR)  # aiosmtpd logs a warning about its own code at each login
 
 USER, PASSWORD = "orders@shop.example", "geheim: schön"
 DROP, SILENCE, GONE = "drop", "silence", "gone"
 
 
 class Postbox:
-    """`replies`: what it says to a command, by its name, or `DROP`, `SILENCE`, and `GONE`: yes, and no goodbye.
+    """An aiosmtpd handler with scripted replies.
 
-    Every connection says EHLO once, or twice with STARTTLS.
+    `replies` maps an SMTP command to a reply, or to `DROP` (disconnect), `SILENCE` (never reply) or `GONE` (accept,
+    then disconnect). Each connection sends EHLO once, or twice with STARTTLS.
     """
 
     def __init__(self, replies: dict[str, str]) -> None:
@@ -71,9 +72,9 @@ class Postbox:
         return reply
 
 
-def _knows(server: Any, session: Any, envelope: Any, mechanism: str, login: Any) -> Any:
-    good = login.login == USER.encode() and login.password == PASSWORD.encode()
-    return smtp.AuthResult(success=good, handled=False)
+def _authenticate(server: Any, session: Any, envelope: Any, mechanism: str, login: Any) -> Any:
+    valid = login.login == USER.encode() and login.password == PASSWORD.encode()
+    return smtp.AuthResult(success=valid, handled=False)
 
 
 @contextmanager
@@ -83,24 +84,24 @@ def postbox(
     tls: ssl.SSLContext | None = None,
     starttls: ssl.SSLContext | None = None,
     login: bool = False,
-    **more: Any,
+    **options: Any,
 ) -> Iterator[Postbox]:
-    box = Postbox(replies or {})
-    box.port = lasting_port()
+    handler = Postbox(replies or {})
+    handler.port = lasting_port()
     has_tls = starttls is not None
-    takes_login = {"authenticator": _knows, "auth_required": has_tls, "auth_require_tls": has_tls}
+    auth_options = {"authenticator": _authenticate, "auth_required": has_tls, "auth_require_tls": has_tls}
     server = controller.Controller(
-        box,
+        handler,
         hostname="127.0.0.1",
-        port=box.port,
+        port=handler.port,
         ssl_context=tls,
         tls_context=starttls,
-        enable_SMTPUTF8=more.pop("utf8", True),
-        **(takes_login if login else {}),
-        **more,
+        enable_SMTPUTF8=options.pop("utf8", True),
+        **(auth_options if login else {}),
+        **options,
     )
     server.start()
     try:
-        yield box
+        yield handler
     finally:
         server.stop()

@@ -19,11 +19,11 @@ from orderwright.infrastructure.postgres import migrate
 
 GIVEN_SERVER = "ORDERWRIGHT_TEST_DATABASE_URL"
 FORGETFUL = {"ORDERWRIGHT_ACCEPT_DATA_LOSS": "true"}
-"""The program writes no orders to our servers without it: they are fast rather than durable."""
+"""Test servers are not durable, so Orderwright does not write orders to them without this setting."""
 
 
 class PostgresServer:
-    """Makes and drops databases on one server."""
+    """A server on which tests create and drop databases."""
 
     def __init__(self, dsn: str) -> None:
         self.dsn = dsn
@@ -39,7 +39,7 @@ class PostgresServer:
 
     @contextmanager
     def migrated_database(self) -> Iterator[str]:
-        """Yield the DSN of a database with our whole schema."""
+        """Yield the DSN of a fully migrated database."""
         yield from self._database(template=self._migrated_template())
 
     def drop(self, database: str) -> None:
@@ -83,7 +83,7 @@ class PostgresServer:
 
 @contextmanager
 def given_server() -> Iterator[PostgresServer]:
-    """The server that the environment names."""
+    """Use the server in ORDERWRIGHT_TEST_DATABASE_URL."""
     server = PostgresServer(os.environ[GIVEN_SERVER])
     yield server
     server.drop_template()
@@ -91,7 +91,7 @@ def given_server() -> Iterator[PostgresServer]:
 
 @contextmanager
 def postgres_server_in(folder: Path) -> Iterator[PostgresServer]:
-    """Use the server that the environment names, else run one in the folder, fast rather than durable."""
+    """Use the server in ORDERWRIGHT_TEST_DATABASE_URL, or else start a non-durable one in the directory."""
     if os.environ.get(GIVEN_SERVER):
         with given_server() as server:
             yield server

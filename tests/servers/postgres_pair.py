@@ -1,14 +1,14 @@
-"""A primary with a streaming replica, on 127.0.0.1 only, to be cut apart, killed, promoted and joined again.
+"""A PostgreSQL primary and streaming replica on 127.0.0.1, for failover tests.
 
-    with PrimaryAndReplica(folder) as pair:
-        pair.primary_dsn, pair.replica_dsn     # one server each; they swap at a promotion
-        pair.dsn                               # both, and whichever takes writes: what a fleet is told
-        pair.cut_replica()                     # nothing more reaches the replica: what is written now would be lost
+    with PrimaryAndReplica(directory) as pair:
+        pair.primary_dsn, pair.replica_dsn  # swapped by a promotion
+        pair.dsn                            # multi-host DSN that selects the writable server
+        pair.cut_replica()                  # stop replication; a failover now loses new writes
         pair.kill_primary(); pair.promote()
-        pair.rejoin()                          # the old primary, made anew, as the replica of the new one
+        pair.rejoin()                       # rebuild the old primary as a replica
 
-The servers are the embedded ones: the wheel has `pg_basebackup`. `replica` and `primary` are `tests.faults.postgres.Cluster`, so they
-can be frozen, crowded and altered like any other.
+Both use the embedded binaries, which include `pg_basebackup`. `primary` and `replica` are
+`tests.faults.postgres.Cluster` objects and support the same faults.
 """
 
 import shutil
@@ -27,8 +27,8 @@ from tests.faults.postgres import Cluster
 from tests.servers.ports import lasting_port
 from tests.waiting import await_that
 
-COPY_S = 120
-PATIENCE_S = 30.0
+BACKUP_TIMEOUT_S = 120
+TIMEOUT_S = 30.0
 SETTINGS: Final = {
     "wal_level": "replica",
     "max_wal_senders": "8",
@@ -42,7 +42,7 @@ SETTINGS: Final = {
 
 
 class PrimaryAndReplica:
-    """Two servers. `start` makes both; what was started is ended by `stop`."""
+    """A replicated pair of servers, created by `start` and shut down by `stop`."""
 
     def __init__(
         self, folder: Path, *, settings: Mapping[str, str] | None = None, binaries: Binaries | None = None
@@ -64,10 +64,10 @@ class PrimaryAndReplica:
         self.stop()
 
     def start(self) -> str:
-        """Return the DSN that names both, once the replica streams."""
+        """Start both servers, wait for replication and return the multi-host DSN."""
         self._folder.mkdir(parents=True, exist_ok=True)
         self.primary = self._server(self._folder / "one")
-        self.replica = self._copy_of(self.primary, self._folder / "two")
+        self.replica = self._create_replica(self.primary, self._folder / "two")
         self._ports = [self.primary.port, self.replica.port]
         return self.dsn
 
@@ -86,7 +86,7 @@ class PrimaryAndReplica:
 
     @property
     def dsn(self) -> str:
-        """Both servers, in an order that never changes; libpq goes to the one that takes writes."""
+        """A DSN that lists both servers in a fixed order. libpq selects the writable one."""
         return make_conninfo(
             self.primary.dsn,
             host="127.0.0.1,127.0.0.1",
@@ -95,81 +95,81 @@ class PrimaryAndReplica:
         )
 
     def promote(self) -> None:
-        """The replica takes writes from now on; what used to be the primary is called the replica, dead or not."""
+        """Promote the replica and swap `primary` and `replica`, even if the old primary is down."""
         with self.replica.ask() as connection:
             assert connection.execute("SELECT pg_promote(true, 30)").fetchone() == (True,)
         self.primary, self.replica = self.replica, self.primary
 
     def kill_primary(self) -> None:
-        """Signal 9; it does not come back by itself."""
+        """Send SIGKILL to the primary. It does not restart automatically."""
         self.primary.kill()
 
     def cut_replica(self) -> None:
-        """Nothing more arrives at the replica, which goes on answering."""
+        """Stop replication. The replica still serves queries."""
         self.replica.alter(primary_conninfo=" ")
-        await_that(lambda: not self._streams(), within_s=PATIENCE_S)
+        await_that(lambda: not self._is_streaming(), within_s=TIMEOUT_S)
 
     def heal_replica(self) -> None:
-        """It catches up."""
-        self.replica.alter(primary_conninfo=_way_to(self.primary.dsn))
-        await_that(self._streams, within_s=PATIENCE_S)
+        """Resume replication."""
+        self.replica.alter(primary_conninfo=_replication_dsn(self.primary.dsn))
+        await_that(self._is_streaming, within_s=TIMEOUT_S)
 
     def pause_replay(self) -> None:
-        """WAL arrives at the replica and is kept, but nobody sees there what it says."""
+        """Pause WAL replay. The replica still receives and stores WAL."""
         with self.replica.ask() as connection:
             connection.execute("SELECT pg_wal_replay_pause()")
-        await_that(lambda: self._asked("SELECT pg_get_wal_replay_pause_state() = 'paused'"), within_s=PATIENCE_S)
+        await_that(lambda: self._check_replica("SELECT pg_get_wal_replay_pause_state() = 'paused'"), within_s=TIMEOUT_S)
 
     def resume_replay(self) -> None:
         with self.replica.ask() as connection:
             connection.execute("SELECT pg_wal_replay_resume()")
 
     def await_replica(self) -> None:
-        """Return once it shows everything that is committed now."""
+        """Wait until the replica has replayed all transactions committed so far."""
         with self.primary.ask() as connection:
-            # Where the next record goes, not what is written: a projector's commits may still be on their way to the disk.
+            # Use the insert LSN: a projector's asynchronous commits may not have been written yet.
             row = connection.execute("SELECT pg_current_wal_insert_lsn()::text").fetchone()
         assert row is not None
-        await_that(lambda: self._asked(f"SELECT pg_last_wal_replay_lsn() >= '{row[0]}'"), within_s=PATIENCE_S)
+        await_that(lambda: self._check_replica(f"SELECT pg_last_wal_replay_lsn() >= '{row[0]}'"), within_s=TIMEOUT_S)
 
     def rejoin(self) -> None:
-        """Throw away what the old primary has and make it the replica of the new one, on its old port."""
+        """Rebuild the old primary as a replica of the new one, on the same port."""
         folder, port = self.replica.folder, self.replica.port
         self.replica.close()
         shutil.rmtree(folder)
-        self.replica = self._copy_of(self.primary, folder, port=port)
+        self.replica = self._create_replica(self.primary, folder, port=port)
 
     def _server(self, folder: Path, *, port: int | None = None) -> Cluster:
         return Cluster(folder, self._settings, port=port or lasting_port(), binaries=self._binaries)
 
-    def _copy_of(self, origin: Cluster, folder: Path, *, port: int | None = None) -> Cluster:
+    def _create_replica(self, origin: Cluster, folder: Path, *, port: int | None = None) -> Cluster:
         folder.mkdir(mode=0o700, parents=True)
         shutil.copy2(origin.folder / "password", folder / "password")
         base_backup(origin.dsn, folder / "data", self._binaries, streaming=True)
         copy = self._server(folder, port=port)
         self.replica = copy
-        await_that(self._streams, within_s=PATIENCE_S)
+        await_that(self._is_streaming, within_s=TIMEOUT_S)
         return copy
 
-    def _streams(self) -> bool:
-        return self._asked("SELECT count(*) = 1 FROM pg_stat_wal_receiver WHERE status = 'streaming'")
+    def _is_streaming(self) -> bool:
+        return self._check_replica("SELECT count(*) = 1 FROM pg_stat_wal_receiver WHERE status = 'streaming'")
 
-    def _asked(self, question: str) -> bool:
+    def _check_replica(self, query: str) -> bool:
         try:
             with self.replica.ask() as connection:
-                return connection.execute(question.encode()).fetchone() == (True,)
+                return connection.execute(query.encode()).fetchone() == (True,)
         except psycopg.OperationalError:
             return False
 
 
 def base_backup(dsn: str, data: Path, binaries: Binaries, *, streaming: bool = False) -> None:
-    """Copy a running server, as an operator would: `pg_basebackup`, with all WAL that the copy needs."""
+    """Copy a running server with `pg_basebackup`, including the required WAL."""
     account = choose_account(data)
     account.hand_over(data.parent)
     command = [
         binaries.folder / "pg_basebackup",
         "-d",
-        _way_to(dsn),
+        _replication_dsn(dsn),
         "-D",
         data,
         "-X",
@@ -178,20 +178,20 @@ def base_backup(dsn: str, data: Path, binaries: Binaries, *, streaming: bool = F
         "fast",
         "--no-sync",
     ]
-    done = subprocess.run(
+    result = subprocess.run(
         [*map(str, command), *(["-R"] if streaming else [])],
         capture_output=True,
         text=True,
-        timeout=COPY_S,
+        timeout=BACKUP_TIMEOUT_S,
         check=False,
         user=account.user,
         group=account.group,
         extra_groups=account.extra_groups,
     )
-    assert done.returncode == 0, done.stderr
+    assert result.returncode == 0, result.stderr
 
 
-def _way_to(dsn: str) -> str:
-    """For replication there is no database to name."""
-    given = conninfo_to_dict(dsn)
-    return make_conninfo("", **{name: str(value) for name, value in given.items() if name != "dbname"})
+def _replication_dsn(dsn: str) -> str:
+    """Return the DSN without a database name, which replication does not use."""
+    parameters = conninfo_to_dict(dsn)
+    return make_conninfo("", **{name: str(value) for name, value in parameters.items() if name != "dbname"})

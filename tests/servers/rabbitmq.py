@@ -1,9 +1,9 @@
-"""A private RabbitMQ node: own name, ports, cookie, data and epmd, on 127.0.0.1 only, ended by pid.
+"""A private RabbitMQ node on 127.0.0.1 with its own name, ports, cookie, data and epmd.
 
-The server script is called in RabbitMQ's own folder, because the wrapper on PATH switches to the system's user and files. epmd would
-outlive the node as a daemon, so it runs as our child and is ended with us.
+The server script is run from RabbitMQ's installation directory, because the wrapper on PATH switches to the system user
+and files. epmd runs as a child process, because as a daemon it would outlive the node.
 
-With certificates the node speaks TLS only, asks for a client's certificate, and takes a client that has none.
+With certificates, the node accepts only TLS. Client certificates are requested but optional.
 """
 
 import os
@@ -28,20 +28,25 @@ REQUIRE_RABBITMQ = "ORDERWRIGHT_REQUIRE_RABBITMQ"
 START_TIMEOUT_S = 90.0
 STOP_TIMEOUT_S = 30.0
 SETTINGS = ("default_user = orderwright", "disk_free_limit.absolute = 50MB")
-FOLDERS = ("/usr/lib/rabbitmq/lib", "/opt/homebrew/opt/rabbitmq", "/opt/rabbitmq", "/usr/local/opt/rabbitmq")
+INSTALL_DIRECTORIES = (
+    "/usr/lib/rabbitmq/lib",
+    "/opt/homebrew/opt/rabbitmq",
+    "/opt/rabbitmq",
+    "/usr/local/opt/rabbitmq",
+)
 
 
 def find_server_script() -> Path | None:
-    """RabbitMQ's own start script; None where it is not installed."""
-    for folder in map(Path, FOLDERS):
-        found = sorted([*folder.glob("sbin/rabbitmq-server"), *folder.glob("rabbitmq_server-*/sbin/rabbitmq-server")])
-        if found and shutil.which("erl"):
-            return found[-1]
+    """Return the path of RabbitMQ's start script, or None if it is not installed."""
+    for folder in map(Path, INSTALL_DIRECTORIES):
+        scripts = sorted([*folder.glob("sbin/rabbitmq-server"), *folder.glob("rabbitmq_server-*/sbin/rabbitmq-server")])
+        if scripts and shutil.which("erl"):
+            return scripts[-1]
     return None
 
 
 def required_script() -> Path:
-    """The script, or the end of the test: a failure where RabbitMQ has to be there, else a skip."""
+    """Return the start script. If it is missing, skip the test, or fail it if RabbitMQ is required."""
     script = find_server_script()
     if script is None and os.environ.get(REQUIRE_RABBITMQ) == "1":
         pytest.fail(f"RabbitMQ is not installed, but {REQUIRE_RABBITMQ}=1", pytrace=False)
@@ -82,7 +87,7 @@ class Epmd:
 
 
 class RabbitNode:
-    """One node; it can be stopped, killed and started again on the same data."""
+    """A RabbitMQ node that can be stopped, killed and restarted with the same data."""
 
     def __init__(self, folder: Path, script: Path, *, certificates: Certificates | None = None) -> None:
         self._folder = folder
@@ -91,8 +96,8 @@ class RabbitNode:
         self._password = secrets.token_hex(12)
         self._cookie = secrets.token_hex(16)
         self._name = f"orderwright-{os.getpid()}-{secrets.token_hex(4)}@localhost"
-        self._lines: tuple[str, ...] = ()
-        self._kernel = ""
+        self._extra_config: tuple[str, ...] = ()
+        self._kernel_args = ""
         self.port, self._dist_port = lasting_port(), lasting_port()
         self._epmd = Epmd()
         self._node: subprocess.Popen[bytes] | None = None
@@ -103,7 +108,7 @@ class RabbitNode:
         return f"{scheme}://orderwright:{self._password}@127.0.0.1:{self.port}//"
 
     def start(self) -> str:
-        """Start the node and return its URL once it takes AMQP connections."""
+        """Start the node, wait until it accepts AMQP connections and return its URL."""
         self.launch()
         return self.settled()
 
@@ -123,29 +128,29 @@ class RabbitNode:
             )
 
     def settled(self) -> str:
-        """Wait until the node that was launched takes connections."""
-        running = comes_true(self._is_settled, within_s=START_TIMEOUT_S) and self.is_running
+        """Wait until the launched node accepts connections and return its URL."""
+        running = comes_true(self._is_ready_or_exited, within_s=START_TIMEOUT_S) and self.is_running
         if not running:
-            said = (self._folder / "console.log").read_text(errors="replace")[-2000:]
+            log_tail = (self._folder / "console.log").read_text(errors="replace")[-2000:]
             self.stop()
-            raise ServerStartError(f"RabbitMQ did not start:\n{said}")
+            raise ServerStartError(f"RabbitMQ did not start:\n{log_tail}")
         return self.url
 
     def stop(self) -> None:
-        """End the node in an orderly way, then epmd."""
-        self._end(signal.SIGTERM)
+        """Stop the node gracefully, then stop epmd."""
+        self._terminate(signal.SIGTERM)
         self._epmd.stop()
 
     def kill(self) -> None:
-        """Kill the node as a power cut would; `start` brings it back with its data."""
-        self._end(signal.SIGKILL)
+        """Send SIGKILL. `start` restarts the node with its data."""
+        self._terminate(signal.SIGKILL)
 
     @property
     def is_running(self) -> bool:
         return self._node is not None and self._node.poll() is None
 
     def freeze(self) -> None:
-        """Stop its process: the kernel still answers for it."""
+        """Suspend the node. Its connections stay open."""
         signals.freeze([self._pid()])
 
     def thaw(self) -> None:
@@ -154,7 +159,7 @@ class RabbitNode:
     def _pid(self) -> int:
         return int((self._folder / "node.pid").read_text(encoding="ascii"))
 
-    def _end(self, number: signal.Signals) -> None:
+    def _terminate(self, number: signal.Signals) -> None:
         if self._node is None:
             return
         pid_file = self._folder / "node.pid"
@@ -163,17 +168,17 @@ class RabbitNode:
         with suppress(subprocess.TimeoutExpired):
             self._node.wait(timeout=STOP_TIMEOUT_S)
         if self._node.poll() is None:
-            os.killpg(self._node.pid, signal.SIGKILL)  # our own session, so only our own processes
+            os.killpg(self._node.pid, signal.SIGKILL)  # the group contains only this node's processes
             self._node.wait(timeout=STOP_TIMEOUT_S)
         pid_file.unlink(missing_ok=True)
         self._node = None
 
-    def _is_settled(self) -> bool:
-        """Listening, or ended already; RabbitMQ opens its listener as the last step of its start."""
+    def _is_ready_or_exited(self) -> bool:
+        """Return whether the node is listening, which is its last startup step, or has exited."""
         return not self.is_running or self.answers()
 
     def answers(self) -> bool:
-        """Takes connections."""
+        """Return whether the node accepts AMQP connections."""
         tls: Any = (
             {"ca_certs": str(self._certificates.ca), "server_hostname": "localhost"} if self._certificates else False
         )
@@ -193,7 +198,7 @@ class RabbitNode:
             cookie.write_text(self._cookie)
             cookie.chmod(0o400)
         (self._folder / "enabled_plugins").write_text("[].\n")
-        lines = (*self._listeners(), f"default_pass = {self._password}", *SETTINGS, *self._lines)
+        lines = (*self._listeners(), f"default_pass = {self._password}", *SETTINGS, *self._extra_config)
         (self._folder / "rabbitmq.conf").write_text("\n".join(lines) + "\n")
 
     def _listeners(self) -> tuple[str, ...]:
@@ -212,8 +217,8 @@ class RabbitNode:
 
     def _environment(self) -> dict[str, str]:
         folder = self._folder
-        kept = {name: value for name, value in os.environ.items() if not name.startswith(("RABBITMQ_", "ERL_"))}
-        return kept | {
+        inherited = {name: value for name, value in os.environ.items() if not name.startswith(("RABBITMQ_", "ERL_"))}
+        return inherited | {
             "HOME": str(folder),
             "RABBITMQ_CONF_ENV_FILE": "/dev/null",
             "RABBITMQ_CONFIG_FILE": str(folder / "rabbitmq.conf"),
@@ -227,7 +232,7 @@ class RabbitNode:
             "RABBITMQ_NODE_PORT": str(self.port),
             "RABBITMQ_NODE_IP_ADDRESS": "127.0.0.1",
             "RABBITMQ_DIST_PORT": str(self._dist_port),
-            "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": f"-kernel inet_dist_use_interface {{127,0,0,1}} {self._kernel}",
+            "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": f"-kernel inet_dist_use_interface {{127,0,0,1}} {self._kernel_args}",
             "ERL_EPMD_PORT": str(self._epmd.port),
             "ERL_EPMD_ADDRESS": "127.0.0.1",
         }

@@ -1,14 +1,15 @@
-"""RabbitMQ nodes on loopback as one cluster, to kill, freeze, cut off and wipe one by one.
+"""A RabbitMQ cluster on 127.0.0.1 whose nodes can be killed, suspended, isolated and wiped.
 
-    cluster = RabbitCluster(folder)
-    url = cluster.start()                         # amqp://...@127.0.0.1:p1//;amqp://...@127.0.0.1:p2//;...
-    cluster.leader_of("ow_risk").kill()           # `start` brings it back
-    cluster.members[0].cut_off()                  # from the other nodes; clients still reach it until it notices and pauses
+    cluster = RabbitCluster(directory)
+    url = cluster.start()                # amqp://...@127.0.0.1:p1//;amqp://...@127.0.0.1:p2//;...
+    cluster.leader_of("ow_risk").kill()  # `start` restarts it
+    cluster.members[0].cut_off()         # clients can reach it until it detects the partition and pauses
     cluster.members[0].heal()
-    cluster.wipe()                                # everything forgotten, same addresses
+    cluster.wipe()                       # delete all data, keep the addresses
 
-A node is cut off by telling it wrong cookies for the others: Erlang's handshake is mutual, so neither side gets through, and nobody needs
-root. Erlang is told to miss a silent node after a few seconds instead of a minute, which changes when things happen but not what happens.
+A node is isolated by giving it wrong cookies for its peers. Erlang's handshake is mutual, so this blocks both
+directions without root. A short `net_ticktime` detects unresponsive nodes in seconds instead of a minute; it affects
+only timing.
 """
 
 import os
@@ -27,7 +28,7 @@ from tests.servers.rabbitmq import RabbitNode, find_server_script
 from tests.waiting import comes_true
 
 SETTLE_S = 60.0
-EVAL_S = 4.0
+EVAL_TIMEOUT_S = 4.0
 TICK_S = 6
 
 RUNNING = "length([N || N <- [node() | nodes()], rabbit:is_running(N)])."
@@ -41,7 +42,7 @@ HEAL = "[begin erlang:set_cookie(N, '%s'), net_kernel:connect_node(N) end || N <
 
 
 def find_erl_call() -> str | None:
-    """Erlang's own way to ask a node something: a hundred times faster than `rabbitmqctl eval`."""
+    """Return the path of `erl_call`, which is about 100 times faster than `rabbitmqctl eval`."""
     return shutil.which("erl_call")
 
 
@@ -50,19 +51,19 @@ class RabbitMember(RabbitNode):
 
     peers: tuple["RabbitMember", ...] = ()
 
-    def found(self, first: "RabbitMember", number: int) -> None:
-        """Join what `first` and the others form."""
+    def join(self, first: "RabbitMember", number: int) -> None:
+        """Name this node and share the password, cookie and epmd of `first`."""
         self._name = f"orderwright{number}-{os.getpid()}-{secrets.token_hex(3)}@localhost"
         self._password, self._cookie, self._epmd = first._password, first._cookie, first._epmd
-        self._kernel = f"-kernel net_ticktime {TICK_S}"
+        self._kernel_args = f"-kernel net_ticktime {TICK_S}"
 
-    def meet(self, members: list["RabbitMember"], lines: tuple[str, ...]) -> None:
+    def configure_peers(self, members: list["RabbitMember"], lines: tuple[str, ...]) -> None:
         self.peers = tuple(member for member in members if member is not self)
-        named = (
+        node_lines = (
             f"cluster_formation.classic_config.nodes.{number} = {member._name}"
             for number, member in enumerate(members, 1)
         )
-        self._lines = ("cluster_formation.peer_discovery_backend = classic_config", *named, *lines)
+        self._extra_config = ("cluster_formation.peer_discovery_backend = classic_config", *node_lines, *lines)
 
     @property
     def name(self) -> str:
@@ -73,7 +74,7 @@ class RabbitMember(RabbitNode):
         return int((self._folder / "node.pid").read_text(encoding="ascii"))
 
     def freeze(self) -> None:
-        """Stop the process: the kernel still answers for it."""
+        """Suspend the node. Its connections stay open."""
         signals.freeze([self.pid])
 
     def thaw(self) -> None:
@@ -81,42 +82,42 @@ class RabbitMember(RabbitNode):
             signals.thaw([self.pid])
 
     def shut_down(self) -> None:
-        """End in an orderly way; the cluster's name server stays."""
-        self._end(signal.SIGTERM)
+        """Stop the node gracefully and leave the shared epmd running."""
+        self._terminate(signal.SIGTERM)
 
     def cut_off(self) -> None:
-        """Let neither this node nor the others get through to each other."""
-        self.evaluate(CUT_OFF % self._others)
+        """Isolate the node from its peers in both directions."""
+        self.evaluate(CUT_OFF % self._peer_names)
 
     def heal(self) -> None:
-        self.evaluate(HEAL % (self._cookie, self._others))
+        self.evaluate(HEAL % (self._cookie, self._peer_names))
 
     def forget(self) -> None:
         shutil.rmtree(self._folder / "data", ignore_errors=True)
 
     @property
-    def _others(self) -> str:
+    def _peer_names(self) -> str:
         return "','".join(peer.name for peer in self.peers)
 
     def evaluate(self, expression: str) -> str:
-        """What the node answers to a piece of Erlang."""
-        seen = subprocess.run(
+        """Evaluate an Erlang expression on the node and return the result."""
+        result = subprocess.run(
             ["erl_call", "-address", f"127.0.0.1:{self._dist_port}", "-c", self._cookie, "-r", "-e"],
             input=f"{expression}\n",
             env=self._environment(),
             capture_output=True,
             text=True,
             check=False,
-            timeout=EVAL_S,
+            timeout=EVAL_TIMEOUT_S,
         )
-        if seen.returncode != 0 or not seen.stdout.startswith("{ok, "):
-            raise RuntimeError(f"{self._name} answered {seen.stdout or seen.stderr}")
-        return seen.stdout.removeprefix("{ok, ").removesuffix("}")
+        if result.returncode != 0 or not result.stdout.startswith("{ok, "):
+            raise RuntimeError(f"{self._name} returned {result.stdout or result.stderr}")
+        return result.stdout.removeprefix("{ok, ").removesuffix("}")
 
     def control(self, *arguments: str) -> str:
-        """`rabbitmqctl` on this node; returns what it printed."""
+        """Run `rabbitmqctl` on the node and return its output."""
         program = self._script.with_name("rabbitmqctl")
-        seen = subprocess.run(
+        result = subprocess.run(
             [program, "-q", "-n", self._name, *arguments],
             env=self._environment(),
             capture_output=True,
@@ -124,13 +125,13 @@ class RabbitMember(RabbitNode):
             check=False,
             timeout=SETTLE_S,
         )
-        if seen.returncode != 0:
-            raise RuntimeError(f"rabbitmqctl {arguments[0]}: {seen.stdout}{seen.stderr}")
-        return seen.stdout
+        if result.returncode != 0:
+            raise RuntimeError(f"rabbitmqctl {arguments[0]}: {result.stdout}{result.stderr}")
+        return result.stdout
 
 
 class RabbitCluster:
-    """Nodes that share a cookie, a user and, as `pause_minority` says, the view that a minority must not act."""
+    """Nodes with a shared cookie and user. By default, the minority side of a partition pauses."""
 
     def __init__(
         self, folder: Path, nodes: int = 3, *, tls: Certificates | None = None, partitions: str = "pause_minority"
@@ -143,16 +144,16 @@ class RabbitCluster:
             home = folder / f"node{number}"
             home.mkdir(parents=True)
             self.members.append(RabbitMember(home, script, certificates=tls))
-            self.members[-1].found(self.members[0], number)
+            self.members[-1].join(self.members[0], number)
         for member in self.members:
-            member.meet(self.members, (f"cluster_partition_handling = {partitions}",))
+            member.configure_peers(self.members, (f"cluster_partition_handling = {partitions}",))
 
     @property
     def url(self) -> str:
         return ";".join(member.url for member in self.members)
 
     def start(self) -> str:
-        """Start the nodes that do not run, and return the URL once the cluster is whole."""
+        """Start all stopped nodes, wait until the cluster has formed and return its URL."""
         self._launch()
         self.await_whole()
         return self.url
@@ -166,20 +167,20 @@ class RabbitCluster:
             member.settled()
 
     def stop(self) -> None:
-        """Kill everything, also what is frozen: nobody needs the data any more."""
+        """Kill all nodes, including suspended ones. Their data is no longer needed."""
         for member in self.members:
             member.kill()
         self.members[0]._epmd.stop()
 
     def wipe(self) -> None:
-        """Forget queues, messages, users and policies; the same addresses serve an empty cluster afterwards."""
+        """Delete all queues, messages, users and policies, and restart on the same addresses."""
         for member in self.members:
             member.kill()
             member.forget()
         self.start()
 
     def recover(self) -> None:
-        """Undo whatever a test that failed may have left behind."""
+        """Revert any faults that a failed test left behind."""
         for member in self.members:
             member.thaw()
         self._launch()
@@ -190,34 +191,36 @@ class RabbitCluster:
     def await_whole(self) -> None:
         """Wait until every node sees every other."""
         if not comes_true(lambda: self.whole, within_s=SETTLE_S):
-            raise ServerStartError(f"no whole cluster: {[self._seen_by(member) for member in self.members]}")
+            raise ServerStartError(
+                f"cluster did not form; visible nodes: {[self._visible_nodes(member) for member in self.members]}"
+            )
 
     @property
     def whole(self) -> bool:
-        return all(self._seen_by(member) == len(self.members) for member in self.members)
+        return all(self._visible_nodes(member) == len(self.members) for member in self.members)
 
     def leader_of(self, queue: str) -> RabbitMember:
-        """The node that leads a quorum queue now, as most of those see it that know one. Waits while there is none."""
-        found: list[RabbitMember] = []
+        """Return a quorum queue's leader, waiting until a majority of the nodes that report one agree."""
+        leaders: list[RabbitMember] = []
 
         def has_leader() -> bool:
             running = {member.name: member for member in self.members if member.is_running}
-            answers = [self._ask(member, LEADER % queue) for member in running.values()]
-            votes = [running[name] for name in answers if name in running]
-            found[:] = [member for member in running.values() if 2 * votes.count(member) > len(votes)]
-            return bool(found)
+            responses = [self._try_evaluate(member, LEADER % queue) for member in running.values()]
+            votes = [running[name] for name in responses if name in running]
+            leaders[:] = [member for member in running.values() if 2 * votes.count(member) > len(votes)]
+            return bool(leaders)
 
         if not comes_true(has_leader, within_s=SETTLE_S):
             raise RuntimeError(f"{queue} has no leader")
-        return found[0]
+        return leaders[0]
 
-    def _seen_by(self, member: RabbitMember) -> int:
-        """How many running nodes this one sees, with the listener open to clients."""
-        answer = self._ask(member, RUNNING)
-        return int(answer) if re.fullmatch(r"\d+", answer) and member.answers() else 0
+    def _visible_nodes(self, member: RabbitMember) -> int:
+        """Count the running nodes that `member` sees. Return 0 if it does not accept clients."""
+        response = self._try_evaluate(member, RUNNING)
+        return int(response) if re.fullmatch(r"\d+", response) and member.answers() else 0
 
     @staticmethod
-    def _ask(member: RabbitMember, expression: str) -> str:
+    def _try_evaluate(member: RabbitMember, expression: str) -> str:
         try:
             return member.evaluate(expression).strip().strip("'")
         except (RuntimeError, subprocess.TimeoutExpired):

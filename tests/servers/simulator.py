@@ -1,7 +1,6 @@
-"""The simulator as a really started process: a plug-in of fixtures, and the handle that tests hold.
+"""Pytest fixtures that run the simulator (fake external services) as a subprocess.
 
-def test_something(simulator):                # a process of its own, with an empty ledger
-    world = http_world(simulator.url, threads=4, deadline_s=5)
+def test_something(simulator):  # a new process at simulator.url, with an empty ledger
     simulator.behave(faults={"drop_after": 0.3})
     ...
     assert simulator.summary()["captured"] == {"EUR": 4200}
@@ -24,18 +23,18 @@ import pytest
 from tests.waiting import await_that
 
 ROOT = Path(__file__).parents[2]
-START_S = 30.0
-STOP_S = 20.0
+START_TIMEOUT_S = 30.0
+STOP_TIMEOUT_S = 20.0
 
 
 class Simulator:
-    """One process on one ledger; `restart` keeps both ledger and port."""
+    """A simulator process. `restart` keeps its ledger and port."""
 
-    def __init__(self, folder: Path, *, seed: int = 0, port: int = 0, **behaviour: Any) -> None:
+    def __init__(self, folder: Path, *, seed: int = 0, port: int = 0, **behavior: Any) -> None:
         self.folder = folder
         self.ledger = folder / "ledger.db"
         self.seed = seed
-        self.behaviour = behaviour
+        self.behavior = behavior
         self._start(port)
 
     @property
@@ -43,32 +42,32 @@ class Simulator:
         return self.process.pid
 
     def behave(self, **changes: Any) -> dict[str, Any]:
-        """Changes the named fields of the behaviour; the others stay."""
-        answer: dict[str, Any] = self._ask("PUT", "/control", changes)
-        return answer
+        """Update the given behavior settings and leave the others unchanged."""
+        response: dict[str, Any] = self._request("PUT", "/control", changes)
+        return response
 
     def reset(self) -> None:
-        """Back to the behaviour of the start."""
+        """Restore the initial behavior."""
         self.behave(**self._defaults)
 
     def summary(self) -> dict[str, dict[str, int]]:
-        answer: dict[str, dict[str, int]] = self._ask("GET", "/ledger/summary")
-        return answer
+        response: dict[str, dict[str, int]] = self._request("GET", "/ledger/summary")
+        return response
 
     def rates(self) -> list[dict[str, Any]]:
-        """The calls of every second, by operation: `second`, `operation`, `calls`, `spoiled`."""
-        answer: dict[str, list[dict[str, Any]]] = self._ask("GET", "/ledger/rates")
-        return answer["rates"]
+        """Return call counts per second and operation: `second`, `operation`, `calls`, `spoiled`."""
+        response: dict[str, list[dict[str, Any]]] = self._request("GET", "/ledger/rates")
+        return response["rates"]
 
     def rows(self, query: str, *parameters: object) -> list[tuple[Any, ...]]:
-        """Reads the ledger beside the running process, as an independent checker would."""
-        with closing(sqlite3.connect(f"file:{self.ledger}?mode=ro", uri=True)) as books:
-            return books.execute(query, parameters).fetchall()
+        """Query the SQLite ledger directly, independently of the running process."""
+        with closing(sqlite3.connect(f"file:{self.ledger}?mode=ro", uri=True)) as connection:
+            return connection.execute(query, parameters).fetchall()
 
     def kill(self) -> None:
-        """As kill -9 does it."""
+        """Send SIGKILL and wait for the process to exit."""
         self.process.kill()
-        self.process.wait(STOP_S)
+        self.process.wait(STOP_TIMEOUT_S)
 
     def terminate(self) -> None:
         self.process.send_signal(signal.SIGTERM)
@@ -76,7 +75,7 @@ class Simulator:
     def stop(self) -> int:
         if self.process.poll() is None:
             self.terminate()
-        return self.process.wait(STOP_S)
+        return self.process.wait(STOP_TIMEOUT_S)
 
     def restart(self) -> None:
         self._start(self.port)
@@ -94,30 +93,30 @@ class Simulator:
             )
         self.port = self._await_port(port_file)
         self.url = f"http://127.0.0.1:{self.port}"
-        self._defaults = self._ask("GET", "/control")
+        self._defaults = self._request("GET", "/control")
 
     def _arguments(self, port: int, port_file: Path) -> list[str]:
         options = {"ledger": self.ledger, "port": port, "port-file": port_file, "seed": self.seed}
         arguments = [f"--{name}={value}" for name, value in options.items()]
-        return [*arguments, f"--config={json.dumps(self.behaviour)}"]
+        return [*arguments, f"--config={json.dumps(self.behavior)}"]
 
     def _await_port(self, port_file: Path) -> int:
-        await_that(lambda: port_file.exists() or self.process.poll() is not None, within_s=START_S)
+        await_that(lambda: port_file.exists() or self.process.poll() is not None, within_s=START_TIMEOUT_S)
         if not port_file.exists():
             log = (self.folder / "simulator.log").read_text(encoding="utf-8")
             raise RuntimeError(f"the simulator did not start: {log[-2000:]}")
         return int(port_file.read_text(encoding="ascii"))
 
-    def _ask(self, method: str, path: str, body: Any = None) -> Any:
+    def _request(self, method: str, path: str, body: Any = None) -> Any:
         data = None if body is None else json.dumps(body).encode()
         request = Request(self.url + path, data=data, method=method, headers={"content-type": "application/json"})
-        with urlopen(request, timeout=10) as answer:
-            return json.load(answer)
+        with urlopen(request, timeout=10) as response:
+            return json.load(response)
 
 
 @pytest.fixture
 def simulator(tmp_path: Path) -> Iterator[Simulator]:
-    """A simulator with an empty ledger, for one test."""
+    """Start a simulator with an empty ledger for one test."""
     (folder := tmp_path / "simulator").mkdir()
     process = Simulator(folder)
     try:
@@ -137,7 +136,7 @@ def _module_simulator(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Simu
 
 @pytest.fixture
 def shared_simulator(_module_simulator: Simulator) -> Iterator[Simulator]:
-    """One process a module, with its first behaviour again for each test; the ledger keeps what other tests wrote."""
+    """Share one simulator per module. Its behavior is reset for each test, but its ledger is not."""
     _module_simulator.reset()
     yield _module_simulator
     _module_simulator.reset()

@@ -1,9 +1,9 @@
-"""The stand-in of Stripe in a thread of the test, and a shop whose checkout uses it.
+"""A pytest fixture that runs the fake Stripe API in a thread, with helpers that simulate a shop's checkout.
 
 def test_something(stripe_account):
-    payment = stripe_account.paid(1000)               # a customer has paid in the checkout: pi_...
+    payment = stripe_account.paid(1000)  # ID of an authorized PaymentIntent
     stripe_account.behave(fault="lose_answer")
-    stripe_account.later(days=8)
+    stripe_account.advance_clock(days=8)
 """
 
 import json
@@ -28,14 +28,14 @@ MULTICAPTURE = {"payment_method_options[card][request_multicapture]": "if_availa
 
 
 def signed(body: bytes, secret: str = WEBHOOK_SECRET, at: float | None = None) -> str:
-    """The header of an event, as Stripe's own library makes it."""
+    """Build a webhook signature header with Stripe's own library."""
     seconds = int(time.time() if at is None else at)
     signature = stripe.WebhookSignature._compute_signature(f"{seconds}.{body.decode()}", secret)
     return f"t={seconds},v1={signature}"
 
 
 class StripeAccount:
-    """`said`: how often it has answered with each status."""
+    """A fake Stripe account. `status_counts` counts its responses by HTTP status."""
 
     def __init__(self) -> None:
         self._server = StripeServer()
@@ -50,35 +50,35 @@ class StripeAccount:
         self._server.server_close()
         self._thread.join(10)
 
-    def _counted(self, answer: Callable[[Any], Reply]) -> Callable[[Any], Reply]:
+    def _counted(self, handle: Callable[[Any], Reply]) -> Callable[[Any], Reply]:
         def counted(request: Any) -> Reply:
-            reply = answer(request)
+            reply = handle(request)
             self.said[reply.status] += 1
             return reply
 
         return counted
 
     def behave(self, **changes: Any) -> dict[str, Any]:
-        return self._ask("/control", "PUT", json.dumps(changes))
+        return self._request("/control", "PUT", json.dumps(changes))
 
-    def later(self, **passed: float) -> None:
-        """The stand-in's clock goes on."""
-        ahead_s = self._ask("/control", "GET")["ahead_s"]
-        self.behave(ahead_s=ahead_s + timedelta(**passed).total_seconds())
+    def later(self, **duration: float) -> None:
+        """Advance the fake's clock. Takes `timedelta` arguments."""
+        ahead_s = self._request("/control", "GET")["ahead_s"]
+        self.behave(ahead_s=ahead_s + timedelta(**duration).total_seconds())
 
     def now(self) -> datetime:
-        """By the stand-in's clock."""
+        """Return the time on the fake's clock."""
         return datetime.fromtimestamp(self._server.site._store.clock(), UTC)
 
     def get(self, path: str, **fields: Any) -> dict[str, Any]:
-        return self._ask(f"/v1/{path}?{urlencode(fields)}", "GET")
+        return self._request(f"/v1/{path}?{urlencode(fields)}", "GET")
 
     def post(self, path: str, fields: dict[str, Any] | None = None) -> dict[str, Any]:
-        """As the shop does it."""
-        return self._ask(f"/v1/{path}", "POST", urlencode(fields or {}))
+        """Send an API request as the shop would."""
+        return self._request(f"/v1/{path}", "POST", urlencode(fields or {}))
 
-    def paid(self, amount: int = 1000, card: str = "pm_card_visa", **more: Any) -> str:
-        """The customer has paid in the shop's checkout, which lets the money be held; `more` changes what the checkout sends."""
+    def paid(self, amount: int = 1000, card: str = "pm_card_visa", **overrides: Any) -> str:
+        """Authorize a payment as a checkout would and return its ID. `overrides` replaces request fields."""
         fields = {
             "amount": amount,
             "currency": "eur",
@@ -86,7 +86,7 @@ class StripeAccount:
             "confirm": "true",
             "capture_method": "manual",
             **MULTICAPTURE,
-            **more,
+            **overrides,
         }
         return str(self.post("payment_intents", fields)["id"])
 
@@ -94,24 +94,24 @@ class StripeAccount:
         return str(self.post("customers")["id"])
 
     def acts(self, identity: str, card: str = "pm_card_visa") -> dict[str, Any]:
-        """The customer pays in a checkout session, or shows his bank that it is he."""
-        return self._ask(f"/customers/{identity}", "POST", json.dumps({"payment_method": card}))
+        """Complete a Checkout Session or 3D Secure authentication as the customer."""
+        return self._request(f"/customers/{identity}", "POST", json.dumps({"payment_method": card}))
 
     def all(self, kind: str) -> list[dict[str, Any]]:
-        """All objects of a kind as they are now, the oldest first."""
+        """Return all objects of a type, oldest first."""
         return self._server.site.all(kind)
 
-    def _ask(self, path: str, method: str, body: str | None = None) -> dict[str, Any]:
+    def _request(self, path: str, method: str, body: str | None = None) -> dict[str, Any]:
         data = None if body is None else body.encode()
         request = Request(self.url + path, data, {"authorization": f"Bearer {SECRET_KEY}"}, method=method)
-        with urlopen(request, timeout=10) as answer:
-            answered: dict[str, Any] = json.load(answer)
-            return answered
+        with urlopen(request, timeout=10) as response:
+            payload: dict[str, Any] = json.load(response)
+            return payload
 
 
 @pytest.fixture
 def stripe_account() -> Iterator[StripeAccount]:
-    """A new account for one test."""
+    """Create an account for one test."""
     account = StripeAccount()
     try:
         yield account

@@ -1,4 +1,4 @@
-"""The test authority: its certificates are taken by strict clients, and those of the impostors are not."""
+"""Verify that strict TLS clients accept the test CA's certificates and reject the untrusted ones."""
 
 import socket
 import ssl
@@ -8,7 +8,7 @@ import pytest
 
 from tests.servers.certificates import Certificates, Pair
 
-PATIENCE_S = 10
+TIMEOUT_S = 10
 
 
 def test_a_server_and_a_client_of_the_same_authority_trust_each_other(certificates: Certificates) -> None:
@@ -32,18 +32,18 @@ def test_an_authority_of_the_same_name_is_not_trusted(certificates: Certificates
 
 
 def _handshake(certificates: Certificates, pair: Pair, *, host: str) -> str:
-    """Who the server says the client is."""
+    """Perform a TLS handshake and return the client's common name as the server sees it."""
     with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor(1) as pool:
-        listener.settimeout(PATIENCE_S)
-        seen = pool.submit(_serve, listener, certificates, pair)
+        listener.settimeout(TIMEOUT_S)
+        client_name = pool.submit(_serve, listener, certificates, pair)
         context = ssl.create_default_context(cafile=certificates.ca)
         context.verify_flags |= ssl.VERIFY_X509_STRICT
         context.load_cert_chain(*certificates.client("worker"))
         with (
-            socket.create_connection(listener.getsockname(), timeout=PATIENCE_S) as raw,
+            socket.create_connection(listener.getsockname(), timeout=TIMEOUT_S) as raw,
             context.wrap_socket(raw, server_hostname=host),
         ):
-            return seen.result(PATIENCE_S)
+            return client_name.result(TIMEOUT_S)
 
 
 def _serve(listener: socket.socket, certificates: Certificates, pair: Pair) -> str:
@@ -51,6 +51,6 @@ def _serve(listener: socket.socket, certificates: Certificates, pair: Pair) -> s
     context.load_cert_chain(*pair)
     context.verify_mode = ssl.CERT_REQUIRED
     accepted, _ = listener.accept()
-    accepted.settimeout(PATIENCE_S)
+    accepted.settimeout(TIMEOUT_S)
     with accepted, context.wrap_socket(accepted, server_side=True) as secured:
         return str(secured.getpeercert()).partition("'commonName', '")[2].partition("'")[0]

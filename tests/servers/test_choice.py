@@ -1,4 +1,4 @@
-"""The choice of servers: the first that is possible, or the one that is named, or a sentence."""
+"""Tests for selecting container, local or embedded test servers."""
 
 from pathlib import Path
 
@@ -10,7 +10,7 @@ from tests.servers.choice import CHOSEN, VARIABLE, choose, local_postgres
 
 
 @pytest.fixture(autouse=True)
-def _nothing_chosen(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def _clear_selection(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     for name in (CHOSEN, VARIABLE):
         monkeypatch.setenv(name, "")
     monkeypatch.setenv("DOCKER_HOST", "")
@@ -22,52 +22,52 @@ def no_local(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(choice, "local_postgres", lambda: None)
 
 
-def test_containers_come_first_where_an_engine_has_the_images(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_containers_are_preferred_when_available(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(containers, "check_engine", lambda: None)
     assert choose().kind == "containers"
 
 
-def test_without_an_engine_and_servers_of_the_machine_there_is_the_embedded_one(no_local: None) -> None:
+def test_falls_back_to_embedded_without_containers_or_local_postgres(no_local: None) -> None:
     chosen = choose()
     assert chosen.kind == "embedded"
-    assert "no container engine is here" in chosen.sentence()
+    assert "no container engine found" in chosen.sentence()
 
 
-def test_an_engine_that_does_not_answer_is_a_sentence_and_no_failure(
+def test_unresponsive_engine_is_reported_and_skipped(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, no_local: None
 ) -> None:
     monkeypatch.setenv("DOCKER_HOST", f"unix://{tmp_path}/gone.sock")
     chosen = choose()
     assert chosen.kind == "embedded"
-    assert "does not answer" in chosen.sentence()
+    assert "does not respond" in chosen.sentence()
 
 
-def test_an_engine_without_images_is_a_sentence_and_no_failure(monkeypatch: pytest.MonkeyPatch, no_local: None) -> None:
-    def refuse() -> None:
-        raise containers.NoContainers("image postgres:17 is neither here nor to be had")
+def test_missing_image_is_reported_and_containers_are_skipped(monkeypatch: pytest.MonkeyPatch, no_local: None) -> None:
+    def fail() -> None:
+        raise containers.NoContainers("image postgres:17 could not be pulled")
 
-    monkeypatch.setattr(containers, "check_engine", refuse)
-    assert "postgres:17 is neither here" in choose().sentence()
+    monkeypatch.setattr(containers, "check_engine", fail)
+    assert "postgres:17 could not be pulled" in choose().sentence()
 
 
-def test_containers_that_are_asked_for_and_not_to_be_had_end_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_forcing_unavailable_containers_is_a_usage_error(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(VARIABLE, "containers")
-    with pytest.raises(pytest.UsageError, match="no container engine is here"):
+    with pytest.raises(pytest.UsageError, match="no container engine found"):
         choose()
 
 
-def test_a_name_that_means_nothing_ends_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unknown_server_kind_is_a_usage_error(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(VARIABLE, "docker")
     with pytest.raises(pytest.UsageError, match="containers, local, embedded"):
         choose()
 
 
-def test_the_processes_of_a_run_take_what_the_first_one_chose(monkeypatch: pytest.MonkeyPatch, no_local: None) -> None:
+def test_first_selection_is_reused(monkeypatch: pytest.MonkeyPatch, no_local: None) -> None:
     monkeypatch.setenv(VARIABLE, "embedded")
     assert choose().kind == "embedded"
     monkeypatch.setenv(VARIABLE, "containers")
     assert choose().kind == "embedded"
 
 
-def test_what_was_fetched_for_us_is_no_server_of_the_machine() -> None:
+def test_downloaded_binaries_do_not_count_as_a_local_installation() -> None:
     assert local_postgres() != find_binaries()

@@ -1,4 +1,4 @@
-"""The pair of servers that others build their tests on."""
+"""Tests for the PostgreSQL primary and replica used in failover tests."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -26,7 +26,7 @@ def _numbers(dsn: str) -> list[int]:
         return [row[0] for row in connection.execute("SELECT x FROM written ORDER BY x")]
 
 
-def test_what_did_not_reach_the_replica_is_lost_with_the_primary_and_the_old_one_can_join_again(
+def test_failover_loses_unreplicated_writes_and_the_old_primary_can_rejoin(
     pair: PrimaryAndReplica,
 ) -> None:
     _write(pair.dsn, 1)

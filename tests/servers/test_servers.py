@@ -1,4 +1,4 @@
-"""The test servers themselves: what others build their tests on must hold."""
+"""Smoke tests for the PostgreSQL, RabbitMQ and etcd fixtures."""
 
 from collections.abc import Callable
 
@@ -11,9 +11,7 @@ from tests.servers.rabbitmq import RabbitNode
 from tests.waiting import await_that
 
 
-def test_every_test_gets_a_database_with_the_schema_and_without_rows_of_others(
-    database: str, module_database: str
-) -> None:
+def test_database_fixtures_are_migrated_and_isolated(database: str, module_database: str) -> None:
     for dsn in (database, module_database):
         with psycopg.connect(dsn) as connection:
             connection.execute("CREATE TABLE mine (x int)")
@@ -34,7 +32,7 @@ def test_the_broker_keeps_a_message_for_its_consumer(rabbitmq: str) -> None:
 
 
 @pytest.mark.night
-def test_a_killed_broker_comes_back_with_its_durable_messages(make_rabbitmq: Callable[[], RabbitNode]) -> None:
+def test_durable_messages_survive_a_broker_crash(make_rabbitmq: Callable[[], RabbitNode]) -> None:
     node = make_rabbitmq()
     node.start()
     confirming = Connection(node.url, transport_options={"confirm_publish": True})
@@ -46,9 +44,9 @@ def test_a_killed_broker_comes_back_with_its_durable_messages(make_rabbitmq: Cal
         assert queue.get(timeout=10).payload == "survivor"
 
 
-def test_a_leader_that_is_cut_off_leads_nobody(etcd: EtcdCluster) -> None:
+def test_isolated_etcd_leader_is_replaced(etcd: EtcdCluster) -> None:
     leader = etcd.leader()
     leader.cut_off()
     await_that(lambda: etcd.leader() is not leader, within_s=30.0)
     etcd.recover()
-    assert len({(one.status() or {}).get("leader") for one in etcd.members}) == 1
+    assert len({(member.status() or {}).get("leader") for member in etcd.members}) == 1

@@ -1,4 +1,4 @@
-"""A former release from the history of this repository, in a folder of its own, as it would be installed on another machine."""
+"""Extract and run an earlier release from the Git history."""
 
 import subprocess
 import sys
@@ -14,16 +14,16 @@ SECOND_RELEASE = "8a9f0ee"
 
 
 def unpack(commit: str, folder: Path) -> None:
-    """The files of a commit. Raises `LookupError` where the history does not reach back so far."""
-    packed = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=False)
-    if packed.returncode != 0:
-        raise LookupError(f"commit {commit} is not in the history here: {packed.stderr.decode().strip()}")
+    """Extract a commit's files. Raise `LookupError` if this clone does not contain the commit."""
+    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=False)
+    if archive.returncode != 0:
+        raise LookupError(f"commit {commit} is not in the history here: {archive.stderr.decode().strip()}")
     folder.mkdir(parents=True, exist_ok=True)
-    subprocess.run(["tar", "--extract", "--directory", folder], input=packed.stdout, check=True)
+    subprocess.run(["tar", "--extract", "--directory", folder], input=archive.stdout, check=True)
 
 
 def former_release(commit: str, folder: Path, environment: Mapping[str, str]) -> Program:
-    """Its program; skips the test where the history does not reach back so far."""
+    """Return the release's CLI. Skip the test if this clone does not contain the commit."""
     source, work = folder / "source", folder / "work"
     work.mkdir(parents=True)
     try:

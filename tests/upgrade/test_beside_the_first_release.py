@@ -1,4 +1,4 @@
-"""The first release is at work when this one migrates the database: its workers end, nothing that they had in hand is lost or done twice."""
+"""Migrate while the first release is running: its workers exit, and no work is lost or duplicated."""
 
 import subprocess
 import sys
@@ -16,8 +16,8 @@ from tests.servers.simulator import Simulator, await_that
 from tests.upgrade.former import FIRST_RELEASE, former_release
 
 ORDERS = 400
-ENDING = ("worker", "worker", "relay", "projector")  # whoever holds or claims
-GOING_ON = ("intake", "keeper")
+EXITING_ROLES = ("worker", "worker", "relay", "projector")  # roles that hold leases or claim runs
+SURVIVING_ROLES = ("intake", "keeper")
 PRODUCER = """
 import sys
 from workers.producer import OrderProducer
@@ -30,12 +30,12 @@ pytestmark = [pytest.mark.e2e, pytest.mark.slow]
 
 
 @contextmanager
-def producing(former: Program) -> Iterator["subprocess.Popen[str]"]:
-    """A shop's own process that submits, through the former release, each line that it is given."""
+def running_producer(old: Program) -> Iterator["subprocess.Popen[str]"]:
+    """Run a client process that submits each line of its stdin through the old release."""
     with subprocess.Popen(
         [sys.executable, "-c", PRODUCER],
-        cwd=former.folder,
-        env=former.environment,
+        cwd=old.folder,
+        env=old.environment,
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         text=True,
@@ -57,7 +57,7 @@ def count(dsn: str, query: str) -> int:
     return int(row[0]) if row else 0
 
 
-def happened(dsn: str, event: str) -> int:
+def count_events(dsn: str, event: str) -> int:
     return count(dsn, f"SELECT count(*) FROM events WHERE type = '{event}'")
 
 
@@ -67,43 +67,43 @@ def environment(empty_database: str, simulator: Simulator) -> dict[str, str]:
 
 
 @pytest.fixture
-def former(environment: dict[str, str], tmp_path: Path) -> Program:
-    """The first release on a database of its own, with orders that nobody has begun."""
-    former = former_release(FIRST_RELEASE, tmp_path / "former", environment)
-    assert former.call("migrate", "up").code == 0
-    assert former.call("stock", "receive", "MAIN", "TEA", str(ORDERS + 2), "--delivery", "D-1").code == 0
-    assert former.call("submit", order_file(tmp_path / "o.jsonl", ORDERS)).code == 0
-    return former
+def old(environment: dict[str, str], tmp_path: Path) -> Program:
+    """Set up the first release with its own database and unprocessed orders."""
+    old = former_release(FIRST_RELEASE, tmp_path / "former", environment)
+    assert old.call("migrate", "up").code == 0
+    assert old.call("stock", "receive", "MAIN", "TEA", str(ORDERS + 2), "--delivery", "D-1").code == 0
+    assert old.call("submit", order_file(tmp_path / "o.jsonl", ORDERS)).code == 0
+    return old
 
 
-def left(dsn: str) -> object:
+def remaining_runs(dsn: str) -> object:
     with psycopg.connect(dsn) as connection:
         return connection.execute("SELECT * FROM step_runs LIMIT 5").fetchall()
 
 
-def test_its_workers_end_and_ours_carry_on(
-    former: Program, environment: dict[str, str], simulator: Simulator, tmp_path: Path
+def test_old_workers_exit_and_new_workers_finish_their_orders(
+    old: Program, environment: dict[str, str], simulator: Simulator, tmp_path: Path
 ) -> None:
     program, dsn = Program(tmp_path, environment), environment["DATABASE_URL"]
-    simulator.behave(latency={"fixed_ms": 1500})  # so that its workers have much in hand, and not all is done too soon
+    simulator.behave(latency={"fixed_ms": 1500})  # keep many runs in flight during the migration
     with ExitStack() as stack:
-        producer = stack.enter_context(producing(former))
-        ending = [stack.enter_context(former.running(role)) for role in ENDING]
-        going_on = [stack.enter_context(former.running(role)) for role in GOING_ON]
+        producer = stack.enter_context(running_producer(old))
+        exiting = [stack.enter_context(old.running(role)) for role in EXITING_ROLES]
+        surviving = [stack.enter_context(old.running(role)) for role in SURVIVING_ROLES]
         assert submit(producer, ORDERS) == f"A-{ORDERS}"
-        await_that(lambda: happened(dsn, "Authorized") > ORDERS // 20, within_s=60)
+        await_that(lambda: count_events(dsn, "Authorized") > ORDERS // 20, within_s=60)
         assert count(dsn, "SELECT count(*) FROM step_runs WHERE state = 'running'") > 0
 
         assert program.call("migrate", "up").code == 0
-        assert happened(dsn, "OrderClosed") < ORDERS  # else nothing was shown
+        assert count_events(dsn, "OrderClosed") < ORDERS  # otherwise the test proves nothing
         simulator.reset()
-        ours = [stack.enter_context(program.running(role)) for role in ("worker", "relay", "projector")]
+        new_roles = [stack.enter_context(program.running(role)) for role in ("worker", "relay", "projector")]
         assert submit(producer, ORDERS + 1) == f"A-{ORDERS + 1}"
-        assert [role.process.wait(30) for role in ending] == [1] * len(ENDING)
-        await_that(lambda: happened(dsn, "OrderClosed") == ORDERS + 2, within_s=120)
-        await_that(lambda: count(dsn, "SELECT count(*) FROM step_runs") == 0, lambda: left(dsn))
-        assert [role.end().code for role in (*going_on, *ours)] == [0] * 5
-    assert [former.call(*started).code for started in (["worker"], ["submit", tmp_path / "o.jsonl"])] == [3, 3]
+        assert [role.process.wait(30) for role in exiting] == [1] * len(EXITING_ROLES)
+        await_that(lambda: count_events(dsn, "OrderClosed") == ORDERS + 2, within_s=120)
+        await_that(lambda: count(dsn, "SELECT count(*) FROM step_runs") == 0, lambda: remaining_runs(dsn))
+        assert [role.end().code for role in (*surviving, *new_roles)] == [0] * 5
+    assert [old.call(*arguments).code for arguments in (["worker"], ["submit", tmp_path / "o.jsonl"])] == [3, 3]
     verdict = judge(gather(dsn, ledger=simulator.ledger), expect=Expect(all_closed=True))
-    assert verdict.valid is not False, verdict.as_text()  # the orders were counted above: nobody wrote a history
+    assert verdict.valid is not False, verdict.as_text()  # no client history was recorded; counted above instead
     assert verdict.counts["closed"] == ORDERS + 2

@@ -1,4 +1,4 @@
-"""What processes of this release do when the migration of a later one ends them."""
+"""Verify that running processes exit when a newer release migrates the database."""
 
 from contextlib import ExitStack
 from pathlib import Path
@@ -12,12 +12,12 @@ from tests.servers.simulator import Simulator
 pytestmark = [pytest.mark.e2e, pytest.mark.slow]
 
 
-def test_every_holder_ends_and_says_why(database: str, simulator: Simulator, tmp_path: Path) -> None:
+def test_lease_owners_exit_with_an_upgrade_message(database: str, simulator: Simulator, tmp_path: Path) -> None:
     program = Program(tmp_path, {"DATABASE_URL": database, "ORDERWRIGHT_GATEWAY_URL": simulator.url})
     with ExitStack() as stack:
         roles = [stack.enter_context(program.running(role)) for role in ("worker", "relay", "projector")]
-        for role, word in zip(roles, ("registered", "lease taken", "lease taken"), strict=True):
-            role.await_word(word)
+        for role, log_message in zip(roles, ("registered", "lease taken", "lease taken"), strict=True):
+            role.await_word(log_message)
         with psycopg.connect(database) as connection:
             connection.execute("SELECT end_older_processes()")
         assert [role.process.wait(30) for role in roles] == [3, 3, 3]

@@ -1,4 +1,4 @@
-"""Whatever the first release has stored opens whole in this one, and the program that it gave away still runs."""
+"""Verify that data stored by the first release is still readable and that its example script still runs."""
 
 import subprocess
 import sys
@@ -14,7 +14,7 @@ from tests.waiting import await_that
 
 pytestmark = [pytest.mark.e2e, pytest.mark.slow]
 
-ABROAD = {
+FOREIGN_ADDRESS = {
     "name": "Jürgen Łęcki",
     "street": "Weg 1",
     "city": "Köln",
@@ -24,13 +24,13 @@ ABROAD = {
 }
 ORDERS = {
     "A-0": {},
-    "A-1": {"ship_to": ABROAD, "note": "Ring at the neighbour's", "customer_id": "C-2"},
+    "A-1": {"ship_to": FOREIGN_ADDRESS, "note": "Ring at the neighbour's", "customer_id": "C-2"},
     "A-2": {
         "shipping_policy": "ship-complete",
         "lines": [{"sku": "NONE", "quantity": 1, "amount": 500, "name": "Tea"}],
     },
 }
-MOVED = {"events", "stalled"}
+IGNORED_FIELDS = {"events", "stalled"}
 
 
 @pytest.fixture
@@ -38,50 +38,52 @@ def environment(empty_database: str, simulator: Simulator) -> dict[str, str]:
     return {"DATABASE_URL": empty_database, "ORDERWRIGHT_GATEWAY_URL": simulator.url}
 
 
-def shown(program: Program) -> dict[str, Any]:
-    """All that a person can see of the orders."""
+def cli_snapshot(program: Program) -> dict[str, Any]:
+    """Collect the orders, events and order list that the CLI shows."""
     orders = {order_id: program.call("orders", "show", order_id, "--json").json() for order_id in ORDERS}
     events = [(event["type"], event["actor"]) for order in orders.values() for event in order["events"]]
-    details = {order_id: {k: v for k, v in order.items() if k not in MOVED} for order_id, order in orders.items()}
+    details = {
+        order_id: {k: v for k, v in order.items() if k not in IGNORED_FIELDS} for order_id, order in orders.items()
+    }
     return {"orders": details, "events": events, "list": program.call("orders", "list", "--json").json()}
 
 
-def lost(before: Any, now: Any, place: str = "") -> list[str]:
-    """Where something is missing, or is another; a later release may say more."""
-    if isinstance(before, dict) and isinstance(now, dict):
+def differences(before: Any, after: Any, path: str = "") -> list[str]:
+    """List the values that are missing or changed. Added fields are allowed."""
+    if isinstance(before, dict) and isinstance(after, dict):
         return [
-            wrong
+            difference
             for name, value in before.items()
-            for wrong in lost(value, now.get(name, "nothing"), f"{place}.{name}")
+            for difference in differences(value, after.get(name, "nothing"), f"{path}.{name}")
         ]
-    if isinstance(before, list) and isinstance(now, list) and len(before) == len(now):
-        return [wrong for n, value in enumerate(before) for wrong in lost(value, now[n], f"{place}[{n}]")]
-    return [] if before == now else [f"{place} was {before!r} and is {now!r}"]
+    if isinstance(before, list) and isinstance(after, list) and len(before) == len(after):
+        return [
+            difference for n, value in enumerate(before) for difference in differences(value, after[n], f"{path}[{n}]")
+        ]
+    return [] if before == after else [f"{path} was {before!r} and is {after!r}"]
 
 
-def test_orders_events_and_read_models_open_whole(environment: dict[str, str], tmp_path: Path) -> None:
-    former, program = former_release(FIRST_RELEASE, tmp_path / "former", environment), Program(tmp_path, environment)
+def test_orders_events_and_read_models_survive_the_upgrade(environment: dict[str, str], tmp_path: Path) -> None:
+    old, program = former_release(FIRST_RELEASE, tmp_path / "former", environment), Program(tmp_path, environment)
     orders = tmp_path / "orders.jsonl"
-    orders.write_bytes(b"\n".join(order_line(int(name[2:]), **more) for name, more in ORDERS.items()))
-    former.call("migrate", "up")
-    former.call("stock", "receive", "MAIN", "TEA", "10", "--delivery", "D-1")
-    assert former.call("submit", orders).code == 0
-    assert former.call("orders", "hold", "A-1", "--note", "the customer calls back").code == 0
-    with former.running("worker"), former.running("projector"):
-        await_that(lambda: former.call("orders", "show", "A-0", "--json").json()["outcome"] == "delivered", within_s=60)
-        await_that(
-            lambda: [row["stage"] for row in former.call("orders", "list", "--json").json()].count("closed") == 1
-        )
-    before = shown(former)
+    orders.write_bytes(b"\n".join(order_line(int(name[2:]), **overrides) for name, overrides in ORDERS.items()))
+    old.call("migrate", "up")
+    old.call("stock", "receive", "MAIN", "TEA", "10", "--delivery", "D-1")
+    assert old.call("submit", orders).code == 0
+    assert old.call("orders", "hold", "A-1", "--note", "the customer calls back").code == 0
+    with old.running("worker"), old.running("projector"):
+        await_that(lambda: old.call("orders", "show", "A-0", "--json").json()["outcome"] == "delivered", within_s=60)
+        await_that(lambda: [row["stage"] for row in old.call("orders", "list", "--json").json()].count("closed") == 1)
+    before = cli_snapshot(old)
 
     assert program.call("migrate", "up").code == 0
-    assert lost(before, shown(program)) == []
+    assert differences(before, cli_snapshot(program)) == []
     assert program.call("replay", "--verify").code == 0
-    again = program.call("submit", orders, "--json").json()
-    assert (again["already_known"], again["accepted"]) == (len(ORDERS), 0)
+    resubmitted = program.call("submit", orders, "--json").json()
+    assert (resubmitted["already_known"], resubmitted["accepted"]) == (len(ORDERS), 0)
 
 
-def test_the_program_that_it_gave_away_still_submits(database: str, tmp_path: Path) -> None:
+def test_first_release_example_still_submits_orders(database: str, tmp_path: Path) -> None:
     example = tmp_path / "submit_orders.py"
     example.write_bytes(subprocess.check_output(["git", "show", f"{FIRST_RELEASE}:examples/submit_orders.py"]))
     program = Program(tmp_path, {"DATABASE_URL": database})

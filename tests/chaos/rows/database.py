@@ -103,7 +103,7 @@ def a_stranger_holds_its_transaction(run: Run) -> None:
         assert rows, "the database did not answer"
         assert rows[0][0] == 0, f"the read models are {rows[0][0]} positions behind"
     with cluster.ask() as connection:
-        connection.execute("DROP TABLE a_strangers")
+        connection.execute("DROP TABLE unrelated_table")
 
 
 @row("F31b", "one of ours holds the lock of the global order, and is cut off by a time-out", group=GROUP, level="N")
