@@ -91,7 +91,7 @@ class ClaimingContract(WorkFixtures):
         assert settle(store, Run(run_key("o1"), 1, holder.epoch), "done") == "appended"
 
     def test_carried_runs_require_a_lease_owner(self, store: Store) -> None:
-        with pytest.raises(ValueError, match="owner"):
+        with pytest.raises(ValueError, match="carrie[sd]"):
             store.append([work(wanted=[DesiredRun(run_key())], carried=frozenset({run_key()}))])
 
     def test_each_claim_gets_a_new_fencing_token(self, store: Store, holder: Holder, other: Holder) -> None:

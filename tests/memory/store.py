@@ -107,7 +107,7 @@ class MemoryTransaction:
 def _validate(units: Sequence[AppendRequest], holder: Holder | None) -> None:
     for request in units:
         if request.carried and holder is None:
-            raise ValueError("carried runs require a lease owner")
+            raise ValueError("`holder` is required when a request has `carried` runs")
         for text in (
             request.meta.command_id,
             request.meta.causation_id,

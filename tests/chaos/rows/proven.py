@@ -32,8 +32,8 @@ proven(
 proven(
     "F54b",
     "hostile messages at the consumer, on both brokers: bounded letters, bounded memory",
-    "tests/infrastructure/messaging/test_pgmq_broker.py::test_hostile_messages_leave_no_memory_behind",
-    "tests/infrastructure/messaging/test_rabbitmq_broker.py::test_hostile_messages_leave_no_memory_behind",
+    "tests/infrastructure/messaging/test_pgmq_broker.py::test_oversized_messages_do_not_leak_memory",
+    "tests/infrastructure/messaging/test_rabbitmq_broker.py::test_oversized_messages_do_not_leak_memory",
     "tests/e2e/test_broker_door.py::test_every_hostile_order_is_answered_or_kept_and_none_is_taken",
 )
 proven(
@@ -59,7 +59,7 @@ proven(
 proven(
     "F75",
     "the gateway knows the key with another amount",
-    "tests/infrastructure/gateways/test_http_contract.py::test_the_promise_is_kept",
+    "tests/infrastructure/gateways/test_http_contract.py::test_conformance_check_passes",
     "tests/infrastructure/gateways/test_router.py::test_key_used_for_a_different_request_raises_incident",
     level="N",
 )

@@ -92,10 +92,10 @@ def order() -> str:
 
 
 _CONTRACT_CASES = (
-    GatewayContract.test_a_hard_decline_is_an_answer_for_every_key,
-    GatewayContract.test_a_soft_decline_may_pass_with_a_later_key,
-    GatewayContract.test_a_lost_answer_is_found_again_by_inquiry,
-    GatewayContract.test_a_gateway_may_free_the_rest_with_the_first_capture,
+    GatewayContract.test_hard_decline_applies_to_every_idempotency_key,
+    GatewayContract.test_soft_decline_can_succeed_with_a_new_idempotency_key,
+    GatewayContract.test_status_lookup_recovers_a_lost_capture_response,
+    GatewayContract.test_single_capture_gateway_voids_the_remainder,
 )
 
 
