@@ -64,7 +64,7 @@ class SettingsMachine(RuleBasedStateMachine):
     def change_with_wrong_version(self, client: int, values: dict[str, Value], offset: int) -> None:
         with pytest.raises(StaleVersion) as stale:
             self.clients[client].change(self.version + offset, values, who="cli:ada", why="why", request=uuid4().hex)
-        assert (stale.value.expected, stale.value.result) == (self.version + offset, self.version)
+        assert (stale.value.expected, stale.value.found) == (self.version + offset, self.version)
 
     @precondition(lambda self: self.requests)
     @rule(client=CLIENT, index=st.integers(0, 100))
