@@ -1,7 +1,8 @@
-"""The checker: judges a run from what it left behind, and shares no code with the product.
+"""Independent invariant checker: verifies a test run from its recorded data and shares no code with the product.
 
-It reads the history of the load, the database, the gateway's ledger, what an observer saw meanwhile and the logs, folds the events by
-its own rules and says of every promise whether it was kept. Python: `judging.judge(evidence, expect=...)`; a shell:
-`python -m tests.checker --help`; the observer: `python -m tests.checker.watch --help`. `test_golden.py` shows that each promise can be
-found broken.
+The checker reads the client history, the database, the gateway ledger, the observer's samples and the logs. It replays
+the events with its own rules and reports whether each invariant (K1 to K41) holds.
+
+See `python -m tests.checker --help` and, for the observer, `python -m tests.checker.watch --help`. `test_golden.py`
+proves that a violation of every invariant is detected.
 """

@@ -1,7 +1,8 @@
-"""K27, K28 and K30: what readers were shown, and whether every action of a person is in the events.
+"""Client invariants: read-your-writes (K27), monotonic reads (K28) and an event for every operator action (K30).
 
-A line `read` of the history is one answer of a read model: `client`, `model`, the position that was `waited` for, the `position` that
-the answer was of. A line `action` is one command of a person: `action`, `order_id` (or `letter`), `by`, `outcome` done, refused or unknown.
+A `read` history line records one read model query: `client`, `model`, the position it `waited` for and the `position`
+of the result. An `action` line records one operator command: `action`, `order_id` (or `letter`), `by` and `outcome`
+(done, refused or unknown).
 """
 
 from collections import Counter
@@ -9,7 +10,7 @@ from collections import Counter
 from tests.checker.evidence import Event, Evidence, Row
 from tests.checker.verdict import Findings
 
-EVENTS = {
+EVENTS_BY_ACTION = {
     "cancel": ("CancellationRequested",),
     "release": ("HoldReleased",),
     "hold": ("HoldPlaced",),
@@ -17,54 +18,57 @@ EVENTS = {
     "discard": ("StepDiscarded", "MessageDiscarded"),
     "restore": ("StepRestored", "MessageRestored"),
 }
-MACHINES = {"timer", "payment", "backorder", "risk", "carrier", "stock"}
+SYSTEM_ACTORS = {"timer", "payment", "backorder", "risk", "carrier", "stock"}
 
 
-def readers_see_what_they_wrote(evidence: Evidence) -> Findings:
+def clients_read_their_writes(evidence: Evidence) -> Findings:
     for read in evidence.told_of("read"):
         if read.get("waited") is not None and read["position"] < read["waited"]:
             yield read["client"], f"waited for {read['waited']} and was shown {read['model']} as of {read['position']}"
 
 
-def readers_never_go_back(evidence: Evidence) -> Findings:
-    shown: dict[tuple[str, str], int] = {}
+def reads_are_monotonic(evidence: Evidence) -> Findings:
+    last_positions: dict[tuple[str, str], int] = {}
     for read in evidence.told_of("read"):
-        place = (read["client"], read["model"])
-        if read["position"] < shown.get(place, 0):
-            yield read["client"], f"was shown {read['model']} as of {shown[place]}, then as of {read['position']}"
-        shown[place] = read["position"]
+        key = (read["client"], read["model"])
+        if read["position"] < last_positions.get(key, 0):
+            yield (
+                read["client"],
+                f"was shown {read['model']} as of {last_positions[key]}, then as of {read['position']}",
+            )
+        last_positions[key] = read["position"]
 
 
 def actions_are_events(evidence: Evidence) -> Findings:
-    """Each action that was done has its event; no event of a person is without an action, if actions were written down at all."""
-    actions = [line for line in evidence.told_of("action") if line["action"] in EVENTS]
-    done, asked = Counter[tuple[str, str]](), Counter[tuple[str, str]]()
+    """Check that each successful action has an event and, if actions were recorded, each such event an action."""
+    actions = [line for line in evidence.told_of("action") if line["action"] in EVENTS_BY_ACTION]
+    done, requested = Counter[tuple[str, str]](), Counter[tuple[str, str]]()
     for line in actions:
-        place = (line["action"], str(line.get("order_id") or line.get("letter")))
-        done[place] += line["outcome"] == "done"
-        asked[place] += line["outcome"] != "refused"
-    told = _told(evidence)
-    for place, times in done.items():
-        if times and not told[place]:
-            yield place[1], f"{place[0]} was said to be done, and no event tells it"
-    for place in told if actions else ():
-        if not asked[place]:
-            yield place[1], f"an event tells of a {place[0]} that nobody asked for"
+        key = (line["action"], str(line.get("order_id") or line.get("letter")))
+        done[key] += line["outcome"] == "done"
+        requested[key] += line["outcome"] != "refused"
+    recorded = _operator_events(evidence)
+    for key, times in done.items():
+        if times and not recorded[key]:
+            yield key[1], f"{key[0]} was reported as done but has no event"
+    for key in recorded if actions else ():
+        if not requested[key]:
+            yield key[1], f"has a {key[0]} event that no operator requested"
 
 
-def _told(evidence: Evidence) -> Counter[tuple[str, str]]:
-    """What people did, by the events: those that name a person."""
-    names = {name: action for action, events in EVENTS.items() for name in events}
+def _operator_events(evidence: Evidence) -> Counter[tuple[str, str]]:
+    """Count the events caused by operators, by action and subject."""
+    names = {name: action for action, events in EVENTS_BY_ACTION.items() for name in events}
     return Counter(
-        (names[event.type], _about(event))
+        (names[event.type], _subject(event))
         for event in evidence.events
-        if event.type in names and _is_a_persons(event.data)
+        if event.type in names and _is_by_operator(event.data)
     )
 
 
-def _is_a_persons(data: Row) -> bool:
-    return data.get("by") not in MACHINES
+def _is_by_operator(data: Row) -> bool:
+    return data.get("by") not in SYSTEM_ACTORS
 
 
-def _about(event: Event) -> str:
+def _subject(event: Event) -> str:
     return event.order_id or event.subject

@@ -1,17 +1,16 @@
-"""K29: the settings change as if by one hand after the other, and nobody who follows them is taken back.
+"""Runtime settings invariant (K29): changes are linearizable, and no process reverts to an older version.
 
-A line `settings` of the history is one call to the store by one `client`:
+A `settings` history line records one call to the settings store. Its other fields depend on `call`:
 
-    {"client", "call": "read", "began", "ended", "version", "values"}
-    {"client", "call": "change", "began", "ended", "expected", "values", "outcome": "done", "version"}
-                                                                        "outcome": "refused", "version": the one that was found
-                                                                        "outcome": "unknown", and nothing is known of its end
-    {"client", "call": "seen", "at", "version", "values"}     a process goes by this version from now on, wherever it has it from
-    {"call": "start", "version", "values"}                    what there was before; without it, version 0 and nothing
+    read     client, began, ended, version, values
+    change   client, began, ended, expected, values, outcome, version
+    seen     client, at, version, values: a process applied this version
+    start    version, values: the initial state (default: version 0, no values)
 
-The logs of the roles tell the same of every process that followed the settings of the installation, over its restarts: `IN_FORCE`.
+The outcome of a change is `done` (`version` is the new version), `refused` (`version` is the one found) or `unknown`
+(no end time). `store` distinguishes several stores. Times are seconds on one monotonic clock.
 
-`store` tells several stores apart. Times are seconds of one clock that nobody can set.
+The process logs also record each applied version, across restarts; see `SETTINGS_APPLIED`.
 """
 
 import json
@@ -20,39 +19,39 @@ from collections.abc import Mapping
 from math import inf
 
 from tests.checker.evidence import Evidence, Row
-from tests.checker.registers import START, Call, State, unexplained
+from tests.checker.linearizability import START, Call, State, linearizability_violations
 from tests.checker.verdict import Findings
 
-IN_FORCE = "settings in force"
-FOLLOWERS = ("worker", "relay", "intake")  # one process after the other writes to the log of each; commands share one
+SETTINGS_APPLIED = "settings in force"
+LOGGING_ROLES = ("worker", "relay", "intake")  # each log has one writer at a time, unlike that of CLI commands
 KINDS = {"done": "change", "refused": "refused", "unknown": "lost"}
 
 
-def settings_are_one_history(evidence: Evidence) -> Findings:
-    yield from _followed(evidence.logs or {})
+def settings_are_linearizable(evidence: Evidence) -> Findings:
+    yield from _logged_regressions(evidence.logs or {})
     if evidence.history is None:
         return
     stores = defaultdict[str, list[Row]](list)
     for line in evidence.told_of("settings"):
         stores[line.get("store", "settings")].append(line)
     for store, lines in stores.items():
-        yield from ((store, wrong) for wrong in wrongs(lines))
+        yield from ((store, problem) for problem in wrongs(lines))
 
 
-def _followed(logs: Mapping[str, list[str]]) -> Findings:
-    """No role goes back, not even by a restart."""
+def _logged_regressions(logs: Mapping[str, list[str]]) -> Findings:
+    """Check that no process logs an older version than before, even after a restart."""
     for name, lines in logs.items():
-        if name.startswith(FOLLOWERS):
-            seen = [json.loads(line) for line in lines if line.startswith("{") and IN_FORCE in line]
-            told = [{"call": "seen", "client": name, "at": at, **one} for at, one in enumerate(seen)]
-            yield from (("settings", wrong) for wrong in _taken_back(told))
+        if name.startswith(LOGGING_ROLES):
+            applied = [json.loads(line) for line in lines if line.startswith("{") and SETTINGS_APPLIED in line]
+            calls = [{"call": "seen", "client": name, "at": at, **entry} for at, entry in enumerate(applied)]
+            yield from (("settings", problem) for problem in _version_regressions(calls))
 
 
 def wrongs(lines: list[Row]) -> list[str]:
-    """What is wrong with the recorded calls to one store; nothing if it is one register with one history."""
+    """Return the violations in the recorded calls to one settings store."""
     start = next((_state(line) for line in lines if line["call"] == "start"), START)
     calls = [_call(line) for line in lines if line["call"] in ("read", "change")]
-    return [*unexplained(calls, start), *_taken_back(lines), *_never_made(lines, start)]
+    return [*linearizability_violations(calls, start), *_version_regressions(lines), *_unwritten_versions(lines, start)]
 
 
 def _call(line: Row) -> Call:
@@ -64,37 +63,37 @@ def _call(line: Row) -> Call:
         ended=inf if kind == "lost" else line["ended"],
         expected=line.get("expected"),
         version=line.get("version"),
-        value=_text(line["values"]),
+        value=_canonical_json(line["values"]),
     )
 
 
-def _taken_back(lines: list[Row]) -> list[str]:
-    """By what each process goes: a version never gives way to an older one."""
-    found, latest = [], dict[str, int]()
+def _version_regressions(lines: list[Row]) -> list[str]:
+    """Report processes that applied an older version after a newer one."""
+    problems, latest = [], dict[str, int]()
     for line in sorted((line for line in lines if line["call"] == "seen"), key=lambda line: line["at"]):
         client, version = line["client"], line["version"]
         if version < latest.get(client, 0):
-            found.append(f"{client} went by version {latest[client]}, then by version {version}")
+            problems.append(f"{client} reverted from version {latest[client]} to version {version}")
         latest[client] = version
-    return found
+    return problems
 
 
-def _never_made(lines: list[Row], start: State) -> list[str]:
-    """Nobody goes by what nobody has set."""
-    made = {start}
+def _unwritten_versions(lines: list[Row], start: State) -> list[str]:
+    """Report processes that applied settings that were never written."""
+    written = {start}
     for line in lines:
         if line["call"] == "change" and line["outcome"] in ("done", "unknown"):
-            made.add((line["expected"] + 1, _text(line["values"])))
-    seen = [line for line in lines if line["call"] == "seen" and _state(line) not in made]
+            written.add((line["expected"] + 1, _canonical_json(line["values"])))
+    applied = [line for line in lines if line["call"] == "seen" and _state(line) not in written]
     return [
-        f"{line['client']} goes by version {line['version']} ({_text(line['values'])}), which was never made"
-        for line in seen
+        f"{line['client']} applied version {line['version']} ({_canonical_json(line['values'])}) without a write"
+        for line in applied
     ]
 
 
 def _state(line: Row) -> State:
-    return line["version"], _text(line["values"])
+    return line["version"], _canonical_json(line["values"])
 
 
-def _text(values: object) -> str:
+def _canonical_json(values: object) -> str:
     return json.dumps(values, sort_keys=True, separators=(",", ":"))

@@ -1,13 +1,13 @@
-"""What a run leaves behind, as plain rows: events, other tables, the outside world's ledger, what was told and seen while it ran.
+"""The checker's input: everything recorded during a test run, as plain rows.
 
-    tables    the database at the end, and what its server says of itself (`server_locks`, `server_sessions`, `queues`, ...)
-    ledger    the books of the outside world
-    history   what the load was told, what was planted, what people did: one object a line, with `order_id`, `sample`, `mark`, `planted`,
-              `action`, `read` or `resources` in it
-    watched   what an observer saw of the tables while the run went on (`watch.py`)
-    logs      the lines of every process, by the name of its file
+    tables    the final database contents and server state (`server_locks`, `server_sessions`, `queues`, ...)
+    ledger    the records of the external services
+    history   client requests, injected failures and operator actions; each line has one of the keys
+              `order_id`, `sample`, `mark`, `planted`, `action`, `read` or `resources`
+    watched   the observer's samples of the tables during the run
+    logs      the log lines of every process, by file name
 
-Everything is JSON as the database tells it, so that evidence can be written to one file and judged again anywhere.
+All values are JSON, so the evidence can be saved to one file and checked again on any machine.
 """
 
 import re
@@ -43,12 +43,12 @@ class Event:
 
     @property
     def subject(self) -> str:
-        """What follows the category: an order, a fulfillment, or a warehouse and SKU."""
+        """The stream name without its category: an order ID, a fulfillment ID, or a warehouse and SKU."""
         return self.stream.partition("-")[2]
 
     @property
     def order_id(self) -> str:
-        """The order the event belongs to, of stock events the one it is for; empty where there is none."""
+        """The ID of the order that the event concerns, or an empty string."""
         if self.category == "letter":
             return ""
         if self.category == "stock":
@@ -57,20 +57,24 @@ class Event:
         return split_fulfillment(self.subject)[0] if self.category == "fulfillment" else self.subject
 
 
-def read_moment(text: str) -> datetime:
-    """A time as the database writes it."""
+def parse_timestamp(text: str) -> datetime:
+    """Parse a timestamp in PostgreSQL's JSON format."""
     return datetime.fromisoformat(text)
 
 
-def split_fulfillment(identity: str) -> tuple[str, int]:
-    """The order and the number of one of its fulfillments; 0 where there is none."""
-    found = _FULFILLMENT.fullmatch(identity)
-    return (found[1], int(found[2])) if found else (identity, 0)
+def split_fulfillment(fulfillment_id: str) -> tuple[str, int]:
+    """Split a fulfillment ID into the order ID and the parcel number, which is 0 if absent."""
+    match = _FULFILLMENT.fullmatch(fulfillment_id)
+    return (match[1], int(match[2])) if match else (fulfillment_id, 0)
 
 
 @dataclass(frozen=True)
 class Evidence:
-    """`tables` and `ledger` by table name; a table that does not exist is not there. `ledger` None: there was none to read."""
+    """The recorded data of one test run.
+
+    `tables` and `ledger` are keyed by table name and omit tables that do not exist. A source is None if it was not
+    recorded.
+    """
 
     tables: Mapping[str, list[Row]]
     ledger: Mapping[str, list[Row]] | None = None
@@ -86,7 +90,7 @@ class Evidence:
 
     @cached_property
     def keys(self) -> Keys:
-        """They open what is sealed."""
+        """The keys that decrypt personal data."""
         return Keys(self.rows("person_keys"))
 
     @cached_property
@@ -99,7 +103,7 @@ class Evidence:
 
     @cached_property
     def orders(self) -> dict[str, list[Event]]:
-        """All that happened to each order, its stock included, in the global order."""
+        """The events of each order, including its stock events, in the global order."""
         orders = defaultdict[str, list[Event]](list)
         for event in self.events:
             if event.order_id:
@@ -110,15 +114,15 @@ class Evidence:
         return [event for event in self.events if event.type in types]
 
     def rows(self, table: str) -> list[Row]:
-        """The rows of a table; none if it does not exist."""
+        """Return the rows of a table, or an empty list if it does not exist."""
         return self.tables.get(table, [])
 
     def checkpoints(self) -> list[Row]:
-        """How far each read model is, or each partition of it; a row without a position only counts the partitions."""
+        """Return the checkpoint of each read model or partition, skipping rows that only hold a partition count."""
         return [row for row in self.rows("checkpoints") if row["position"] is not None]
 
     def books(self, table: str) -> list[Row]:
-        """The rows of a table of the ledger."""
+        """Return the rows of a ledger table."""
         if self.ledger is None:
             raise MissingEvidence("no ledger")
         return self.ledger.get(table, [])
@@ -129,13 +133,13 @@ class Evidence:
         return self.history
 
     def told_of(self, kind: str) -> list[Row]:
-        """What the history's lines of one kind say, such as `planted`."""
+        """Return the payloads of the history lines of one kind, such as `planted`."""
         return [line[kind] for line in self.told() if kind in line]
 
     def seen(self) -> list[Row]:
-        """What the observer saw, in the order of time."""
+        """Return the observer's samples in chronological order."""
         if self.watched is None:
-            raise MissingEvidence("nobody watched")
+            raise MissingEvidence("no observer samples")
         return self.watched
 
     def logged(self) -> Mapping[str, list[str]]:
@@ -145,10 +149,10 @@ class Evidence:
 
     @cached_property
     def moment(self) -> datetime:
-        """When the tables were read, by the database's clock; the last event where that is not known."""
+        """The database time at which the tables were read or, if unknown, the time of the last event."""
         rows = self.rows("moment")
-        return read_moment(rows[0]["at"] if rows else self.events[-1].recorded_at)
+        return parse_timestamp(rows[0]["at"] if rows else self.events[-1].recorded_at)
 
 
 class MissingEvidence(Exception):
-    """What an invariant needs to be judged was not given."""
+    """An invariant cannot be checked because its evidence was not provided."""

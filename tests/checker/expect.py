@@ -1,4 +1,4 @@
-"""What a run was meant to do: the bounds and the exceptions of one test. Everything else is the same for all."""
+"""Per-test limits and allowed failures for the invariant checker."""
 
 from dataclasses import dataclass
 
@@ -7,18 +7,25 @@ ANYTHING = ".*"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Expect:
-    """`all_closed`: the operator has decided all there was, so an open order is a broken promise.
+    """The limits that a test run must meet and the failures that it may contain.
 
-    `required`: evidence without which a verdict is unknown; judged in any case is whatever evidence there is. Of `ledger`, `history`,
-    `watched`, `logs`, `resources`.
-    `letters`: dead letters are allowed beyond the planted ones, because the faults of this run may well end in some.
-    `errors`: regular expressions of log lines that these faults may cause; all other errors and every traceback are findings.
-    `attempts`, `crashes`: how often a run may be tried, and how often its workers may vanish, before it is a dead letter.
-    `lease_s`, `late_s`: how long a silent holder keeps what it has; how late a timer may fire.
-    `quiet_within_s`: how long after the mark `calm` everything must have come to rest; `outage_s`: the longest time without progress.
-    `permits`: calls to a half-open dependency; `blind_s`: how long a process may not know yet that a breaker has opened.
-    `doubled_numbers`: the carrier was made to give out numbers twice.
-    `canaries`: texts that may stand nowhere: not in a log, not in a list of dead letters.
+    Attributes:
+        all_closed: The operator has resolved everything, so an open order is a violation.
+        required: Evidence without which the verdict is unknown: `ledger`, `history`, `watched`, `logs`, `server` or
+        `calm`. Evidence that is present is always checked.
+        letters: Allow dead letters other than the injected ones, because the faults may cause some.
+        errors: Regular expressions for allowed log lines. Any other error or traceback is a violation.
+        attempts: Attempts allowed before a job becomes a dead letter.
+        crashes: Worker crashes allowed before a job becomes a dead letter.
+        backoff_cap_s: Maximum retry delay.
+        lease_s: How long an unresponsive lease owner keeps its jobs.
+        late_s: How late a timer may fire.
+        quiet_within_s: Time allowed for the system to become idle after the `calm` mark.
+        outage_s: Maximum time without progress.
+        permits: Calls allowed through a half-open circuit breaker.
+        blind_s: How long a process may take to learn that a circuit breaker has opened.
+        doubled_numbers: The carrier was configured to issue duplicate tracking numbers.
+        canaries: Strings that must not appear in any log or dead letter listing.
     """
 
     all_closed: bool = False

@@ -1,4 +1,4 @@
-"""K37: money and goods are whole numbers everywhere, and the lines of an order add up to its total."""
+"""Arithmetic invariant (K37): amounts and quantities are integers, and an order's lines add up to its total."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -6,11 +6,11 @@ from typing import Any
 from tests.checker.evidence import Evidence
 from tests.checker.verdict import Findings
 
-MONEY = {
+READ_MODEL_COLUMNS = {
     "order_summary_v1": ("total", "authorized", "captured", "voided"),
     "stock_levels_v1": ("on_hand", "allocated", "received", "shipped"),
 }
-BOOKS = {
+LEDGER_COLUMNS = {
     "authorizations": ("amount", "captured", "voided"),
     "captures": ("amount",),
     "voids": ("amount",),
@@ -18,28 +18,28 @@ BOOKS = {
 }
 
 
-def money_is_whole(evidence: Evidence) -> Findings:
+def amounts_are_integers(evidence: Evidence) -> Findings:
     for event in evidence.events:
         yield from (
-            (f"{event.position} {event.stream}", f"{event.type}: {where} is {value!r}")
-            for where, value in _floats(event.data)
+            (f"{event.position} {event.stream}", f"{event.type}: {path} is {value!r}")
+            for path, value in _floats(event.data)
         )
-    for tables, columns in ((evidence.tables, MONEY), (evidence.ledger or {}, BOOKS)):
+    for tables, columns in ((evidence.tables, READ_MODEL_COLUMNS), (evidence.ledger or {}, LEDGER_COLUMNS)):
         for table, names in columns.items():
             for row in tables.get(table, []):
                 yield from ((table, f"{name} is {row[name]!r}") for name in names if type(row[name]) is not int)
     yield from _totals(evidence)
 
 
-def _floats(value: Any, where: str = "data") -> Iterator[tuple[str, float]]:
+def _floats(value: Any, path: str = "data") -> Iterator[tuple[str, float]]:
     if isinstance(value, float):
-        yield where, value
+        yield path, value
     elif isinstance(value, dict):
         for name, inner in value.items():
-            yield from _floats(inner, f"{where}.{name}")
+            yield from _floats(inner, f"{path}.{name}")
     elif isinstance(value, list):
-        for place, inner in enumerate(value):
-            yield from _floats(inner, f"{where}[{place}]")
+        for index, inner in enumerate(value):
+            yield from _floats(inner, f"{path}[{index}]")
 
 
 def _totals(evidence: Evidence) -> Findings:

@@ -1,21 +1,21 @@
-"""The entry: `judge(evidence, expect=...) -> Verdict`, and `gather` for whoever has a database and files."""
+"""Python API of the invariant checker: collect the evidence of a test run and check it."""
 
 from pathlib import Path
 
-from tests.checker.endings import open_orders
+from tests.checker.completion import open_orders
 from tests.checker.evidence import Evidence
 from tests.checker.expect import Expect
 from tests.checker.invariants import invariants
 from tests.checker.sources import read_database, read_history, read_ledger, read_logs
-from tests.checker.verdict import OF_THE_LOG, Verdict, counts, judge_all
+from tests.checker.verdict import EVENT_LOG_INVARIANTS, Verdict, check_all, counts
 
 
 def judge(evidence: Evidence, *, expect: Expect | None = None) -> Verdict:
-    """Judge everything. The verdict's `valid` is True, False, or None for "unknown"."""
+    """Check all invariants. The verdict's `valid` is True, False, or None if required evidence is missing."""
     expect = expect or Expect()
-    judgements = judge_all(evidence, invariants(expect), expect.required)
+    judgements = check_all(evidence, invariants(expect), expect.required)
     broken = {judgement.name for judgement in judgements if judgement.state == "broken"}
-    still_open = {} if broken & OF_THE_LOG else open_orders(evidence)
+    still_open = {} if broken & EVENT_LOG_INVARIANTS else open_orders(evidence)
     return Verdict(counts=counts(evidence), judgements=judgements, open_orders=still_open)
 
 
@@ -27,7 +27,7 @@ def gather(
     watched: Path | None = None,
     logs: Path | None = None,
 ) -> Evidence:
-    """All there is now. `watched` is what `tests.checker.watch` wrote, `logs` a folder of *.log."""
+    """Collect the current evidence. `watched` is the observer's output file, `logs` a directory of *.log files."""
     return Evidence(
         read_database(dsn),
         read_ledger(ledger) if ledger else None,

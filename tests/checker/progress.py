@@ -1,70 +1,73 @@
-"""K5 while the run went on, K17, K34 and K35: checkpoints only go forward, nothing appears behind a reader, all comes to rest in time."""
+"""Progress invariants (K5, K17, K34, K35): readers skip no event, checkpoints advance, and work finishes in time."""
 
 from bisect import bisect_right
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 from itertools import pairwise
 
-from tests.checker.endings import open_orders
-from tests.checker.evidence import Evidence, MissingEvidence, Row, read_moment
+from tests.checker.completion import open_orders
+from tests.checker.evidence import Evidence, MissingEvidence, Row, parse_timestamp
 from tests.checker.expect import Expect
 from tests.checker.verdict import Findings
 
 
-def nothing_appears_behind_a_reader(evidence: Evidence) -> Findings:
-    """K5: between two checkpoints that were seen there are at the end as many events as there were when they were given out."""
+def readers_skip_no_events(evidence: Evidence) -> Findings:
+    """K5: no event is committed at a position that a checkpoint has already passed."""
     positions = [event.position for event in evidence.events]
-    for look in evidence.watched or []:
-        if given := look.get("given"):
-            now = bisect_right(positions, given["up_to"]) - bisect_right(positions, given["after"])
-            if now != given["events"]:
-                where = f"between {given['after']} and {given['up_to']}"
-                yield look["at"], f"a reader was given {given['events']} events {where}, in the end there are {now}"
+    for sample in evidence.watched or []:
+        if delivered := sample.get("given"):
+            now = bisect_right(positions, delivered["up_to"]) - bisect_right(positions, delivered["after"])
+            if now != delivered["events"]:
+                where = f"between {delivered['after']} and {delivered['up_to']}"
+                yield sample["at"], f"a reader received {delivered['events']} events {where}, but there are now {now}"
 
 
-def checkpoints_go_forward(evidence: Evidence) -> Findings:
-    """K17: never beyond the head, and back only by a rebuild, or by a crash of the server: it takes the end of the read models away."""
+def checkpoints_are_monotonic(evidence: Evidence) -> Findings:
+    """K17: a checkpoint never passes the head and never decreases.
+
+    The exceptions are a rebuild and a server crash, which loses the latest read model updates.
+    """
     before: dict[str, Row] = {}
     up_since = None
-    for look in evidence.seen():
-        if look.get("up_since") != up_since:
-            before, up_since = {}, look.get("up_since")
-        for name, row in look["checkpoints"].items():
-            if row["position"] > look["head"]:
-                yield name, f"is at {row['position']}, the last event is {look['head']} (at {look['at']})"
-            known = before.get(name)
-            if known and row["position"] < known["position"] and row["rebuilds"] == known["rebuilds"]:
-                yield name, f"went back from {known['position']} to {row['position']} (at {look['at']})"
-        before |= look["checkpoints"]
+    for sample in evidence.seen():
+        if sample.get("up_since") != up_since:
+            before, up_since = {}, sample.get("up_since")
+        for name, row in sample["checkpoints"].items():
+            if row["position"] > sample["head"]:
+                yield name, f"is at {row['position']}, the last event is {sample['head']} (at {sample['at']})"
+            previous = before.get(name)
+            if previous and row["position"] < previous["position"] and row["rebuilds"] == previous["rebuilds"]:
+                yield name, f"went back from {previous['position']} to {row['position']} (at {sample['at']})"
+        before |= sample["checkpoints"]
     head = max((event.position for event in evidence.events), default=0)
     for row in evidence.checkpoints():
         if row["position"] > head:
             yield row["name"], f"is at {row['position']}, the last event is {head}"
 
 
-def all_comes_to_rest(evidence: Evidence, expect: Expect) -> Findings:
-    """K35: some time after the faults nothing is due, nothing runs, nothing waits in a queue, and the read models are at the head.
+def system_becomes_idle(evidence: Evidence, expect: Expect) -> Findings:
+    """K35: soon after the faults end, no job is due or running, queues are empty and read models are current.
 
-    What waits for a person, or for a time that has not come, is at rest.
+    Jobs that wait for an operator or for a future time count as idle.
     """
-    calm = _calm(evidence)
-    if calm is None:
-        raise MissingEvidence("the history does not say when the faults were over (mark `calm`)")
-    waited = (evidence.moment - calm).total_seconds()
-    restless = [*_restless(evidence)]
-    if restless and waited < expect.quiet_within_s:
-        raise MissingEvidence(f"not at rest, but only {waited:.0f} of {expect.quiet_within_s:g} s were waited")
-    yield from ((subject, f"{what}, {waited:.0f} s after the faults") for subject, what in restless)
+    faults_ended = _faults_ended_at(evidence)
+    if faults_ended is None:
+        raise MissingEvidence("the history has no `calm` mark for the end of the faults")
+    waited = (evidence.moment - faults_ended).total_seconds()
+    unfinished = [*_unfinished_work(evidence)]
+    if unfinished and waited < expect.quiet_within_s:
+        raise MissingEvidence(f"not idle yet, but only {waited:.0f} of {expect.quiet_within_s:g} s have passed")
+    yield from ((subject, f"{problem}, {waited:.0f} s after the faults") for subject, problem in unfinished)
 
 
-def _restless(evidence: Evidence) -> Iterator[tuple[str, str]]:
+def _unfinished_work(evidence: Evidence) -> Iterator[tuple[str, str]]:
     now = evidence.moment
     for row in evidence.rows("step_runs"):
         name = "{order_id}/{step}/{part}/{ordinal}".format(**row)
         if row["state"] == "running":
-            yield name, f"still runs in the hands of {row['holder']}"
-        elif row["state"] == "ready" and read_moment(row["due_at"]) < now - timedelta(seconds=1):
-            yield name, f"has been due since {row['due_at']}, and nobody came"
+            yield name, f"is still running under lease owner {row['holder']}"
+        elif row["state"] == "ready" and parse_timestamp(row["due_at"]) < now - timedelta(seconds=1):
+            yield name, f"has been due since {row['due_at']} and is unclaimed"
     head = max((event.position for event in evidence.events), default=0)
     for row in evidence.checkpoints():
         if row["position"] < head and row["state"] != "stopped":
@@ -73,29 +76,31 @@ def _restless(evidence: Evidence) -> Iterator[tuple[str, str]]:
         if row["depth"]:
             yield row["queue"], f"holds {row['depth']} messages"
     yield from (
-        (order_id, "is open, and nothing will move it") for order_id, why in open_orders(evidence).items() if not why
+        (order_id, "is open but has no job and no hold")
+        for order_id, waiting_for in open_orders(evidence).items()
+        if not waiting_for
     )
 
 
 def outages_are_short(evidence: Evidence, expect: Expect) -> Findings:
-    """K34: as long as there is due work, something is done within the limit of the run: from event to event, never a longer pause."""
-    looks = [(read_moment(look["at"]), look) for look in evidence.seen()]
-    if not looks:
+    """K34: while jobs are due, the gap between two events never exceeds the limit."""
+    samples = [(parse_timestamp(sample["at"]), sample) for sample in evidence.seen()]
+    if not samples:
         return
-    since, head = looks[0][0], looks[0][1]["head"]
-    for (_, look), (at, after) in pairwise(looks):
+    since, head = samples[0][0], samples[0][1]["head"]
+    for (_, sample), (at, after) in pairwise(samples):
         if after["head"] != head:
             since, head = at, after["head"]
-        elif not look.get("busy"):
+        elif not sample.get("busy"):
             since = at
         elif (at - since).total_seconds() > expect.outage_s:
             yield (
                 after["at"],
-                f"nothing has happened for {(at - since).total_seconds():.0f} s, though {after['busy']} runs were due",
+                f"no event for {(at - since).total_seconds():.0f} s although {after['busy']} runs were due",
             )
             since = at
 
 
-def _calm(evidence: Evidence) -> datetime | None:
+def _faults_ended_at(evidence: Evidence) -> datetime | None:
     marks = [line["at"] for line in evidence.told() if line.get("mark") == "calm"]
-    return read_moment(marks[-1]) if marks else None
+    return parse_timestamp(marks[-1]) if marks else None

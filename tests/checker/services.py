@@ -1,7 +1,7 @@
-"""The books of Stripe and of a mail server as tables of the ledger, so that runs with real services are judged like all others.
+"""Convert Stripe objects and received emails to ledger tables, so that the same invariants apply to real adapters.
 
-Stripe's objects and events come as its API shows them. What we have asked for is known by what Stripe keeps of the request: the idempotency key in its
-events, and the marks in the metadata, which are named here again.
+Stripe objects and events are in the format of its API. The product's requests are identified by the idempotency key in
+Stripe's events and by metadata keys, which are repeated here to avoid importing product code.
 """
 
 import hashlib
@@ -13,31 +13,33 @@ ORDER, KEY = "orderwright_order", "orderwright_key"
 
 
 def books_of_stripe(intents: Iterable[Row], refunds: Iterable[Row], events: Iterable[Row]) -> dict[str, list[Row]]:
-    """For accounts that capture a payment once; the rest of it is free with that."""
-    ours = {intent["id"]: intent for intent in intents if intent["latest_charge"] and KEY in intent["metadata"]}
-    asked = [event for event in events if event["request"]["idempotency_key"]]
+    """Build the payment tables for a single-capture account, where a capture releases the remaining amount."""
+    own_intents = {intent["id"]: intent for intent in intents if intent["latest_charge"] and KEY in intent["metadata"]}
+    requested = [event for event in events if event["request"]["idempotency_key"]]
     return {
-        "authorizations": [_authorization(intent) for intent in ours.values()],
+        "authorizations": [_authorization(intent) for intent in own_intents.values()],
         "captures": [
-            _moved(event, charge, ours[charge["payment_intent"]], charge["id"], charge["amount_captured"])
-            for event, charge in _things(asked, "charge.captured")
-            if charge["payment_intent"] in ours
+            _movement(event, charge, own_intents[charge["payment_intent"]], charge["id"], charge["amount_captured"])
+            for event, charge in _events_with_objects(requested, "charge.captured")
+            if charge["payment_intent"] in own_intents
         ],
         "voids": [
-            _moved(event, intent, intent, intent["id"], intent["amount"] - intent["amount_received"])
-            for event, intent in _things(asked, "payment_intent.canceled")
-            if intent["id"] in ours
+            _movement(event, intent, intent, intent["id"], intent["amount"] - intent["amount_received"])
+            for event, intent in _events_with_objects(requested, "payment_intent.canceled")
+            if intent["id"] in own_intents
         ],
-        "refunds": [_refund(refund, ours[refund["payment_intent"]]) for refund in refunds if KEY in refund["metadata"]],
+        "refunds": [
+            _refund(refund, own_intents[refund["payment_intent"]]) for refund in refunds if KEY in refund["metadata"]
+        ],
     }
 
 
-def _things(events: Iterable[Row], kind: str) -> list[tuple[Row, Row]]:
+def _events_with_objects(events: Iterable[Row], kind: str) -> list[tuple[Row, Row]]:
     return [(event, event["data"]["object"]) for event in events if event["type"] == kind]
 
 
 def _authorization(intent: Row) -> Row:
-    left = intent["amount"] - intent["amount_received"]
+    uncaptured = intent["amount"] - intent["amount_received"]
     return {
         "reference": intent["id"],
         "key": intent["metadata"][KEY],
@@ -45,26 +47,26 @@ def _authorization(intent: Row) -> Row:
         "amount": intent["amount"],
         "currency": intent["currency"].upper(),
         "captured": intent["amount_received"],
-        "voided": left if intent["status"] in ("canceled", "succeeded") else 0,
+        "voided": uncaptured if intent["status"] in ("canceled", "succeeded") else 0,
         "at": intent["created"] * 1000,
     }
 
 
-def _moved(event: Row, thing: Row, intent: Row, reference: str, amount: int) -> Row:
-    """A capture or a void."""
+def _movement(event: Row, stripe_object: Row, intent: Row, reference: str, amount: int) -> Row:
+    """Build the ledger row of a capture or a void."""
     return {
         "reference": reference,
         "key": event["request"]["idempotency_key"],
         "authorization": intent["id"],
         "order_id": intent["metadata"][ORDER],
         "amount": amount,
-        "currency": thing["currency"].upper(),
+        "currency": stripe_object["currency"].upper(),
         "at": event["created"] * 1000,
     }
 
 
 def _refund(refund: Row, intent: Row) -> Row:
-    """`failed`: the money has come back."""
+    """Build the ledger row of a refund. `failed` means that the funds returned to the merchant."""
     return {
         "reference": refund["id"],
         "key": refund["metadata"][KEY],
@@ -77,16 +79,17 @@ def _refund(refund: Row, intent: Row) -> Row:
     }
 
 
-def books_of_mail(letters: Sequence[Mapping[str, str]], evidence: Evidence) -> list[Row]:
-    """A row for each letter as a customer sees them: who gets one twice knows it by its id. The key is known by its hash in the letter's head."""
+def books_of_mail(emails: Sequence[Mapping[str, str]], evidence: Evidence) -> list[Row]:
+    """Build one ledger row per Message-ID, since email clients drop duplicates.
+
+    The idempotency key is recovered from its hash in the X-Order-Key header.
+    """
     keys = {}
     for event in evidence.of_type("StepSucceeded"):
         key = f"{event.order_id}:{event.data['step']}:{event.data['part']}:{event.data['ordinal']}"
         keys[hashlib.sha256(key.encode()).hexdigest()[:40]] = key, event.order_id
     rows = []
-    for letter in {letter["Message-ID"]: letter for letter in letters}.values():
-        key, order_id = keys.get(letter["X-Order-Key"], (letter["X-Order-Key"], "nobody"))
-        rows.append(
-            {"message_id": letter["Message-ID"], "key": key, "order_id": order_id, "template": letter["Subject"]}
-        )
+    for email in {email["Message-ID"]: email for email in emails}.values():
+        key, order_id = keys.get(email["X-Order-Key"], (email["X-Order-Key"], "nobody"))
+        rows.append({"message_id": email["Message-ID"], "key": key, "order_id": order_id, "template": email["Subject"]})
     return rows

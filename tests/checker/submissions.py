@@ -1,12 +1,12 @@
-"""K1 to K3 and K9: what the load was told against what is stored, and whether the counts add up."""
+"""Submission invariants (K1 to K3, K9): stored orders match what clients submitted, and order counts add up."""
 
 import json
 from collections import Counter
 from hashlib import sha256
 
-from tests.checker.books import fold
 from tests.checker.evidence import Evidence, Row
 from tests.checker.opening import Keys
+from tests.checker.reference_model import fold
 from tests.checker.verdict import Findings
 
 
@@ -23,12 +23,12 @@ def stored_was_attempted(evidence: Evidence) -> Findings:
         outcomes.setdefault(line["order_id"], set()).add(line["outcome"])
     for order_id in _stored(evidence):
         if order_id not in outcomes:
-            yield order_id, "is stored, and nobody submitted it"
+            yield order_id, "is stored but was never submitted"
         elif outcomes[order_id] == {"refused"}:
-            yield order_id, "was refused, and is stored"
+            yield order_id, "was rejected but is stored"
 
 
-def one_order_a_key(evidence: Evidence) -> Findings:
+def orders_are_stored_once(evidence: Evidence) -> Findings:
     placed = Counter(event.data["order_id"] for event in evidence.of_type("OrderPlaced"))
     yield from ((order_id, f"was placed {count} times") for order_id, count in placed.items() if count > 1)
     attempts: dict[str, list[Row]] = {}
@@ -38,27 +38,27 @@ def one_order_a_key(evidence: Evidence) -> Findings:
     for event in evidence.of_type("OrderPlaced"):
         if event.data["order_id"] != event.subject:
             yield event.subject, f"holds the order {event.data['order_id']}"
-        told = [difference(line, event.data, evidence.keys) for line in attempts.get(event.subject, [])]
-        if told and all(told):
-            yield event.subject, told[-1]
+        differences = [difference(line, event.data, evidence.keys) for line in attempts.get(event.subject, [])]
+        if differences and all(differences):
+            yield event.subject, differences[-1]
 
 
 def difference(line: Row, placed: Row, keys: Keys) -> str:
-    """In what the stored order is not what was sent; empty if it is the same. What nobody can open is told by K39."""
+    """Describe how the stored order differs from the submitted one, if at all. K39 reports undecryptable data."""
     if "order" not in line:
         return ""
-    sent, stored, person = _essence(line["order"]), _stored_essence(placed), keys.person(placed)
+    sent, stored, person = _submitted_fields(line["order"]), _stored_fields(placed), keys.person(placed)
     if person is not None:
         sent["content_hash"] = keys.digest(placed, _content_hash(line["order"]))
-        stored |= {**_of_people(person), "content_hash": placed["content_hash"]}
+        stored |= {**_personal_fields(person), "content_hash": placed["content_hash"]}
     return ", ".join(
-        f"{name} is {stored[name]!r}, sent was {sent[name]!r}" for name in stored if sent[name] != stored[name]
+        f"{name} is {stored[name]!r}, but {sent[name]!r} was submitted" for name in stored if sent[name] != stored[name]
     )
 
 
-def _essence(order: Row) -> Row:
+def _submitted_fields(order: Row) -> Row:
     return {
-        **_of_people(order),
+        **_personal_fields(order),
         "lines": [(line["sku"], line["quantity"], line["amount"], line.get("name") or "") for line in order["lines"]],
         "shipping": order["shipping"],
         "total": order["total"],
@@ -69,13 +69,13 @@ def _essence(order: Row) -> Row:
 
 
 def _content_hash(order: Row) -> str:
-    """By which a repeat is known: of the whole document, without what has its default value."""
-    said = {name: value for name, value in order.items() if (name, value) != ("shipping_policy", "ship-partial")}
-    return sha256(json.dumps(said, sort_keys=True, separators=(",", ":"), ensure_ascii=False).encode()).hexdigest()
+    """Compute the hash that detects duplicate submissions. It covers the whole document except default values."""
+    fields = {name: value for name, value in order.items() if (name, value) != ("shipping_policy", "ship-partial")}
+    return sha256(json.dumps(fields, sort_keys=True, separators=(",", ":"), ensure_ascii=False).encode()).hexdigest()
 
 
-def _of_people(order: Row) -> Row:
-    """Sent, stored plainly or opened: it has one form."""
+def _personal_fields(order: Row) -> Row:
+    """Normalize the personal fields of a submitted, plain-text or decrypted order."""
     return {
         "customer_id": order["customer_id"],
         "ship_to": {name: value for name, value in order["ship_to"].items() if value is not None},
@@ -83,7 +83,7 @@ def _of_people(order: Row) -> Row:
     }
 
 
-def _stored_essence(placed: Row) -> Row:
+def _stored_fields(placed: Row) -> Row:
     return {
         "lines": [(line["sku"], line["quantity"], line["amount"], line.get("name", "")) for line in placed["lines"]],
         "shipping": placed["shipping"]["amount"],
@@ -95,7 +95,7 @@ def _stored_essence(placed: Row) -> Row:
 
 
 def counts_add_up(evidence: Evidence) -> Findings:
-    """At the end by our own fold, and in every sample that was taken while the run went on."""
+    """Check the order counts in every sample and, using the reference model, at the end."""
     for sample in (line["sample"] for line in evidence.told() if "sample" in line):
         staged = sum(sample["stages"].values())
         if staged != sample["orders"]:

@@ -1,49 +1,52 @@
-"""K41: a parcel is sent once, by whoever was asked; what is held, cancelled or stood down stays, or somebody says that it left."""
+"""Warehouse invariant (K41): a parcel ships once, and a held or cancelled parcel never ships unrecorded."""
 
 from collections import Counter
 from collections.abc import Iterator
 
-from tests.checker.books import GONE, OrderBook, fold
 from tests.checker.evidence import Event, Evidence, Row, split_fulfillment
+from tests.checker.reference_model import SHIPPED_STATES, OrderModel, fold
 from tests.checker.verdict import Findings
 
 
-def parcels_leave_once(evidence: Evidence) -> Findings:
+def parcels_ship_once(evidence: Evidence) -> Findings:
     for order_id, events in evidence.orders.items():
-        book = OrderBook(order_id)
+        model = OrderModel(order_id)
         for event in events:
-            yield from ((event.subject, f"{event.type} at {event.position} {wrong}") for wrong in _wrongs(event, book))
-            book.apply(event)
-    yield from _at_the_warehouse(evidence)
+            yield from (
+                (event.subject, f"{event.type} at {event.position} {problem}")
+                for problem in _precondition_violations(event, model)
+            )
+            model.apply(event)
+    yield from _compare_with_ledger(evidence)
 
 
-def _wrongs(event: Event, book: OrderBook) -> Iterator[str]:
-    if event.type == "PickStarted" and (book.holds or book.cancelling or book.outcome):
+def _precondition_violations(event: Event, model: OrderModel) -> Iterator[str]:
+    if event.type == "PickStarted" and (model.holds or model.cancelling or model.outcome):
         yield "while the order is held, cancelled or closed"
-    if event.type == "StandDownStarted" and not (book.holds or book.cancelling or book.moved):
-        yield "though nobody wants it back"
+    if event.type == "StandDownStarted" and not (model.holds or model.cancelling or model.address_changed):
+        yield "without a hold, cancellation or address change"
 
 
-def _at_the_warehouse(evidence: Evidence) -> Findings:
-    """Its own books: each parcel is in work once and leaves once, and what left is told."""
-    stood_down = {row["reference"] for row in evidence.books("stand_downs")}
-    picks = [row for row in evidence.books("picks") if row["reference"] not in stood_down]
-    whole = [row for row in picks if row["missing"] == "[]"]
-    for name, count in Counter(row["fulfillment_id"] for row in whole).items():
+def _compare_with_ledger(evidence: Evidence) -> Findings:
+    """Check in the warehouse's ledger that each parcel is picked once and that its state matches the events."""
+    cancelled = {row["reference"] for row in evidence.books("stand_downs")}
+    picks = [row for row in evidence.books("picks") if row["reference"] not in cancelled]
+    complete = [row for row in picks if row["missing"] == "[]"]
+    for name, count in Counter(row["fulfillment_id"] for row in complete).items():
         if count > 1:
-            yield name, f"is to be sent {count} times"
+            yield name, f"has {count} active picks"
     keys = Counter(row["key"] for row in evidence.books("picks"))
     yield from ((key, f"was picked {count} times") for key, count in keys.items() if count > 1)
     for row in picks:
-        yield from _left(evidence, row)
+        yield from _check_pick(evidence, row)
 
 
-def _left(evidence: Evidence, row: Row) -> Findings:
+def _check_pick(evidence: Evidence, row: Row) -> Findings:
     order_id, number = split_fulfillment(row["fulfillment_id"])
     parcel = fold(order_id, evidence.orders.get(order_id, [])).parcels.get(number)
     if parcel is None:
-        yield row["reference"], f"is of {row['fulfillment_id']}, a parcel that does not exist"
+        yield row["reference"], f"belongs to {row['fulfillment_id']}, a parcel that does not exist"
     elif row["missing"] == "[]" and parcel.state == "stood_down":
-        yield row["fulfillment_id"], "was taken out of work, and the warehouse was not told"
-    elif row["missing"] == "[]" and row["shipped_at"] is None and parcel.state in GONE:
-        yield row["fulfillment_id"], "is said to have left, and the warehouse still has it"
+        yield row["fulfillment_id"], "was cancelled, but the warehouse was not notified"
+    elif row["missing"] == "[]" and row["shipped_at"] is None and parcel.state in SHIPPED_STATES:
+        yield row["fulfillment_id"], "is recorded as shipped but is still in the warehouse"

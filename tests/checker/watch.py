@@ -1,10 +1,13 @@
-"""The observer: a process of its own that looks at the tables again and again while a run goes on, and writes down what changed.
+"""Observer process: polls the database during a test run and records changes for the invariant checker.
 
-    python -m tests.checker.watch --dsn DSN --out watch.jsonl        until SIGTERM, over every outage of the database
+    python -m tests.checker.watch --dsn DSN --out watch.jsonl
 
-A line is one look: when (the database's clock), the rows of the small tables that changed since the last look, the runs that are gone,
-head and checkpoints, since when the server has not crashed, and how many events lie between the former checkpoint and this one. The checker reads
-from it what the end does not tell any more: who held what when, whether a checkpoint went back, whether a reader was given a position too early.
+The observer runs until SIGTERM and survives database outages. Each output line is one sample: the database time, the
+changed and deleted rows of the small tables, the head position, the checkpoints, the server's start time, and the
+number of events since the previous checkpoint.
+
+Samples show what the final state cannot: lease ownership over time, checkpoints that decreased, and events that a
+reader skipped.
 """
 
 import argparse
@@ -21,15 +24,16 @@ import psycopg
 
 Row = dict[str, Any]
 
-KEYS = {
+PRIMARY_KEYS = {
     "step_runs": ("order_id", "step", "part", "ordinal"),
     "holders": ("id",),
     "leases": ("name",),
     "breakers": ("dependency",),
 }
-_LOOK = """
+_SAMPLE = """
 SELECT to_json(clock_timestamp())#>>'{}', coalesce((SELECT max(position) FROM events), 0),
-    (SELECT coalesce(jsonb_object_agg(name, jsonb_build_object('position', position, 'rebuilds', rebuilds)), '{}') FROM checkpoints WHERE position IS NOT NULL),
+    (SELECT coalesce(jsonb_object_agg(name, jsonb_build_object('position', position, 'rebuilds', rebuilds)), '{}')
+     FROM checkpoints WHERE position IS NOT NULL),
     (SELECT count(*) FROM step_runs
      WHERE state = 'running' OR (state = 'ready' AND due_at <= clock_timestamp() AND parked_on IS NULL)),
     (SELECT to_json(backend_start)#>>'{}' FROM pg_stat_activity WHERE backend_type = 'checkpointer')
@@ -45,21 +49,21 @@ WHERE l.locktype = 'advisory' AND l.granted AND a.state = 'idle' AND a.datname =
 LOCKS_EVERY_S = 0.5
 
 
-class Watcher:
-    """`look` returns what is new; after an error of the database, the next one begins afresh."""
+class Observer:
+    """Samples database changes, reconnecting after an error."""
 
     def __init__(self, dsn: str) -> None:
         self._dsn = dsn
         self._connection: psycopg.Connection[tuple[Any, ...]] | None = None
-        self._known: dict[str, dict[str, Row]] = {}
-        self._there: dict[str, bool] = {}
-        self._mark: int | None = None
+        self._previous_rows: dict[str, dict[str, Row]] = {}
+        self._table_exists: dict[str, bool] = {}
+        self._checkpoint: int | None = None
         self._locks_at = 0.0
 
-    def look(self) -> Row | None:
-        """None while the database is away."""
+    def poll(self) -> Row | None:
+        """Return a sample, or None if the database is unavailable."""
         try:
-            return self._look(self._connected())
+            return self._sample(self._connected())
         except psycopg.Error:
             self.close()
             return None
@@ -76,18 +80,18 @@ class Watcher:
                 self._dsn, autocommit=True, connect_timeout=3, options=options, application_name="checker"
             )
             self._connection.read_only = True
-            self._there = {}
+            self._table_exists = {}
         return self._connection
 
-    def _look(self, connection: psycopg.Connection[tuple[Any, ...]]) -> Row:
+    def _sample(self, connection: psycopg.Connection[tuple[Any, ...]]) -> Row:
         with connection.transaction():
             connection.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
-            found = connection.execute(_LOOK).fetchone()
-            assert found is not None
-            at, head, checkpoints, busy, up_since = found
+            row = connection.execute(_SAMPLE).fetchone()
+            assert row is not None
+            at, head, checkpoints, busy, up_since = row
             line: Row = {"at": at, "head": head, "checkpoints": checkpoints, "busy": busy, "up_since": up_since}
             line |= self._changes(connection)
-            line |= self._counted(connection, checkpoints)
+            line |= self._count_new_events(connection, checkpoints)
         if time.monotonic() - self._locks_at > LOCKS_EVERY_S:
             self._locks_at = time.monotonic()
             line |= self._idle_locks(connection)
@@ -95,27 +99,27 @@ class Watcher:
 
     def _changes(self, connection: psycopg.Connection[tuple[Any, ...]]) -> Row:
         changes: Row = {}
-        for table, keys in KEYS.items():
+        for table, keys in PRIMARY_KEYS.items():
             if not self._exists(connection, table):
                 continue
             rows = (row for (row,) in connection.execute(f"SELECT to_jsonb(t) FROM {table} t".encode()))
             now = {"/".join(str(row[key]) for key in keys): row for row in rows}
-            before = self._known.get(table, {})
+            before = self._previous_rows.get(table, {})
             if changed := {key: row for key, row in now.items() if before.get(key) != row}:
                 changes[table] = changed
-            if gone := sorted(before.keys() - now.keys()):
-                changes[f"{table} gone"] = gone
-            self._known[table] = now
+            if deleted := sorted(before.keys() - now.keys()):
+                changes[f"{table} gone"] = deleted
+            self._previous_rows[table] = now
         return changes
 
-    def _counted(self, connection: psycopg.Connection[tuple[Any, ...]], checkpoints: Row) -> Row:
-        """How many events a reader was given between the checkpoint that was seen before and this one."""
-        mark = max((row["position"] for row in checkpoints.values()), default=0)
-        before, self._mark = self._mark, max(mark, self._mark or 0)
-        if before is None or mark <= before:
+    def _count_new_events(self, connection: psycopg.Connection[tuple[Any, ...]], checkpoints: Row) -> Row:
+        """Count the events between the previously sampled checkpoint and the current one."""
+        checkpoint = max((row["position"] for row in checkpoints.values()), default=0)
+        before, self._checkpoint = self._checkpoint, max(checkpoint, self._checkpoint or 0)
+        if before is None or checkpoint <= before:
             return {}
-        count: Any = connection.execute(_BETWEEN, [before, mark]).fetchone()
-        return {"given": {"after": before, "up_to": mark, "events": count[0]}}
+        count: Any = connection.execute(_BETWEEN, [before, checkpoint]).fetchone()
+        return {"given": {"after": before, "up_to": checkpoint, "events": count[0]}}
 
     @staticmethod
     def _idle_locks(connection: psycopg.Connection[tuple[Any, ...]]) -> Row:
@@ -124,37 +128,39 @@ class Watcher:
         return {"idle_locks": rows} if rows else {}
 
     def _exists(self, connection: psycopg.Connection[tuple[Any, ...]], table: str) -> bool:
-        if table not in self._there:
-            self._there[table] = connection.execute("SELECT to_regclass(%s) IS NOT NULL", [table]).fetchone() == (True,)
-        return self._there[table]
+        if table not in self._table_exists:
+            self._table_exists[table] = connection.execute(
+                "SELECT to_regclass(%s) IS NOT NULL", [table]
+            ).fetchone() == (True,)
+        return self._table_exists[table]
 
 
-def watch(look: Callable[[], Row | None], tell: Callable[[Row], object], stop: Event, every_s: float) -> None:
-    """Look until stopped, a last time a little later; a look that takes long makes the next one wait."""
+def watch(poll: Callable[[], Row | None], emit: Callable[[Row], object], stop: Event, interval_s: float) -> None:
+    """Poll until stopped, then take one final sample. A slow poll lengthens the interval."""
     last = False
     while not last:
         last, began = stop.is_set(), time.monotonic()
         if last:
             time.sleep(LOCKS_EVERY_S)
-        seen = look()
-        if seen is not None:
-            tell(seen)
-        stop.wait(max(every_s, 4 * (time.monotonic() - began)))
+        sample = poll()
+        if sample is not None:
+            emit(sample)
+        stop.wait(max(interval_s, 4 * (time.monotonic() - began)))
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="watch", description="Writes down what changes while a run goes on.")
+    parser = argparse.ArgumentParser(prog="watch", description="Record database changes during a test run.")
     parser.add_argument("--dsn", required=True)
     parser.add_argument("--out", type=Path, required=True)
-    parser.add_argument("--every", type=float, default=0.05, help="seconds between two looks")
+    parser.add_argument("--every", type=float, default=0.05, help="seconds between samples")
     options = parser.parse_args()
     stop = Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: stop.set())
-    watcher = Watcher(options.dsn)
+    observer = Observer(options.dsn)
     with options.out.open("a", encoding="utf-8", buffering=1) as out:
-        watch(watcher.look, lambda line: out.write(json.dumps(line) + "\n"), stop, options.every)
-    watcher.close()
+        watch(observer.poll, lambda line: out.write(json.dumps(line) + "\n"), stop, options.every)
+    observer.close()
     return 0
 
 

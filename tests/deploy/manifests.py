@@ -1,7 +1,7 @@
-"""What is deployed, read as data: the files of compose and of Kubernetes, and what Kustomize would make of the latter.
+"""Load deployment manifests for tests, with a minimal emulation of Kustomize.
 
-The merge is a small part of Kustomize's, as much as our files use: a patch for all Deployments, lists of named things merged by name,
-common labels. Where `kubectl` is installed a test compares it with the real one.
+The emulation covers only what the manifests use: a patch for all Deployments, lists merged by name, and common labels.
+A test compares it with the real Kustomize if `kubectl` is installed.
 """
 
 from collections.abc import Iterator
@@ -28,22 +28,22 @@ def documents(path: Path) -> list[Document]:
     return [document for document in yaml.safe_load_all(path.read_text()) if document]
 
 
-def kustomization(folder: Path) -> Document:
-    (found,) = documents(folder / "kustomization.yaml")
-    return found
+def kustomization(directory: Path) -> Document:
+    (loaded,) = documents(directory / "kustomization.yaml")
+    return loaded
 
 
 def base() -> list[Document]:
-    """The base as it is applied."""
+    """Return the base manifests with patches and labels applied."""
     settings = kustomization(BASE)
     patches = [document for patch in settings["patches"] for document in documents(BASE / patch["path"])]
     (labels,) = [entry["pairs"] for entry in settings["labels"]]
-    found = [document for name in settings["resources"] for document in documents(BASE / name)]
-    return [_labelled(_patched(document, patches), labels) for document in found]
+    loaded = [document for name in settings["resources"] for document in documents(BASE / name)]
+    return [_labelled(_patched(document, patches), labels) for document in loaded]
 
 
 def _patched(document: Document, patches: list[Document]) -> Document:
-    """By each patch that names it, or all of its kind."""
+    """Apply each patch that targets this document by name or by kind."""
     for patch in patches:
         if document["kind"] == patch["kind"] and patch["metadata"]["name"] in {"any", document["metadata"]["name"]}:
             document = {**merge(document, patch), "metadata": document["metadata"]}
@@ -61,51 +61,54 @@ def _labelled(document: Document, labels: dict[str, str]) -> Document:
     return document
 
 
-def merge(below: Any, above: Any) -> Any:
-    """What is above wins; maps are merged, and so are lists of named things."""
-    if isinstance(below, dict) and isinstance(above, dict):
-        return {key: merge(below.get(key), above.get(key, below.get(key))) for key in [*below, *above]}
-    if _named(below) and _named(above):
-        names = dict.fromkeys(one["name"] for one in [*below, *above])
-        return [merge(_of(below, name), _of(above, name) or _of(below, name)) for name in names]
-    return above
+def merge(original: Any, patch: Any) -> Any:
+    """Merge mappings by key and lists of named items by name. The patch takes precedence."""
+    if isinstance(original, dict) and isinstance(patch, dict):
+        return {key: merge(original.get(key), patch.get(key, original.get(key))) for key in [*original, *patch]}
+    if _is_named_list(original) and _is_named_list(patch):
+        names = dict.fromkeys(item["name"] for item in [*original, *patch])
+        return [
+            merge(_find_by_name(original, name), _find_by_name(patch, name) or _find_by_name(original, name))
+            for name in names
+        ]
+    return patch
 
 
-def _named(value: Any) -> bool:
-    return isinstance(value, list) and bool(value) and all(isinstance(one, dict) and "name" in one for one in value)
+def _is_named_list(value: Any) -> bool:
+    return isinstance(value, list) and bool(value) and all(isinstance(item, dict) and "name" in item for item in value)
 
 
-def _of(values: list[Document], name: str) -> Document | None:
-    return next((one for one in values if one["name"] == name), None)
+def _find_by_name(values: list[Document], name: str) -> Document | None:
+    return next((item for item in values if item["name"] == name), None)
 
 
 def schema_of_keda(kind: str) -> Document:
-    """What KEDA accepts as this kind. Fields that it does not know are an error here, where a cluster would drop them in silence."""
-    (found,) = documents(KEDA / f"{kind.lower()}s.yaml")
-    schema: Document = found["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
+    """Return KEDA's schema for this kind, changed to reject unknown fields, which a cluster drops silently."""
+    (loaded,) = documents(KEDA / f"{kind.lower()}s.yaml")
+    schema: Document = loaded["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
     schema["properties"]["metadata"] = {"type": "object", "required": ["name"]}
-    closed: Document = _closed(schema)
-    return closed
+    strict: Document = _forbid_unknown_fields(schema)
+    return strict
 
 
-def _closed(schema: Any) -> Any:
+def _forbid_unknown_fields(schema: Any) -> Any:
     if isinstance(schema, list):
-        return [_closed(one) for one in schema]
+        return [_forbid_unknown_fields(item) for item in schema]
     if not isinstance(schema, dict):
         return schema
-    inside = {key: _closed(value) for key, value in schema.items()}
-    return {"additionalProperties": False, **inside} if isinstance(inside.get("properties"), dict) else inside
+    converted = {key: _forbid_unknown_fields(value) for key, value in schema.items()}
+    return {"additionalProperties": False, **converted} if isinstance(converted.get("properties"), dict) else converted
 
 
 def containers(document: Document) -> Iterator[Document]:
-    """Those that run, and those that run before them."""
+    """Yield a pod's init containers and regular containers."""
     pod = document["spec"]["template"]["spec"]
     yield from pod.get("initContainers", [])
     yield from pod["containers"]
 
 
 def is_command(words: list[str]) -> bool:
-    """There is such a command of ours, and it has these options."""
+    """Return whether the CLI has this command and these options."""
     here: Any = typer.main.get_command(app)
     rest = [*map(canonical_name, words[:1]), *words[1:]]
     while rest and rest[0] in getattr(here, "commands", {}):
@@ -115,7 +118,7 @@ def is_command(words: list[str]) -> bool:
 
 
 def is_setting(variable: str) -> bool:
-    """There is such a setting of ours."""
+    """Return whether the environment variable corresponds to a setting."""
     name = variable.removeprefix("ORDERWRIGHT_").lower()
     return (
         variable.startswith("ORDERWRIGHT_") and {name, name.removesuffix("_file")} & set(Settings.model_fields) != set()

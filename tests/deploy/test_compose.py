@@ -1,4 +1,4 @@
-"""The compose file and the image, without an engine: what they say about our own program, and what they must not say."""
+"""Static checks of docker-compose.yml and the Dockerfile, and tests of the setup scripts. Docker is not required."""
 
 import importlib.util
 import re
@@ -18,27 +18,27 @@ from tests.deploy.manifests import ROOT, is_command, is_setting
 
 COMPOSE: dict[str, Any] = yaml.safe_load((ROOT / "docker-compose.yml").read_text())
 SERVICES: dict[str, dict[str, Any]] = COMPOSE["services"]
-OURS = {name: one for name, one in SERVICES.items() if "ORDERWRIGHT_IMAGE" in one["image"]}
+PRODUCT_SERVICES = {name: service for name, service in SERVICES.items() if "ORDERWRIGHT_IMAGE" in service["image"]}
 ROLES = {"worker", "relay", "projector", "intake", "keeper"}
-ONCE = {"migrate", "logins", "queues", "secrets"}
+ONE_SHOT_SERVICES = {"migrate", "logins", "queues", "secrets"}
 LOGIN = {"projector": "projector", "migrate": "owner"}
 
 
-def test_every_role_is_there_and_nothing_has_a_name_that_forbids_a_second_one() -> None:
+def test_every_role_is_defined_and_scalable() -> None:
     assert SERVICES.keys() > ROLES
     assert not any("container_name" in service or "ports" in service for service in SERVICES.values())
 
 
-@pytest.mark.parametrize("name", sorted(OURS.keys() - {"secrets", "logins", "cli"}))
+@pytest.mark.parametrize("name", sorted(PRODUCT_SERVICES.keys() - {"secrets", "logins", "cli"}))
 def test_services_run_commands_that_exist_with_settings_that_exist(name: str) -> None:
-    assert is_command(OURS[name]["command"])
-    assert all(is_setting(variable) for variable in OURS[name]["environment"])
+    assert is_command(PRODUCT_SERVICES[name]["command"])
+    assert all(is_setting(variable) for variable in PRODUCT_SERVICES[name]["environment"])
 
 
 def test_an_image_is_built_by_one_service_which_all_others_wait_for() -> None:
-    """Several builds of one name collide where they run side by side."""
-    assert [name for name, one in OURS.items() if "build" in one] == ["secrets"]
-    for name in OURS.keys() - {"secrets", "cli"}:
+    """Parallel builds of the same image name conflict."""
+    assert [name for name, service in PRODUCT_SERVICES.items() if "build" in service] == ["secrets"]
+    for name in PRODUCT_SERVICES.keys() - {"secrets", "cli"}:
         assert "secrets" in waits_for(name)
 
 
@@ -52,9 +52,9 @@ def test_roles_keep_the_last_good_settings() -> None:
         assert "state:/var/lib/orderwright" in SERVICES[name]["volumes"]
 
 
-@pytest.mark.parametrize("name", sorted(OURS))
-def test_our_containers_have_no_rights_and_write_nowhere(name: str) -> None:
-    service = OURS[name]
+@pytest.mark.parametrize("name", sorted(PRODUCT_SERVICES))
+def test_containers_are_unprivileged_and_memory_limited(name: str) -> None:
+    service = PRODUCT_SERVICES[name]
     assert service["read_only"]
     assert service["cap_drop"] == ["ALL"]
     assert "no-new-privileges:true" in service["security_opt"]
@@ -62,16 +62,16 @@ def test_our_containers_have_no_rights_and_write_nowhere(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", sorted(SERVICES))
-def test_what_is_waited_for_exists_and_can_be_waited_for(name: str) -> None:
-    for other, how in SERVICES[name].get("depends_on", {}).items():
-        if how["condition"] == "service_completed_successfully":
-            assert other in ONCE
+def test_dependencies_are_one_shot_or_have_health_checks(name: str) -> None:
+    for other, dependency in SERVICES[name].get("depends_on", {}).items():
+        if dependency["condition"] == "service_completed_successfully":
+            assert other in ONE_SHOT_SERVICES
         else:
             assert "test" in SERVICES[other]["healthcheck"]
 
 
 @pytest.mark.parametrize("name", sorted(ROLES))
-def test_roles_are_asked_how_they_are_and_may_finish_what_they_began(name: str) -> None:
+def test_roles_have_health_checks_and_time_to_drain(name: str) -> None:
     assert SERVICES[name]["healthcheck"]["test"] == ["CMD", "orderwright", "health", "live"]
     grace = Settings.model_fields["grace_s"].default
     assert int(SERVICES[name]["stop_grace_period"].removesuffix("s")) > grace + 10
@@ -88,37 +88,37 @@ def test_no_password_is_in_the_file() -> None:
     assert not re.search(r"PASS(WORD)?: ", text)
 
 
-@pytest.mark.parametrize("name", sorted(OURS.keys() - {"secrets", "logins", "simulator"}))
-def test_each_service_finds_the_login_of_its_own_kind_and_no_other(name: str) -> None:
-    mounted = [mount for mount in OURS[name]["volumes"] if "secrets" in mount]
+@pytest.mark.parametrize("name", sorted(PRODUCT_SERVICES.keys() - {"secrets", "logins", "simulator"}))
+def test_each_service_mounts_only_its_own_credentials(name: str) -> None:
+    mounted = [mount for mount in PRODUCT_SERVICES[name]["volumes"] if "secrets" in mount]
     assert mounted == [f"{LOGIN.get(name, 'writer')}-secrets:/run/secrets:ro"]
 
 
 def test_projectors_have_no_login_at_the_broker() -> None:
-    files = {name: OURS[name]["environment"].get("ORDERWRIGHT_BROKER_URL_FILE") for name in ROLES}
+    files = {name: PRODUCT_SERVICES[name]["environment"].get("ORDERWRIGHT_BROKER_URL_FILE") for name in ROLES}
     assert files == {name: None if name == "projector" else "/run/secrets/broker_url" for name in ROLES}
 
 
-def test_secrets_are_made_once_and_never_change(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    script = script_of("make_secrets")
+def test_secrets_are_generated_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    script = load_script("make_secrets")
     for name in ("postgres", "rabbitmq", *script.LOGINS):
         (tmp_path / name).mkdir()
     monkeypatch.setattr(script, "FOLDER", tmp_path)
     script.main()
-    made = {path: path.read_text() for path in tmp_path.rglob("*") if path.is_file()}
+    generated = {path: path.read_text() for path in tmp_path.rglob("*") if path.is_file()}
     script.main()
-    assert made == {path: path.read_text() for path in tmp_path.rglob("*") if path.is_file()}
+    assert generated == {path: path.read_text() for path in tmp_path.rglob("*") if path.is_file()}
     password = (tmp_path / "postgres" / "password").read_text()
     assert password in (tmp_path / "owner" / "database_url").read_text()
-    assert not any(password in made[tmp_path / kind / "database_url"] for kind in ("writer", "projector"))
+    assert not any(password in generated[tmp_path / kind / "database_url"] for kind in ("writer", "projector"))
     assert len(password) >= 40
-    assert {path.parent.name for path in made if path.name == "broker_url"} == {"owner", "writer"}
+    assert {path.parent.name for path in generated if path.name == "broker_url"} == {"owner", "writer"}
 
 
-def test_logins_are_made_with_least_rights_and_follow_a_new_password(
+def test_logins_have_least_privilege_and_support_password_rotation(
     tmp_path: Path, database: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    script = script_of("make_logins")
+    script = load_script("make_logins")
     names = {kind: f"ow_{kind}_{secrets.token_hex(4)}" for kind in script.KINDS}
     monkeypatch.setattr(script, "FOLDER", tmp_path)
     write_url(tmp_path / "owner", database)
@@ -128,13 +128,13 @@ def test_logins_are_made_with_least_rights_and_follow_a_new_password(
             for kind, url in urls.items():
                 write_url(tmp_path / kind, url)
             script.main()
-            rights = [may_add_events(url) for url in urls.values()]
-            assert dict(zip(urls, rights, strict=True)) == {"writer": True, "projector": False}
+            can_insert = [may_add_events(url) for url in urls.values()]
+            assert dict(zip(urls, can_insert, strict=True)) == {"writer": True, "projector": False}
     finally:
-        forget(database, names.values())
+        drop_roles(database, names.values())
 
 
-def script_of(name: str) -> Any:
+def load_script(name: str) -> Any:
     spec = importlib.util.spec_from_file_location(name, ROOT / "deploy" / "compose" / f"{name}.py")
     assert spec is not None
     assert spec.loader is not None
@@ -143,9 +143,9 @@ def script_of(name: str) -> Any:
     return script
 
 
-def write_url(folder: Path, url: str) -> None:
-    folder.mkdir(exist_ok=True)
-    (folder / "database_url").write_text(url)
+def write_url(directory: Path, url: str) -> None:
+    directory.mkdir(exist_ok=True)
+    (directory / "database_url").write_text(url)
 
 
 def may_add_events(url: str) -> bool:
@@ -153,14 +153,14 @@ def may_add_events(url: str) -> bool:
         return connection.execute("SELECT has_table_privilege('events', 'INSERT')").fetchone() == (True,)
 
 
-def forget(database: str, names: Iterable[str]) -> None:
+def drop_roles(database: str, names: Iterable[str]) -> None:
     with psycopg.connect(database, autocommit=True) as connection:
         for name in names:
             for statement in ("DROP OWNED BY {} CASCADE", "DROP ROLE {}"):
                 connection.execute(sql.SQL(statement).format(sql.Identifier(name)))
 
 
-def test_the_image_runs_without_a_name_and_holds_what_it_needs() -> None:
+def test_image_has_a_numeric_user_health_check_and_pinned_dependencies() -> None:
     text = (ROOT / "Dockerfile").read_text()
     final = text.rpartition("FROM ")[2]
     assert re.search(r"^USER \d+:\d+$", final, re.MULTILINE)

@@ -1,4 +1,4 @@
-"""The manifests for Kubernetes, without a cluster: their schemas, their references, and what they say about our own program."""
+"""Static checks of the Kubernetes manifests: schemas, references, commands and settings. No cluster is required."""
 
 import shutil
 import subprocess
@@ -40,9 +40,12 @@ def labels_of(document: dict[str, Any]) -> dict[str, str]:
 
 
 def test_every_file_is_part_of_its_kustomization() -> None:
-    for folder in (BASE, EXAMPLE):
-        named = {*kustomization(folder)["resources"], *(patch["path"] for patch in kustomization(folder)["patches"])}
-        assert {path.name for path in folder.glob("*.yaml")} - {"kustomization.yaml"} == named - {"../../base"}
+    for directory in (BASE, EXAMPLE):
+        named = {
+            *kustomization(directory)["resources"],
+            *(patch["path"] for patch in kustomization(directory)["patches"]),
+        }
+        assert {path.name for path in directory.glob("*.yaml")} - {"kustomization.yaml"} == named - {"../../base"}
     assert (EXAMPLE / "../../base").resolve() == BASE
 
 
@@ -53,34 +56,34 @@ def test_every_document_follows_the_schema_of_kubernetes(document: dict[str, Any
 
 
 @pytest.mark.parametrize("document", [d for d in DOCUMENTS if "keda" in d["apiVersion"]], ids=name_of)
-def test_every_document_for_the_scaler_follows_its_schema(document: dict[str, Any]) -> None:
+def test_keda_documents_match_their_schemas(document: dict[str, Any]) -> None:
     jsonschema = pytest.importorskip("jsonschema")
     jsonschema.validate(document, schema_of_keda(document["kind"]))
     with pytest.raises(jsonschema.ValidationError, match="replicaz"):
         jsonschema.validate({**document, "spec": {**document["spec"], "replicaz": 2}}, schema_of_keda(document["kind"]))
 
 
-def test_names_are_used_once() -> None:
+def test_resource_names_are_unique() -> None:
     names = [name_of(document) for document in DOCUMENTS]
     assert len(names) == len(set(names))
 
 
-def test_every_role_is_deployed_and_keeps_one_when_a_node_is_emptied() -> None:
+def test_every_role_has_a_deployment_and_a_disruption_budget() -> None:
     assert {labels_of(document)["app.kubernetes.io/component"] for document in of_kind("Deployment")} == ROLES
     protected = [budget["spec"]["selector"]["matchLabels"] for budget in of_kind("PodDisruptionBudget")]
     for document in of_kind("Deployment"):
-        assert sum(wanted.items() <= labels_of(document).items() for wanted in protected) == 1
+        assert sum(selector.items() <= labels_of(document).items() for selector in protected) == 1
 
 
 @pytest.mark.parametrize("document", of_kind("Deployment"), ids=name_of)
 def test_a_deployment_selects_its_own_pods_and_no_others(document: dict[str, Any]) -> None:
-    wanted = document["spec"]["selector"]["matchLabels"].items()
-    assert [other for other in WITH_PODS if wanted <= labels_of(other).items()] == [document]
+    selector = document["spec"]["selector"]["matchLabels"].items()
+    assert [other for other in WITH_PODS if selector <= labels_of(other).items()] == [document]
 
 
 @pytest.mark.parametrize("document", WITH_PODS, ids=name_of)
 def test_pods_run_commands_that_exist_with_settings_that_exist(document: dict[str, Any]) -> None:
-    maps = {one["metadata"]["name"]: one["data"] for one in of_kind("ConfigMap")}
+    maps = {item["metadata"]["name"]: item["data"] for item in of_kind("ConfigMap")}
     for container in containers(document):
         assert is_command(container["args"]), container["args"]
         for source in container["envFrom"]:
@@ -88,7 +91,7 @@ def test_pods_run_commands_that_exist_with_settings_that_exist(document: dict[st
 
 
 @pytest.mark.parametrize("document", WITH_PODS, ids=name_of)
-def test_pods_have_no_rights_and_mount_what_they_have(document: dict[str, Any]) -> None:
+def test_pods_are_unprivileged_and_mount_declared_volumes(document: dict[str, Any]) -> None:
     pod = document["spec"]["template"]["spec"]
     assert pod["securityContext"]["runAsNonRoot"]
     assert not pod["automountServiceAccountToken"]
@@ -105,7 +108,7 @@ def test_pods_have_no_rights_and_mount_what_they_have(document: dict[str, Any]) 
 
 
 @pytest.mark.parametrize("document", of_kind("Deployment"), ids=name_of)
-def test_roles_are_asked_by_our_probes_and_may_finish_what_they_began(document: dict[str, Any]) -> None:
+def test_roles_have_probes_and_time_to_drain(document: dict[str, Any]) -> None:
     pod = document["spec"]["template"]["spec"]
     (role,) = pod["containers"]
     assert role["livenessProbe"]["exec"]["command"] == ["orderwright", "health", "live"]
@@ -119,13 +122,13 @@ def test_secrets_are_files_and_never_in_the_manifests() -> None:
     assert not of_kind("Secret")
     (settings,) = of_kind("ConfigMap")
     secret = {name for name, field in Settings.model_fields.items() if "SecretStr" in str(field.annotation)}
-    told = {name.removeprefix("ORDERWRIGHT_").lower(): value for name, value in settings["data"].items()}
-    assert not secret & told.keys()
-    mounted = {path for name, path in told.items() if name.endswith("_file")}
+    configured = {name.removeprefix("ORDERWRIGHT_").lower(): value for name, value in settings["data"].items()}
+    assert not secret & configured.keys()
+    mounted = {path for name, path in configured.items() if name.endswith("_file")}
     assert all(path.startswith("/run/secrets/orderwright/") for path in mounted)
 
 
-def test_every_role_has_secrets_of_its_own_and_the_setup_those_of_the_owner() -> None:
+def test_each_role_and_the_setup_jobs_use_separate_secrets() -> None:
     found = {name_of(document): secret_of(document) for document in WITH_PODS}
     roles = {f"Deployment-orderwright-{role}": f"orderwright-{role}" for role in ROLES}
     assert found == roles | dict.fromkeys(("Job-orderwright-migrate", "Job-orderwright-broker"), "orderwright-setup")
@@ -136,11 +139,11 @@ def secret_of(document: dict[str, Any]) -> str:
     return str(found["secretName"])
 
 
-def test_the_scaler_asks_a_function_that_exists_about_a_deployment_that_exists(empty_database: str) -> None:
+def test_autoscaler_query_and_target_exist(empty_database: str) -> None:
     from orderwright.infrastructure.postgres import migrate
 
     (scaled,) = of_kind("ScaledObject")
-    assert scaled["spec"]["scaleTargetRef"]["name"] in {one["metadata"]["name"] for one in of_kind("Deployment")}
+    assert scaled["spec"]["scaleTargetRef"]["name"] in {item["metadata"]["name"] for item in of_kind("Deployment")}
     (trigger,) = scaled["spec"]["triggers"]
     (authentication,) = of_kind("TriggerAuthentication")
     assert trigger["authenticationRef"]["name"] == authentication["metadata"]["name"]
@@ -151,8 +154,8 @@ def test_the_scaler_asks_a_function_that_exists_about_a_deployment_that_exists(e
         assert connection.execute(trigger["metadata"]["query"]).fetchone() == (0,)
 
 
-def test_replicas_are_not_fixed_where_a_scaler_decides() -> None:
-    (worker,) = [one for one in of_kind("Deployment") if one["metadata"]["name"] == "orderwright-worker"]
+def test_autoscaled_deployment_has_no_fixed_replica_count() -> None:
+    (worker,) = [item for item in of_kind("Deployment") if item["metadata"]["name"] == "orderwright-worker"]
     assert "replicas" not in worker["spec"]
 
 
@@ -162,13 +165,13 @@ def test_the_overlay_names_settings_that_exist() -> None:
 
 
 @pytest.mark.skipif(shutil.which("kubectl") is None, reason="kubectl is not installed")
-def test_kustomize_itself_makes_the_same_of_the_base() -> None:
-    done = subprocess.run(["kubectl", "kustomize", str(BASE)], capture_output=True, text=True, check=True, timeout=60)
-    made = {name_of(document): document for document in yaml.safe_load_all(done.stdout)}
-    assert made.keys() == {name_of(document) for document in DOCUMENTS}
+def test_kustomize_emulation_matches_kubectl() -> None:
+    result = subprocess.run(["kubectl", "kustomize", str(BASE)], capture_output=True, text=True, check=True, timeout=60)
+    rendered = {name_of(document): document for document in yaml.safe_load_all(result.stdout)}
+    assert rendered.keys() == {name_of(document) for document in DOCUMENTS}
     for document in of_kind("Deployment"):
-        theirs, ours = (one["spec"]["template"]["spec"] for one in (made[name_of(document)], document))
-        assert theirs["containers"] == ours["containers"]
-        assert theirs["initContainers"] == ours["initContainers"]
-        assert {one["name"]: one for one in theirs["volumes"]} == {one["name"]: one for one in ours["volumes"]}
-        assert theirs["terminationGracePeriodSeconds"] == ours["terminationGracePeriodSeconds"]
+        real, emulated = (item["spec"]["template"]["spec"] for item in (rendered[name_of(document)], document))
+        assert real["containers"] == emulated["containers"]
+        assert real["initContainers"] == emulated["initContainers"]
+        assert {item["name"]: item for item in real["volumes"]} == {item["name"]: item for item in emulated["volumes"]}
+        assert real["terminationGracePeriodSeconds"] == emulated["terminationGracePeriodSeconds"]

@@ -1,4 +1,4 @@
-"""One server in production: the units run what the program has, and the page, typed line by line, survives the loss of its database."""
+"""Single-server deployment: check the systemd units, and run the guide's commands through a database loss and restore."""
 
 import json
 import re
@@ -7,20 +7,20 @@ from pathlib import Path
 
 import pytest
 
-from tests.deploy.machine import ROOT, Machine, why_not
 from tests.deploy.manifests import is_command
+from tests.deploy.sandbox import ROOT, Sandbox, unavailable_reason
 from tests.docs.page import Page
 from tests.e2e.program import order_line
 from tests.waiting import await_that
 
-PAGE = Page("docs/operations/one-server.md")
+GUIDE = Page("docs/operations/one-server.md")
 UNITS = ROOT / "deploy" / "systemd"
 PROGRAM = "/opt/orderwright/current/bin/orderwright"
 GATEWAY = "http://127.0.0.1:8077"
 ORDERWRIGHT = "sudo -u orderwright orderwright"
 
 
-def test_every_unit_runs_a_command_that_the_program_has() -> None:
+def test_every_unit_runs_an_existing_command() -> None:
     roles = re.findall(r"orderwright@(\w+)\.service", (UNITS / "orderwright.target").read_text())
     assert sorted(roles) == ["intake", "keeper", "projector", "relay", "worker"]
     lines = [
@@ -35,49 +35,49 @@ def test_every_unit_runs_a_command_that_the_program_has() -> None:
 
 @pytest.mark.e2e
 @pytest.mark.night
-@pytest.mark.skipif(bool(why_not()), reason=why_not())
+@pytest.mark.skipif(bool(unavailable_reason()), reason=unavailable_reason())
 @pytest.mark.timeout(600)
-def test_a_shop_set_up_by_the_page_loses_no_order_with_its_database(tmp_path: Path) -> None:
-    """A nightly backup, orders after it, a crash of the whole machine, the data gone: after the restore all is as it was."""
-    with Machine(tmp_path) as machine:
-        server = prepare(machine)
+def test_server_installed_from_the_guide_survives_database_loss(tmp_path: Path) -> None:
+    """Take a backup, submit orders, destroy the database, and verify that the restore recovers every order."""
+    with Sandbox(tmp_path) as sandbox:
+        version = prepare(sandbox)
         for title in ("Install", "Settings", "Database", "Start"):
-            follow(machine, title, server)
-        assert machine.type_in("systemd-analyze verify --man=no /etc/systemd/system/orderwright* 2>&1") == ""
-        assert alarms(machine) == ["test"]
+            run_section(sandbox, title, version)
+        assert sandbox.run_script("systemd-analyze verify --man=no /etc/systemd/system/orderwright* 2>&1") == ""
+        assert sent_alerts(sandbox) == ["test"]
 
-        submit(machine, range(20))
-        before = finished(machine, 20)
-        await_that(lambda: is_streamed(machine), within_s=30)
-        destroy(machine, server)
-        machine.type_in("systemctl start orderwright-check.service", code=1)
-        assert alarms(machine) == ["test", "orderwright-check.service"]
+        submit(sandbox, range(20))
+        before = await_closed_orders(sandbox, 20)
+        await_that(lambda: is_streamed(sandbox), within_s=30)
+        destroy(sandbox, version)
+        sandbox.run_script("systemctl start orderwright-check.service", code=1)
+        assert sent_alerts(sandbox) == ["test", "orderwright-check.service"]
 
-        follow(machine, "Restore", server)
-        follow(machine, "After a restore", server)
-        assert finished(machine, 20) == before
-        machine.type_in(f"{ORDERWRIGHT} replay --verify")
+        run_section(sandbox, "Restore", version)
+        run_section(sandbox, "After a restore", version)
+        assert await_closed_orders(sandbox, 20) == before
+        sandbox.run_script(f"{ORDERWRIGHT} replay --verify")
 
-        follow(machine, "Upgrade", server)
-        submit(machine, range(20, 25))
-        assert finished(machine, 25)[-20:] == before
-        machine.type_in("systemctl start orderwright-check.service")
-        assert written(machine) == {"/var/lib/orderwright"}
+        run_section(sandbox, "Upgrade", version)
+        submit(sandbox, range(20, 25))
+        assert await_closed_orders(sandbox, 25)[-20:] == before
+        sandbox.run_script("systemctl start orderwright-check.service")
+        assert written_directories(sandbox) == {"/var/lib/orderwright"}
 
 
-def prepare(machine: Machine) -> str:
-    """What a fresh Debian has, and what is not ours to try: the network, the mail, the outside world. Returns PostgreSQL's version."""
+def prepare(sandbox: Sandbox) -> str:
+    """Emulate a fresh Debian with fake downloads, email and external services. Return the PostgreSQL version."""
     for name in ("apt", "git"):
-        machine.write(f"/usr/local/bin/{name}", "#!/bin/sh\n")
-    machine.write("/tmp/alarms", "")
-    machine.write("/usr/local/bin/mail", '#!/bin/sh\necho "${2%% *}" >>/tmp/alarms\n')
-    machine.write("/usr/local/bin/journalctl", "#!/bin/sh\n")
+        sandbox.write(f"/usr/local/bin/{name}", "#!/bin/sh\n")
+    sandbox.write("/tmp/alarms", "")
+    sandbox.write("/usr/local/bin/mail", '#!/bin/sh\necho "${2%% *}" >>/tmp/alarms\n')
+    sandbox.write("/usr/local/bin/journalctl", "#!/bin/sh\n")
     source = "/opt/orderwright/source/deploy"
-    machine.type_in(f"mkdir -p /opt/orderwright/source /opt/orderwright/now/bin && cp -r {ROOT}/deploy {source}")
-    machine.write(f"{source}/release.sh", "#!/bin/sh\necho /opt/orderwright/now\n")
-    machine.type_in(f"ln -s {Path(sys.executable).with_name('orderwright')} /opt/orderwright/now/bin/")
-    version = machine.type_in("ls /usr/lib/postgresql | sort -n | tail -n 1").strip()
-    machine.type_in(f"""
+    sandbox.run_script(f"mkdir -p /opt/orderwright/source /opt/orderwright/now/bin && cp -r {ROOT}/deploy {source}")
+    sandbox.write(f"{source}/release.sh", "#!/bin/sh\necho /opt/orderwright/now\n")
+    sandbox.run_script(f"ln -s {Path(sys.executable).with_name('orderwright')} /opt/orderwright/now/bin/")
+    version = sandbox.run_script("ls /usr/lib/postgresql | sort -n | tail -n 1").strip()
+    sandbox.run_script(f"""
         chmod 666 /tmp/alarms
         if [ -e /etc/postgresql/{version}/main ]; then pg_dropcluster {version} main; fi
         pg_createcluster {version} main --port 5432 -- --no-sync
@@ -88,53 +88,53 @@ def prepare(machine: Machine) -> str:
     return version
 
 
-def follow(machine: Machine, title: str, version: str) -> None:
-    """Type what stands under the heading."""
-    for block in PAGE.chapter(title):
-        machine.type_in(re.sub(r"\b15(?=[- /]main)", version, block).replace("https://YOUR-GATEWAY", GATEWAY))
+def run_section(sandbox: Sandbox, title: str, version: str) -> None:
+    """Run the commands in one section of the guide."""
+    for block in GUIDE.chapter(title):
+        sandbox.run_script(re.sub(r"\b15(?=[- /]main)", version, block).replace("https://YOUR-GATEWAY", GATEWAY))
 
 
-def submit(machine: Machine, numbers: range) -> None:
+def submit(sandbox: Sandbox, numbers: range) -> None:
     if numbers.start == 0:
-        machine.type_in(f"{ORDERWRIGHT} stock receive MAIN TEA 1000 --delivery D-1")
-    machine.type_in(f"{ORDERWRIGHT} submit -", stdin="\n".join(order_line(number).decode() for number in numbers))
+        sandbox.run_script(f"{ORDERWRIGHT} stock receive MAIN TEA 1000 --delivery D-1")
+    sandbox.run_script(f"{ORDERWRIGHT} submit -", stdin="\n".join(order_line(number).decode() for number in numbers))
 
 
-def finished(machine: Machine, count: int) -> list[dict[str, object]]:
-    """All orders as the read model has them, once each is closed and the last letters are out."""
-    found: list[dict[str, object]] = []
+def await_closed_orders(sandbox: Sandbox, count: int) -> list[dict[str, object]]:
+    """Wait until all orders are closed and their last emails are sent, then return their read model rows."""
+    orders: list[dict[str, object]] = []
 
-    def rests() -> bool:
-        before = found[:]
-        found[:] = json.loads(machine.type_in(f"{ORDERWRIGHT} orders list --json"))
-        return found == before and [order["stage"] for order in found] == ["closed"] * count
+    def is_stable() -> bool:
+        before = orders[:]
+        orders[:] = json.loads(sandbox.run_script(f"{ORDERWRIGHT} orders list --json"))
+        return orders == before and [order["stage"] for order in orders] == ["closed"] * count
 
-    await_that(rests, within_s=60)
-    return found
+    await_that(is_stable, within_s=60)
+    return orders
 
 
-def is_streamed(machine: Machine) -> bool:
-    """Everything that was committed when we ask is in the archive, too."""
-    ask = "SELECT pg_current_wal_flush_lsn()"
-    now = machine.type_in(f"sudo -u postgres psql -XAtc '{ask}'").strip()
+def is_streamed(sandbox: Sandbox) -> bool:
+    """Return whether the WAL archive contains everything committed so far."""
+    query = "SELECT pg_current_wal_flush_lsn()"
+    now = sandbox.run_script(f"sudo -u postgres psql -XAtc '{query}'").strip()
     reached = f"SELECT flush_lsn >= '{now}' FROM pg_stat_replication WHERE application_name = 'pg_receivewal'"
-    return machine.type_in(f'sudo -u postgres psql -XAtc "{reached}"').strip() == "t"
+    return sandbox.run_script(f'sudo -u postgres psql -XAtc "{reached}"').strip() == "t"
 
 
-def destroy(machine: Machine, version: str) -> None:
-    """As a power cut does that takes the disk with it: nobody may finish anything."""
+def destroy(sandbox: Sandbox, version: str) -> None:
+    """Simulate a power failure with disk loss: kill PostgreSQL and the WAL receiver, and delete the data."""
     data = f"/var/lib/postgresql/{version}/main"
-    machine.type_in(
+    sandbox.run_script(
         f"kill -9 $(cat /run/units/pg_receivewal@*) $(head -n 1 {data}/postmaster.pid) && rm -r {data}/base"
     )
 
 
-def alarms(machine: Machine) -> list[str]:
-    return machine.type_in("cat /tmp/alarms").split()
+def sent_alerts(sandbox: Sandbox) -> list[str]:
+    return sandbox.run_script("cat /tmp/alarms").split()
 
 
-def written(machine: Machine) -> set[str]:
-    """Where the roles leave files: their units forbid everything else."""
-    user = int(machine.type_in("id -u orderwright"))
-    files = [file for file in machine.changed.rglob("*") if file.is_file() and file.lstat().st_uid == user]
-    return {str(Path("/", file.relative_to(machine.changed)).parent) for file in files}
+def written_directories(sandbox: Sandbox) -> set[str]:
+    """Return the directories that the roles wrote to. Their units allow only the state directory."""
+    user = int(sandbox.run_script("id -u orderwright"))
+    files = [file for file in sandbox.changed.rglob("*") if file.is_file() and file.lstat().st_uid == user]
+    return {str(Path("/", file.relative_to(sandbox.changed)).parent) for file in files}

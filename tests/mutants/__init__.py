@@ -1,7 +1,8 @@
-"""Seeded bugs: the suite is tested by breaking the product on purpose.
+"""Mutation tests: inject known bugs into the product and verify that the invariant checker detects them.
 
-`catalogue.py` lists at least twenty deliberate bugs, each a few exact replacements of text. For each, a copy of the packages is changed in a
-folder of its own, real processes of that copy run against a real PostgreSQL and the simulator under the fault that exposes the bug
-(`runs*.py`), and the checker has to name one of the invariants that we expect. The same run of the unchanged packages has to be
-valid, or the catch would prove nothing. `make mutants` prints the table; see `python -m tests.mutants --help`.
+`catalogue.py` defines each bug as exact text replacements. For each bug, a patched copy of the product runs against
+PostgreSQL and the simulator under the fault that exposes it (`*scenario*.py`), and the checker must report one of the
+expected invariants. The same scenario must pass without the bug; otherwise the detection proves nothing.
+
+Run `make mutants`, or see `python -m tests.mutants --help`.
 """

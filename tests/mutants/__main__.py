@@ -1,9 +1,9 @@
-"""`python -m tests.mutants`: seeds every bug, and prints which invariant of the checker found it. Exit code 0: all were caught.
+"""Command line of the mutation tests. Prints the invariants that detect each bug, and exits with 0 if all are caught.
 
-python -m tests.mutants [NAME ...] [--quick] [--clean-only] [--run RUN ...] [--at-once N] [--keep FOLDER]
+    python -m tests.mutants [NAME ...] [--quick] [--clean-only] [--run SCENARIO ...] [--jobs N] [--keep DIRECTORY]
 
-What goes wrong is carried out once more, alone: a machine that others use may be too slow for a run that waits for something to happen.
-`--run everything --keep FOLDER` records the golden history of the checker: FOLDER/clean-everything/evidence.jsonl.
+A failed scenario is retried once on its own, because its waits may time out on a busy machine. `--run everything --keep
+DIRECTORY` records a golden history in DIRECTORY/clean-everything/evidence.jsonl.
 """
 
 import argparse
@@ -11,74 +11,78 @@ import sys
 import time
 from pathlib import Path
 
-from tests.mutants.bench import ON_RABBITMQ, Bench, Outcome, open_bench
 from tests.mutants.catalogue import MUTANTS
 from tests.mutants.patch import Mutant
+from tests.mutants.runner import ON_RABBITMQ, Outcome, Runner, open_runner
 
 SLOW = {*ON_RABBITMQ, "outage"}
 
 
 def main(arguments: list[str] | None = None) -> int:
     options = _parser().parse_args(arguments)
-    chosen = [one for one in MUTANTS if not options.names or one.name in options.names]
-    wanted = [] if options.run else [one for one in chosen if not (options.quick and one.run in SLOW)]
-    runs = dict.fromkeys(options.run or [mutant.run for mutant in wanted])
+    chosen = [mutant for mutant in MUTANTS if not options.names or mutant.name in options.names]
+    selected = [] if options.run else [mutant for mutant in chosen if not (options.quick and mutant.scenario in SLOW)]
+    scenarios = dict.fromkeys(options.run or [mutant.scenario for mutant in selected])
     started = time.monotonic()
-    with open_bench(options.keep, rabbitmq=bool(ON_RABBITMQ & runs.keys())) as bench:
-        outcomes = _carry_out(bench, wanted, list(runs), options)
-    _tell(f"{time.monotonic() - started:.0f} s in all")
-    return _sum(outcomes)
+    with open_runner(options.keep, rabbitmq=bool(ON_RABBITMQ & scenarios.keys())) as runner:
+        outcomes = _run_with_retry(runner, selected, list(scenarios), options)
+    _print(f"{time.monotonic() - started:.0f} s in all")
+    return _summarize(outcomes)
 
 
-def _carry_out(bench: Bench, mutants: list[Mutant], runs: list[str], options: argparse.Namespace) -> list[Outcome]:
-    clean: list[tuple[str, Mutant | None]] = [(run, None) for run in runs]
-    seeded: list[tuple[str, Mutant | None]] = [(mutant.run, mutant) for mutant in mutants]
-    jobs = clean if options.clean_only else [*clean, *seeded]
-    outcomes = bench.carry_out(jobs, lambda outcome: _tell(_line(outcome)), at_once=options.at_once)
-    again = [(outcome.run, outcome.mutant) for outcome in outcomes if not outcome.is_right]
-    if not again:
+def _run_with_retry(
+    runner: Runner, mutants: list[Mutant], scenarios: list[str], options: argparse.Namespace
+) -> list[Outcome]:
+    clean: list[tuple[str, Mutant | None]] = [(scenario, None) for scenario in scenarios]
+    mutated: list[tuple[str, Mutant | None]] = [(mutant.scenario, mutant) for mutant in mutants]
+    jobs = clean if options.clean_only else [*clean, *mutated]
+    outcomes = runner.run_all(jobs, lambda outcome: _print(_format_outcome(outcome)), concurrency=options.concurrency)
+    failed = [(outcome.scenario, outcome.mutant) for outcome in outcomes if not outcome.passed]
+    if not failed:
         return outcomes
-    _tell(f"once more, alone: {len(again)}")
+    _print(f"retrying sequentially: {len(failed)}")
     return [
-        *(outcome for outcome in outcomes if outcome.is_right),
-        *bench.carry_out(again, lambda outcome: _tell(_line(outcome)), at_once=1),
+        *(outcome for outcome in outcomes if outcome.passed),
+        *runner.run_all(failed, lambda outcome: _print(_format_outcome(outcome)), concurrency=1),
     ]
 
 
-def _line(outcome: Outcome) -> str:
+def _format_outcome(outcome: Outcome) -> str:
     name = outcome.mutant.name if outcome.mutant else "clean"
-    bug = outcome.mutant.bug if outcome.mutant else "nothing is wrong here"
+    bug = outcome.mutant.bug if outcome.mutant else "no injected bug"
     missed = {True: "not caught" if outcome.mutant else "valid", None: "not judged"}
     found = (
-        outcome.trouble or ", ".join(outcome.caught_by) or missed[outcome.verdict.valid if outcome.verdict else None]
+        outcome.failure or ", ".join(outcome.caught_by) or missed[outcome.verdict.valid if outcome.verdict else None]
     )
-    mark = "ok  " if outcome.is_right else "WRONG"
-    line = f"{mark:6}{name:7}{outcome.run:22}{outcome.seconds:5.1f} s  {bug:58.58}  {found}"
+    mark = "ok  " if outcome.passed else "WRONG"
+    line = f"{mark:6}{name:7}{outcome.scenario:22}{outcome.seconds:5.1f} s  {bug:58.58}  {found}"
     return "\n".join([line, *(f"          {finding}" for finding in outcome.unexpected())])
 
 
-def _sum(outcomes: list[Outcome]) -> int:
-    seeded = [outcome for outcome in outcomes if outcome.mutant]
+def _summarize(outcomes: list[Outcome]) -> int:
+    mutated = [outcome for outcome in outcomes if outcome.mutant]
     clean = [outcome for outcome in outcomes if not outcome.mutant]
-    valid = {outcome.run for outcome in clean if outcome.is_right}
-    caught = [outcome for outcome in seeded if outcome.is_right and outcome.run in valid]
-    _tell(f"{len(caught)} of {len(seeded)} bugs caught, {len(valid)} of {len(clean)} clean runs valid")
-    return 0 if len(caught) == len(seeded) and len(valid) == len(clean) else 1
+    valid = {outcome.scenario for outcome in clean if outcome.passed}
+    caught = [outcome for outcome in mutated if outcome.passed and outcome.scenario in valid]
+    _print(f"{len(caught)} of {len(mutated)} bugs caught, {len(valid)} of {len(clean)} clean runs valid")
+    return 0 if len(caught) == len(mutated) and len(valid) == len(clean) else 1
 
 
-def _tell(line: str) -> None:
+def _print(line: str) -> None:
     sys.stdout.write(line + "\n")
     sys.stdout.flush()
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(prog="mutants", description="Seeds bugs and lets the checker find them.")
-    parser.add_argument("names", nargs="*", help="only these, such as M2")
-    parser.add_argument("--quick", action="store_true", help="without the two that need RabbitMQ or a long outage")
-    parser.add_argument("--clean-only", action="store_true", help="only the runs without a bug")
-    parser.add_argument("--run", nargs="*", help="only these runs, without a bug")
-    parser.add_argument("--at-once", type=int, default=4, help="how many runs go on at the same time (default: 4)")
-    parser.add_argument("--keep", type=Path, help="keep logs, history, books and verdicts in this folder")
+    parser = argparse.ArgumentParser(prog="mutants", description="Inject bugs and verify that the checker finds them.")
+    parser.add_argument("names", nargs="*", help="mutants to run, such as M2 (default: all)")
+    parser.add_argument("--quick", action="store_true", help="skip scenarios that need RabbitMQ or a long outage")
+    parser.add_argument("--clean-only", action="store_true", help="run the scenarios without injecting bugs")
+    parser.add_argument("--run", nargs="*", help="run only these scenarios, without injecting bugs")
+    parser.add_argument(
+        "--jobs", "--at-once", dest="concurrency", type=int, default=4, help="scenarios to run in parallel (default: 4)"
+    )
+    parser.add_argument("--keep", type=Path, help="directory in which to keep logs, histories, ledgers and verdicts")
     return parser
 
 

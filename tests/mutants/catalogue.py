@@ -1,21 +1,21 @@
-"""The seeded bugs. The numbers are those of the list that the checker was written against."""
+"""The catalog of injected bugs, each with the scenario that exposes it and the invariants that must detect it."""
 
 from tests.mutants.patch import Edit, Mutant
 
-WORK_SQL = "infrastructure/postgres/queries/work.sql"
-WORK = "infrastructure/postgres/job_queue.py"
+JOB_QUEUE_SQL = "infrastructure/postgres/queries/work.sql"
+JOB_QUEUE = "infrastructure/postgres/job_queue.py"
 APPEND = "migrations/functions/append_units.sql"
 CLAIMS = "migrations/functions/claim_runs.sql"
 LOCKS = "migrations/functions/lock_keys.sql"
 
 
-def _mutant(name: str, bug: str, run: str, caught_by: str, *edits: Edit) -> Mutant:
-    return Mutant(name=name, bug=bug, run=run, caught_by=frozenset(caught_by.split()), edits=edits)
+def _mutant(name: str, bug: str, scenario: str, caught_by: str, *edits: Edit) -> Mutant:
+    return Mutant(name=name, bug=bug, scenario=scenario, caught_by=frozenset(caught_by.split()), edits=edits)
 
 
 MUTANTS: tuple[Mutant, ...] = (
     _mutant(
-        *("M1", "frames are acknowledged before the claim", "killed_after_wake_up", "K8 K18 K34 K35"),
+        *("M1", "wake-ups are acknowledged before the claim", "killed_after_wake_up", "K8 K18 K34 K35"),
         Edit(
             "workers/step_worker/claims.py",
             "        self._pending.append((self._deps.clock(), wakeup))",
@@ -23,7 +23,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
-        *("M2", "the idempotency key is another one at every attempt", "rough", "K10 K11"),
+        *("M2", "the idempotency key changes with every attempt", "flaky_services", "K10 K11"),
         Edit(
             "workers/step_worker/calls.py",
             "                call.request,",
@@ -32,11 +32,11 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
-        *("M3", "no fence: the epoch is no predicate of a write", "frozen_worker", "K24"),
+        *("M3", "writes do not check the fencing token", "frozen_worker", "K24"),
         Edit(APPEND, "(held.epoch = s.epoch) IS NOT TRUE", "held.epoch IS NULL"),
     ),
     _mutant(
-        *("M4", "the checkpoint moves outside the transaction of the rows", "projector_killed", "K16 K17"),
+        *("M4", "the checkpoint and its rows commit separately", "projector_killed", "K16 K17"),
         Edit(
             "infrastructure/postgres/projections/projector.py",
             "        with transaction(connection):",
@@ -44,7 +44,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
-        *("M5", "ON CONFLICT DO NOTHING on append", "overtaken", "K1 K4 K7 K12"),
+        *("M5", "ON CONFLICT DO NOTHING on append", "concurrent_cancel", "K1 K4 K7 K12"),
         Edit(
             APPEND,
             "WHERE c.expected <> coalesce(e.version, 0) AND c.unit <> ALL (fenced) AND c.unit <> ALL (repeated);",
@@ -53,11 +53,11 @@ MUTANTS: tuple[Mutant, ...] = (
         Edit(APPEND, "    ORDER BY e.n;", "    ORDER BY e.n\n    ON CONFLICT DO NOTHING;"),
     ),
     _mutant(
-        *("M6", "the relay marks rows as announced for good before it publishes", "relay_killed", "K18 K35"),
-        Edit(WORK_SQL, "SET wake_at = clock_timestamp() + interval '10 s'", "SET wake_at = 'infinity'", times=2),
+        *("M6", "the relay marks wake-ups as sent before publishing", "relay_killed", "K18 K35"),
+        Edit(JOB_QUEUE_SQL, "SET wake_at = clock_timestamp() + interval '10 s'", "SET wake_at = 'infinity'", times=2),
     ),
     _mutant(
-        *("M7", "a time-out of the broker's confirmation counts as success", "deaf_broker", "K18 K22 K35"),
+        *("M7", "a publisher confirm timeout counts as success", "confirm_timeout", "K18 K22 K35"),
         Edit(
             "infrastructure/messaging/publisher.py",
             "            timed_out = isinstance(error, (Silent, TimeoutError, BlockingIOError))",
@@ -65,7 +65,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
-        *("M8", "messages are published without `mandatory`", "queue_gone", "K18 K35"),
+        *("M8", "messages are published without `mandatory`", "queue_deleted", "K18 K35"),
         Edit(
             "infrastructure/messaging/connection.py",
             "routing_key=message.queue, mandatory=is_queue)",
@@ -73,7 +73,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
-        *("M9", "the projector reads up to the highest position, whoever still writes", "rough", "K5 K16 K27"),
+        *("M9", "the projector reads past uncommitted events", "flaky_services", "K5 K16 K27"),
         Edit(
             "infrastructure/postgres/projections/projector.py",
             "        return self._mark.observe(head[0], holders)",
@@ -81,7 +81,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
-        *("M10", "what cannot be decoded is acknowledged and dropped", "unreadable", "K21 K22"),
+        *("M10", "undecodable messages are acknowledged and dropped", "unreadable", "K21 K22"),
         Edit(
             "infrastructure/messaging/consumer_session.py",
             "            self._handlers.on_unreadable(inbound, reason)",
@@ -89,22 +89,22 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
-        *("M11", "attempts are counted in memory", "hopeless", "K21 K23"),
-        Edit(WORK_SQL, "attempts = r.attempts + 1", "attempts = r.attempts", times=2),
+        *("M11", "attempts are counted in memory", "carrier_down", "K21 K23"),
+        Edit(JOB_QUEUE_SQL, "attempts = r.attempts + 1", "attempts = r.attempts", times=2),
         Edit(CLAIMS, "attempts = r.attempts + 1", "attempts = r.attempts"),
         Edit(
-            WORK,
+            JOB_QUEUE,
             "return [Run(_key(row[:4]), *row[4:8]) for row in rows]",
             "return [Run(_key(row[:4]), _tried(row[:4]), *row[5:8]) for row in rows]",
         ),
         Edit(
-            WORK,
+            JOB_QUEUE,
             "def _key(columns",
             "_TRIED = {}\n\n\ndef _tried(run):\n    _TRIED[run] = _TRIED.get(run, 0) + 1\n    return _TRIED[run]\n\n\ndef _key(columns",
         ),
     ),
     _mutant(
-        *("M12", "a cancellation does not release the goods", "cancelled", "K13 K14"),
+        *("M12", "a cancellation does not release its allocation", "cancelled", "K13 K14"),
         Edit(
             "domain/process/steps/termination.py",
             "                changes += on_stock(context, stream, stocks.Release(fulfillment_id=parcel_id))",
@@ -112,7 +112,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
-        *("M13", "stock is checked outside the lock", "scarce", "K13"),
+        *("M13", "stock is checked outside the lock", "scarce_stock", "K13"),
         Edit(
             "application/engine/stock_cache.py",
             "if old := [stream for stream in set(streams)",
@@ -125,7 +125,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
-        *("M14", "a projection counts without regard to what it counted before", "rough", "K9 K16"),
+        *("M14", "a projection adds totals instead of differences", "flaky_services", "K9 K16"),
         Edit(
             "infrastructure/postgres/projections/models.py",
             "after.get(stage, 0) - before.get(stage, 0)",
@@ -133,21 +133,21 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
-        *("M15", "timers are due by the worker's clock", "early_timer", "K26"),
+        *("M15", "timers use the worker's clock", "early_timer", "K26"),
         Edit(
-            WORK_SQL,
+            JOB_QUEUE_SQL,
             "    WHERE r.state = 'ready' AND r.wake_at <= statement_timestamp() + %(ahead)s AND r.due_at <= clock_timestamp()",
             "    WHERE r.state = 'ready' AND r.wake_at <= to_timestamp(%(now)s) + %(ahead)s"
             " AND r.due_at <= to_timestamp(%(now)s)",
         ),
         Edit(
-            WORK,
+            JOB_QUEUE,
             'self._claim("claim_due", wanted)',
             'self._claim("claim_due", {"now": __import__("time").time(), **wanted})',
         ),
     ),
     _mutant(
-        *("M16", "every process has a breaker of its own", "outage", "K25"),
+        *("M16", "circuit breaker state is not shared between processes", "outage", "K25"),
         Edit(
             "application/breakers/fleet.py",
             "            self._sync_with_store()\n",
@@ -160,20 +160,20 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
-        *("M17", "a dead letter is kept without its bytes", "unreadable", "K21"),
+        *("M17", "a dead letter is stored without its body", "unreadable", "K21"),
         Edit("workers/dead_letter_consumer.py", "        body=inbound.body[:BODY_LIMIT],", '        body=b"",'),
     ),
     _mutant(
-        *("M18", "leases expire by the clock of whoever looks", "hasty_relay", "K24"),
+        *("M18", "lease expiry uses the local clock", "skewed_relay", "K24"),
         Edit(
-            WORK_SQL,
+            JOB_QUEUE_SQL,
             "WHERE h.expires_at <= clock_timestamp()\n   OR (h.has_beacon",
             "WHERE h.expires_at <= to_timestamp(%(now)s)\n   OR (h.has_beacon",
         ),
-        Edit(WORK, "self._rows(who, {})", 'self._rows(who, {"now": __import__("time").time()})'),
+        Edit(JOB_QUEUE, "self._rows(who, {})", 'self._rows(who, {"now": __import__("time").time()})'),
     ),
     _mutant(
-        *("M19", "money is stored as a float", "rough", "K6 K37"),
+        *("M19", "money is stored as a float", "flaky_services", "K6 K37"),
         Edit(
             "infrastructure/postgres/event_rows.py",
             "name, schema, data = codec.encode(event)",
@@ -183,11 +183,11 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
-        *("M20", "a lock is not given back at the commit", "scarce", "K24 K33"),
+        *("M20", "a lock is not released at commit", "scarce_stock", "K24 K33"),
         Edit(LOCKS, "PERFORM pg_advisory_xact_lock(k.h)", "PERFORM pg_advisory_lock(k.h)"),
     ),
     _mutant(
-        *("M21", "an order is stored with its names in plain text", "cancelled", "K38"),
+        *("M21", "personal data is stored in plain text", "cancelled", "K38"),
         Edit(
             "application/submission/to_event.py",
             "person=key.seal_person(person) if key else unsealed(person),",
@@ -195,7 +195,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
-        *("M22", "orders are sealed with keys that nobody has stored", "cancelled", "K39"),
+        *("M22", "orders are encrypted with keys that are never stored", "cancelled", "K39"),
         Edit(
             "infrastructure/encryption/key_store.py",
             "rows = {**rows, **self._table.add(missing)}",
@@ -203,7 +203,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
-        *("M23", "a parcel whose money was refused counts as paid", "unpaid", "K10"),
+        *("M23", "a parcel whose capture failed counts as paid", "failed_capture", "K10"),
         Edit(
             "domain/payment/state.py",
             "return fulfillment_id in self.captured or fulfillment_id in self.settled",
@@ -211,7 +211,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
-        *("M24", "a refund is begun again under a new key after a time-out", "given_back", "K40"),
+        *("M24", "a refund is retried with a new key after a timeout", "flaky_refunds", "K40"),
         Edit(
             "domain/process/steps/refunds.py",
             "key=intent(changes, pending.key if pending else None),",
@@ -219,7 +219,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
-        *("M25", "a promised refund reserves nothing", "given_back", "K40"),
+        *("M25", "an approved refund does not reduce the refundable amount", "flaky_refunds", "K40"),
         Edit(
             "domain/payment/state.py",
             "return self.captured[fulfillment_id].amount - approved",
@@ -227,7 +227,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
-        *("M26", "an answer that is pending counts as a success", "given_back", "K10 K40"),
+        *("M26", "a pending response counts as success", "flaky_refunds", "K10 K40"),
         Edit(
             "domain/process/steps/__init__.py",
             "return StepResult(again_after=min(max(response.after, _MIN_POLL_DELAY), _MAX_POLL_DELAY))",
@@ -235,7 +235,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
-        *("M27", "a cancellation does not wait for the warehouse's word", "sent_by_a_warehouse", "K41"),
+        *("M27", "a cancellation does not wait for the warehouse", "sent_by_a_warehouse", "K41"),
         Edit(
             "domain/process/scheduling.py", "any(f.open or _must_cancel_pick(view, f) for f in", "any(f.open for f in"
         ),
@@ -246,7 +246,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
-        *("M28", "a warehouse is asked for a parcel under a new key at every attempt", "sent_by_a_warehouse", "K41"),
+        *("M28", "a pick request uses a new key for every attempt", "sent_by_a_warehouse", "K41"),
         Edit(
             "domain/process/steps/picking.py",
             "        key=intent(changes, parcel.open_key),\n        fulfillment_id",
@@ -254,7 +254,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
-        *("M29", "goods that are not on the shelf stay in stock", "sent_by_a_warehouse", "K13"),
+        *("M29", "units missing from a pick stay in stock", "sent_by_a_warehouse", "K13"),
         Edit(
             "domain/process/steps/picking.py",
             "        changes += on_stock(context, stream, write_off)",
@@ -262,7 +262,7 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
     ),
     _mutant(
-        *("M30", "a second parcel leaves on an authorization that was captured once", "spent", "K8 K35"),
+        *("M30", "a second parcel ships on a used-up authorization", "single_capture", "K8 K35"),
         Edit(
             "domain/process/steps/payments.py",
             "    if payment.remainder() > 0 and payment.drawn_on and (",

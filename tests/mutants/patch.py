@@ -1,11 +1,11 @@
-"""A seeded bug as text: exact replacements, applied to a copy of the packages. Text that is gone or stands twice is an error, never a miss."""
+"""Apply a bug to a copy of the product as exact text replacements. Missing or ambiguous text is an error."""
 
 import shutil
 from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
-FOLDERS = (
+PACKAGES = (
     "domain",
     "application",
     "infrastructure",
@@ -13,16 +13,16 @@ FOLDERS = (
     "entrypoints",
     "migrations",
     "src",
-)  # the last links to the others
+)  # src contains symbolic links to the others
 
 
-class Gone(Exception):
-    """The product has changed, so the bug must be seeded anew: its text is not there, or not only once."""
+class PatchMismatch(Exception):
+    """The text to replace does not occur the expected number of times. Update the mutant to match the source."""
 
 
 @dataclass(frozen=True, slots=True)
 class Edit:
-    """In the file at `path`, `old` becomes `new`, in each of the `times` places where it stands."""
+    """A replacement of `old` with `new` in the file at `path`, where `old` must occur exactly `times` times."""
 
     path: str
     old: str
@@ -30,24 +30,24 @@ class Edit:
     times: int = 1
 
     def apply(self, text: str) -> str:
-        found = text.count(self.old)
-        if found != self.times:
-            raise Gone(f"{self.path}: stands there {found} times, not {self.times}: {self.old!r}")
+        occurrences = text.count(self.old)
+        if occurrences != self.times:
+            raise PatchMismatch(f"{self.path}: found {occurrences} occurrences instead of {self.times}: {self.old!r}")
         return text.replace(self.old, self.new)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Mutant:
-    """`run` exposes the bug, and the checker finds one of `caught_by` broken."""
+    """An injected bug. When `scenario` runs, at least one invariant in `caught_by` must be violated."""
 
     name: str
     bug: str
-    run: str
+    scenario: str
     caught_by: frozenset[str]
     edits: tuple[Edit, ...]
 
     def texts(self, root: Path = ROOT) -> dict[Path, str]:
-        """The changed files, by their path below the root. Raises `Gone`."""
+        """Return the patched files by relative path. Raise `PatchMismatch` if an edit does not apply."""
         texts: dict[Path, str] = {}
         for edit in self.edits:
             path = Path(edit.path)
@@ -55,10 +55,10 @@ class Mutant:
         return texts
 
 
-def copy_packages(folder: Path, changed: dict[Path, str]) -> Path:
-    """The whole program in a folder, some files changed. It runs from there with `folder / "src"` on the import path."""
-    for name in FOLDERS:
-        shutil.copytree(ROOT / name, folder / name, symlinks=True, ignore=shutil.ignore_patterns("__pycache__"))
+def copy_packages(directory: Path, changed: dict[Path, str]) -> Path:
+    """Copy the product and overwrite the changed files. To run the copy, put its `src` on the import path."""
+    for name in PACKAGES:
+        shutil.copytree(ROOT / name, directory / name, symlinks=True, ignore=shutil.ignore_patterns("__pycache__"))
     for path, text in changed.items():
-        (folder / path).write_text(text, encoding="utf-8")
-    return folder
+        (directory / path).write_text(text, encoding="utf-8")
+    return directory

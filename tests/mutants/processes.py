@@ -1,4 +1,4 @@
-"""Processes of one copy of the packages: forked by its nursery, ended by pid."""
+"""Start, signal and stop processes of a product copy through its fork server."""
 
 import json
 import os
@@ -14,25 +14,25 @@ from typing import Any
 from tests.mutants.patch import ROOT
 from tests.waiting import comes_true
 
-START_S = 60.0
-STOP_S = 40.0
+START_TIMEOUT_S = 60.0
+STOP_TIMEOUT_S = 40.0
 
 
 class Process:
-    """One command of the copy."""
+    """A handle for one forked command."""
 
-    def __init__(self, nursery: "Nursery", identity: str) -> None:
-        self._nursery = nursery
-        self._identity = identity
+    def __init__(self, fork_server: "ForkServer", request_id: str) -> None:
+        self._fork_server = fork_server
+        self._request_id = request_id
 
     @property
     def pid(self) -> int:
-        return self._nursery.pids[self._identity]
+        return self._fork_server.pids[self._request_id]
 
     @property
     def code(self) -> int | None:
-        """How it ended; None while it runs."""
-        return self._nursery.codes.get(self._identity)
+        """The exit code, or None while the process is running."""
+        return self._fork_server.codes.get(self._request_id)
 
     def signal(self, number: signal.Signals) -> None:
         if self.code is None:
@@ -43,68 +43,68 @@ class Process:
         return self.code
 
     def kill(self) -> None:
-        """As a crash would."""
+        """Send SIGKILL and wait for the process to exit."""
         self.signal(signal.SIGKILL)
-        self.wait(STOP_S)
+        self.wait(STOP_TIMEOUT_S)
 
     def stop(self) -> None:
-        """Ask it to drain; who does not is killed."""
+        """Request a graceful shutdown, and kill the process if that times out."""
         self.signal(signal.SIGTERM)
-        if self.wait(STOP_S) is None:
+        if self.wait(STOP_TIMEOUT_S) is None:
             self.kill()
 
 
-class Nursery:
-    """Close it, and everything that it started is killed."""
+class ForkServer:
+    """Client of the fork server. Closing it kills all processes that it started."""
 
-    def __init__(self, code: Path, folder: Path) -> None:
+    def __init__(self, code: Path, directory: Path) -> None:
         self._ids = map(str, count(1))
-        self._folder = folder
+        self._directory = directory
         self.pids: dict[str, int] = {}
         self.codes: dict[str, int] = {}
-        with (folder / "nursery.txt").open("ab") as errors:
+        with (directory / "fork_server.txt").open("ab") as errors:
             self._popen = subprocess.Popen(
-                [sys.executable, "-P", str(ROOT / "tests" / "mutants" / "nursery.py")],
-                cwd=folder,
+                [sys.executable, "-P", str(ROOT / "tests" / "mutants" / "fork_server.py")],
+                cwd=directory,
                 env={**_without_settings(os.environ), "PYTHONPATH": str(code / "src")},
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 stderr=errors,
             )
-        self._listener = threading.Thread(target=self._listen, name="nursery", daemon=True)
+        self._listener = threading.Thread(target=self._listen, name="fork_server", daemon=True)
         self._listener.start()
 
     def start(self, args: list[str], *, env: Mapping[str, str], name: str, skew_s: float = 0.0) -> Process:
-        identity = next(self._ids)
+        request_id = next(self._ids)
         environment = {**_without_settings(os.environ), **env}
-        order = {
-            "id": identity,
+        request = {
+            "id": request_id,
             "args": args,
             "env": environment,
-            "log": str(self._folder / f"{name}.log"),
+            "log": str(self._directory / f"{name}.log"),
             "skew_s": skew_s,
         }
         assert self._popen.stdin is not None
-        self._popen.stdin.write(json.dumps(order).encode() + b"\n")
+        self._popen.stdin.write(json.dumps(request).encode() + b"\n")
         self._popen.stdin.flush()
-        if not comes_true(lambda: identity in self.pids or self._popen.poll() is not None, within_s=START_S):
+        if not comes_true(lambda: request_id in self.pids or self._popen.poll() is not None, within_s=START_TIMEOUT_S):
             raise TimeoutError(f"{name} was not started")
-        if identity not in self.pids:
-            raise RuntimeError((self._folder / "nursery.txt").read_text(encoding="utf-8")[-2000:])
-        return Process(self, identity)
+        if request_id not in self.pids:
+            raise RuntimeError((self._directory / "fork_server.txt").read_text(encoding="utf-8")[-2000:])
+        return Process(self, request_id)
 
     def close(self) -> None:
         assert self._popen.stdin is not None
         self._popen.stdin.close()
-        self._popen.wait(STOP_S)
-        self._listener.join(STOP_S)
+        self._popen.wait(STOP_TIMEOUT_S)
+        self._listener.join(STOP_TIMEOUT_S)
 
     def _listen(self) -> None:
         assert self._popen.stdout is not None
         for line in self._popen.stdout:
-            told: dict[str, Any] = json.loads(line)
-            into = self.pids if "pid" in told else self.codes
-            into[told["id"]] = told["pid" if "pid" in told else "code"]
+            reply: dict[str, Any] = json.loads(line)
+            target = self.pids if "pid" in reply else self.codes
+            target[reply["id"]] = reply["pid" if "pid" in reply else "code"]
 
 
 def _without_settings(environment: Mapping[str, str]) -> dict[str, str]:

@@ -1,4 +1,4 @@
-"""A primary and its replica for the tests of this folder, both on this machine."""
+"""Fixture for a local PostgreSQL primary with a streaming replica."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""P7 and F38: a backup taken while orders run, restored elsewhere by the runbook, is whole; and what is newer than it does no harm."""
+"""Backup and restore (P7, F38): a backup taken under load is consistent, and newer broker messages are harmless."""
 
 import os
 import re
@@ -31,25 +31,27 @@ from tests.waiting import await_that
 
 ROOT = Path(__file__).parents[2]
 RUNBOOK = Page("docs/operations/postgres.md")
-AFTERWARDS = Page("docs/operations/one-server.md")
+SERVER_GUIDE = Page("docs/operations/one-server.md")
 ORDERS = 30
 PLAN = Plan(behaviour={**NO_PERSON_NEEDED, "faults": {}})
 
 pytestmark = [pytest.mark.night, pytest.mark.xdist_group("cluster"), pytest.mark.timeout(300)]
 
 
-def type_in(script: str, folder: Path, **environment: str) -> str:
-    """As an operator would, with our programs on the path."""
-    shim = folder / "bin" / "orderwright"
+def run_script(script: str, directory: Path, **environment: str) -> str:
+    """Run a shell script with `orderwright` and the PostgreSQL tools on the PATH."""
+    shim = directory / "bin" / "orderwright"
     shim.parent.mkdir(exist_ok=True)
     shim.write_text(f'#!/bin/sh\nexec "{sys.executable}" -m orderwright "$@"\n')
     shim.chmod(0o755)
     path = os.pathsep.join([str(shim.parent), str(find_binaries().folder), os.environ["PATH"]])
-    given = {"PATH": path, "PYTHONPATH": str(ROOT / "src"), "HOME": str(folder), "NO_COLOR": "1", **environment}
+    variables = {"PATH": path, "PYTHONPATH": str(ROOT / "src"), "HOME": str(directory), "NO_COLOR": "1", **environment}
     command = ["bash", "-euc", script]
-    done = subprocess.run(command, cwd=folder, env=given, capture_output=True, text=True, timeout=120, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
+    result = subprocess.run(
+        command, cwd=directory, env=variables, capture_output=True, text=True, timeout=120, check=False
+    )
+    assert result.returncode == 0, result.stdout + result.stderr
+    return result.stdout
 
 
 @pytest.fixture
@@ -59,21 +61,21 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
     cluster.close()
 
 
-def backup_while_running(shop: Shop, cluster: Cluster, folder: Path) -> Path:
-    """Take it in the midst of a load; what was acknowledged before is in the history, what came later is not."""
+def backup_while_running(shop: Shop, cluster: Cluster, directory: Path) -> Path:
+    """Take a backup under load. Only orders accepted before it are recorded as acknowledged."""
     early, late = (
         make_orders(ORDERS, prefix="EARLY", chance=Random(1)),
         make_orders(ORDERS, prefix="LATE", chance=Random(2)),
     )
-    submission = Submission(shop.command_line, shop.history, early, folder, rate=500)
+    submission = Submission(shop.command_line, shop.history, early, directory, rate=500)
     submission.finish()
-    late_ones = Submission(shop.command_line, shop.history, late, folder, rate=60)
-    backup = folder / "copy" / "data"
+    late_submission = Submission(shop.command_line, shop.history, late, directory, rate=60)
+    backup = directory / "copy" / "data"
     backup.parent.mkdir(mode=0o700)
     account = choose_account(backup)
     assert account.owner is None, "needs user namespaces, or an ordinary user"
-    type_in(RUNBOOK.chapter("Backup")[0], folder, PRIMARY=_without_database(cluster.dsn), BACKUP=str(backup))
-    assert late_ones.code() == 0
+    run_script(RUNBOOK.chapter("Backup")[0], directory, PRIMARY=_without_database(cluster.dsn), BACKUP=str(backup))
+    assert late_submission.code() == 0
     shop.history.tell(late, "unknown")
     shop.await_progress(placed=2 * ORDERS, closed=ORDERS // 2)
     return backup
@@ -83,7 +85,7 @@ def _without_database(dsn: str) -> str:
     return re.sub(r"dbname=\S+", "", dsn)
 
 
-def test_a_backup_of_a_running_system_is_whole_and_goes_on_where_it_ended(tmp_path: Path, cluster: Cluster) -> None:
+def test_backup_under_load_is_consistent_and_resumes_after_restore(tmp_path: Path, cluster: Cluster) -> None:
     shop = Shop(tmp_path, cluster, Random(5), PLAN)
     try:
         shop.start()
@@ -92,7 +94,7 @@ def test_a_backup_of_a_running_system_is_whole_and_goes_on_where_it_ended(tmp_pa
         for role in shop.roles:
             role.kill()
         cluster.close()
-        type_in(RUNBOOK.chapter("Restore")[0], tmp_path, BACKUP=str(backup))
+        run_script(RUNBOOK.chapter("Restore")[0], tmp_path, BACKUP=str(backup))
         shutil.copy2(cluster.folder / "password", backup.parent / "password")
         restored = Cluster(backup.parent, port=cluster.port)
         try:
@@ -103,30 +105,30 @@ def test_a_backup_of_a_running_system_is_whole_and_goes_on_where_it_ended(tmp_pa
         shop.close()
 
 
-def check_restored(shop: Shop, restored: Cluster, folder: Path) -> None:
+def check_restored(shop: Shop, restored: Cluster, directory: Path) -> None:
     assert restored.dsn == shop.dsn
-    found = replace(gather(restored.dsn, history=shop.history.path), whole=False)
-    verdict = judge(found, expect=Expect(required=frozenset({"history"}), letters=True))
-    assert not unexplained(verdict), (
-        "what was accepted before the backup ended is there, and all of it fits together: " + broken(verdict)
+    snapshot = replace(gather(restored.dsn, history=shop.history.path), whole=False)
+    verdict = judge(snapshot, expect=Expect(required=frozenset({"history"}), letters=True))
+    assert not unexpected_violations(verdict), (
+        "the backup must be consistent and contain all orders accepted before it: " + broken(verdict)
     )
 
-    surroundings = {
+    environment = {
         "DATABASE_URL": restored.dsn,
         "ORDERWRIGHT_GATEWAY_URL": shop.gateway_url,
         "ORDERWRIGHT_MASTER_KEY": MASTER_KEY,
     }
-    compare = AFTERWARDS.chapter("After a restore")[0].replace("sudo -u orderwright ", "")
-    type_in(compare, folder, **surroundings)
-    announce_unknown_orders(restored.dsn)
+    compare = SERVER_GUIDE.chapter("After a restore")[0].replace("sudo -u orderwright ", "")
+    run_script(compare, directory, **environment)
+    send_wake_ups_for_unknown_orders(restored.dsn)
     for role in shop.roles:
         role.start()
-    await_that(lambda: has_gone_on(restored.dsn), within_s=60)
+    await_that(lambda: has_recovered(restored.dsn), within_s=60)
     shop.settle(within_s=90)
-    assert all(role.is_running() for role in shop.roles), "a message from after the backup ends nobody"
+    assert all(role.is_running() for role in shop.roles), "messages newer than the backup must not crash a process"
 
     late = make_orders(ORDERS, prefix="LATE", chance=Random(2))
-    Submission(shop.command_line, shop.history, late, folder).finish()
+    Submission(shop.command_line, shop.history, late, directory).finish()
     shop.settle(within_s=90)
     evidence, verdict = shop.judge()
     assert verdict.valid, broken(verdict)
@@ -134,29 +136,32 @@ def check_restored(shop: Shop, restored: Cluster, folder: Path) -> None:
     assert len({row["key"] for row in evidence.books("captures")}) == len(evidence.books("captures"))
 
 
-def unexplained(verdict: Verdict) -> list[tuple[str, str, str]]:
-    """What is broken, but for a letter that was being sent when the backup ended: closing an order does not wait for its last one.
+def unexpected_violations(verdict: Verdict) -> list[tuple[str, str, str]]:
+    """Return all violations except emails that were being sent when the backup ended.
 
-    That run is still in the hands of who sent it; when everything has ended, all is judged again, and nothing is forgiven.
+    An order closes without waiting for its last email, so that job may still be leased. The final check at the end of
+    the test allows no such exception.
     """
-    found = [(one.name, *finding) for one in verdict.judgements if one.state == "broken" for finding in one.findings]
-    return [one for one in found if not is_letter_on_its_way(*one)]
+    violations = [
+        (item.name, *finding) for item in verdict.judgements if item.state == "broken" for finding in item.findings
+    ]
+    return [item for item in violations if not is_email_in_flight(*item)]
 
 
-def is_letter_on_its_way(name: str, subject: str, wrong: str) -> bool:
-    return name == "K18" and f"/{Step.NOTIFY}/" in subject and wrong == "of a closed order is running"
+def is_email_in_flight(name: str, subject: str, problem: str) -> bool:
+    return name == "K18" and f"/{Step.NOTIFY}/" in subject and problem == "is running although its order is closed"
 
 
-def has_gone_on(dsn: str) -> bool:
-    """The new history was noticed, and each announcement of unknown orders is a dead letter (which no keeper takes here)."""
+def has_recovered(dsn: str) -> bool:
+    """Return whether the restore was detected and each wake-up for unknown orders is in the dead-letter queue."""
     with psycopg.connect(dsn) as connection:
-        noticed = connection.execute("SELECT count(*) = 2 FROM histories").fetchone()
-        buried = connection.execute("SELECT queue_length FROM pgmq.metrics('ow_dead')").fetchone()
-    return (noticed, buried) == ((True,), (len(Step),))
+        detected = connection.execute("SELECT count(*) = 2 FROM histories").fetchone()
+        dead_letters = connection.execute("SELECT queue_length FROM pgmq.metrics('ow_dead')").fetchone()
+    return (detected, dead_letters) == ((True,), (len(Step),))
 
 
-def announce_unknown_orders(dsn: str) -> None:
-    """What a broker still has that was not restored with the database."""
+def send_wake_ups_for_unknown_orders(dsn: str) -> None:
+    """Send the wake-ups that a broker would still hold if only the database was restored."""
     broker = connect_broker(BrokerSettings(url="pgmq://", dsn=dsn))
     with broker.publisher() as publisher:
         WakeUps(publisher).announce([(step, f"NEWER-{number}") for number in range(5) for step in Step])

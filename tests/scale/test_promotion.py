@@ -1,4 +1,4 @@
-"""The primary is lost and its replica takes over: who follows, who is refused, and which numbers may not come twice."""
+"""Replica promotion: clients switch to the new primary, avoid the old one, and never reuse fencing tokens."""
 
 from collections.abc import Iterator
 from contextlib import closing, suppress
@@ -25,7 +25,7 @@ from tests.servers.pgbouncer import PgBouncer
 from tests.servers.postgres_pair import PrimaryAndReplica
 from tests.waiting import await_that
 
-TIME = timedelta(seconds=10)
+LEASE_DURATION = timedelta(seconds=10)
 
 
 @pytest.fixture
@@ -43,46 +43,46 @@ def fail_over(pair: PrimaryAndReplica) -> None:
 
 
 def port_of(database: Database) -> int:
-    """Where its connections lead."""
+    """Return the port of the server that the pool connects to."""
     with database.connection() as connection:
         connection.execute("SELECT 1")
         return connection.info.port
 
 
-def leads_to(database: Database, port: int) -> bool:
-    """True as soon as it does; what ended with its server costs an error or two."""
+def connects_to(database: Database, port: int) -> bool:
+    """Return whether the pool connects to this port, tolerating errors from connections to the dead server."""
     with suppress(StoreUnavailable):
         return port_of(database) == port
     return False
 
 
-def answers(store: PostgresStore) -> bool:
+def is_available(store: PostgresStore) -> bool:
     with suppress(StoreUnavailable):
         store.head()
         return True
     return False
 
 
-def test_everything_that_writes_follows_the_promoted_replica(pair: PrimaryAndReplica, store: PostgresStore) -> None:
+def test_all_writers_switch_to_the_promoted_replica(pair: PrimaryAndReplica, store: PostgresStore) -> None:
     broker = connect_broker(BrokerSettings(url="pgmq://", dsn=pair.dsn))
     database = Database(pair.dsn)
     assert port_of(database) == pair.primary.port
     fail_over(pair)
-    await_that(lambda: leads_to(database, pair.primary.port))
-    await_that(lambda: answers(store))
+    await_that(lambda: connects_to(database, pair.primary.port))
+    await_that(lambda: is_available(store))
     broker.declare(["ow_after"])
     store.append([unit({}, ("after", "x"))])
-    assert [one.name for one in migrate.status(pair.dsn) if one.state == "pending"] == []
+    assert [migration.name for migration in migrate.status(pair.dsn) if migration.state == "pending"] == []
     database.close()
 
 
-def test_a_former_primary_that_was_only_frozen_is_not_written_to_by_whoever_knows_better(
+def test_resumed_old_primary_is_rejected_once_the_new_one_is_known(
     pair: PrimaryAndReplica, store: PostgresStore
 ) -> None:
     former = pair.primary
     old = Database(pair.dsn)
     leases = PostgresLeases(former.dsn)
-    holder = leases.enter("old", TIME)
+    holder = leases.enter("old", LEASE_DURATION)
     assert port_of(old) == former.port
     with former.frozen():
         pair.promote()
@@ -90,16 +90,16 @@ def test_a_former_primary_that_was_only_frozen_is_not_written_to_by_whoever_know
             assert connection.info.port == pair.primary.port
     with psycopg.connect(former.dsn) as alive:
         assert alive.execute("SELECT pg_is_in_recovery()").fetchone() == (False,)
-    await_that(lambda: leads_to(old, pair.primary.port))
-    assert leases.renew(holder, TIME) is None
+    await_that(lambda: connects_to(old, pair.primary.port))
+    assert leases.renew(holder, LEASE_DURATION) is None
     leases.forget(holder)
     with pytest.raises(StoreUnavailable):
         connect(former.dsn, application="test")
     old.close()
 
 
-def test_nothing_idle_stays_with_a_former_primary(pair: PrimaryAndReplica, store: PostgresStore) -> None:
-    """A letter sent there would be confirmed and thrown away, a setting never be heard of."""
+def test_idle_connections_leave_the_old_primary(pair: PrimaryAndReplica, store: PostgresStore) -> None:
+    """The old primary would confirm messages and settings changes that no other process receives."""
     former = pair.primary
     broker = connect_broker(BrokerSettings(url="pgmq://", dsn=pair.dsn))
     settings, projector = PostgresSettings(pair.dsn), PostgresProjector(pair.dsn)
@@ -117,14 +117,14 @@ def test_nothing_idle_stays_with_a_former_primary(pair: PrimaryAndReplica, store
         store.append([unit({}, ("after", "x"))])
         projector.advance()
     with closing(connect(pair.dsn, application="test")) as promoted, psycopg.connect(former.dsn) as alive:
-        for connection, letters, versions in ((promoted, 2, [(changed.version,)]), (alive, 1, [])):
-            assert connection.execute("SELECT count(*) FROM pgmq.q_ow_after").fetchone() == (letters,)
+        for connection, messages, versions in ((promoted, 2, [(changed.version,)]), (alive, 1, [])):
+            assert connection.execute("SELECT count(*) FROM pgmq.q_ow_after").fetchone() == (messages,)
             assert connection.execute("SELECT version FROM settings_changes").fetchall() == versions
     projector.close()
     settings.close()
 
 
-def test_a_connection_that_finds_itself_on_a_read_only_server_is_left(pair: PrimaryAndReplica) -> None:
+def test_read_only_connection_is_discarded(pair: PrimaryAndReplica) -> None:
     with pytest.raises(StoreUnavailable):
         connect(pair.replica_dsn, application="test")
     database = Database(pair.dsn, size=1)
@@ -138,15 +138,15 @@ def test_a_connection_that_finds_itself_on_a_read_only_server_is_left(pair: Prim
 
 @pytest.fixture
 def poolers(pair: PrimaryAndReplica, pgbouncer_program: str, tmp_path: Path) -> Iterator[list[PgBouncer]]:
-    """One before each server; both have seen theirs before anything happened."""
-    made = []
+    """Start one PgBouncer per server, and connect through each before the failover."""
+    started = []
     for number, server in enumerate((pair.primary.dsn, pair.replica.dsn)):
         (tmp_path / str(number)).mkdir()
-        made.append(PgBouncer(tmp_path / str(number), pgbouncer_program, server))
-        made[-1].start()
-        psycopg.connect(made[-1].dsn_for(server)).close()
-    yield made
-    for pooler in made:
+        started.append(PgBouncer(tmp_path / str(number), pgbouncer_program, server))
+        started[-1].start()
+        psycopg.connect(started[-1].dsn_for(server)).close()
+    yield started
+    for pooler in started:
         pooler.stop()
 
 
@@ -157,22 +157,20 @@ def is_writable(dsn: str) -> bool:
     return False
 
 
-def test_a_pooler_that_remembers_a_standby_is_not_believed(pair: PrimaryAndReplica, poolers: list[PgBouncer]) -> None:
-    """It passes on what its server said at the first login: `in_hot_standby` (pgbouncer issue 859)."""
-    late = poolers[1].dsn_for(pair.dsn)
-    assert not is_writable(late)
+def test_stale_standby_flag_from_pgbouncer_is_ignored(pair: PrimaryAndReplica, poolers: list[PgBouncer]) -> None:
+    """PgBouncer caches `in_hot_standby` from its first server connection (PgBouncer issue 859)."""
+    pooled_dsn = poolers[1].dsn_for(pair.dsn)
+    assert not is_writable(pooled_dsn)
     pair.kill_primary()
     pair.promote()
     with pytest.raises(psycopg.OperationalError, match="read-only"):
-        psycopg.connect(late, target_session_attrs="read-write")
-    await_that(lambda: is_writable(late))
-    with closing(Database(late)) as database, database.connection() as connection:
+        psycopg.connect(pooled_dsn, target_session_attrs="read-write")
+    await_that(lambda: is_writable(pooled_dsn))
+    with closing(Database(pooled_dsn)) as database, database.connection() as connection:
         connection.execute("CREATE TABLE from_a_pool ()")
 
 
-def test_behind_poolers_the_one_that_leads_to_the_primary_is_found(
-    pair: PrimaryAndReplica, poolers: list[PgBouncer]
-) -> None:
+def test_primary_is_found_among_several_poolers(pair: PrimaryAndReplica, poolers: list[PgBouncer]) -> None:
     ports = ",".join(str(pooler.port) for pooler in poolers)
     both = make_conninfo(poolers[0].dsn_for(pair.dsn), host="127.0.0.1,127.0.0.1", port=ports)
     assert is_writable(both)
@@ -182,8 +180,8 @@ def test_behind_poolers_the_one_that_leads_to_the_primary_is_found(
     await_that(lambda: is_writable(both))
 
 
-def test_a_clone_does_not_pass_over_its_original(pair: PrimaryAndReplica) -> None:
-    """A base backup keeps the identifier of its system, and begins a timeline of its own when it is restored."""
+def test_clone_does_not_mark_its_original_as_stale(pair: PrimaryAndReplica) -> None:
+    """A restored base backup keeps the system identifier but starts a new timeline."""
     pair.cut_replica()
     pair.promote()
     clone, original = pair.primary.dsn, pair.replica.dsn
@@ -191,65 +189,61 @@ def test_a_clone_does_not_pass_over_its_original(pair: PrimaryAndReplica) -> Non
         assert is_writable(dsn)
 
 
-def enter(dsn: str) -> tuple[int, int]:
-    """A new holder's number and epoch."""
+def register_owner(dsn: str) -> tuple[int, int]:
+    """Register a lease owner and return its ID and fencing token."""
     leases = PostgresLeases(dsn)
-    holder = leases.enter("test", TIME)
+    holder = leases.enter("test", LEASE_DURATION)
     leases.forget(holder)
     return holder.id, holder.epoch
 
 
-def test_no_epoch_and_no_holder_of_the_lost_time_is_given_out_again(
-    pair: PrimaryAndReplica, store: PostgresStore
-) -> None:
-    enter(pair.dsn)
+def test_lost_fencing_tokens_and_owner_ids_are_not_reused(pair: PrimaryAndReplica, store: PostgresStore) -> None:
+    register_owner(pair.dsn)
     pair.await_replica()
     pair.cut_replica()
-    lost = [enter(pair.dsn) for _ in range(80)]
+    lost = [register_owner(pair.dsn) for _ in range(80)]
     fail_over(pair)
     with psycopg.connect(pair.dsn) as connection:
         row = connection.execute("SELECT nextval('epochs')").fetchone()
     assert row is not None
-    assert row[0] <= lost[-1][1], "the sequence was never behind, so this proves nothing"
-    fresh = [enter(pair.dsn) for _ in range(3)]
+    assert row[0] <= lost[-1][1], "the test requires the replica's sequence to be behind"
+    fresh = [register_owner(pair.dsn) for _ in range(3)]
     assert min(number for number, _ in fresh) > max(number for number, _ in lost)
     assert min(epoch for _, epoch in fresh) > max(epoch for _, epoch in lost)
 
 
-def test_a_setting_that_was_lost_is_taken_back_under_a_newer_version(
-    pair: PrimaryAndReplica, store: PostgresStore
-) -> None:
+def test_lost_settings_change_is_reverted_with_a_newer_version(pair: PrimaryAndReplica, store: PostgresStore) -> None:
     with closing(PostgresSettings(pair.dsn)) as settings:
         kept = settings.change(0, {"a": 1}, who="test", why="kept", request="1")
         pair.await_replica()
         pair.cut_replica()
         lost = settings.change(kept.version, {"a": 2}, who="test", why="lost", request="2")
     fail_over(pair)
-    enter(pair.dsn)
+    register_owner(pair.dsn)
     with closing(PostgresSettings(pair.dsn)) as settings:
         now = settings.read()
     assert now.version > lost.version
     assert now.values == {"a": 1}
 
 
-def test_a_reader_does_not_trust_positions_of_the_lost_time(pair: PrimaryAndReplica, store: PostgresStore) -> None:
+def test_low_water_mark_resets_after_lossy_failover(pair: PrimaryAndReplica, store: PostgresStore) -> None:
     store.append([unit({}, ("kept", "x"))])
     pair.await_replica()
     pair.cut_replica()
     store.append([unit({}, (f"lost-{number}", "x")) for number in range(50)])
     before = store.low_water_mark()
     fail_over(pair)
-    await_that(lambda: answers(store))
+    await_that(lambda: is_available(store))
     assert store.low_water_mark() == store.head() < before
     assert [event.stream for event in store.read_all(after=0)] == ["kept"]
 
 
-def test_a_renewal_of_the_lost_time_is_no_renewal(pair: PrimaryAndReplica, store: PostgresStore) -> None:
+def test_lease_lost_in_failover_cannot_be_renewed(pair: PrimaryAndReplica, store: PostgresStore) -> None:
     pair.cut_replica()
-    holder = store.register("worker", TIME)
+    holder = store.register("worker", LEASE_DURATION)
     fail_over(pair)
     with suppress(StoreUnavailable):
-        assert not store.renew(holder, TIME)
-    fresh = store.register("worker", TIME)
+        assert not store.renew(holder, LEASE_DURATION)
+    fresh = store.register("worker", LEASE_DURATION)
     assert fresh.id != holder.id
     assert isinstance(fresh, Holder)

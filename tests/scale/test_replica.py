@@ -1,4 +1,4 @@
-"""Read models on a replica: read there while it keeps up, waited for where somebody must see what they wrote, and never trusted blindly."""
+"""Read replica routing: replica reads, read-your-writes, and fallback to the primary."""
 
 import json
 from pathlib import Path
@@ -11,12 +11,12 @@ from tests.e2e.program import Program, order_file
 from tests.servers.postgres_pair import PrimaryAndReplica
 from tests.waiting import await_that
 
-SAID = "the primary is asked instead of the replica"
+FALLBACK_WARNING = "the primary is asked instead of the replica"
 
 
 @pytest.fixture
 def program(tmp_path: Path, pair: PrimaryAndReplica) -> Program:
-    """Three orders placed and projected, and both servers know it."""
+    """Return a CLI with three orders that are projected and replicated."""
     migrate.up(pair.primary_dsn)
     settings = {"DATABASE_URL": pair.primary_dsn, "ORDERWRIGHT_REPLICA_URL": pair.replica_dsn}
     program = Program(tmp_path, {**settings, "ORDERWRIGHT_REPLICA_WAIT_S": "1"})
@@ -28,7 +28,7 @@ def program(tmp_path: Path, pair: PrimaryAndReplica) -> Program:
 
 
 def project(pair: PrimaryAndReplica) -> int:
-    """Bring the read models up to date; returns how far that is."""
+    """Update the read models and return the head position."""
     projector = PostgresProjector(pair.primary_dsn)
     while projector.advance().events:
         pass
@@ -39,71 +39,69 @@ def project(pair: PrimaryAndReplica) -> int:
     return int(row[0])
 
 
-def listed(program: Program, *more: str, **environment: str) -> tuple[int, str]:
-    """How many orders, and what was said about it."""
-    ended = Program(program.folder, {**program.environment, **environment}).call("orders", "list", "--json", *more)
-    assert ended.code == 0, ended.err
-    return len(json.loads(ended.out)), ended.err
+def list_orders(program: Program, *args: str, **environment: str) -> tuple[int, str]:
+    """Run `orders list` and return the number of orders and the stderr output."""
+    result = Program(program.folder, {**program.environment, **environment}).call("orders", "list", "--json", *args)
+    assert result.code == 0, result.err
+    return len(json.loads(result.out)), result.err
 
 
-def test_lists_come_from_the_replica_and_the_primary_is_not_asked(program: Program, pair: PrimaryAndReplica) -> None:
+def test_order_lists_are_read_from_the_replica(program: Program, pair: PrimaryAndReplica) -> None:
     pair.cut_replica()
     with pair.primary.ask() as connection:
         connection.execute("DELETE FROM order_summary_v1")
-    assert listed(program, ORDERWRIGHT_REPLICA_LAG_S="1000") == (3, "")
+    assert list_orders(program, ORDERWRIGHT_REPLICA_LAG_S="1000") == (3, "")
 
 
-def test_who_needs_its_own_write_waits_until_the_replica_shows_it(program: Program, pair: PrimaryAndReplica) -> None:
+def test_at_least_waits_for_the_replica(program: Program, pair: PrimaryAndReplica) -> None:
     pair.pause_replay()
     order_file(program.folder / "more.jsonl", 5)
     assert program.call("submit", "more.jsonl").code == 0
     position = project(pair)
-    late = {"ORDERWRIGHT_REPLICA_LAG_S": "1000", "ORDERWRIGHT_REPLICA_WAIT_S": "60"}
-    assert listed(program, **late) == (3, "")
-    with program.running("orders", "list", "--json", "--at-least", str(position), **late) as waiting:
-        await_that(lambda: _waits(pair))
+    tolerant_settings = {"ORDERWRIGHT_REPLICA_LAG_S": "1000", "ORDERWRIGHT_REPLICA_WAIT_S": "60"}
+    assert list_orders(program, **tolerant_settings) == (3, "")
+    with program.running("orders", "list", "--json", "--at-least", str(position), **tolerant_settings) as waiting:
+        await_that(lambda: _is_waiting_on_replica(pair))
         pair.resume_replay()
         assert waiting.process.wait(60) == 0
-    said = waiting.log.read_text(encoding="utf-8")
-    assert (said.count('"order_id"'), SAID in said) == (5, False)
+    output = waiting.log.read_text(encoding="utf-8")
+    assert (output.count('"order_id"'), FALLBACK_WARNING in output) == (5, False)
 
 
-def _waits(pair: PrimaryAndReplica) -> bool:
+def _is_waiting_on_replica(pair: PrimaryAndReplica) -> bool:
     with pair.replica.ask() as connection:
-        asks = "SELECT count(*) > 0 FROM pg_stat_activity WHERE application_name = 'orderwright replica'"
-        return connection.execute(asks).fetchone() == (True,)
+        query = "SELECT count(*) > 0 FROM pg_stat_activity WHERE application_name = 'orderwright replica'"
+        return connection.execute(query).fetchone() == (True,)
 
 
-def test_a_replica_that_does_not_get_there_in_time_is_passed_by_and_that_is_said(
-    program: Program, pair: PrimaryAndReplica
-) -> None:
+def test_replica_timeout_falls_back_to_the_primary_with_a_warning(program: Program, pair: PrimaryAndReplica) -> None:
     pair.cut_replica()
     order_file(program.folder / "more.jsonl", 5)
     assert program.call("submit", "more.jsonl").code == 0
     position = project(pair)
-    count, said = listed(program, "--at-least", str(position), ORDERWRIGHT_REPLICA_LAG_S="1000")
-    assert (count, said.count(SAID)) == (5, 1)
-    never = program.call("orders", "list", "--at-least", str(position + 1000))
-    assert never.code != 0
-    assert f"not {position + 1000}" in never.err
+    count, output = list_orders(program, "--at-least", str(position), ORDERWRIGHT_REPLICA_LAG_S="1000")
+    assert (count, output.count(FALLBACK_WARNING)) == (5, 1)
+    unreachable = program.call("orders", "list", "--at-least", str(position + 1000))
+    assert unreachable.code != 0
+    assert f"not {position + 1000}" in unreachable.err
 
 
-def test_a_replica_that_is_too_far_behind_or_away_is_not_asked(program: Program, pair: PrimaryAndReplica) -> None:
+def test_lagging_or_unavailable_replica_is_skipped(program: Program, pair: PrimaryAndReplica) -> None:
     pair.cut_replica()
-    found = replica.state(pair.replica_dsn)
-    assert found.is_standby
+    status = replica.state(pair.replica_dsn)
+    assert status.is_standby
     await_that(lambda: (replica.state(pair.replica_dsn).lag_s or 0) > 0.2)
-    count, said = listed(program, ORDERWRIGHT_REPLICA_LAG_S="0.1")
-    assert (count, said.count(SAID)) == (3, 1)
+    count, output = list_orders(program, ORDERWRIGHT_REPLICA_LAG_S="0.1")
+    assert (count, output.count(FALLBACK_WARNING)) == (3, 1)
     assert doctor(program, ORDERWRIGHT_REPLICA_LAG_S="0.1")["state"] == "warn"
     pair.heal_replica()
     assert doctor(program) == {"check": "replica", "state": "ok", "why": "0.0 s behind"}
     pair.replica.kill()
-    count, said = listed(program)
-    assert (count, said.count(SAID)) == (3, 1)
+    count, output = list_orders(program)
+    assert (count, output.count(FALLBACK_WARNING)) == (3, 1)
 
 
 def doctor(program: Program, **environment: str) -> dict[str, str]:
     findings = Program(program.folder, {**program.environment, **environment}).call("doctor", "--json").json()
-    [found] = [one for one in findings if one["check"] == "replica"]
-    return {name: found[name] for name in ("check", "state", "why")}
+    [status] = [finding for finding in findings if finding["check"] == "replica"]
+    return {name: status[name] for name in ("check", "state", "why")}

@@ -1,4 +1,4 @@
-"""Least rights: each role does its own work with its own login, and nothing else, whatever it tries."""
+"""Least privilege: each database role can do its own work and nothing else."""
 
 import secrets
 from collections.abc import Iterator
@@ -36,8 +36,8 @@ def logins(database: str) -> Iterator[Logins]:
 
 
 @pytest.fixture(scope="module")
-def shared(module_database: str) -> Iterator[Logins]:
-    """The same, for tests that leave nothing behind."""
+def shared_logins(module_database: str) -> Iterator[Logins]:
+    """Module-scoped logins for tests that change nothing."""
     with _roles_of(module_database) as logins:
         yield logins
 
@@ -100,8 +100,8 @@ STATEMENTS: dict[str, set[str]] = {
 
 
 @pytest.mark.parametrize("statement", STATEMENTS)
-def test_each_role_may_do_its_own_and_nothing_else(statement: str, shared: Logins) -> None:
-    assert {kind for kind in grants.ROLES if _allowed(shared[kind], statement)} == STATEMENTS[statement]
+def test_statement_is_allowed_only_for_the_listed_roles(statement: str, shared_logins: Logins) -> None:
+    assert {kind for kind in grants.ROLES if _allowed(shared_logins[kind], statement)} == STATEMENTS[statement]
 
 
 def _allowed(dsn: str, statement: str) -> bool:
@@ -115,43 +115,46 @@ def _allowed(dsn: str, statement: str) -> bool:
     return True
 
 
-def test_the_owner_too_changes_no_event(shared: Logins) -> None:
-    with psycopg.connect(shared["owner"]) as connection, pytest.raises(pg.InsufficientPrivilege, match="append-only"):
+def test_owner_cannot_update_events(shared_logins: Logins) -> None:
+    with (
+        psycopg.connect(shared_logins["owner"]) as connection,
+        pytest.raises(pg.InsufficientPrivilege, match="append-only"),
+    ):
         connection.execute("UPDATE events SET type = 'Y'")
 
 
-def test_a_right_that_is_not_listed_is_taken_away_again(logins: Logins, database: str) -> None:
+def test_unlisted_privileges_are_revoked(logins: Logins, database: str) -> None:
     writer = str(conninfo_to_dict(logins["writer"])["user"])
     with psycopg.connect(database, autocommit=True) as connection:
         connection.execute(sql.SQL("GRANT ALL ON events TO {}").format(sql.Identifier(writer)))
     assert _allowed(logins["writer"], "ALTER TABLE events ENABLE TRIGGER ALL") is False
     grants.grant(database, {"writer": writer})
     with psycopg.connect(logins["writer"]) as connection:
-        rights = "SELECT has_table_privilege('events', 'INSERT'), has_table_privilege('events', 'DELETE')"
-        assert connection.execute(rights).fetchone() == (True, False)
+        privileges = "SELECT has_table_privilege('events', 'INSERT'), has_table_privilege('events', 'DELETE')"
+        assert connection.execute(privileges).fetchone() == (True, False)
 
 
-def test_without_a_role_for_the_keys_of_people_the_writer_has_them(logins: Logins, database: str) -> None:
+def test_writer_can_read_encryption_keys_if_there_is_no_keys_role(logins: Logins, database: str) -> None:
     select = "SELECT wrapped FROM person_keys"
     writer = str(conninfo_to_dict(logins["writer"])["user"])
     assert not _allowed(logins["writer"], select)
-    told = "run `orderwright migrate grants` as the owner, or set ORDERWRIGHT_KEYS_URL"
-    with _safe(logins["writer"]) as safe, pytest.raises(Misconfigured, match=told):
-        safe.check()
+    message = "run `orderwright migrate grants` as the owner, or set ORDERWRIGHT_KEYS_URL"
+    with _key_store(logins["writer"]) as key_store, pytest.raises(Misconfigured, match=message):
+        key_store.check()
     grants.grant(database, {"writer": writer})
     assert _allowed(logins["writer"], select)
-    with _safe(logins["writer"]) as safe:
-        safe.check()
+    with _key_store(logins["writer"]) as key_store:
+        key_store.check()
 
 
 @contextmanager
-def _safe(dsn: str) -> Iterator[EnvelopeKeyStore]:
+def _key_store(dsn: str) -> Iterator[EnvelopeKeyStore]:
     store = PostgresStore(dsn)
     yield safe_of(store)
     store.close()
 
 
-def test_a_rebuilt_read_model_keeps_its_rights(logins: Logins, database: str) -> None:
+def test_rebuilt_read_model_keeps_its_privileges(logins: Logins, database: str) -> None:
     statements = ("UPDATE order_summary_v1 SET country = country", "SELECT count(*) FROM order_summary_v1")
     before = [_allowed(logins[kind], statement) for kind in grants.ROLES for statement in statements]
     Replay(PostgresRebuild(database, ["order_summary"])).run()
@@ -159,7 +162,7 @@ def test_a_rebuilt_read_model_keeps_its_rights(logins: Logins, database: str) ->
     assert {*before} == {True, False}
 
 
-def test_every_table_and_sequence_of_the_schema_has_its_rights_written_down(database: str) -> None:
+def test_every_table_and_sequence_has_declared_privileges(database: str) -> None:
     with psycopg.connect(database) as connection:
         rows = connection.execute(
             "SELECT c.relname, c.relkind::text FROM pg_class c"
@@ -169,16 +172,16 @@ def test_every_table_and_sequence_of_the_schema_has_its_rights_written_down(data
     assert {name for name, kind in rows if kind == "S"} == set(grants.SEQUENCES)
 
 
-def test_functions_with_the_rights_of_their_owner_look_nowhere_else(database: str) -> None:
+def test_security_definer_functions_set_their_search_path(database: str) -> None:
     with psycopg.connect(database) as connection:
-        loose = connection.execute(
+        unsafe = connection.execute(
             "SELECT p.proname FROM pg_proc p WHERE p.prosecdef AND p.pronamespace = current_schema()::regnamespace"
             " AND NOT coalesce(p.proconfig::text LIKE '%search_path=%pg_temp%', false)"
         ).fetchall()
-    assert loose == []
+    assert unsafe == []
 
 
-def test_the_doctor_names_the_login_that_no_grant_keeps_from_changing_events(database: str, logins: Logins) -> None:
+def test_doctor_reports_logins_that_can_modify_events(database: str, logins: Logins) -> None:
     reader, owner = Diagnosis(logins["reader"]), str(conninfo_to_dict(database)["user"])
     assert reader.unbound() == {}
     with psycopg.connect(database, application_name="orderwright"):
@@ -189,13 +192,13 @@ def test_the_doctor_names_the_login_that_no_grant_keeps_from_changing_events(dat
     assert Diagnosis(logins["writer"]).unbound() == {writer: ["orderwright doctor"]}
 
 
-def test_the_search_path_of_every_role_is_fixed(shared: Logins) -> None:
+def test_the_search_path_of_every_role_is_fixed(shared_logins: Logins) -> None:
     for kind in grants.ROLES:
-        with psycopg.connect(shared[kind]) as connection:
+        with psycopg.connect(shared_logins[kind]) as connection:
             assert connection.execute("SHOW search_path").fetchone() == ("public, pg_temp",)
 
 
-def test_a_role_that_no_grant_limits_is_refused(database: str) -> None:
+def test_grant_rejects_superusers_and_unknown_roles(database: str) -> None:
     superuser = str(conninfo_to_dict(database)["user"])
     with pytest.raises(Misconfigured, match="superuser"):
         grants.grant(database, {"writer": superuser})
@@ -204,13 +207,13 @@ def test_a_role_that_no_grant_limits_is_refused(database: str) -> None:
 
 
 @pytest.mark.e2e
-def test_orders_go_all_the_way_while_each_process_has_its_own_login(
+def test_orders_complete_with_a_separate_login_per_process(
     tmp_path: Path, logins: Logins, simulator: Simulator
 ) -> None:
-    given = conninfo_to_dict(logins["broker"])
-    queues = f"pgmq://{given['user']}:{given['password']}@127.0.0.1:{given['port']}/{given['dbname']}"
+    broker = conninfo_to_dict(logins["broker"])
+    queues = f"pgmq://{broker['user']}:{broker['password']}@127.0.0.1:{broker['port']}/{broker['dbname']}"
     shared = {"ORDERWRIGHT_LEASE_S": "2"}
-    projector = Program(tmp_path, {"DATABASE_URL": logins["projector"], **shared})  # which opens no broker
+    projector = Program(tmp_path, {"DATABASE_URL": logins["projector"], **shared})  # uses no broker
     writer, reader = (
         Program(tmp_path, {"DATABASE_URL": logins[kind], "ORDERWRIGHT_BROKER_URL": queues, **shared, **keys})
         for kind, keys in (("writer", {"ORDERWRIGHT_KEYS_URL": logins["keys"]}), ("reader", {}))
@@ -223,35 +226,35 @@ def test_orders_go_all_the_way_while_each_process_has_its_own_login(
         writer.running("relay") as relay,
         projector.running("projector") as projecting,
         writer.running("intake") as intake,
-        writer.running("keeper") as keeper,
+        writer.running("keeper") as dlq_consumer,
     ):
         assert writer.call("submit", "o.jsonl").code == 0
         await_that(lambda: _closed(reader) == 3, within_s=60)
-        ended = [role.end() for role in (worker, relay, projecting, intake, keeper)]
-    assert [one.code for one in ended] == [0] * 5
-    assert not [one.err for one in ended if "permission denied" in one.err or "InsufficientPrivilege" in one.err]
+        results = [role.end() for role in (worker, relay, projecting, intake, dlq_consumer)]
+    assert [result.code for result in results] == [0] * 5
+    assert not [
+        result.err for result in results if "permission denied" in result.err or "InsufficientPrivilege" in result.err
+    ]
     assert reader.call("orders", "show", "A-1").code == 0
     assert "permission denied" not in reader.call("doctor").err
     for program in (writer, reader):
         assert "rows differ" not in program.call("doctor", "--verify-all").out, (
-            "it is folded beside the tables, not into them"
+            "verification must not write to the read model tables"
         )
 
 
 @pytest.mark.parametrize("kind", ["projector", "writer", "reader"])
-def test_verification_finds_what_differs_and_changes_nothing_with_any_login(
-    kind: str, logins: Logins, database: str
-) -> None:
+def test_verification_is_read_only_and_works_with_every_login(kind: str, logins: Logins, database: str) -> None:
     store_events(database, company(35, 60).appended)
     catch_up(logins["projector"])
-    found = row_versions(database)
+    versions = row_versions(database)
     assert verify(logins[kind]) == []
-    assert row_versions(database) == found
+    assert row_versions(database) == versions
     execute(database, "UPDATE pipeline_counts_v1 SET orders = orders + 1 WHERE stage = 'closed'")
     execute(database, "DELETE FROM stock_levels_v1 WHERE sku = 'mug'")
-    found = row_versions(database)
-    assert {one.table for one in verify(logins[kind])} == {"pipeline_counts_v1", "stock_levels_v1"}
-    assert row_versions(database) == found, "a projector might write to them, and a verification of his must not"
+    versions = row_versions(database)
+    assert {result.table for result in verify(logins[kind])} == {"pipeline_counts_v1", "stock_levels_v1"}
+    assert row_versions(database) == versions, "verification must not write, even with the projector's privileges"
 
 
 def _closed(reader: Program) -> int:
@@ -259,15 +262,15 @@ def _closed(reader: Program) -> int:
     return sum(row["outcome"] is not None for row in rows)
 
 
-def test_the_statements_can_be_read_before_anything_is_done(tmp_path: Path, database: str) -> None:
+def test_grants_sql_option_prints_the_statements(tmp_path: Path, database: str) -> None:
     program = Program(tmp_path, {"DATABASE_URL": database})
-    shown = program.call("migrate", "grants", "--writer", "somebody", "--sql")
-    assert shown.code == 0
-    assert 'GRANT SELECT, INSERT ON TABLE "public"."events" TO "somebody";' in shown.out
+    result = program.call("migrate", "grants", "--writer", "somebody", "--sql")
+    assert result.code == 0
+    assert 'GRANT SELECT, INSERT ON TABLE "public"."events" TO "somebody";' in result.out
     assert program.call("migrate", "grants").code == 2
 
 
-def test_a_login_without_rights_waits_for_its_grants(logins: Logins, database: str) -> None:
+def test_login_without_privileges_waits_for_grants(logins: Logins, database: str) -> None:
     writer = str(conninfo_to_dict(logins["writer"])["user"])
     with psycopg.connect(database, autocommit=True) as connection:
         connection.execute(sql.SQL("REVOKE ALL ON ALL TABLES IN SCHEMA public FROM {}").format(sql.Identifier(writer)))

@@ -1,4 +1,4 @@
-"""TLS to Postgres: who the server is, is checked in full, and whoever goes without is told so."""
+"""PostgreSQL connection security: certificate verification, password rotation and the missing-TLS warning."""
 
 import os
 from collections.abc import Iterator
@@ -23,9 +23,9 @@ REQUIRE = "ORDERWRIGHT_REQUIRE_POSTGRES"
 
 
 def server_with_tls() -> Binaries:
-    """The embedded wheel is built without."""
-    found = [inspect(folder) for folder in sorted(DEBIAN.glob("*/bin"), reverse=True)]
-    binaries = next(filter(None, found), None)
+    """Find a system PostgreSQL, because the embedded build has no TLS support."""
+    candidates = [inspect(directory) for directory in sorted(DEBIAN.glob("*/bin"), reverse=True)]
+    binaries = next(filter(None, candidates), None)
     if binaries is None and os.environ.get(REQUIRE) == "1":
         pytest.fail(f"PostgreSQL of the system is not installed, but {REQUIRE}=1", pytrace=False)
     if binaries is None or find_openssl() is None:
@@ -40,32 +40,32 @@ def certificates(tmp_path_factory: pytest.TempPathFactory) -> Certificates:
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory, certificates: Certificates) -> Iterator[Cluster]:
-    """It takes connections with TLS, and without."""
+    """Start a server that accepts both TLS and plain connections."""
     binaries = server_with_tls()
     certificate, key = certificates.server("postgres")
-    folder = tmp_path_factory.mktemp("tls") / "server"
-    choose_account(folder / "data").hand_over(key)
+    directory = tmp_path_factory.mktemp("tls") / "server"
+    choose_account(directory / "data").hand_over(key)
     settings = {"ssl": "on", "ssl_cert_file": str(certificate), "ssl_key_file": str(key)}
-    cluster = Cluster(folder, settings, binaries=binaries)
+    cluster = Cluster(directory, settings, binaries=binaries)
     yield cluster
     cluster.close()
 
 
-def verified(dsn: str, ca: Path, **more: str) -> str:
-    return make_conninfo(dsn, sslmode="verify-full", sslrootcert=str(ca), **more)
+def verified(dsn: str, ca: Path, **options: str) -> str:
+    return make_conninfo(dsn, sslmode="verify-full", sslrootcert=str(ca), **options)
 
 
-def test_a_server_that_is_vouched_for_is_trusted(cluster: Cluster, certificates: Certificates) -> None:
+def test_certificate_from_a_trusted_ca_is_accepted(cluster: Cluster, certificates: Certificates) -> None:
     with connect(verified(cluster.dsn, certificates.ca), application="test") as connection:
         assert connection.pgconn.ssl_in_use
 
 
-def test_a_server_of_a_stranger_is_refused(cluster: Cluster, certificates: Certificates) -> None:
+def test_certificate_from_another_ca_is_rejected(cluster: Cluster, certificates: Certificates) -> None:
     with pytest.raises(StoreUnavailable):
         connect(verified(cluster.dsn, certificates.impostor().ca), application="test")
 
 
-def test_a_server_under_another_name_is_refused(cluster: Cluster, certificates: Certificates) -> None:
+def test_hostname_mismatch_is_rejected(cluster: Cluster, certificates: Certificates) -> None:
     dsn = verified(cluster.dsn, certificates.ca, host="elsewhere.example", hostaddr="127.0.0.1")
     with pytest.raises(StoreUnavailable):
         connect(dsn, application="test")
@@ -94,7 +94,7 @@ def _user(database: Database) -> str:
 
 
 @pytest.mark.parametrize(
-    ("dsn", "loud"),
+    ("dsn", "warns"),
     [
         ("postgresql://u@db.example/x", True),
         ("host=192.0.2.1 sslmode=require", True),
@@ -106,15 +106,15 @@ def _user(database: Database) -> str:
         ("", False),
     ],
 )
-def test_an_unprotected_way_to_another_machine_is_said_loudly_and_once(dsn: str, *, loud: bool) -> None:
+def test_remote_connection_without_verified_tls_warns_once(dsn: str, *, warns: bool) -> None:
     tls_warning._warn.cache_clear()
     with capture_logs() as logs:
         readable(dsn)
         readable(dsn)
-    assert len(logs) == int(loud)
+    assert len(logs) == int(warns)
     assert not logs or logs[0]["log_level"] == "warning"
 
 
-def test_the_server_does_speak_tls_when_asked(cluster: Cluster) -> None:
+def test_server_supports_tls(cluster: Cluster) -> None:
     with psycopg.connect(make_conninfo(cluster.dsn, sslmode="require")) as connection:
         assert connection.pgconn.ssl_in_use

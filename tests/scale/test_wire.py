@@ -1,4 +1,4 @@
-"""Rules that hold for the whole program: what listens, how SQL is written, and that the documented limits are the real ones."""
+"""Product-wide security rules: listening addresses, parameterized SQL and the documented input limits."""
 
 import re
 import tomllib
@@ -18,26 +18,26 @@ SECURITY = (ROOT / "docs" / "operations" / "security.md").read_text(encoding="ut
 
 
 @pytest.mark.parametrize("host", ["0.0.0.0", "localhost.example"])
-def test_the_simulator_listens_to_other_machines_only_if_that_is_said(tmp_path: Path, host: str) -> None:
+def test_simulator_requires_exposed_flag_for_non_loopback_hosts(tmp_path: Path, host: str) -> None:
     program = Program(tmp_path, {"ORDERWRIGHT_DATA_DIR": str(tmp_path)})
-    ended = program.call("simulator", "--host", host)
-    assert ended.code == 2
-    assert "--exposed" in ended.err
+    result = program.call("simulator", "--host", host)
+    assert result.code == 2
+    assert "--exposed" in result.err
 
 
-def test_sql_is_never_put_together_from_text() -> None:
-    """The rule is on, nowhere in the program is an exception made, and `make check` runs it."""
+def test_sql_injection_lint_rule_is_enforced() -> None:
+    """Ruff's S608 is enabled without exceptions in product code; `make check` enforces it."""
     lint = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["tool"]["ruff"]["lint"]
     assert lint["select"] == ["ALL"]
     assert not {"S", "S6", "S608"} & set(lint["ignore"])
-    for folder in ("domain", "application", "infrastructure", "workers", "entrypoints", "migrations"):
-        assert not {"S", "S608"} & set(lint.get("per-file-ignores", {}).get(f"{folder}/**", []))
-        for path in (ROOT / folder).rglob("*.py"):
+    for directory in ("domain", "application", "infrastructure", "workers", "entrypoints", "migrations"):
+        assert not {"S", "S608"} & set(lint.get("per-file-ignores", {}).get(f"{directory}/**", []))
+        for path in (ROOT / directory).rglob("*.py"):
             assert "S608" not in path.read_text(encoding="utf-8"), path
 
 
 @pytest.mark.parametrize(
-    ("door", "limits"),
+    ("label", "limits"),
     [
         ("an order's document", [parse.MAX_BYTES, parse.MAX_VALUES, schema.MAX_LINES]),
         ("quantity of a line", [schema.MAX_QUANTITY]),
@@ -51,12 +51,12 @@ def test_sql_is_never_put_together_from_text() -> None:
         ("a line of a table", [text_files.LONGEST_LINE]),
     ],
 )
-def test_the_limits_in_the_documents_are_the_real_ones(door: str, limits: list[int]) -> None:
-    [line] = [line for line in SECURITY.splitlines() if line.startswith(f"| {door}")]
-    told = [int(number.replace(",", "")) for number in re.findall(r"\d[\d,]*", line)]
-    assert told[: len(limits)] == limits
+def test_documented_limits_match_the_code(label: str, limits: list[int]) -> None:
+    [line] = [line for line in SECURITY.splitlines() if line.startswith(f"| {label}")]
+    documented = [int(number.replace(",", "")) for number in re.findall(r"\d[\d,]*", line)]
+    assert documented[: len(limits)] == limits
 
 
-def test_the_tests_that_the_document_names_exist() -> None:
+def test_files_named_in_the_security_guide_exist() -> None:
     for name in re.findall(r"`([a-z_/]+\.py)`", SECURITY):
         assert (ROOT / "tests" / name).is_file() or (ROOT / name).is_file(), name

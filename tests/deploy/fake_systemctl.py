@@ -1,7 +1,7 @@
-"""A stand-in for `systemctl` where no systemd runs: it reads the units with their drop-ins and runs their very command lines.
+"""Fake `systemctl` for systems without systemd: reads unit files and drop-ins and runs their commands.
 
-What it knows is what our units and those of PostgreSQL's packages use: templates, users, folders, environment, wants, `PartOf=`, `OnFailure=`.
-It starts nothing again and knows no sandbox. Whatever else is asked of it is an error.
+It supports what the product's and PostgreSQL's units use: templates, users, directories, environment variables,
+`Wants=`, `PartOf=` and `OnFailure=`. It has no automatic restarts and no sandboxing. Unsupported commands fail.
 """
 
 import os
@@ -17,21 +17,26 @@ from pathlib import Path
 
 UNITS = [Path("/lib/systemd/system"), Path("/etc/systemd/system")]  # the latter wins
 RUNNING = Path("/run/units")
-LONGEST_S = 60.0
+STOP_TIMEOUT_S = 60.0
 
 
 class Unit:
-    """Its settings as `Section.Key`, each a list; `found` is false if there is no file of that name."""
+    """A systemd unit, with a list of values for each `Section.Key`. `found` is false if it has no unit file."""
 
     def __init__(self, name: str) -> None:
         self.name = name if "." in name else f"{name}.service"
         stem, _, self.kind = self.name.rpartition(".")
         prefix, at, self.instance = stem.partition("@")
         names = [f"{prefix}@.{self.kind}", self.name] if at else [self.name]
-        own = [folder / one for one in reversed(names) for folder in reversed(UNITS) if (folder / one).is_file()]
-        self.found = bool(own)
+        unit_files = [
+            directory / file_name
+            for file_name in reversed(names)
+            for directory in reversed(UNITS)
+            if (directory / file_name).is_file()
+        ]
+        self.found = bool(unit_files)
         self._settings: dict[str, list[str]] = defaultdict(list)
-        for file in [*own[:1], *(part for one in names for part in drop_ins(one))]:
+        for file in [*unit_files[:1], *(part for file_name in names for part in drop_ins(file_name))]:
             self._read(file)
 
     def all(self, key: str) -> list[str]:
@@ -40,7 +45,7 @@ class Unit:
     def words(self, key: str) -> list[str]:
         return [word for value in self.all(key) for word in shlex.split(value)]
 
-    def one(self, key: str, default: str = "") -> str:
+    def value_of(self, key: str, default: str = "") -> str:
         return (self.all(key) or [default])[-1]
 
     def _read(self, file: Path) -> None:
@@ -52,36 +57,36 @@ class Unit:
                 key, _, value = line.partition("=")
                 values = self._settings[f"{section}.{key.strip()}"]
                 if value.strip():
-                    values.append(self._filled(value.strip()))
+                    values.append(self._expand_specifiers(value.strip()))
                 else:
                     values.clear()
 
-    def _filled(self, value: str) -> str:
+    def _expand_specifiers(self, value: str) -> str:
         for specifier, text in {"%i": self.instance, "%I": self.instance.replace("-", "/"), "%n": self.name}.items():
             value = value.replace(specifier, text)
         return value
 
 
 def drop_ins(name: str) -> list[Path]:
-    return [file for folder in UNITS for file in sorted((folder / f"{name}.d").glob("*.conf"))]
+    return [file for directory in UNITS for file in sorted((directory / f"{name}.d").glob("*.conf"))]
 
 
 def start(unit: Unit) -> bool:
     if not unit.found:
         sys.exit(f"systemctl: there is no unit {unit.name}")
     if unit.kind != "service":
-        note(unit, 0)
+        mark_active(unit, 0)
         return start_all(unit.words("Unit.Wants"))
     if is_active(unit):
         return True
-    well = all(run(unit, command) == 0 for key in ("ExecStartPre", "ExecStart") for command in commands(unit, key))
-    if not well:
+    succeeded = all(run(unit, command) == 0 for key in ("ExecStartPre", "ExecStart") for command in commands(unit, key))
+    if not succeeded:
         start_all(unit.words("Unit.OnFailure"))
-    return well
+    return succeeded
 
 
 def start_all(names: Iterable[str]) -> bool:
-    """One that fails keeps none from being started."""
+    """Start every unit, even if one fails, and return whether all succeeded."""
     return False not in [start(Unit(name)) for name in names]
 
 
@@ -94,11 +99,11 @@ def stop(unit: Unit) -> None:
     file = RUNNING / unit.name
     pid = int(file.read_text()) if file.exists() else 0
     if pid and is_alive(pid):
-        os.kill(pid, signal.Signals[unit.one("Service.KillSignal", "SIGTERM")])
-        deadline = time.monotonic() + LONGEST_S
+        os.kill(pid, signal.Signals[unit.value_of("Service.KillSignal", "SIGTERM")])
+        deadline = time.monotonic() + STOP_TIMEOUT_S
         while is_alive(pid):
             if time.monotonic() > deadline:
-                sys.exit(f"systemctl: {unit.name} does not end")
+                sys.exit(f"systemctl: timed out stopping {unit.name}")
             time.sleep(0.02)
     file.unlink(missing_ok=True)
 
@@ -108,14 +113,14 @@ def commands(unit: Unit, key: str) -> list[str]:
 
 
 def run(unit: Unit, command: str) -> int:
-    """To its end, or beside us if that is what the unit is for."""
+    """Run a command to completion, or in the background if it is the main process of a simple service."""
     program = command.lstrip("-+")
-    marks = command[: len(command) - len(program)]
+    prefixes = command[: len(command) - len(program)]
     environment = {"PATH": os.environ["PATH"], "LANG": "C.UTF-8"}
     environment |= dict(pair.split("=", 1) for pair in unit.words("Service.Environment"))
     words = [environment[word[1:]] if word.startswith("$") else word for word in shlex.split(program)]
-    user = pwd.getpwnam("root" if "+" in marks else unit.one("Service.User", "root"))
-    make_folders(unit, user)
+    user = pwd.getpwnam("root" if "+" in prefixes else unit.value_of("Service.User", "root"))
+    make_directories(unit, user)
     with Path(f"/run/log-{unit.name}").open("ab") as log:
         process = subprocess.Popen(
             words,
@@ -129,25 +134,25 @@ def run(unit: Unit, command: str) -> int:
             group=user.pw_gid,
             extra_groups=os.getgrouplist(user.pw_name, user.pw_gid),
         )
-    if unit.one("Service.Type", "simple") == "simple" and command in commands(unit, "ExecStart"):
-        note(unit, process.pid)
+    if unit.value_of("Service.Type", "simple") == "simple" and command in commands(unit, "ExecStart"):
+        mark_active(unit, process.pid)
         return 0
     code = process.wait()
-    if unit.one("Service.Type") == "forking":
-        note(unit, 0)
-    return 0 if "-" in marks else code
+    if unit.value_of("Service.Type") == "forking":
+        mark_active(unit, 0)
+    return 0 if "-" in prefixes else code
 
 
-def make_folders(unit: Unit, user: pwd.struct_passwd) -> None:
-    for key, place in (("StateDirectory", "/var/lib"), ("RuntimeDirectory", "/run")):
+def make_directories(unit: Unit, user: pwd.struct_passwd) -> None:
+    for key, parent in (("StateDirectory", "/var/lib"), ("RuntimeDirectory", "/run")):
         for name in unit.words(f"Service.{key}"):
-            folder = Path(place, name)
-            folder.mkdir(parents=True, exist_ok=True)
-            os.chown(folder, user.pw_uid, user.pw_gid)
+            directory = Path(parent, name)
+            directory.mkdir(parents=True, exist_ok=True)
+            os.chown(directory, user.pw_uid, user.pw_gid)
 
 
-def note(unit: Unit, pid: int) -> None:
-    """That it is active, and by which process, if we are the ones to end it."""
+def mark_active(unit: Unit, pid: int) -> None:
+    """Record the unit as active, with the ID of the process to stop, or 0 if there is none."""
     RUNNING.mkdir(exist_ok=True)
     (RUNNING / unit.name).write_text(str(pid))
 
@@ -167,14 +172,14 @@ def is_alive(pid: int) -> bool:
 
 
 def restart(unit: Unit) -> None:
-    """With its parts, as long as they are active."""
+    """Restart the unit and the active units that are `PartOf=` it."""
     parts = [other.name for other in active() if unit.name in other.words("Unit.PartOf")]
     stop(unit)
     start_all([unit.name, *parts])
 
 
 def main(arguments: list[str]) -> int:
-    """The exit code."""
+    """Run a systemctl command and return its exit code."""
     verb, *names = [word for word in arguments if not word.startswith("--")]
     match verb:
         case "daemon-reload":
@@ -186,7 +191,7 @@ def main(arguments: list[str]) -> int:
                 (stop if verb == "stop" else restart)(Unit(name))
             return 0
         case _:
-            sys.exit(f"systemctl: the stand-in cannot {verb}")
+            sys.exit(f"systemctl: this fake does not support {verb}")
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
-"""Which words each stream may spell: the state machines of order, payment, fulfillment and process, written down as tables.
+"""State machines that define the legal event sequences of each stream type.
 
-A line of a table is: state, event, state after it. What depends on more than the state (which hold, which key) is checked beside it.
+Each table row lists a state, an event and the next state. Separate rules check conditions that depend on more than the
+state, such as hold reasons and idempotency keys.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -62,8 +63,8 @@ _PAYMENT = """
     unvoidable   AuthorizationStarted   authorizing
     voiding      OperationNotDone       authorized
 """
-_AT_REST = ("authorized", "declined", "voided", "unvoidable")
-_ASIDE = ("RefundPromised", "RefundBounced", "RefundSettled", "Disputed", "DisputeDecided")
+_IDLE_STATES = ("authorized", "declined", "voided", "unvoidable")
+_ALWAYS_LEGAL = ("RefundPromised", "RefundBounced", "RefundSettled", "Disputed", "DisputeDecided")
 _FULFILLMENT = """
     new          FulfillmentCreated     created
     created      LabelStarted           labelling
@@ -122,7 +123,7 @@ _FULFILLMENT = """
     refunding    LabelRefundFailed      down
     refunding    CallNotDone            owed
 """
-STARTS = {
+START_BY_RESULT = {
     "Authorized": "AuthorizationStarted",
     "AuthorizationDeclined": "AuthorizationStarted",
     "Captured": "CaptureStarted",
@@ -141,8 +142,8 @@ STARTS = {
     "LabelRefunded": "LabelRefundStarted",
     "LabelRefundFailed": "LabelRefundStarted",
 }
-NOTHING = {"OperationNotDone", "CallNotDone", "PickWithdrawn"}
-"""They end what was started, whatever it was."""
+ABORT_EVENTS = {"OperationNotDone", "CallNotDone", "PickWithdrawn"}
+"""Events that end the operation in progress, whatever its type."""
 
 
 def _table(text: str) -> Table:
@@ -151,98 +152,106 @@ def _table(text: str) -> Table:
 
 
 def _with_refunds(table: Table) -> Table:
-    """A refund begins at rest and ends there; one that bounced is refused there. What people say of refunds fits anywhere."""
-    for state in _AT_REST:
-        back = f"refunding, {state}"
-        table |= {(state, "RefundStarted"): back, (state, "RefundRefused"): state, (back, "OutcomeUnknown"): f"{back}?"}
-        table |= {(back, end): state for end in ("Refunded", "RefundRefused", "OperationNotDone")}
-    return table | {(state, event): state for state in set(table.values()) for event in _ASIDE}
+    """Add the refund transitions.
+
+    A refund starts in an idle state and returns to it. A refund that fails after succeeding is rejected in an idle
+    state. Refund decisions and disputes are legal in every state.
+    """
+    for state in _IDLE_STATES:
+        refunding = f"refunding, {state}"
+        table |= {
+            (state, "RefundStarted"): refunding,
+            (state, "RefundRefused"): state,
+            (refunding, "OutcomeUnknown"): f"{refunding}?",
+        }
+        table |= {(refunding, end): state for end in ("Refunded", "RefundRefused", "OperationNotDone")}
+    return table | {(state, event): state for state in set(table.values()) for event in _ALWAYS_LEGAL}
 
 
-def _with_spare_labels(table: Table) -> Table:
-    """A parcel may have left in another way than its label says: the carrier takes that back, wherever the parcel is."""
+def _with_unused_labels(table: Table) -> Table:
+    """Allow an unused label to be refunded after the parcel was shipped by other means."""
     for state in ("gone", "delivered", "undelivered"):
-        back = f"{state}, label back"
-        table |= {(state, "LabelRefundStarted"): back}
-        table |= {(back, end): state for end in ("LabelRefunded", "LabelRefundFailed", "CallNotDone")}
+        refunding = f"{state}, label back"
+        table |= {(state, "LabelRefundStarted"): refunding}
+        table |= {(refunding, end): state for end in ("LabelRefunded", "LabelRefundFailed", "CallNotDone")}
     return table | {("gone, label back", end): f"{end.lower()}, label back" for end in ("Delivered", "Undelivered")}
 
 
 _TABLES = {
     "order": _table(_ORDER),
     "payment": _with_refunds(_table(_PAYMENT)),
-    "fulfillment": _with_spare_labels(_table(_FULFILLMENT)),
+    "fulfillment": _with_unused_labels(_table(_FULFILLMENT)),
 }
 _STOCK = {
     *("StockReceived", "StockAllocated", "StockBackordered", "BackorderWithdrawn", "AllocationReleased"),
     *("StockShipped", "StockAdjusted"),
 }
-FIRST = {"order": "OrderPlaced", "payment": "AuthorizationStarted", "fulfillment": "FulfillmentCreated"}
+FIRST_EVENTS = {"order": "OrderPlaced", "payment": "AuthorizationStarted", "fulfillment": "FulfillmentCreated"}
 
 
-def misspelled(stream: str, events: Sequence[Event]) -> Iterator[str]:
-    """Every place where the stream leaves its grammar."""
+def stream_violations(stream: str, events: Sequence[Event]) -> Iterator[str]:
+    """Yield every violation of the stream's state machine and rules."""
     category = stream.partition("-")[0]
     if category not in _RULES:
-        yield "no such kind of stream"
+        yield "unknown stream category"
         return
     if category in _TABLES:
-        events = _one_a_capture(events)
-        yield from _walk(_TABLES[category], events)
-        yield from _unpaired(events)
+        events = _merge_captures(events)
+        yield from _illegal_transitions(_TABLES[category], events)
+        yield from _unpaired_results(events)
     yield from _RULES[category](events)
 
 
-def _one_a_capture(events: Sequence[Event]) -> Sequence[Event]:
-    """A capture for several parcels has an event for each; here they are one, of the whole amount."""
-    found: list[Event] = []
+def _merge_captures(events: Sequence[Event]) -> Sequence[Event]:
+    """Merge the per-parcel events of a multi-parcel capture into one event with the total amount."""
+    merged: list[Event] = []
     for event in events:
-        if event.type == "Captured" and found and found[-1].type == "Captured" and _same_capture(found[-1], event):
-            amount = found[-1].data["amount"]
-            whole = {**amount, "amount": amount["amount"] + event.data["amount"]["amount"]}
-            found[-1] = replace(found[-1], data={**found[-1].data, "amount": whole})
+        if event.type == "Captured" and merged and merged[-1].type == "Captured" and _same_capture(merged[-1], event):
+            amount = merged[-1].data["amount"]
+            total = {**amount, "amount": amount["amount"] + event.data["amount"]["amount"]}
+            merged[-1] = replace(merged[-1], data={**merged[-1].data, "amount": total})
         else:
-            found.append(event)
-    return found
+            merged.append(event)
+    return merged
 
 
-def _same_capture(one: Event, other: Event) -> bool:
-    return all(one.data[name] == other.data[name] for name in ("key", "reference", "at"))
+def _same_capture(first: Event, second: Event) -> bool:
+    return all(first.data[name] == second.data[name] for name in ("key", "reference", "at"))
 
 
-def _walk(table: Table, events: Sequence[Event]) -> Iterator[str]:
+def _illegal_transitions(table: Table, events: Sequence[Event]) -> Iterator[str]:
     state = "new"
     for event in events:
-        follows = table.get((state, event.type))
-        if follows is None and not (state.endswith("?") and event.type == "OutcomeUnknown"):
-            follows = table.get(("open" if state == "planned" else state.removesuffix("?"), event.type))
-        if follows is None:
+        next_state = table.get((state, event.type))
+        if next_state is None and not (state.endswith("?") and event.type == "OutcomeUnknown"):
+            next_state = table.get(("open" if state == "planned" else state.removesuffix("?"), event.type))
+        if next_state is None:
             yield f"{event.type} (version {event.version}) while {state}"
             return
-        state = follows
+        state = next_state
 
 
-def _unpaired(events: Sequence[Event]) -> Iterator[str]:
-    """A result is the result of what was started last, with the same key and amount."""
+def _unpaired_results(events: Sequence[Event]) -> Iterator[str]:
+    """Check that each result matches the last started operation, including its key and amount."""
     started: Event | None = None
     for event in events:
-        if event.type in STARTS.values():
+        if event.type in START_BY_RESULT.values():
             started = event
-        elif event.type in STARTS and started is not None:
-            yield from _unequal(started, event)
+        elif event.type in START_BY_RESULT and started is not None:
+            yield from _result_mismatches(started, event)
             started = None
-        elif event.type in NOTHING:
+        elif event.type in ABORT_EVENTS:
             started = None
         elif event.type == "HandedOver" and not event.data["key"].endswith(":shipped"):
-            yield f"HandedOver (version {event.version}) answers a question that nobody asked"
+            yield f"HandedOver (version {event.version}) has no matching request"
 
 
-def _unequal(started: Event, ended: Event) -> Iterator[str]:
-    if STARTS[ended.type] != started.type:
+def _result_mismatches(started: Event, ended: Event) -> Iterator[str]:
+    if START_BY_RESULT[ended.type] != started.type:
         yield f"{ended.type} ends a {started.type}"
     for name in started.data.keys() & ended.data.keys() - {"at"}:
         if started.data[name] != ended.data[name]:
-            yield f"{ended.type}: {name} is {ended.data[name]!r}, but {started.data[name]!r} was asked for"
+            yield f"{ended.type}: {name} is {ended.data[name]!r}, but {started.data[name]!r} was requested"
 
 
 def _order_rules(events: Sequence[Event]) -> Iterator[str]:
@@ -264,17 +273,17 @@ def _order_rules(events: Sequence[Event]) -> Iterator[str]:
 
 
 def _payment_rules(events: Sequence[Event]) -> Iterator[str]:
-    """Ordinals count up, keys are never used for two operations, a hard decline of the first authorization is the end."""
-    keys = [event.data["key"] for event in events if event.type in STARTS.values()]
+    """Check that ordinals are consecutive, keys are unique, and a hard decline before any authorization is final."""
+    keys = [event.data["key"] for event in events if event.type in START_BY_RESULT.values()]
     yield from (f"the key {key} was used twice" for key in set(keys) if keys.count(key) > 1)
     ordinals = [event.data["ordinal"] for event in events if event.type == "AuthorizationStarted"]
     if ordinals != [*range(1, len(ordinals) + 1)]:
         yield f"authorizations are numbered {ordinals}"
     types = [event.type for event in events]
-    for place, event in enumerate(events):
+    for index, event in enumerate(events):
         hard = event.type == "AuthorizationDeclined" and event.data["kind"] == "hard"
-        if hard and types[place + 1 :] and "Authorized" not in types[:place]:
-            yield "the payment went on after a hard decline"
+        if hard and types[index + 1 :] and "Authorized" not in types[:index]:
+            yield "the payment continued after a hard decline"
 
 
 def _fulfillment_rules(events: Sequence[Event]) -> Iterator[str]:
@@ -282,11 +291,11 @@ def _fulfillment_rules(events: Sequence[Event]) -> Iterator[str]:
     if types.count("SentAnyway") > 1:
         yield "was sent anyway twice"
     if {"Delivered", "Undelivered"} & {*types} and not {"HandedOver", "SentAnyway"} & {*types}:
-        yield "arrived, and never left"
+        yield "has a delivery result but was never shipped"
 
 
 def _stock_rules(events: Sequence[Event]) -> Iterator[str]:
-    yield from (f"{event.type} is no event of stock" for event in events if event.type not in _STOCK)
+    yield from (f"{event.type} is not a stock event" for event in events if event.type not in _STOCK)
 
 
 def _process_rules(events: Sequence[Event]) -> Iterator[str]:
@@ -306,11 +315,11 @@ def _process_rules(events: Sequence[Event]) -> Iterator[str]:
                     yield f"{run} was {event.type.removeprefix('Step').lower()} without a failure"
                 failed -= {run} if event.type == "StepRetried" else set()
             case _:
-                yield f"{event.type} is no event of a process"
+                yield f"{event.type} is not a process event"
 
 
-def _letter_rules(events: Sequence[Event]) -> Iterator[str]:
-    """What people decided about a message that nobody could read: discarded and restored in turns."""
+def _dead_letter_rules(events: Sequence[Event]) -> Iterator[str]:
+    """Check that a dead-lettered message is discarded and restored alternately."""
     discarded = False
     for event in events:
         match event.type:
@@ -321,7 +330,7 @@ def _letter_rules(events: Sequence[Event]) -> Iterator[str]:
             case "MessageRetried" | "MessageEdited" | "MessageDiscarded" | "MessageRestored":
                 discarded = event.type == "MessageDiscarded"
             case _:
-                yield f"{event.type} is no event of a letter"
+                yield f"{event.type} is not a dead letter event"
 
 
 _RULES: dict[str, Callable[[Sequence[Event]], Iterator[str]]] = {
@@ -330,5 +339,5 @@ _RULES: dict[str, Callable[[Sequence[Event]], Iterator[str]]] = {
     "fulfillment": _fulfillment_rules,
     "stock": _stock_rules,
     "process": _process_rules,
-    "letter": _letter_rules,
+    "letter": _dead_letter_rules,
 }

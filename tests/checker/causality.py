@@ -1,0 +1,128 @@
+"""Causality invariant (K12): each event of an order follows its prerequisites, across all of the order's streams."""
+
+from collections.abc import Callable, Iterator
+
+from tests.checker.evidence import Event, Evidence, split_fulfillment
+from tests.checker.reference_model import OrderModel
+from tests.checker.verdict import Findings
+
+Positions = dict[tuple[str, str], int]
+PREPAID_PREFIXES = ("pi_", "cs_")
+"""Prefixes of Stripe tokens for payments that were already made at checkout."""
+
+
+def causes_come_first(evidence: Evidence) -> Findings:
+    for order_id, events in evidence.orders.items():
+        model, positions = OrderModel(order_id), Positions()
+        for event in events:
+            rule = _RULES.get(event.type)
+            for problem in rule(event, model, positions) if rule else ():
+                yield order_id, f"{event.type} at {event.position} {problem}"
+            model.apply(event)
+            positions[event.type, _subject(event)] = event.position
+        for parcel in model.shipped_parcels():
+            for stream in parcel.by_stream():
+                if ("StockShipped", f"{stream} {parcel.fulfillment_id}") not in positions:
+                    yield parcel.fulfillment_id, f"was handed over, but never left {stream}"
+
+
+def _subject(event: Event) -> str:
+    """Return the event's fulfillment ID, prefixed with the stream name for a stock event."""
+    fulfillment = str(event.data.get("fulfillment_id") or (event.subject if event.category == "fulfillment" else ""))
+    return f"{event.stream} {fulfillment}" if event.category == "stock" else fulfillment
+
+
+def _requires_risk_check(event: Event, model: OrderModel, positions: Positions) -> Iterator[str]:
+    token = event.data.get("token") or model.placed["payment_token"]
+    if token.startswith(PREPAID_PREFIXES) and model.cancelled == model.ordered:
+        return  # the checkout payment is only looked up so that it can be returned
+    if model.risk in (None, "reject"):
+        yield f"though the risk is {model.risk}"
+    yield from _requires_active_order(event, model, positions)
+
+
+def _requires_authorization(event: Event, model: OrderModel, positions: Positions) -> Iterator[str]:
+    if model.authorized is None:
+        yield "before the payment was authorized"
+    if event.type == "FulfillmentPlanned" and not event.data["assignments"]:
+        return  # an empty plan only lets other orders move ahead in the backorder queue
+    if event.type in ("LabelStarted", "HandOverStarted", "PickStarted") and model.unknown:
+        yield "while the outcome of a payment is unknown"
+    yield from _requires_active_order(event, model, positions)
+
+
+def _requires_active_order(event: Event, model: OrderModel, positions: Positions) -> Iterator[str]:
+    if model.holds:
+        yield f"while the order is held for {', '.join(model.holds)}"
+    if model.cancelling or model.outcome:
+        yield "while the order is being cancelled or closed"
+
+
+def _requires_plan(event: Event, model: OrderModel, positions: Positions) -> Iterator[str]:
+    plan = model.assigned.get(event.subject, {})
+    if plan.get("warehouse") != event.data["warehouse"] or plan.get("units") != event.data["units"]:
+        yield "is not in the plan"
+
+
+def _requires_parcel(event: Event, model: OrderModel, positions: Positions) -> Iterator[str]:
+    fulfillment_id = event.data["fulfillment_id"]
+    parcel = model.parcels.get(split_fulfillment(fulfillment_id)[1])
+    if parcel is None or parcel.by_stream()[event.stream] != event.data["quantity"]:
+        yield f"allocates {event.data['quantity']} units, which does not match parcel {fulfillment_id}"
+
+
+def _requires_stock_and_label(event: Event, model: OrderModel, positions: Positions) -> Iterator[str]:
+    yield from _requires_authorization(event, model, positions)
+    parcel = model.parcels[split_fulfillment(event.subject)[1]]
+    if parcel.tracking is None:
+        yield "without a label"
+    for stream in parcel.by_stream():
+        if ("StockAllocated", f"{stream} {parcel.fulfillment_id}") not in positions:
+            yield f"before {stream} was allocated"
+
+
+def _requires_handover(event: Event, model: OrderModel, positions: Positions) -> Iterator[str]:
+    fulfillment_id = str(event.data["fulfillment_id"])
+    if ("HandedOver", fulfillment_id) not in positions:
+        yield f"before {fulfillment_id} was handed over"
+
+
+def _requires_completion(event: Event, model: OrderModel, positions: Positions) -> Iterator[str]:
+    """Check that an order closes with every unit delivered or cancelled, and with the matching outcome."""
+    active = model.active_parcels()
+    if any(parcel.state not in ("delivered", "lost", "returned") for parcel in active):
+        yield "before everything was delivered"
+    remaining = model.ordered - model.cancelled
+    for parcel in active:
+        for item in parcel.units:
+            remaining[item["line"]] -= item["quantity"]
+    if any(remaining.values()):
+        yield f"with units that are neither delivered nor cancelled: {dict(remaining)}"
+    arrived = [parcel for parcel in active if parcel.state == "delivered"]
+    complete = len(arrived) == len(active) and not model.cancelled.total()
+    outcome = (
+        "cancelled"
+        if not active
+        else "undelivered"
+        if not arrived
+        else "delivered"
+        if complete
+        else "partially_delivered"
+    )
+    if event.data["outcome"] != outcome:
+        yield f"has outcome {event.data['outcome']}, expected {outcome}"
+
+
+_RULES: dict[str, Callable[[Event, OrderModel, Positions], Iterator[str]]] = {
+    "AuthorizationStarted": _requires_risk_check,
+    "FulfillmentPlanned": _requires_authorization,
+    "FulfillmentCreated": _requires_plan,
+    "StockAllocated": _requires_parcel,
+    "LabelStarted": _requires_authorization,
+    "HandOverStarted": _requires_stock_and_label,
+    "PickStarted": _requires_stock_and_label,
+    "CaptureStarted": _requires_handover,
+    "Captured": _requires_handover,
+    "StockShipped": _requires_handover,
+    "OrderClosed": _requires_completion,
+}

@@ -1,0 +1,158 @@
+"""Completion invariants (K8, K18 to K20): no stuck orders, no leftover jobs, and every side effect exactly once."""
+
+from collections import Counter
+from datetime import timedelta
+
+from tests.checker.event_log import NON_ORDER_CATEGORIES
+from tests.checker.evidence import Evidence, Row, parse_timestamp
+from tests.checker.reference_model import fold
+from tests.checker.verdict import Findings
+
+ALLOWED_AFTER_CLOSE = {
+    *("RefundPromised", "RefundStarted", "Refunded", "RefundRefused", "RefundBounced", "RefundSettled"),
+    *("OutcomeUnknown", "OperationNotDone", "SentAnyway"),
+    *("OrderClosed", "RiskAssessed", "HoldReleased", "CancellationRefused"),
+    *("StepSucceeded", "StepFailed", "StepRetried", "StepDiscarded", "StepRestored"),
+}
+SIDE_EFFECT_TABLES = (
+    "authorizations",
+    "captures",
+    "voids",
+    "refunds",
+    "labels",
+    "picks",
+    "stand_downs",
+    "scans",
+    "mails",
+)
+EMAIL_REJECTED = "refused"  # prefix of StepSucceeded.detail
+REFUND_ORDINAL_BASE = 3_000_000
+"""The ordinals of refund emails are above this number."""
+
+
+def every_order_ends_once(evidence: Evidence) -> Findings:
+    for order_id, events in evidence.orders.items():
+        types = [event.type for event in events]
+        if types.count("OrderClosed") > 1:
+            yield order_id, f"was closed {types.count('OrderClosed')} times"
+        if "OrderClosed" in types:
+            late = [name for name in types[types.index("OrderClosed") :] if name not in ALLOWED_AFTER_CLOSE]
+            if late:
+                yield order_id, f"has events after it was closed: {', '.join(late)}"
+    for order_id, waiting_for in open_orders(evidence).items():
+        if not waiting_for:
+            yield order_id, "is open but has no job and no hold"
+
+
+def open_orders(evidence: Evidence) -> dict[str, str]:
+    """Map each open order to a description of its jobs and holds, which is empty if the order is stuck."""
+    runs: dict[str, list[str]] = {}
+    for row in evidence.rows("step_runs"):
+        runs.setdefault(row["order_id"], []).append("{step}/{part}/{ordinal} is {state}".format(**row))
+    pending = {}
+    for order_id, events in evidence.orders.items():
+        model = fold(order_id, events)
+        if model.outcome is None:
+            held = [f"held for {reason}" for reason in model.holds]
+            pending[order_id] = ", ".join([*runs.get(order_id, []), *held])
+    return pending
+
+
+def all_orders_are_closed(evidence: Evidence) -> Findings:
+    """K8: report every open order. Applies when the operator has resolved all holds and dead letters."""
+    yield from ((order_id, f"is open: {waiting_for}") for order_id, waiting_for in open_orders(evidence).items())
+
+
+def no_leftover_jobs(evidence: Evidence) -> Findings:
+    """K18: closed orders have only refund jobs, refund emails and dead letters; every due job gets a wake-up."""
+    dead_letters = {_run_name(row) for row in evidence.rows("dead_letters") if row["kind"] == "run"}
+    closed = {event.subject for event in evidence.of_type("OrderClosed")}
+    for row in evidence.rows("step_runs"):
+        if row["order_id"] in closed and row["state"] != "dead" and not _is_refund_job(row):
+            yield _run_name(row), f"is {row['state']} although its order is closed"
+        if row["state"] == "ready" and _is_due(row, evidence) and not _will_wake(row, evidence):
+            yield _run_name(row), f"is due but gets no wake-up before {row['wake_at']}"
+        if row["state"] == "dead" and _run_name(row) not in dead_letters:
+            yield _run_name(row), "is dead but has no dead letter"
+
+
+def _is_refund_job(row: Row) -> bool:
+    return row["step"] == "refund" or (row["step"] == "notify" and row["ordinal"] > REFUND_ORDINAL_BASE)
+
+
+def no_orphans(evidence: Evidence) -> Findings:
+    """K19: every job has an order, every running job a lease owner, and every event the right correlation ID."""
+    holders = {row["id"] for row in evidence.rows("holders")}
+    for row in evidence.rows("step_runs"):
+        if f"order-{row['order_id']}" not in evidence.streams:
+            yield _run_name(row), "belongs to an order that does not exist"
+        if row["state"] == "running" and row["holder"] not in holders:
+            yield _run_name(row), f"is running under lease owner {row['holder']}, which does not exist"
+        if (row["state"] == "running") != (row["holder"] is not None and row["epoch"] is not None):
+            yield _run_name(row), f"is {row['state']} with lease owner {row['holder']} and fencing token {row['epoch']}"
+    for event in evidence.events:
+        if event.category not in NON_ORDER_CATEGORIES and event.meta.get("correlation_id") != event.order_id:
+            yield str(event.position), f"{event.type} of {event.order_id} belongs to {event.meta.get('correlation_id')}"
+
+
+def effects_happened_once(evidence: Evidence) -> Findings:
+    """K20: each idempotency key has one ledger row that matches the events, and each email is sent once."""
+    for table in SIDE_EFFECT_TABLES:
+        keys = Counter(row["key"] for row in evidence.books(table))
+        yield from ((table, f"{key} was executed {count} times") for key, count in keys.items() if count > 1)
+    labels = Counter(row["fulfillment_id"] for row in evidence.books("labels") if row["refunded_at"] is None)
+    yield from ((name, f"has {count} paid labels") for name, count in labels.items() if count > 1)
+    emails = Counter((row["order_id"], row["template"], _part_and_ordinal(row)) for row in evidence.books("mails"))
+    yield from (("mails", f"{email} was sent {count} times") for email, count in emails.items() if count > 1)
+    yield from _compare_parcels(evidence)
+    yield from _compare_emails(evidence)
+
+
+def _compare_parcels(evidence: Evidence) -> Findings:
+    """Check that the carrier's ledger and the events list the same parcels.
+
+    For a parcel shipped by a warehouse, the events contain the tracking number instead of the scan ID.
+    """
+    sent = {event.data["scan_id"] for event in evidence.of_type("HandedOver") if event.data["key"].endswith(":shipped")}
+    sent |= {event.data["tracking"] for event in evidence.of_type("SentAnyway")}
+    for table, kind, name in (("labels", "LabelPurchased", "tracking"), ("scans", "HandedOver", "scan_id")):
+        in_events = {event.data[name] for event in evidence.of_type(kind)} - sent
+        in_ledger = {row[name] for row in evidence.books(table) if table == "labels" or row["tracking"] not in sent}
+        yield from (
+            (kind, f"{reference} is not in the carrier's ledger") for reference in sorted(in_events - in_ledger)
+        )
+        if not open_orders(evidence):
+            yield from (
+                (table, f"{reference} has no {kind} event") for reference in sorted(in_ledger - in_events - sent)
+            )
+
+
+def _compare_emails(evidence: Evidence) -> Findings:
+    sent = {row["key"] for row in evidence.books("mails")}
+    for event in evidence.of_type("StepSucceeded"):
+        key = f"{event.order_id}:{event.data['step']}:{event.data['part']}:{event.data['ordinal']}"
+        if key not in sent and not event.data["detail"].startswith(EMAIL_REJECTED):
+            yield event.order_id, f"{key} is recorded as sent but is not in the email service's ledger"
+    for row in evidence.books("mails"):
+        if f"order-{row['order_id']}" not in evidence.streams:
+            yield row["key"], "was sent about an order that does not exist"
+
+
+def _part_and_ordinal(row: Row) -> str:
+    """Extract the part and ordinal from an email's key, `order:notify:part:ordinal`."""
+    return ":".join(row["key"].split(":")[-2:])
+
+
+def _run_name(row: Row) -> str:
+    return "{order_id}/{step}/{part}/{ordinal}".format(**row)
+
+
+def _is_due(row: Row, evidence: Evidence) -> bool:
+    return parse_timestamp(row["due_at"]) <= evidence.moment
+
+
+def _will_wake(row: Row, evidence: Evidence) -> bool:
+    """Return whether a wake-up is scheduled within a minute. A later one does not count as a retry."""
+    return "infinity" not in row["wake_at"] and parse_timestamp(row["wake_at"]) <= evidence.moment + timedelta(
+        minutes=1
+    )

@@ -1,0 +1,297 @@
+"""Schemas of all stored events: their exact fields and allowed values.
+
+The schemas are written by hand from the storage format, so they detect an unintended format change even if the product
+can read it back. A shape is a key of `_LEAVES`, a set of allowed strings, `[shape]` for a list, or a mapping for an
+object with exactly those fields. A field whose name ends in `?` is optional.
+"""
+
+import re
+from collections.abc import Callable, Iterator
+from datetime import datetime
+from typing import Any
+
+MONEY = {"amount": "amount", "currency": "currency"}
+UNITS = {"line": "count", "sku": "key", "quantity": "count"}
+LINE = {"number": "count", "sku": "key", "quantity": "count", "amount": "amount"}
+LINE_2 = {
+    **LINE,
+    "name?": "nonblank",
+    "tax?": "count",
+    "discount?": "count",
+    "share?": "change",
+    "weight_g?": "count",
+    "digital?": "flag",
+}
+ADDRESS = {
+    "name": "nonblank",
+    "street": "nonblank",
+    "city": "nonblank",
+    "country": "country",
+    "region": "nonblank?",
+    "postal_code": "nonblank?",
+}
+ASSIGNMENT = {"fulfillment_id": "fulfillment", "warehouse": "key", "units": [UNITS]}
+BACKORDER = {"warehouse": "key", "units": {**UNITS, "quantity": "amount"}}
+HOLDS = {
+    "AWAITING_PAYMENT",
+    "HIGH_RISK_OF_FRAUD",
+    "INCORRECT_ADDRESS",
+    "INVENTORY_OUT_OF_STOCK",
+    "UNKNOWN_DELIVERY_DATE",
+    "OTHER",
+}
+REASONS = {"customer", "declined", "fraud", "inventory", "staff", "expired", "other"}
+STEPS = {
+    *("risk", "authorize", "allocate", "label", "hand_over", "capture", "deliver", "notify", "cancel", "void"),
+    *("refund", "refund_label", "pick", "ship", "stand_down", "expire", "close"),
+}
+RUN = {"step": STEPS, "part": "amount", "ordinal": "count"}
+ENCRYPTED = {"owner": "key", "text": "nonblank"}
+HELD = {"reason": HOLDS, "note": "text", "by": "nonblank", "at": "timestamp"}
+HELD_2 = {**HELD, "note": "text or encrypted"}
+RESPONSE = {"key": "nonblank", "at": "timestamp"}
+FAILURE = {**RESPONSE, "code": "nonblank"}
+INTENT = {**RESPONSE, "ordinal": "count"}
+PAID = {**RESPONSE, "reference": "nonblank", "amount": MONEY}
+SENT = {"tracking": "text", "carrier": "text", "by": "nonblank", "at": "timestamp"}
+SHARE = {"fulfillment_id": "fulfillment", "amount": MONEY}
+REFUND_SHARE = {"number": "count", **SHARE}
+OPERATIONS = {"authorize", "capture", "void", "refund"}
+
+SHAPES: dict[str, dict[str, Any]] = {
+    "OrderPlaced": {
+        "order_id": "key",
+        "customer_id": "key",
+        "ship_to": ADDRESS,
+        "lines": [{**LINE, "name": "text"}],
+        "shipping": MONEY,
+        "total": MONEY,
+        "payment_token": "nonblank",
+        "policy": {"ship-partial", "ship-complete", "cancel-remainder"},
+        "content_hash": "nonblank",
+        "placed_at": "timestamp",
+        "note": "text",
+    },
+    "RiskAssessed": {
+        "decision": {"approve", "review", "reject"},
+        "score": "amount",
+        "reasons": ["nonblank"],
+        "at": "timestamp",
+    },
+    "HoldPlaced": {**HELD, "until": "timestamp?"},
+    "HoldReleased": HELD,
+    "FulfillmentPlanned": {"assignments": [ASSIGNMENT], "backorders": [BACKORDER], "at": "timestamp"},
+    "CancellationRequested": {**HELD, "reason": REASONS},
+    "CancellationRefused": {
+        "reason": REASONS,
+        "why": "nonblank",
+        "offered": {"return"},
+        "by": "nonblank",
+        "at": "timestamp",
+    },
+    "LinesCancelled": {
+        "units": [UNITS],
+        "stood_down": ["fulfillment"],
+        "reason": REASONS,
+        "at": "timestamp",
+    },
+    "PaymentTokenChanged": {"token": "nonblank", "by": "nonblank", "at": "timestamp"},
+    "ShippingAddressChanged": {"person": ENCRYPTED, "country": "country", "by": "nonblank", "at": "timestamp"},
+    "AssignmentReduced": {"fulfillment_id": "fulfillment", "units": [UNITS], "at": "timestamp"},
+    "OrderClosed": {"outcome": {"delivered", "partially_delivered", "undelivered", "cancelled"}, "at": "timestamp"},
+    "AuthorizationStarted": {**INTENT, "amount": MONEY},
+    "Authorized": {**PAID, "reference": "text", "expires_at": "timestamp"},
+    "AuthorizationExpiring": {"at": "timestamp"},
+    "AuthorizationDeclined": {**FAILURE, "kind": {"hard", "soft"}},
+    "CaptureStarted": {**INTENT, "fulfillment_id": "fulfillment", "amount": MONEY},
+    "Captured": {**PAID, "reference": "text", "fulfillment_id": "fulfillment"},
+    "CaptureFailed": {**FAILURE, "fulfillment_id": "fulfillment"},
+    "ParcelSettled": {
+        "fulfillment_id": "fulfillment",
+        "amount": MONEY,
+        "how": {"elsewhere", "written_off"},
+        "by": "nonblank",
+        "note": "text or encrypted",
+        "at": "timestamp",
+    },
+    "VoidStarted": INTENT,
+    "Voided": {**PAID, "reference": "text"},
+    "VoidFailed": FAILURE,
+    "RefundPromised": {
+        "number": "count",
+        "shares": [SHARE],
+        "reason": {"goodwill", "returned", "damaged", "lost", "not_sent", "other"},
+        "by": "nonblank",
+        "note": "text or encrypted",
+        "at": "timestamp",
+        "units?": [UNITS],
+        "shipping?": "count",
+    },
+    "RefundStarted": {**RESPONSE, **REFUND_SHARE},
+    "Refunded": {**PAID, **REFUND_SHARE},
+    "RefundRefused": {**FAILURE, "number": "count", "fulfillment_id": "fulfillment"},
+    "RefundBounced": {**FAILURE, **REFUND_SHARE},
+    "RefundSettled": {
+        **REFUND_SHARE,
+        "how": {"elsewhere", "withdrawn"},
+        "by": "nonblank",
+        "note": "text or encrypted",
+        "at": "timestamp",
+    },
+    "Disputed": {"reference": "nonblank", "amount": MONEY, "reason": "nonblank", "at": "timestamp"},
+    "DisputeDecided": {"reference": "nonblank", "lost": "flag", "at": "timestamp"},
+    "OutcomeUnknown": {**RESPONSE, "operation": OPERATIONS, "reason": "text"},
+    "OperationNotDone": {**RESPONSE, "operation": OPERATIONS},
+    "FulfillmentCreated": {**ASSIGNMENT, "order_id": "key", "at": "timestamp"},
+    "LabelStarted": INTENT,
+    "LabelPurchased": {**RESPONSE, "tracking": "nonblank", "carrier": "nonblank", "cost": MONEY},
+    "LabelFailed": FAILURE,
+    "PickStarted": {**INTENT, "due": "timestamp"},
+    "PickAccepted": {**RESPONSE, "reference": "text"},
+    "PickRefused": FAILURE,
+    "StandDownStarted": INTENT,
+    "PickWithdrawn": RESPONSE,
+    "StandDownRefused": FAILURE,
+    "TrackingNamed": {**SENT, "tracking": "nonblank"},
+    "SentAnyway": SENT,
+    "UnitsSplitOff": {"units": [UNITS], "at": "timestamp"},
+    "HandOverStarted": INTENT,
+    "HandOverRefused": FAILURE,
+    "HandedOver": {**RESPONSE, "scan_id": "nonblank"},
+    "Delivered": {"at": "timestamp"},
+    "Undelivered": {"fate": {"lost", "returned"}, "at": "timestamp"},
+    "UnitsTakenOut": {"units": [UNITS], "at": "timestamp"},
+    "ShortPicked": {"units": [UNITS], "cause": "nonblank", "by": "nonblank", "at": "timestamp"},
+    "StoodDown": {"reason": "nonblank", "at": "timestamp"},
+    "LabelRefundStarted": INTENT,
+    "CallNotDone": RESPONSE,
+    "LabelRefunded": RESPONSE,
+    "LabelRefundFailed": FAILURE,
+    "StockReceived": {"quantity": "count", "delivery": "nonblank", "at": "timestamp"},
+    "StockAllocated": {"fulfillment_id": "fulfillment", "order_id": "key", "quantity": "count"},
+    "StockBackordered": {"order_id": "key", "quantity": "amount"},
+    "BackorderWithdrawn": {"order_id": "key"},
+    "AllocationReleased": {"fulfillment_id": "fulfillment", "quantity": "count"},
+    "StockShipped": {"fulfillment_id": "fulfillment", "quantity": "count"},
+    "StockAdjusted": {"quantity": "change", "reason": "nonblank", "by": "nonblank", "at": "timestamp"},
+    "StepSucceeded": {**RUN, "detail": "text", "at": "timestamp"},
+    "StepFailed": {**RUN, "attempts": "count", "reason": "text", "at": "timestamp", "unknown": "flag"},
+    "StepRetried": {**RUN, "by": "nonblank", "note": "text", "at": "timestamp"},
+    "StepDiscarded": {**RUN, "by": "nonblank", "note": "text", "at": "timestamp"},
+    "StepRestored": {**RUN, "by": "nonblank", "note": "text", "at": "timestamp"},
+}
+_DECIDED = {"by": "nonblank", "note": "text", "at": "timestamp"}
+SHAPES |= {
+    "MessageRetried": {"queue": "nonblank", **_DECIDED},
+    "MessageEdited": {"copy": "count", **_DECIDED},
+    "MessageDiscarded": _DECIDED,
+    "MessageRestored": _DECIDED,
+}
+_DECIDED_2 = {**_DECIDED, "note": "text or encrypted"}
+SHAPES_2: dict[str, dict[str, Any]] = {
+    "OrderPlaced": {
+        "order_id": "key",
+        "customer": "key",
+        "person": ENCRYPTED,
+        "country": "country",
+        "lines": [LINE_2],
+        "shipping": MONEY,
+        "total": MONEY,
+        "payment_token": "nonblank",
+        "policy": {"ship-partial", "ship-complete", "cancel-remainder"},
+        "content_hash": "nonblank",
+        "placed_at": "timestamp",
+        "tax?": "count",
+        "discount?": "count",
+        "fees?": [{"name": "nonblank", "amount": "count"}],
+        "settled?": [{"by": "nonblank", "amount": "count"}],
+        "service?": {"express", "pick-up"},
+        "not_before?": "timestamp",
+        "ordered_at?": "timestamp",
+        "channel?": "nonblank",
+        "language?": "nonblank",
+        "tags?": ["nonblank"],
+    },
+    "AuthorizationStarted": {**SHAPES["AuthorizationStarted"], "token?": "nonblank"},
+    "Authorized": {**SHAPES["Authorized"], "one_capture?": "flag", "one_use?": "flag", "taken?": "text"},
+    "CaptureStarted": {**SHAPES["CaptureStarted"], "last?": "flag", "along?": [SHARE]},
+    "FulfillmentCreated": {**SHAPES["FulfillmentCreated"], "sender?": {"service", "person"}},
+    "LabelPurchased": {**SHAPES["LabelPurchased"], "followed?": "flag"},
+    "LabelStarted": {**SHAPES["LabelStarted"], "address?": "count"},
+    "LinesCancelled": {**SHAPES["LinesCancelled"], "reduced?": [ASSIGNMENT], "backorders?": [BACKORDER]},
+    "ShippingAddressChanged": {**SHAPES["ShippingAddressChanged"], "note?": "text or encrypted"},
+    "HoldPlaced": {**HELD_2, "until": "timestamp?"},
+    "HoldReleased": HELD_2,
+    "CancellationRequested": {**HELD_2, "reason": REASONS, "units?": [UNITS]},
+    **{name: {**RUN, **_DECIDED_2} for name in ("StepRetried", "StepDiscarded", "StepRestored")},
+    "MessageRetried": {"queue": "nonblank", **_DECIDED_2},
+    "MessageEdited": {"copy": "count", **_DECIDED_2},
+    "MessageDiscarded": _DECIDED_2,
+    "MessageRestored": _DECIDED_2,
+}
+SHAPES_3: dict[str, dict[str, Any]] = {
+    "OrderPlaced": {**SHAPES_2["OrderPlaced"], "letters?": [{"placed", "delayed"}]},
+}
+SHAPES_BY_VERSION = {1: SHAPES, 2: SHAPES_2, 3: SHAPES_3}
+META = {"command_id": "nonblank", "causation_id": "text", "correlation_id": "text", "actor": "text"}
+
+_KEY = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
+_FULFILLMENT = re.compile(rf"{_KEY.pattern}\+[1-9]\d*")
+
+
+def _is_integer(value: Any, minimum: int) -> bool:
+    return type(value) is int and value >= minimum
+
+
+def _is_timestamp(value: Any) -> bool:
+    try:
+        return datetime.fromisoformat(value).tzinfo is not None
+    except (TypeError, ValueError):
+        return False
+
+
+_LEAVES: dict[str, Callable[[Any], Any]] = {
+    "amount": lambda value: _is_integer(value, 0),
+    "count": lambda value: _is_integer(value, 1),
+    "change": lambda value: type(value) is int and value != 0,
+    "key": lambda value: isinstance(value, str) and _KEY.fullmatch(value),
+    "fulfillment": lambda value: isinstance(value, str) and _FULFILLMENT.fullmatch(value),
+    "currency": lambda value: isinstance(value, str) and re.fullmatch("[A-Z]{3}", value),
+    "country": lambda value: isinstance(value, str) and re.fullmatch("[A-Z]{2}", value),
+    "text": lambda value: isinstance(value, str),
+    "nonblank": lambda value: isinstance(value, str) and value.strip(),
+    "text or encrypted": lambda value: isinstance(value, str) or not any(schema_errors(value, ENCRYPTED)),
+    "timestamp": _is_timestamp,
+    "flag": lambda value: isinstance(value, bool),
+}
+
+
+def schema_errors(value: Any, shape: Any, path: str = "") -> Iterator[str]:
+    """Yield every mismatch between the value and the shape."""
+    match shape:
+        case str():
+            fits = (value is None and shape.endswith("?")) or _LEAVES[shape.removesuffix("?")](value)
+            if not fits:
+                yield f"{path} is {value!r}, expected {shape}"
+        case set():
+            if value not in shape:
+                yield f"{path} is {value!r}, expected one of {', '.join(sorted(shape))}"
+        case [inner]:
+            for number, item in enumerate(value if isinstance(value, list) else [value]):
+                yield from schema_errors(item, inner, f"{path}[{number}]")
+        case dict():
+            yield from _object_errors(value, shape, path)
+        case _:
+            raise TypeError(f"{shape!r} is not a valid shape")
+
+
+def _object_errors(value: Any, shape: dict[str, Any], path: str) -> Iterator[str]:
+    if not isinstance(value, dict):
+        yield f"{path or 'data'} is not an object"
+        return
+    fields = {name.removesuffix("?"): inner for name, inner in shape.items()}
+    for name in sorted(value.keys() ^ fields.keys()):
+        if f"{name}?" not in shape:
+            yield f"{path}.{name} {'is missing' if name in fields else 'is unknown'}".removeprefix(".")
+    for name in value.keys() & fields.keys():
+        yield from schema_errors(value[name], fields[name], f"{path}.{name}".removeprefix("."))

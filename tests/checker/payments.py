@@ -1,0 +1,144 @@
+"""Payment invariants (K10, K11): the gateway's ledger matches the events, per capture and in total."""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+
+from tests.checker.evidence import Event, Evidence, Row
+from tests.checker.reference_model import OrderModel, fold
+from tests.checker.verdict import Findings
+
+
+def captures_are_exact(evidence: Evidence) -> Findings:
+    models = {order_id: fold(order_id, events) for order_id, events in evidence.orders.items()}
+    captured = _by_key(evidence.of_type("Captured"))
+    at_gateway: dict[tuple[str, str], list[Row]] = defaultdict(list)
+    for row in evidence.books("captures"):
+        parcel = row["key"].partition(":")[0]
+        for paid in {parcel, *(event.data["fulfillment_id"] for event in captured.get(row["key"], ()))}:
+            at_gateway[row["order_id"], paid].append(row)
+        yield from ((row["reference"], problem) for problem in _capture_problems(row, models, captured))
+    for (order_id, parcel), rows in at_gateway.items():
+        if len(rows) > 1:
+            yield parcel, f"was captured {len(rows)} times at the gateway: {[row['reference'] for row in rows]}"
+        if parcel not in {
+            shipped.fulfillment_id for shipped in models.get(order_id, OrderModel(order_id)).shipped_parcels()
+        }:
+            yield parcel, "was captured, but not handed over"
+    for model in models.values():
+        yield from _parcels_unpaid(model, at_gateway)
+    yield from _check_references(evidence)
+    yield from _check_amounts(evidence)
+
+
+def _check_references(evidence: Evidence) -> Findings:
+    """Check that the gateway has every recorded capture. Free parcels need no gateway call."""
+    references = {row["reference"] for row in evidence.books("captures")}
+    for event in evidence.of_type("Captured"):
+        amount, reference = event.data["amount"]["amount"], event.data["reference"]
+        if amount and reference not in references:
+            yield event.subject, f"capture {reference!r} is not in the gateway's ledger"
+        if not amount and reference:
+            yield event.subject, f"capture {reference!r} has a zero amount"
+
+
+def _capture_problems(row: Row, models: dict[str, OrderModel], captured: dict[str, list[Event]]) -> Iterator[str]:
+    model, events = models.get(row["order_id"]), captured.get(row["key"], [])
+    if model is None:
+        yield f"charges {row['order_id']}, an order that does not exist"
+    elif not events and model.outcome is not None:
+        yield f"captured {row['amount']} for {row['order_id']} without an event"
+    if events and not _matches(row, events):
+        recorded = [(event.data["reference"], event.data["amount"]) for event in events]
+        yield f"is {row['amount']} {row['currency']}, the events say {recorded}"
+
+
+def _parcels_unpaid(model: OrderModel, at_gateway: dict[tuple[str, str], list[Row]]) -> Findings:
+    if model.outcome is None:
+        return
+    for parcel in model.shipped_parcels():
+        collected = at_gateway.get((model.order_id, parcel.fulfillment_id)) or parcel.settled is not None
+        if not collected and model.captured.get(parcel.fulfillment_id) != 0:
+            yield parcel.fulfillment_id, "was handed over and never captured at the gateway"
+
+
+def _check_amounts(evidence: Evidence) -> Findings:
+    """Check that each capture equals the price of its units, plus shipping for the first, in the order's currency."""
+    for order_id, events in evidence.orders.items():
+        model, paid = OrderModel(order_id), list[str]()
+        for event in events:
+            model.apply(event)
+            if event.type != "Captured":
+                continue
+            before = [parcel for parcel in model.parcels.values() if parcel.fulfillment_id in paid]
+            paid.append(event.data["fulfillment_id"])
+            after = [parcel for parcel in model.parcels.values() if parcel.fulfillment_id in paid]
+            fee = 0 if before else model.placed["shipping"]["amount"]
+            price = {**model.placed["total"], "amount": model.price_of(after) - model.price_of(before) + fee}
+            if event.data["amount"] != price:
+                yield event.data["fulfillment_id"], f"costs {price}, but {event.data['amount']} was captured"
+
+
+def authorizations_match_events(evidence: Evidence) -> Findings:
+    """K10: the gateway has no more active or captured authorizations than the events record."""
+    used = Counter(
+        row["order_id"] for row in evidence.books("authorizations") if row["amount"] > row["voided"] or row["captured"]
+    )
+    event_counts = Counter(event.subject for event in evidence.of_type("Authorized"))
+    for order_id, count in used.items():
+        if count > max(1, event_counts[order_id]):
+            yield order_id, f"has {count} live authorizations"
+    recorded = {event.data["reference"] for event in evidence.of_type("Authorized")}
+    in_ledger = {row["reference"] for row in evidence.books("authorizations")}
+    for event in evidence.of_type("Authorized"):
+        if event.data["amount"]["amount"] and event.data["reference"] not in in_ledger:
+            yield event.subject, f"authorization {event.data['reference']} is not in the gateway's ledger"
+    closed = {event.subject for event in evidence.of_type("OrderClosed")}
+    for row in evidence.books("authorizations"):
+        if f"order-{row['order_id']}" not in evidence.streams:
+            yield row["reference"], f"holds funds for {row['order_id']}, an order that does not exist"
+        elif row["reference"] not in recorded and row["order_id"] in closed:
+            yield row["reference"], f"of {row['order_id']} has no event"
+
+
+def sums_are_equal(evidence: Evidence) -> Findings:
+    """Compare totals by currency. Events without a reference involved no gateway call and are excluded."""
+    kinds = {"authorizations": "Authorized", "captures": "Captured", "voids": "Voided", "refunds": "Refunded"}
+    for table, kind in kinds.items():
+        ledger, events = Counter[str](), Counter[str]()
+        for row in evidence.books(table):
+            ledger[row["currency"]] += row["amount"]
+        for event in evidence.of_type(kind):
+            amount = event.data["amount"]
+            events[amount["currency"]] += amount["amount"] if event.data["reference"] else 0
+        for currency in sorted(ledger.keys() | events.keys()):
+            if ledger[currency] != events[currency]:
+                yield table, f"{ledger[currency]} {currency} in the ledger, {events[currency]} in the events"
+
+
+def closed_orders_hold_no_funds(evidence: Evidence) -> Findings:
+    """K11: the authorized amount of a closed order is fully captured or voided."""
+    held = Counter[str]()
+    for row in evidence.books("authorizations"):
+        held[row["order_id"]] += row["amount"] - row["captured"] - row["voided"]
+    for order_id, events in evidence.orders.items():
+        model = fold(order_id, events)
+        if model.outcome is not None and held[order_id] and not model.void_failed:
+            yield order_id, f"is closed, and {held[order_id]} are still held on the card"
+        if sum(model.captured.values()) + model.voided > (model.authorized or 0):
+            yield order_id, f"captured or voided more than the {model.authorized} authorized"
+
+
+def _matches(row: Row, events: list[Event]) -> bool:
+    """Return whether a ledger row matches its events. The key of a multi-parcel capture names the first parcel."""
+    paid = [event.data["fulfillment_id"] for event in events]
+    recorded = {(event.data["reference"], event.data["amount"]["currency"], event.order_id) for event in events}
+    total = sum(event.data["amount"]["amount"] for event in events)
+    total_matches = (total, paid[0]) == (row["amount"], row["key"].partition(":")[0])
+    return total_matches and recorded == {(row["reference"], row["currency"], row["order_id"])}
+
+
+def _by_key(events: list[Event]) -> dict[str, list[Event]]:
+    grouped: dict[str, list[Event]] = defaultdict(list)
+    for event in events:
+        grouped[event.data["key"]].append(event)
+    return dict(grouped)

@@ -1,0 +1,406 @@
+"""Reference model: rebuilds the state of an order or a stock stream from raw events, ignoring unknown event types."""
+
+from collections import Counter
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from typing import Any
+
+from tests.checker.evidence import Event, Row, parse_timestamp, split_fulfillment
+
+SHIPPED_STATES = ("handed_over", "delivered", "lost", "returned")
+
+
+@dataclass(slots=True)
+class Parcel:
+    """The state of one fulfillment.
+
+    Attributes:
+        state: planned, labelled, picking, handed_over, delivered, lost, returned, stood_down or sent_anyway.
+        money: The payment status if the gateway did not capture the amount.
+        sent_anyway: The parcel was shipped although it was cancelled.
+    """
+
+    fulfillment_id: str
+    number: int
+    warehouse: str
+    units: list[Row]
+    state: str = "planned"
+    tracking: str | None = None
+    carrier: str | None = None
+    money: str | None = None
+    settled: int | None = None
+    due: str | None = None
+    sent_anyway: bool = False
+
+    @property
+    def quantity(self) -> int:
+        return sum(item["quantity"] for item in self.units)
+
+    def by_stream(self) -> Counter[str]:
+        """Count the parcel's units by stock stream."""
+        streams = Counter[str]()
+        for item in self.units:
+            streams[f"stock-{self.warehouse}+{item['sku']}"] += item["quantity"]
+        return streams
+
+
+@dataclass(slots=True)
+class RefundShare:
+    """The part of a refund that applies to one parcel.
+
+    `state` is owed, refunded, refused, bounced, elsewhere or withdrawn.
+    """
+
+    amount: int
+    state: str = "owed"
+
+
+@dataclass(slots=True)
+class OrderModel:
+    """The state of an order after the events applied so far.
+
+    `refunds` is keyed by refund number and fulfillment ID. `refunding` is the idempotency key of the refund in
+    progress.
+    """
+
+    order_id: str
+    placed: Row = field(default_factory=dict)
+    placed_position: int = 0
+    last: Event | None = None
+    risk: str | None = None
+    holds: list[str] = field(default_factory=list)
+    cancelling: bool = False
+    cancel_reason: str | None = None
+    outcome: str | None = None
+    assigned: dict[str, Row] = field(default_factory=dict)
+    backorders: list[Row] = field(default_factory=list)
+    cancelled: Counter[int] = field(default_factory=Counter)
+    parcels: dict[int, Parcel] = field(default_factory=dict)
+    authorized: int | None = None
+    captured: dict[str, int] = field(default_factory=dict)
+    voided: int = 0
+    void_failed: bool = False
+    refunds: dict[tuple[int, str], RefundShare] = field(default_factory=dict)
+    refunding: str = ""
+    address_changed: bool = False
+    unknown: bool = False
+    failed_steps: list[str] = field(default_factory=list)
+
+    @property
+    def ordered(self) -> Counter[int]:
+        """The ordered quantity of each line."""
+        return Counter({line["number"]: line["quantity"] for line in self.placed.get("lines", [])})
+
+    @property
+    def refunded(self) -> int:
+        """The amount refunded to the customer, through the gateway or by other means."""
+        return sum(share.amount for share in self.refunds.values() if share.state in ("refunded", "elsewhere"))
+
+    def active_parcels(self) -> list[Parcel]:
+        """Return the parcels that were not cancelled."""
+        return [parcel for parcel in self.parcels.values() if parcel.state != "stood_down" and not parcel.sent_anyway]
+
+    def shipped_parcels(self) -> list[Parcel]:
+        """Return the parcels that were handed over to the carrier."""
+        return [parcel for parcel in self.active_parcels() if parcel.state in SHIPPED_STATES]
+
+    def shipped(self) -> Counter[int]:
+        """Return the shipped quantity of each line."""
+        shipped = Counter[int]()
+        for item in (units for parcel in self.shipped_parcels() for units in parcel.units):
+            shipped[item["line"]] += item["quantity"]
+        return shipped
+
+    def required_allocations(self) -> Counter[tuple[str, str]]:
+        """Return the quantities that must be allocated to unshipped parcels, by stock stream and fulfillment ID."""
+        promised = Counter[tuple[str, str]]()
+        for parcel in self.parcels.values():
+            if parcel.state in ("planned", "labelled", "picking"):
+                for stream, quantity in parcel.by_stream().items():
+                    promised[stream, parcel.fulfillment_id] += quantity
+        return promised
+
+    def price_of(self, parcels: Iterable[Parcel]) -> int:
+        """Return the price of the units in these parcels, prorating each line's amount cumulatively."""
+        units = Counter[int]()
+        for parcel in parcels:
+            for item in parcel.units:
+                units[item["line"]] += item["quantity"]
+        return sum(line["amount"] * units[line["number"]] // line["quantity"] for line in self.placed["lines"])
+
+    def apply(self, event: Event) -> None:
+        """Apply an event from any of the order's streams."""
+        change = _HANDLERS.get(event.type)
+        if change is not None:
+            change(self, event)
+        if event.category != "stock":
+            self.last = event
+
+
+def _placed(model: OrderModel, event: Event) -> None:
+    model.placed, model.placed_position = event.data, event.position
+
+
+def _risk(model: OrderModel, event: Event) -> None:
+    model.risk = event.data["decision"]
+
+
+def _held(model: OrderModel, event: Event) -> None:
+    model.holds.append(event.data["reason"])
+
+
+def _released(model: OrderModel, event: Event) -> None:
+    model.holds = [reason for reason in model.holds if reason != event.data["reason"]]
+
+
+def _planned(model: OrderModel, event: Event) -> None:
+    model.assigned.update({item["fulfillment_id"]: item for item in event.data["assignments"]})
+    model.backorders = [item for item in event.data["backorders"] if item["units"]["quantity"]]
+
+
+def _cancelling(model: OrderModel, event: Event) -> None:
+    model.cancelling = True
+    if not event.data.get("units"):
+        model.holds = []
+
+
+def _not_cancelling(model: OrderModel, event: Event) -> None:
+    model.cancelling = False
+
+
+def _cancelled(model: OrderModel, event: Event) -> None:
+    waiting = event.data.get("backorders", [])
+    model.cancelling, model.cancel_reason = False, event.data["reason"]
+    model.backorders = [item for item in waiting if item["units"]["quantity"]]
+    model.assigned.update({item["fulfillment_id"]: item for item in event.data.get("reduced", [])})
+    for item in event.data["units"]:
+        model.cancelled[item["line"]] += item["quantity"]
+    for fulfillment_id in event.data["stood_down"]:
+        model.assigned.pop(fulfillment_id, None)
+
+
+def _subtract_units(units: list[Row], removed: list[Row]) -> list[Row]:
+    removed_by_line = {item["line"]: item["quantity"] for item in removed}
+    remaining = [{**item, "quantity": item["quantity"] - removed_by_line.get(item["line"], 0)} for item in units]
+    return [item for item in remaining if item["quantity"]]
+
+
+def _reduced(model: OrderModel, event: Event) -> None:
+    fulfillment_id = event.data["fulfillment_id"]
+    assignment = model.assigned[fulfillment_id]
+    model.assigned[fulfillment_id] = {**assignment, "units": _subtract_units(assignment["units"], event.data["units"])}
+
+
+def _address_changed(model: OrderModel, event: Event) -> None:
+    model.placed = {**model.placed, "country": event.data["country"]}
+    model.risk, model.address_changed = None, True
+
+
+def _units_removed(model: OrderModel, event: Event) -> None:
+    parcel = model.parcels[split_fulfillment(event.subject)[1]]
+    parcel.units = _subtract_units(parcel.units, event.data["units"])
+
+
+def _undelivered(model: OrderModel, event: Event) -> None:
+    model.parcels[split_fulfillment(event.subject)[1]].state = event.data["fate"]
+
+
+def _closed(model: OrderModel, event: Event) -> None:
+    model.outcome = event.data["outcome"]
+
+
+def _authorized(model: OrderModel, event: Event) -> None:
+    before = model.authorized or 0
+    model.voided = before - sum(model.captured.values())  # the previous authorization has lapsed
+    model.authorized, model.unknown = before + event.data["amount"]["amount"], False
+    model.void_failed = False
+
+
+def _captured(model: OrderModel, event: Event) -> None:
+    model.captured[event.data["fulfillment_id"]] = event.data["amount"]["amount"]
+    model.parcels[split_fulfillment(event.data["fulfillment_id"])[1]].money = None
+    model.unknown = False
+
+
+def _capture_failed(model: OrderModel, event: Event) -> None:
+    model.parcels[split_fulfillment(event.data["fulfillment_id"])[1]].money = "unpaid"
+    model.unknown = False
+
+
+def _settled(model: OrderModel, event: Event) -> None:
+    parcel = model.parcels[split_fulfillment(event.data["fulfillment_id"])[1]]
+    parcel.money, parcel.settled = event.data["how"], event.data["amount"]["amount"]
+
+
+def _refund_approved(model: OrderModel, event: Event) -> None:
+    for share in event.data["shares"]:
+        model.refunds[event.data["number"], share["fulfillment_id"]] = RefundShare(share["amount"]["amount"])
+
+
+def _refunding(model: OrderModel, event: Event) -> None:
+    model.refunding = event.data["key"]
+
+
+def _set_refund_state(state: str) -> Callable[[OrderModel, Event], None]:
+    def change(model: OrderModel, event: Event) -> None:
+        share = model.refunds[event.data["number"], event.data["fulfillment_id"]]
+        share.state = state or event.data["how"]
+        if event.data.get("key") == model.refunding:
+            model.refunding, model.unknown = "", False
+
+    return change
+
+
+def _voided(model: OrderModel, event: Event) -> None:
+    model.voided, model.unknown = model.voided + event.data["amount"]["amount"], False
+
+
+def _void_failed(model: OrderModel, event: Event) -> None:
+    model.void_failed, model.unknown = True, False
+
+
+def _outcome_known(model: OrderModel, event: Event) -> None:
+    model.unknown, model.refunding = False, ""
+
+
+def _outcome_unknown(model: OrderModel, event: Event) -> None:
+    model.unknown = True
+
+
+def _created(model: OrderModel, event: Event) -> None:
+    fulfillment_id, data = event.subject, event.data
+    number = split_fulfillment(fulfillment_id)[1]
+    model.parcels[number] = Parcel(fulfillment_id, number, data["warehouse"], data["units"])
+
+
+def _set_parcel_state(state: str) -> Callable[[OrderModel, Event], None]:
+    """Return a handler that sets the parcel's state.
+
+    The tracking number of a parcel shipped after its cancellation is unreliable and is ignored.
+    """
+
+    def change(model: OrderModel, event: Event) -> None:
+        parcel = model.parcels[split_fulfillment(event.subject)[1]]
+        parcel.state = state or parcel.state
+        parcel.sent_anyway = parcel.sent_anyway or state == "sent_anyway"
+        if not parcel.sent_anyway:
+            parcel.tracking = event.data.get("tracking", parcel.tracking)
+            parcel.carrier = event.data.get("carrier", parcel.carrier)
+
+    return change
+
+
+def _pick_started(model: OrderModel, event: Event) -> None:
+    model.parcels[split_fulfillment(event.subject)[1]].due = parse_timestamp(event.data["due"]).isoformat()
+
+
+def _failed(model: OrderModel, event: Event) -> None:
+    name = "{step}/{part}/{ordinal}".format(**event.data)
+    model.failed_steps = [*(item for item in model.failed_steps if item != name), name]
+
+
+def _retried(model: OrderModel, event: Event) -> None:
+    name = "{step}/{part}/{ordinal}".format(**event.data)
+    model.failed_steps = [item for item in model.failed_steps if item != name]
+
+
+_HANDLERS: dict[str, Callable[[OrderModel, Event], Any]] = {
+    "OrderPlaced": _placed,
+    "RiskAssessed": _risk,
+    "HoldPlaced": _held,
+    "HoldReleased": _released,
+    "FulfillmentPlanned": _planned,
+    "CancellationRequested": _cancelling,
+    "CancellationRefused": _not_cancelling,
+    "LinesCancelled": _cancelled,
+    "AssignmentReduced": _reduced,
+    "ShippingAddressChanged": _address_changed,
+    "OrderClosed": _closed,
+    "Authorized": _authorized,
+    "AuthorizationDeclined": _outcome_known,
+    "Captured": _captured,
+    "CaptureFailed": _capture_failed,
+    "ParcelSettled": _settled,
+    "Voided": _voided,
+    "VoidFailed": _void_failed,
+    "RefundPromised": _refund_approved,
+    "RefundStarted": _refunding,
+    "Refunded": _set_refund_state("refunded"),
+    "RefundRefused": _set_refund_state("refused"),
+    "RefundBounced": _set_refund_state("bounced"),
+    "RefundSettled": _set_refund_state(""),
+    "OutcomeUnknown": _outcome_unknown,
+    "OperationNotDone": _outcome_known,
+    "FulfillmentCreated": _created,
+    "LabelPurchased": _set_parcel_state("labelled"),
+    "PickStarted": _pick_started,
+    "PickAccepted": _set_parcel_state("picking"),
+    "PickWithdrawn": _set_parcel_state("labelled"),
+    "TrackingNamed": _set_parcel_state(""),
+    "SentAnyway": _set_parcel_state("sent_anyway"),
+    "HandedOver": _set_parcel_state("handed_over"),
+    "Delivered": _set_parcel_state("delivered"),
+    "Undelivered": _undelivered,
+    "UnitsTakenOut": _units_removed,
+    "ShortPicked": _units_removed,
+    "UnitsSplitOff": _units_removed,
+    "StoodDown": _set_parcel_state("stood_down"),
+    "StepFailed": _failed,
+    "StepRetried": _retried,
+}
+
+
+def fold(order_id: str, events: Iterable[Event]) -> OrderModel:
+    """Replay the events of an order and return its state."""
+    model = OrderModel(order_id)
+    for event in events:
+        model.apply(event)
+    return model
+
+
+@dataclass(slots=True)
+class StockModel:
+    """The stock of one SKU at one warehouse. `allocations` is keyed by fulfillment ID, `queue` by order ID."""
+
+    received: int = 0
+    adjusted: int = 0
+    shipped: int = 0
+    allocations: Counter[str] = field(default_factory=Counter)
+    queue: dict[str, int] = field(default_factory=dict)
+    last: Event | None = None
+
+    @property
+    def on_hand(self) -> int:
+        return self.received + self.adjusted - self.shipped
+
+    @property
+    def allocated(self) -> int:
+        return self.allocations.total()
+
+    def apply(self, event: Event) -> None:
+        """Apply an event of the stock stream."""
+        data, self.last = event.data, event
+        match event.type:
+            case "StockReceived":
+                self.received += data["quantity"]
+            case "StockAdjusted":
+                self.adjusted += data["quantity"]
+            case "StockAllocated":
+                self.allocations[data["fulfillment_id"]] += data["quantity"]
+            case "AllocationReleased" | "StockShipped":
+                self.allocations[data["fulfillment_id"]] -= data["quantity"]
+                self.shipped += data["quantity"] if event.type == "StockShipped" else 0
+            case "StockBackordered":
+                self.queue[data["order_id"]] = data["quantity"]
+            case "BackorderWithdrawn":
+                self.queue.pop(data["order_id"], None)
+            case _:
+                pass
+
+
+def fold_stock(events: Iterable[Event]) -> StockModel:
+    """Replay the events of a stock stream and return its state."""
+    model = StockModel()
+    for event in events:
+        model.apply(event)
+    return model
