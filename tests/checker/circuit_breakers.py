@@ -41,7 +41,9 @@ def breakers_block_calls(evidence: Evidence, expect: Expect) -> Findings:
         transitions = list(group)
         calls = [(at, subject) for at, service, subject in _calls(evidence) if service == dependency]
         yield from ((dependency, problem) for problem in _illegal_transitions(transitions))
-        yield from ((dependency, problem) for problem in _forbidden_calls(transitions, calls, evidence.moment, expect))
+        yield from (
+            (dependency, problem) for problem in _forbidden_calls(transitions, calls, evidence.snapshot_time, expect)
+        )
 
 
 def _illegal_transitions(transitions: list[Row]) -> Iterator[str]:
@@ -83,6 +85,6 @@ def _calls(evidence: Evidence) -> Iterator[tuple[datetime, str, str]]:
     partition_ends = [parse_timestamp(line["at"]) for line in evidence.history or [] if line.get("mark") == "way open"]
     for row in (evidence.ledger or {}).get("calls", []):
         lookup_service = SERVICE_BY_LOOKUP.get("".join(row["subject"].split(":")[1:2]), "carrier")
-        at = datetime.fromtimestamp(row["at"] / 1000, tz=evidence.moment.tzinfo)
+        at = datetime.fromtimestamp(row["at"] / 1000, tz=evidence.snapshot_time.tzinfo)
         if not any(moment <= at < moment + NETWORK_DELAY for moment in partition_ends):
             yield at, SERVICE_BY_OPERATION.get(row["operation"], lookup_service), row["subject"]

@@ -22,14 +22,14 @@ SYSTEM_ACTORS = {"timer", "payment", "backorder", "risk", "carrier", "stock"}
 
 
 def clients_read_their_writes(evidence: Evidence) -> Findings:
-    for read in evidence.told_of("read"):
+    for read in evidence.history_entries("read"):
         if read.get("waited") is not None and read["position"] < read["waited"]:
             yield read["client"], f"waited for {read['waited']} and was shown {read['model']} as of {read['position']}"
 
 
 def reads_are_monotonic(evidence: Evidence) -> Findings:
     last_positions: dict[tuple[str, str], int] = {}
-    for read in evidence.told_of("read"):
+    for read in evidence.history_entries("read"):
         key = (read["client"], read["model"])
         if read["position"] < last_positions.get(key, 0):
             yield (
@@ -41,7 +41,7 @@ def reads_are_monotonic(evidence: Evidence) -> Findings:
 
 def actions_are_events(evidence: Evidence) -> Findings:
     """Check that each successful action has an event and, if actions were recorded, each such event an action."""
-    actions = [line for line in evidence.told_of("action") if line["action"] in EVENTS_BY_ACTION]
+    actions = [line for line in evidence.history_entries("action") if line["action"] in EVENTS_BY_ACTION]
     done, requested = Counter[tuple[str, str]](), Counter[tuple[str, str]]()
     for line in actions:
         key = (line["action"], str(line.get("order_id") or line.get("letter")))

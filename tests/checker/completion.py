@@ -148,11 +148,11 @@ def _run_name(row: Row) -> str:
 
 
 def _is_due(row: Row, evidence: Evidence) -> bool:
-    return parse_timestamp(row["due_at"]) <= evidence.moment
+    return parse_timestamp(row["due_at"]) <= evidence.snapshot_time
 
 
 def _will_wake(row: Row, evidence: Evidence) -> bool:
     """Return whether a wake-up is scheduled within a minute. A later one does not count as a retry."""
-    return "infinity" not in row["wake_at"] and parse_timestamp(row["wake_at"]) <= evidence.moment + timedelta(
+    return "infinity" not in row["wake_at"] and parse_timestamp(row["wake_at"]) <= evidence.snapshot_time + timedelta(
         minutes=1
     )

@@ -32,7 +32,7 @@ def settings_are_linearizable(evidence: Evidence) -> Findings:
     if evidence.history is None:
         return
     stores = defaultdict[str, list[Row]](list)
-    for line in evidence.told_of("settings"):
+    for line in evidence.history_entries("settings"):
         stores[line.get("store", "settings")].append(line)
     for store, lines in stores.items():
         yield from ((store, problem) for problem in wrongs(lines))

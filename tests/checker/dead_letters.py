@@ -66,7 +66,7 @@ def dead_letters_are_expected(evidence: Evidence, expect: Expect) -> Findings:
 
     An injected failure is identified by `order_id` and optionally `step`, or by the `text` of a message.
     """
-    injected = evidence.told_of("planted")
+    injected = evidence.history_entries("planted")
     yield from _compare_dead_runs(
         evidence, {(entry["order_id"], entry.get("step")) for entry in injected if "order_id" in entry}, expect
     )

@@ -127,28 +127,28 @@ class Evidence:
             raise MissingEvidence("no ledger")
         return self.ledger.get(table, [])
 
-    def told(self) -> list[Row]:
+    def require_history(self) -> list[Row]:
         if self.history is None:
             raise MissingEvidence("no history")
         return self.history
 
-    def told_of(self, kind: str) -> list[Row]:
+    def history_entries(self, kind: str) -> list[Row]:
         """Return the payloads of the history lines of one kind, such as `planted`."""
-        return [line[kind] for line in self.told() if kind in line]
+        return [line[kind] for line in self.require_history() if kind in line]
 
-    def seen(self) -> list[Row]:
+    def require_samples(self) -> list[Row]:
         """Return the observer's samples in chronological order."""
         if self.watched is None:
             raise MissingEvidence("no observer samples")
         return self.watched
 
-    def logged(self) -> Mapping[str, list[str]]:
+    def require_logs(self) -> Mapping[str, list[str]]:
         if self.logs is None:
             raise MissingEvidence("no logs")
         return self.logs
 
     @cached_property
-    def moment(self) -> datetime:
+    def snapshot_time(self) -> datetime:
         """The database time at which the tables were read or, if unknown, the time of the last event."""
         rows = self.rows("moment")
         return parse_timestamp(rows[0]["at"] if rows else self.events[-1].recorded_at)

@@ -97,7 +97,7 @@ def _lease_violations(evidence: Evidence) -> Findings:
         if (
             row["holder"] is not None
             and row["holder"] not in holders
-            and parse_timestamp(row["expires_at"]) > evidence.moment
+            and parse_timestamp(row["expires_at"]) > evidence.snapshot_time
         ):
             yield row["name"], f"is held by {row['holder']}, which does not exist"
 
@@ -125,7 +125,7 @@ def _expires_later(evidence: Evidence, run: Row) -> bool:
     """Return whether the run's lease is still valid. A killed process keeps its lease until it expires."""
     holders = {row["id"]: row for row in evidence.rows("holders")}
     holder = holders.get(run["holder"])
-    return holder is not None and parse_timestamp(holder["expires_at"]) > evidence.moment
+    return holder is not None and parse_timestamp(holder["expires_at"]) > evidence.snapshot_time
 
 
 def _all_processes_exited(evidence: Evidence) -> bool:

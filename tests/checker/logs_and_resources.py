@@ -21,7 +21,7 @@ MAX_GROWTH = {"fds": 80, "threads": 80, "rss_kb": 150_000, "children": 0, "temp_
 
 def no_secret_is_logged(evidence: Evidence, expect: Expect) -> Findings:
     """K31: logs and dead letter reasons contain no canary strings and no card numbers."""
-    lines = [(name, line) for name, log_lines in evidence.logged().items() for line in log_lines]
+    lines = [(name, line) for name, log_lines in evidence.require_logs().items() for line in log_lines]
     lines += [(f"dead letter {row['id']}", row["reason"]) for row in evidence.rows("dead_letters")]
     for name, line in lines:
         yield from ((name, f"contains {canary!r}") for canary in expect.canaries if canary in line)
@@ -48,7 +48,7 @@ def _luhn(digits: str) -> bool:
 def no_unexpected_error(evidence: Evidence, expect: Expect) -> Findings:
     """K32: the logs contain no errors or tracebacks other than those that the test allows."""
     allowed = [re.compile(pattern) for pattern in expect.errors]
-    for name, lines in evidence.logged().items():
+    for name, lines in evidence.require_logs().items():
         for line in lines:
             if _is_error(line) and not any(pattern.search(line) for pattern in allowed):
                 yield name, line[:300]
@@ -67,7 +67,7 @@ def _is_error(line: str) -> bool:
 def no_resource_leaks(evidence: Evidence) -> Findings:
     """K33: each process's resource use stays bounded, and no open or prepared transaction remains."""
     starts: dict[str, Row] = {}
-    for line in evidence.told_of("resources") if evidence.history is not None else []:
+    for line in evidence.history_entries("resources") if evidence.history is not None else []:
         if line["phase"] == "start":
             starts[line["role"]] = line
         else:

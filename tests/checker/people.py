@@ -17,7 +17,7 @@ _WORD = re.compile(r"[\w@.+-]*\w")
 def no_plaintext_personal_data(evidence: Evidence) -> Findings:
     """K38: no submitted personal data appears in plain text in a table, a dead letter body or a log."""
     secrets: dict[str, set[str]] = {}
-    for line in evidence.told():
+    for line in evidence.require_history():
         for words in map(_WORD.findall, _personal(line.get("order", {}))):
             secrets.setdefault(words[0], set()).add(_spaced(words))
     for location, text in _texts(evidence):

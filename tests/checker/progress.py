@@ -29,7 +29,7 @@ def checkpoints_are_monotonic(evidence: Evidence) -> Findings:
     """
     before: dict[str, Row] = {}
     up_since = None
-    for sample in evidence.seen():
+    for sample in evidence.require_samples():
         if sample.get("up_since") != up_since:
             before, up_since = {}, sample.get("up_since")
         for name, row in sample["checkpoints"].items():
@@ -53,7 +53,7 @@ def system_becomes_idle(evidence: Evidence, expect: Expect) -> Findings:
     faults_ended = _faults_ended_at(evidence)
     if faults_ended is None:
         raise MissingEvidence("the history has no `calm` mark for the end of the faults")
-    waited = (evidence.moment - faults_ended).total_seconds()
+    waited = (evidence.snapshot_time - faults_ended).total_seconds()
     unfinished = [*_unfinished_work(evidence)]
     if unfinished and waited < expect.quiet_within_s:
         raise MissingEvidence(f"not idle yet, but only {waited:.0f} of {expect.quiet_within_s:g} s have passed")
@@ -61,7 +61,7 @@ def system_becomes_idle(evidence: Evidence, expect: Expect) -> Findings:
 
 
 def _unfinished_work(evidence: Evidence) -> Iterator[tuple[str, str]]:
-    now = evidence.moment
+    now = evidence.snapshot_time
     for row in evidence.rows("step_runs"):
         name = "{order_id}/{step}/{part}/{ordinal}".format(**row)
         if row["state"] == "running":
@@ -84,7 +84,7 @@ def _unfinished_work(evidence: Evidence) -> Iterator[tuple[str, str]]:
 
 def outages_are_short(evidence: Evidence, expect: Expect) -> Findings:
     """K34: while jobs are due, the gap between two events never exceeds the limit."""
-    samples = [(parse_timestamp(sample["at"]), sample) for sample in evidence.seen()]
+    samples = [(parse_timestamp(sample["at"]), sample) for sample in evidence.require_samples()]
     if not samples:
         return
     since, head = samples[0][0], samples[0][1]["head"]
@@ -102,5 +102,5 @@ def outages_are_short(evidence: Evidence, expect: Expect) -> Findings:
 
 
 def _faults_ended_at(evidence: Evidence) -> datetime | None:
-    marks = [line["at"] for line in evidence.told() if line.get("mark") == "calm"]
+    marks = [line["at"] for line in evidence.require_history() if line.get("mark") == "calm"]
     return parse_timestamp(marks[-1]) if marks else None

@@ -96,7 +96,7 @@ def _stored_fields(placed: Row) -> Row:
 
 def counts_add_up(evidence: Evidence) -> Findings:
     """Check the order counts in every sample and, using the reference model, at the end."""
-    for sample in (line["sample"] for line in evidence.told() if "sample" in line):
+    for sample in (line["sample"] for line in evidence.require_history() if "sample" in line):
         staged = sum(sample["stages"].values())
         if staged != sample["orders"]:
             yield sample.get("at", "a sample"), f"{sample['orders']} orders, but {staged} in all stages"
@@ -106,7 +106,7 @@ def counts_add_up(evidence: Evidence) -> Findings:
 
 
 def _outcomes(evidence: Evidence) -> list[Row]:
-    return [line for line in evidence.told() if "order_id" in line]
+    return [line for line in evidence.require_history() if "order_id" in line]
 
 
 def _stored(evidence: Evidence) -> set[str]:

@@ -6,7 +6,6 @@ The checker imports no product code, so rewording one of these strings could oth
 import ast
 from pathlib import Path
 
-from orderwright.domain.errors import RateLimited
 from tests.checker.completion import EMAIL_REJECTED
 from tests.checker.configuration import SETTINGS_APPLIED
 from tests.checker.dead_letters import RATE_LIMITED
@@ -34,4 +33,4 @@ def test_rejected_emails_are_recorded_with_the_expected_prefix() -> None:
 
 
 def test_rate_limit_error_has_the_expected_name() -> None:
-    assert RateLimited.__name__ == RATE_LIMITED
+    assert RATE_LIMITED in {node.name for node in syntax_nodes("domain") if isinstance(node, ast.ClassDef)}

@@ -16,7 +16,7 @@ def timers_fire_once_in_time(evidence: Evidence, expect: Expect) -> Findings:
         if stream.startswith("order-"):
             yield from (
                 (stream.removeprefix("order-"), problem)
-                for problem in _hold_timer_problems(events, evidence.moment, expect)
+                for problem in _hold_timer_problems(events, evidence.snapshot_time, expect)
             )
     for event in evidence.events:
         timestamp = event.data.get("at") or event.data.get("placed_at")

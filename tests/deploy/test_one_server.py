@@ -1,4 +1,4 @@
-"""Single-server deployment: check the systemd units, and run the guide's commands through a database loss and restore."""
+"""Single-server deployment: check the systemd units, and follow the guide through a database loss and restore."""
 
 import json
 import re

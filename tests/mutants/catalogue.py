@@ -27,7 +27,8 @@ MUTANTS: tuple[Mutant, ...] = (
         Edit(
             "workers/step_worker/calls.py",
             "                call.request,",
-            "                __import__('msgspec').structs.replace(call.request, key=f'{call.request.key}:{call.run.attempts}')"
+            "                __import__('msgspec').structs.replace(call.request,"
+            " key=f'{call.request.key}:{call.run.attempts}')"
             " if hasattr(call.request, 'key') else call.request,",
         ),
     ),
@@ -61,7 +62,8 @@ MUTANTS: tuple[Mutant, ...] = (
         Edit(
             "infrastructure/messaging/publisher.py",
             "            timed_out = isinstance(error, (Silent, TimeoutError, BlockingIOError))",
-            "            timed_out = isinstance(error, (Silent, TimeoutError, BlockingIOError))\n            if timed_out:\n                return None",
+            "            timed_out = isinstance(error, (Silent, TimeoutError, BlockingIOError))\n"
+            "            if timed_out:\n                return None",
         ),
     ),
     _mutant(
@@ -100,7 +102,8 @@ MUTANTS: tuple[Mutant, ...] = (
         Edit(
             JOB_QUEUE,
             "def _key(columns",
-            "_TRIED = {}\n\n\ndef _tried(run):\n    _TRIED[run] = _TRIED.get(run, 0) + 1\n    return _TRIED[run]\n\n\ndef _key(columns",
+            "_TRIED = {}\n\n\ndef _tried(run):\n    _TRIED[run] = _TRIED.get(run, 0) + 1\n"
+            "    return _TRIED[run]\n\n\ndef _key(columns",
         ),
     ),
     _mutant(
@@ -136,7 +139,8 @@ MUTANTS: tuple[Mutant, ...] = (
         *("M15", "timers use the worker's clock", "early_timer", "K26"),
         Edit(
             JOB_QUEUE_SQL,
-            "    WHERE r.state = 'ready' AND r.wake_at <= statement_timestamp() + %(ahead)s AND r.due_at <= clock_timestamp()",
+            "    WHERE r.state = 'ready' AND r.wake_at <= statement_timestamp() + %(ahead)s"
+            " AND r.due_at <= clock_timestamp()",
             "    WHERE r.state = 'ready' AND r.wake_at <= to_timestamp(%(now)s) + %(ahead)s"
             " AND r.due_at <= to_timestamp(%(now)s)",
         ),

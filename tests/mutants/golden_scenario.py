@@ -1,4 +1,4 @@
-"""The scenario that records the checker's golden history: `python -m tests.mutants --run everything --keep DIRECTORY`."""
+"""Scenario for the checker's golden history: `python -m tests.mutants --run everything --keep DIRECTORY`."""
 
 from pathlib import Path
 from typing import Any

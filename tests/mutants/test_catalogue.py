@@ -1,15 +1,17 @@
 """Check that every mutant still applies to the current source. `make mutants` runs the mutants themselves."""
 
 import ast
+import re
 import subprocess
 import sys
+from functools import cache
 from pathlib import Path
 
 import psycopg
 import pytest
 
 from tests.mutants.catalogue import MUTANTS
-from tests.mutants.patch import Edit, Mutant, PatchMismatch, copy_packages
+from tests.mutants.patch import PACKAGES, ROOT, Edit, Mutant, PatchMismatch, copy_packages
 from tests.mutants.runner import Runner
 from tests.mutants.scenarios import SCENARIOS
 from tests.servers.postgres import PostgresServer
@@ -23,6 +25,35 @@ def test_mutant_applies_and_has_valid_syntax(mutant: Mutant) -> None:
     for path, text in mutant.texts().items():
         if path.suffix == ".py":
             ast.parse(text)
+
+
+def test_mutants_use_no_undefined_names(tmp_path: Path) -> None:
+    """A mutant that raises NameError could count as detected without exercising its bug."""
+    for mutant in MUTANTS:
+        for path, text in mutant.texts().items():
+            (tmp_path / "_".join((mutant.name, *path.parts))).write_text(text, encoding="utf-8")
+    command = [sys.executable, "-m", "ruff", "check", "--isolated", "--target-version=py311", "--select=F821"]
+    result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=60, check=False)
+    assert result.returncode == 0, result.stdout + result.stderr
+
+
+@pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name)
+def test_mutant_uses_only_attributes_that_the_product_uses(mutant: Mutant) -> None:
+    """Match by name only: private attributes in the same file, public ones anywhere in the product."""
+    for path, text in mutant.texts().items():
+        if path.suffix == ".py":
+            added = _attributes(text) - _attributes((ROOT / path).read_text(encoding="utf-8"))
+            assert {name for name in added if name.startswith("_") or name not in _product_attributes()} == set()
+
+
+def _attributes(source: str) -> set[str]:
+    return set(re.findall(r"\.([A-Za-z_]\w*)", source))
+
+
+@cache
+def _product_attributes() -> set[str]:
+    paths = [path for package in PACKAGES for path in (ROOT / package).rglob("*.py")]
+    return _attributes("\n".join(path.read_text(encoding="utf-8") for path in paths))
 
 
 def test_no_mutant_patches_a_migration() -> None:

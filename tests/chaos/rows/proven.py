@@ -66,8 +66,8 @@ proven(
 proven(
     "F37",
     "failover to a replica that misses the last commits",
-    "tests/scale/test_lossy_failover.py::test_what_an_asynchronous_replica_misses_is_named_and_nothing_is_captured_again",
-    "tests/scale/test_lossy_failover.py::test_with_a_synchronous_replica_nothing_that_was_acknowledged_is_lost",
+    "tests/scale/test_lossy_failover.py::test_asynchronous_failover_reports_lost_orders_and_never_captures_twice",
+    "tests/scale/test_lossy_failover.py::test_synchronous_failover_loses_no_acknowledged_order",
     level="R",
 )
 proven(
@@ -84,7 +84,7 @@ proven(
 proven(
     "F38",
     "a backup older than the broker's content",
-    "tests/scale/test_backup.py::test_a_backup_of_a_running_system_is_whole_and_goes_on_where_it_ended",
+    "tests/scale/test_backup.py::test_backup_under_load_is_consistent_and_resumes_after_restore",
     level="R",
 )
 proven(
