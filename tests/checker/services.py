@@ -90,6 +90,6 @@ def books_of_mail(emails: Sequence[Mapping[str, str]], evidence: Evidence) -> li
         keys[hashlib.sha256(key.encode()).hexdigest()[:40]] = key, event.order_id
     rows = []
     for email in {email["Message-ID"]: email for email in emails}.values():
-        key, order_id = keys.get(email["X-Order-Key"], (email["X-Order-Key"], "nobody"))
+        key, order_id = keys.get(email["X-Order-Key"], (email["X-Order-Key"], "unknown-order"))
         rows.append({"message_id": email["Message-ID"], "key": key, "order_id": order_id, "template": email["Subject"]})
     return rows

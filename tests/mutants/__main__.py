@@ -54,7 +54,7 @@ def _format_outcome(outcome: Outcome) -> str:
     found = (
         outcome.failure or ", ".join(outcome.caught_by) or missed[outcome.verdict.valid if outcome.verdict else None]
     )
-    mark = "ok  " if outcome.passed else "WRONG"
+    mark = "ok  " if outcome.passed else "FAIL"
     line = f"{mark:6}{name:7}{outcome.scenario:22}{outcome.seconds:5.1f} s  {bug:58.58}  {found}"
     return "\n".join([line, *(f"          {finding}" for finding in outcome.unexpected())])
 

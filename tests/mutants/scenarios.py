@@ -127,7 +127,7 @@ def carrier_down(harness: Harness) -> Expect:
                 _label_attempts(harness) >= 3 * generation or bool(harness.sql("SELECT 1 FROM dead_letters"))
             ),
             10,
-        )  # type: ignore[misc]
+        )
         worker.kill()
     harness.start("worker")
     harness.await_idle(closed=0, within_s=IDLE_TIMEOUT_S)
