@@ -1,11 +1,6 @@
-"""What a person does about dead letters: look, retry, edit, discard, restore, conclude. The CLI and a console use the same code.
+"""Dead-letter queue (DLQ) management: inspect, retry, edit, discard, restore and resolve failed jobs and messages.
 
-review.py     one decision about one or many letters, in one transaction with its events
-runs.py       what a decision about a run writes
-messages.py   what a decision about a message writes, and what reading it again would say
-foresee.py    what a retry would do, without doing it
-filters.py    the language in which letters are chosen
-redrive.py    the same decision for all that match, at a rate, until it is stopped
+The CLI and the dashboard both use `DeadLetterManager`. `Redrive` applies one action to many dead letters.
 """
 
 from orderwright.application.dead_letters.decision import Outcome

@@ -1,4 +1,4 @@
-"""A decision about one letter, before it is written; and what became of it."""
+"""Data types for an operator's decision on a dead letter: its context, planned writes and outcome."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -14,7 +14,7 @@ from orderwright.domain.personal import Note
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Operator:
-    """Who decides, and why. Both are kept in the event, the reason sealed for whom the letter is about."""
+    """The operator's name and reason. The event stores both, the reason encrypted with the affected customer's key."""
 
     by: str
     reason: Note
@@ -22,9 +22,9 @@ class Operator:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DecisionContext:
-    """What was read before deciding: the orders of the letters, and how long the letters' own streams are.
+    """The state read before a decision: the affected orders and the versions of the dead letters' streams.
 
-    `unreadable` orders hold events that this version of the program does not know; the value says which.
+    `unreadable` maps each order with events that this version cannot decode to the error.
     """
 
     now: datetime
@@ -32,22 +32,22 @@ class DecisionContext:
     versions: Mapping[str, int]
     unreadable: Mapping[str, str] = field(default_factory=dict)
 
-    def owner(self, letter: DeadLetterRecord) -> str:
-        """Whose key seals what is said about a letter; none for an order in plain text."""
-        known = self.orders.get(letter.run.order_id) if letter.run else None
-        return known.view.order.placed.person.owner if known and known.view.order.placed else letter.owner
+    def owner(self, record: DeadLetterRecord) -> str:
+        """Return the owner of the key that encrypts notes on this dead letter; empty for an unencrypted order."""
+        order = self.orders.get(record.run.order_id) if record.run else None
+        return order.view.order.placed.person.owner if order and order.view.order.placed else record.owner
 
-    def refusal(self, letter: DeadLetterRecord) -> str:
-        """Why nothing can be decided about a letter; empty if its order was read."""
-        why = self.unreadable.get(letter.run.order_id) if letter.run else None
-        return f"its order cannot be read: {why}" if why else ""
+    def refusal(self, record: DeadLetterRecord) -> str:
+        """Return the error that blocks all decisions on this dead letter, or "" if its order is readable."""
+        error = self.unreadable.get(record.run.order_id) if record.run else None
+        return f"its order cannot be read: {error}" if error else ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Plan:
-    """What will be written: the events, what the letter becomes, a message to send, work to announce.
+    """The effects of a decision: events, the dead letter's new state, a message to publish and wake-ups to send.
 
-    `refused` says why nothing is done; a state may be noted even so.
+    `refused` holds the reason if the decision is rejected. A rejected plan may still set a state.
     """
 
     unit: AppendRequest | None = None
@@ -60,15 +60,15 @@ class Plan:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Outcome:
-    """What became of a decision about one letter."""
+    """The result of a decision on one dead letter."""
 
     letter: int
     done: bool
     words: str
 
 
-def meta(letter: DeadLetterRecord, verb: str, person: Operator) -> Meta:
-    """Where the events of a decision come from."""
-    command = f"{verb}:letter-{letter.id}:{uuid4()}"
-    order_id = letter.run.order_id if letter.run else ""
-    return Meta(command_id=command, causation_id=command, correlation_id=order_id, actor=person.by)
+def meta(record: DeadLetterRecord, action: str, operator: Operator) -> Meta:
+    """Build the event metadata for a decision."""
+    command_id = f"{action}:letter-{record.id}:{uuid4()}"
+    order_id = record.run.order_id if record.run else ""
+    return Meta(command_id=command_id, causation_id=command_id, correlation_id=order_id, actor=operator.by)

@@ -1,7 +1,8 @@
-"""What a retry would do, without doing it: deciding is pure, so it can be asked.
+"""Dry run of a dead-letter retry: report its effect without changing anything.
 
-For a run, the order is folded as if the retry were recorded; the step's first half says what it would ask of the outside, under
-which key and whether it would inquire first. For a message, it is read again as its consumer would read it.
+For a step run, the retry is applied to the order in memory. The step's pure first half then yields its external
+request, the idempotency key and whether a status lookup comes first. A message is validated as its consumer would
+validate it.
 """
 
 from dataclasses import dataclass
@@ -22,7 +23,7 @@ from orderwright.domain.values import Money
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DryRunResult:
-    """`outlook` is one sentence; `wants` is what the process manager would have done next."""
+    """The predicted effect of a retry. `outlook` is a summary; `wants` lists the runs that would be scheduled."""
 
     letter: int
     subject: str
@@ -36,74 +37,84 @@ class DryRunResult:
     wants: tuple[str, ...] = ()
 
 
-def foresee_message(letter: DeadLetterRecord, messages: Messages) -> DryRunResult:
-    """Read it again."""
-    subject = f"{letter.origin} ({letter.size} bytes)"
+def foresee_message(record: DeadLetterRecord, messages: Messages) -> DryRunResult:
+    """Predict whether the message's consumer would accept it now."""
+    subject = f"{record.origin} ({record.size} bytes)"
     try:
-        words = messages.judged(letter)
-    except CommandRefused as refused:
+        description = messages.judged(record)
+    except CommandRefused as error:
         return DryRunResult(
-            letter=letter.id, subject=subject, outlook=f"would be refused again: {refused}", would_run=False
+            letter=record.id, subject=subject, outlook=f"would be rejected again: {error}", would_run=False
         )
-    return DryRunResult(letter=letter.id, subject=subject, outlook=words, would_run=True)
+    return DryRunResult(letter=record.id, subject=subject, outlook=description, would_run=True)
 
 
-def foresee_run(letter: DeadLetterRecord, run: RunKey, view: OrderView, context: Context) -> DryRunResult:
-    """Fold, record the retry, begin the step."""
+def foresee_run(record: DeadLetterRecord, run: RunKey, view: OrderView, context: Context) -> DryRunResult:
+    """Apply the retry to the order in memory and predict what the step would do."""
     if view.order.placed is None:
-        outlook = "there is no such order; the letter can only be discarded"
-        return DryRunResult(letter=letter.id, subject=str(run), outlook=outlook, would_run=False)
+        description = "there is no such order; the dead letter can only be discarded"
+        return DryRunResult(letter=record.id, subject=str(run), outlook=description, would_run=False)
     event = StepRetried(step=run.step, part=run.part, ordinal=run.ordinal, by="", note="", at=context.now)
     after = processes.extend(view, processes.process_stream(run.order_id), [event])
-    wants = processes.react(after, context.policy)
-    named = tuple(sorted(f"{want.key.step.value} {want.key.part}/{want.key.ordinal}" for want in wants))
-    if run not in {want.key for want in wants}:
-        outlook = "the order does not want this any more; a retry would only mark the letter obsolete"
-        return DryRunResult(letter=letter.id, subject=str(run), outlook=outlook, would_run=False, wants=named)
-    return _begun(letter, run, after, context, named)
+    desired_runs = processes.react(after, context.policy)
+    run_names = tuple(
+        sorted(f"{desired.key.step.value} {desired.key.part}/{desired.key.ordinal}" for desired in desired_runs)
+    )
+    if run not in {desired.key for desired in desired_runs}:
+        description = "the order no longer needs this step; a retry would only mark the dead letter obsolete"
+        return DryRunResult(letter=record.id, subject=str(run), outlook=description, would_run=False, wants=run_names)
+    return _begin_step(record, run, after, context, run_names)
 
 
-def _begun(
-    letter: DeadLetterRecord, run: RunKey, view: OrderView, context: Context, wants: tuple[str, ...]
+def _begin_step(
+    record: DeadLetterRecord, run: RunKey, view: OrderView, context: Context, desired_runs: tuple[str, ...]
 ) -> DryRunResult:
     try:
-        turn = steps.begin(view, Run(run, 1, 0), context)
+        result = steps.begin(view, Run(run, 1, 0), context)
     except OrderwrightError as error:
-        outlook = f"would end here again at once: {error}"
-        return DryRunResult(letter=letter.id, subject=str(run), outlook=outlook, would_run=False, wants=wants)
-    events = tuple(type(event).__name__ for _, some in turn.changes for event in some)
+        description = f"would fail again immediately: {error}"
+        return DryRunResult(
+            letter=record.id, subject=str(run), outlook=description, would_run=False, wants=desired_runs
+        )
+    events = tuple(type(event).__name__ for _, stream_events in result.changes for event in stream_events)
     return DryRunResult(
-        letter=letter.id,
+        letter=record.id,
         subject=str(run),
-        outlook=_outlook(turn, events),
+        outlook=_describe_result(result, events),
         would_run=True,
-        request=_request(turn.request) if turn.request else "",
-        key=getattr(turn.request, "key", ""),
-        inquires_first=turn.inquire,
-        acts=turn.act,
+        request=_format_request(result.request) if result.request else "",
+        key=getattr(result.request, "key", ""),
+        inquires_first=result.inquire,
+        acts=result.act,
         events=events,
-        wants=wants,
+        wants=desired_runs,
     )
 
 
-def _outlook(turn: steps.StepResult, events: tuple[str, ...]) -> str:
-    if turn.request is None:
-        return f"would be decided here, without asking anybody: {', '.join(events) or 'nothing to record yet'}"
-    name = type(turn.request).__name__
-    if not turn.act:
-        return f"would only ask what became of {name}: the other side may have forgotten the key"
-    if turn.inquire:
-        return f"would first ask what became of {name}, and make the request only if the other side knows nothing of it"
+def _describe_result(result: steps.StepResult, events: tuple[str, ...]) -> str:
+    if result.request is None:
+        return f"would run without calling an external service: {', '.join(events) or 'nothing to record yet'}"
+    name = type(result.request).__name__
+    if not result.act:
+        return f"would only look up the status of {name}: the idempotency key may have expired"
+    if result.inquire:
+        return (
+            f"would look up the status of {name} first, and send the request only if the provider has no record of it"
+        )
     return f"would make the request {name}"
 
 
-def _request(request: Any) -> str:  # noqa: ANN401 - any request
-    """The request in one line, with nothing personal in it."""
-    shown = {one.name: getattr(request, one.name) for one in structs.fields(request) if one.name in _SHOWN}
-    return f"{type(request).__name__}({', '.join(f'{name}={_short(value)}' for name, value in shown.items())})"
+def _format_request(request: Any) -> str:  # noqa: ANN401 - any request
+    """Format the request as one line, without personal data."""
+    fields = {
+        field.name: getattr(request, field.name)
+        for field in structs.fields(request)
+        if field.name in _NON_PERSONAL_FIELDS
+    }
+    return f"{type(request).__name__}({', '.join(f'{name}={_format_value(value)}' for name, value in fields.items())})"
 
 
-_SHOWN = frozenset(
+_NON_PERSONAL_FIELDS = frozenset(
     {
         "order_id",
         "total",
@@ -119,7 +130,7 @@ _SHOWN = frozenset(
 )
 
 
-def _short(value: object) -> str:
+def _format_value(value: object) -> str:
     if isinstance(value, Money):
         return f"{value.amount} {value.currency}"
     return ascii(decode_id(value) if isinstance(value, str) else value)[:80]

@@ -1,8 +1,10 @@
-"""Decisions about dead letters. Each is written in one transaction: the letter, its event, the run that is due again.
+"""Inspect dead letters and apply operator decisions to them.
 
-Read first, then decide, then write under the locks of the orders and the rows of the letters; whoever was faster is seen there, and the
-other one is told. A message is sent inside the transaction, after everything that could refuse it and before the commit: a crash in
-between leaves the letter open, and sending twice is harmless, since messages are wake-ups and orders have ids.
+One transaction writes the dead letter's state, its event and any rescheduled run. The manager reads, plans, and then
+writes while holding the order locks and dead-letter row locks, where it detects and reports concurrent decisions.
+
+A message is published inside the transaction, after validation and before the commit. A crash in between leaves the
+dead letter open. Publishing twice is harmless because wake-ups are idempotent and orders are deduplicated by ID.
 """
 
 import hashlib
@@ -44,15 +46,18 @@ from orderwright.domain.process.routing import Warehouse
 from orderwright.domain.process.runs import RunKey
 from orderwright.domain.process.steps import Context, StockBook
 
-TRIES = 10
+MAX_ATTEMPTS = 10
 
 Planner = Callable[[DeadLetterRecord, DecisionContext, Operator], Plan]
-"""The person's reason is closed for this letter."""
+"""Plans the decision on one dead letter. The operator's reason is already encrypted."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeadLetterManager:
-    """One person's work on dead letters, whose words are closed by `seal`. Errors: `CommandRefused`, `StoreUnavailable`, `BrokerUnavailable`."""
+    """Queries and operator actions on dead letters. The operator's reason is stored encrypted.
+
+    Methods may raise `CommandRefused`, `StoreUnavailable` or `BrokerUnavailable`.
+    """
 
     store: Store
     letters: Letters
@@ -63,272 +68,283 @@ class DeadLetterManager:
     messages: Messages
     seal: Seal = as_typed
 
-    # --- to look ---
+    # --- queries ---
 
     def page(
-        self, wanted: Filter, *, after: int = 0, limit: int = 100, newest: bool = False
+        self, criteria: Filter, *, after: int = 0, limit: int = 100, newest: bool = False
     ) -> Sequence[DeadLetterRecord]:
-        """Letters without bodies."""
-        return self.letters.page(wanted, after=after, limit=limit, newest=newest)
+        """Return a page of matching dead letters, without message bodies."""
+        return self.letters.page(criteria, after=after, limit=limit, newest=newest)
 
     def now(self) -> datetime:
         """Return the database's time, which dead letters are stamped with."""
         return self.store.now()
 
-    def count(self, wanted: Filter) -> int:
-        """How many match."""
-        return self.letters.count(wanted)
+    def count(self, criteria: Filter) -> int:
+        """Count the matching dead letters."""
+        return self.letters.count(criteria)
 
-    def groups(self, wanted: Filter, *, limit: int = 100) -> Sequence[Group]:
-        """Letters by cause, the largest group first."""
-        return self.letters.groups(wanted, limit=limit)
+    def groups(self, criteria: Filter, *, limit: int = 100) -> Sequence[Group]:
+        """Group the matching dead letters by cause, largest group first."""
+        return self.letters.groups(criteria, limit=limit)
 
     def letter(self, letter_id: int) -> DeadLetterRecord:
-        """One letter with its body. Raises `CommandRefused` if there is none."""
-        found = self.letters.get([letter_id])
-        if not found:
+        """Return a dead letter with its body. Raises `CommandRefused` if it does not exist."""
+        records = self.letters.get([letter_id])
+        if not records:
             raise CommandRefused(f"there is no dead letter {letter_id}")
-        return found[0]
+        return records[0]
 
-    def history(self, letter: DeadLetterRecord) -> list[RecordedEvent]:
-        """The decisions about a letter, oldest first."""
-        return history_of(self.store, letter)
+    def history(self, record: DeadLetterRecord) -> list[RecordedEvent]:
+        """Return the operator decisions on a dead letter, oldest first."""
+        return history_of(self.store, record)
 
-    def advice(self, letter: DeadLetterRecord) -> str:
-        """What to do about it, in plain words; empty if a retry is all there is to say."""
-        sight = self._look([letter])
-        return sight.refusal(letter) or advice(letter, sight)
+    def advice(self, record: DeadLetterRecord) -> str:
+        """Return instructions for resolving a dead letter."""
+        context = self._load_context([record])
+        return context.refusal(record) or advice(record, context)
 
     def foresee(self, ids: Sequence[int]) -> list[DryRunResult]:
-        """What a retry of these would do."""
-        found = self.letters.get(ids)
-        sight = self._look(found)
-        return [self._foreseen(letter, sight) for letter in found]
+        """Predict the effect of retrying these dead letters, without changing anything."""
+        records = self.letters.get(ids)
+        context = self._load_context(records)
+        return [self._dry_run(record, context) for record in records]
 
-    # --- to decide ---
+    # --- actions ---
 
-    def retry(self, ids: Sequence[int], person: Operator) -> list[Outcome]:
-        """Give runs back to their orders, and messages to their queues."""
+    def retry(self, ids: Sequence[int], operator: Operator) -> list[Outcome]:
+        """Reschedule failed runs and republish failed messages to their original queues."""
 
-        def plan(letter: DeadLetterRecord, sight: DecisionContext, person: Operator) -> Plan:
-            if letter.state is not DeadLetterState.OPEN:
-                return Plan(refused=_not_open(letter))
-            if letter.run is None:
-                return self.messages.retried(letter, sight, person)
-            return run_decisions.retried(letter, letter.run, sight, self.policy, person)
+        def plan(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
+            if record.state is not DeadLetterState.OPEN:
+                return Plan(refused=_not_open_message(record))
+            if record.run is None:
+                return self.messages.retried(record, context, operator)
+            return run_decisions.retried(record, record.run, context, self.policy, operator)
 
-        return self._decide(ids, plan, person)
+        return self._decide(ids, plan, operator)
 
-    def discard(self, ids: Sequence[int], person: Operator) -> list[Outcome]:
-        """Say that nothing will be done about these."""
+    def discard(self, ids: Sequence[int], operator: Operator) -> list[Outcome]:
+        """Mark open dead letters as discarded."""
 
-        def plan(letter: DeadLetterRecord, sight: DecisionContext, person: Operator) -> Plan:
-            if letter.state is not DeadLetterState.OPEN:
-                return Plan(refused=_not_open(letter))
-            if letter.run is None or not run_decisions.exists(letter, sight):
-                return message_decisions.discarded(letter, sight, person)
-            return run_decisions.discarded(letter, letter.run, sight, self.policy, person)
+        def plan(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
+            if record.state is not DeadLetterState.OPEN:
+                return Plan(refused=_not_open_message(record))
+            if record.run is None or not run_decisions.exists(record, context):
+                return message_decisions.discarded(record, context, operator)
+            return run_decisions.discarded(record, record.run, context, self.policy, operator)
 
-        return self._decide(ids, plan, person)
+        return self._decide(ids, plan, operator)
 
-    def restore(self, ids: Sequence[int], person: Operator) -> list[Outcome]:
-        """Take a discard back."""
+    def restore(self, ids: Sequence[int], operator: Operator) -> list[Outcome]:
+        """Reopen discarded dead letters."""
 
-        def plan(letter: DeadLetterRecord, sight: DecisionContext, person: Operator) -> Plan:
-            if letter.state is not DeadLetterState.DISCARDED:
-                return Plan(refused=f"it is {letter.state.value}, not discarded")
-            if letter.run is None or not run_decisions.exists(letter, sight):
-                return message_decisions.restored(letter, sight, person)
-            return run_decisions.restored(letter, letter.run, sight, self.policy, person)
+        def plan(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
+            if record.state is not DeadLetterState.DISCARDED:
+                return Plan(refused=f"it is {record.state.value}, not discarded")
+            if record.run is None or not run_decisions.exists(record, context):
+                return message_decisions.restored(record, context, operator)
+            return run_decisions.restored(record, record.run, context, self.policy, operator)
 
-        return self._decide(ids, plan, person)
+        return self._decide(ids, plan, operator)
 
     def conclude(
         self,
         letter_id: int,
-        happened: bool,  # noqa: FBT001 - the one question
+        happened: bool,  # noqa: FBT001 - the outcome being recorded
         reference: str,
-        person: Operator,
+        operator: Operator,
         *,
         taken: bool = False,
     ) -> Outcome:
-        """Record what a person found out about an operation whose outcome nobody knew. `taken`: see `steps.by_hand`."""
+        """Record the result of an operation whose outcome was unknown.
 
-        def plan(letter: DeadLetterRecord, sight: DecisionContext, person: Operator) -> Plan:
-            if letter.run is None:
-                return Plan(refused="a message has no outcome to conclude")
-            if letter.state not in (DeadLetterState.OPEN, DeadLetterState.DISCARDED):
-                return Plan(refused=_not_open(letter))
-            view = sight.orders[letter.run.order_id].view
-            book = self._stock(steps.stock_to_conclude(view, letter.run))
-            context = Context(now=sight.now, policy=self.policy, warehouses=self.warehouses, stock=book)
+        `taken` means that the checkout captured the payment immediately.
+        """
+
+        def plan(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
+            if record.run is None:
+                return Plan(refused="a message cannot be resolved; retry, edit or discard it")
+            if record.state not in (DeadLetterState.OPEN, DeadLetterState.DISCARDED):
+                return Plan(refused=_not_open_message(record))
+            view = context.orders[record.run.order_id].view
+            book = self._load_stock(steps.stock_to_conclude(view, record.run))
+            step_context = Context(now=context.now, policy=self.policy, warehouses=self.warehouses, stock=book)
             versions = {stream: version for stream, (_, version) in book.entries().items()}
             try:
-                turn = steps.by_hand(view, letter.run, happened, reference, context, taken=taken)
-            except CommandRefused as refused:
-                return Plan(refused=str(refused))
-            changes = [(stream, event) for stream, events in turn.changes for event in events]
-            done = run_decisions.concluded(letter, letter.run, sight, self.policy, person, changes)
-            assert done.unit is not None  # noqa: S101 - a conclusion always writes
-            return replace(done, unit=structs.replace(done.unit, expected={**done.unit.expected, **versions}))
+                result = steps.by_hand(view, record.run, happened, reference, step_context, taken=taken)
+            except CommandRefused as error:
+                return Plan(refused=str(error))
+            changes = [(stream, event) for stream, events in result.changes for event in events]
+            resolution = run_decisions.concluded(record, record.run, context, self.policy, operator, changes)
+            assert resolution.unit is not None  # noqa: S101 - a resolution always writes events
+            return replace(
+                resolution, unit=structs.replace(resolution.unit, expected={**resolution.unit.expected, **versions})
+            )
 
-        return self._decide([letter_id], plan, person)[0]
+        return self._decide([letter_id], plan, operator)[0]
 
-    def edit(self, letter_id: int, body: bytes, person: Operator) -> int:
-        """Make a copy of a message with another body, if its consumer would take it; returns the copy's id."""
-        _check(person)
-        letter = self.letter(letter_id)
-        if letter.run is not None:
-            raise CommandRefused("a run has no message to edit; correct the order, then retry the letter")
-        if letter.state is not DeadLetterState.OPEN:
-            raise CommandRefused(_not_open(letter))
-        self.messages.judged(replace(letter, body=body, size=len(body), original_of=letter.id))
-        sight = self._look([letter])
-        person = self._sealed(person, letter, sight)
-        note = _note(letter.id, DeadLetterState.EDITED, person)
+    def edit(self, letter_id: int, body: bytes, operator: Operator) -> int:
+        """Copy a message with a new body and return the copy's ID. The consumer's validation must accept the body."""
+        _validate_reason(operator)
+        record = self.letter(letter_id)
+        if record.run is not None:
+            raise CommandRefused("a run has no message to edit; correct the order, then retry the dead letter")
+        if record.state is not DeadLetterState.OPEN:
+            raise CommandRefused(_not_open_message(record))
+        self.messages.judged(replace(record, body=body, size=len(body), original_of=record.id))
+        context = self._load_context([record])
+        operator = self._encrypt_reason(operator, record, context)
+        note = _note(record.id, DeadLetterState.EDITED, operator)
         with self.letters.deciding() as decision:
-            current = decision.take([letter.id])[letter.id]
+            current = decision.take([record.id])[record.id]
             if current.state is not DeadLetterState.OPEN:
-                raise CommandRefused(_not_open(current))
-            copy = decision.copy(letter, body, hashlib.sha256(body).hexdigest(), note)
-            unit = message_decisions.edited(letter, copy, sight, person)
-            verdict = decision.append([unit])[0]
-            if verdict.outcome != "appended":
-                raise CommandRefused("somebody else decided about it just now; look again")
+                raise CommandRefused(_not_open_message(current))
+            copy = decision.copy(record, body, hashlib.sha256(body).hexdigest(), note)
+            request = message_decisions.edited(record, copy, context, operator)
+            result = decision.append([request])[0]
+            if result.outcome != "appended":
+                raise CommandRefused("another operator has just changed this dead letter; check its state")
             decision.note([note])
         return copy
 
-    # --- the one way in which anything is written ---
+    # --- shared write path ---
 
-    def _decide(self, ids: Sequence[int], plan: Planner, person: Operator) -> list[Outcome]:
-        _check(person)
-        wanted = list(dict.fromkeys(ids))
+    def _decide(self, ids: Sequence[int], plan: Planner, operator: Operator) -> list[Outcome]:
+        _validate_reason(operator)
+        unique_ids = list(dict.fromkeys(ids))
         outcomes: dict[int, Outcome] = {}
-        pending = wanted
-        for _ in range(TRIES + len(wanted)):
+        pending = unique_ids
+        for _ in range(MAX_ATTEMPTS + len(unique_ids)):
             if not pending:
                 break
-            found = self.letters.get(pending)
-            sight = self._look(found)
-            people = {letter.id: self._sealed(person, letter, sight) for letter in found}
+            records = self.letters.get(pending)
+            context = self._load_context(records)
+            operators = {record.id: self._encrypt_reason(operator, record, context) for record in records}
             plans = {
-                letter.id: (letter, _refused(letter, sight) or plan(letter, sight, people[letter.id]))
-                for letter in found
+                record.id: (record, _reject_unreadable(record, context) or plan(record, context, operators[record.id]))
+                for record in records
             }
-            pending = self._write(plans, people, outcomes)
-        for letter_id in wanted:
+            pending = self._write(plans, operators, outcomes)
+        for letter_id in unique_ids:
             busy = letter_id in pending
-            words = "its order changes too fast; try again" if busy else "there is no such dead letter"
-            outcomes.setdefault(letter_id, Outcome(letter=letter_id, done=False, words=words))
-        return [outcomes[letter_id] for letter_id in wanted]
+            message = "its order was modified concurrently; try again" if busy else "there is no such dead letter"
+            outcomes.setdefault(letter_id, Outcome(letter=letter_id, done=False, words=message))
+        return [outcomes[letter_id] for letter_id in unique_ids]
 
     def _write(
         self,
         plans: Mapping[int, tuple[DeadLetterRecord, Plan]],
-        people: Mapping[int, Operator],
+        operators: Mapping[int, Operator],
         outcomes: dict[int, Outcome],
     ) -> list[int]:
-        """Write what can be written; returns those that have to be planned anew."""
-        announce: list[tuple[str, str]] = []
+        """Apply the plans. Return the IDs that had a version conflict and must be planned again."""
+        wake_ups: list[tuple[str, str]] = []
         with self.letters.deciding() as decision:
-            decision.lock(sorted({letter.run.order_id for letter, _ in plans.values() if letter.run}))
+            decision.lock(sorted({record.run.order_id for record, _ in plans.values() if record.run}))
             current = decision.take(list(plans))
-            for letter_id, (letter, _) in plans.items():
-                if (current[letter_id].state, current[letter_id].deaths) != (letter.state, letter.deaths):
-                    outcomes[letter_id] = Outcome(letter=letter_id, done=False, words=_faster(current[letter_id]))
-            live = {key: plan for key, (_, plan) in plans.items() if key not in outcomes}
-            self._send([plan.message for plan in live.values() if plan.message])
-            again = _append(decision, live)
-            kept = {key: plan for key, plan in live.items() if key not in again}
-            notes = {key: plan.state for key, plan in kept.items() if plan.state}
-            decision.note([_note(key, state, people[key]) for key, state in notes.items()])
-        for key, plan in kept.items():
+            for letter_id, (record, _) in plans.items():
+                if (current[letter_id].state, current[letter_id].deaths) != (record.state, record.deaths):
+                    outcomes[letter_id] = Outcome(
+                        letter=letter_id, done=False, words=_conflict_message(current[letter_id])
+                    )
+            applicable = {key: plan for key, (_, plan) in plans.items() if key not in outcomes}
+            self._publish([plan.message for plan in applicable.values() if plan.message])
+            conflicts = _append(decision, applicable)
+            applied = {key: plan for key, plan in applicable.items() if key not in conflicts}
+            notes = {key: plan.state for key, plan in applied.items() if plan.state}
+            decision.note([_note(key, state, operators[key]) for key, state in notes.items()])
+        for key, plan in applied.items():
             outcomes[key] = Outcome(letter=key, done=not plan.refused, words=plan.refused or plan.words)
-            announce += plan.announce
-        if announce:
-            self.announce(announce)
-        return again
+            wake_ups += plan.announce
+        if wake_ups:
+            self.announce(wake_ups)
+        return conflicts
 
-    def _sealed(self, person: Operator, letter: DeadLetterRecord, sight: DecisionContext) -> Operator:
-        return replace(person, reason=self.seal(sight.owner(letter), _check(person)))
+    def _encrypt_reason(self, operator: Operator, record: DeadLetterRecord, context: DecisionContext) -> Operator:
+        return replace(operator, reason=self.seal(context.owner(record), _validate_reason(operator)))
 
-    def _send(self, some: Sequence[Outbound]) -> None:
-        if some:
-            self.publisher.publish(some)
+    def _publish(self, messages: Sequence[Outbound]) -> None:
+        if messages:
+            self.publisher.publish(messages)
 
-    def _look(self, found: Sequence[DeadLetterRecord]) -> DecisionContext:
-        orders = sorted({letter.run.order_id for letter in found if letter.run})
-        views, unreadable = self._views(orders)
-        known = {view.order_id: LoadedOrder.of(view, self.policy) for view in views}
-        streams = {letter_stream(letter.id): 0 for letter in found}
+    def _load_context(self, records: Sequence[DeadLetterRecord]) -> DecisionContext:
+        orders = sorted({record.run.order_id for record in records if record.run})
+        views, unreadable = self._load_orders(orders)
+        loaded = {view.order_id: LoadedOrder.of(view, self.policy) for view in views}
+        streams = {letter_stream(record.id): 0 for record in records}
         versions = {recorded.stream: recorded.version for recorded in self.store.read(streams)} if streams else {}
-        return DecisionContext(now=self.store.now(), orders=known, versions=versions, unreadable=unreadable)
+        return DecisionContext(now=self.store.now(), orders=loaded, versions=versions, unreadable=unreadable)
 
-    def _views(self, orders: Sequence[str]) -> tuple[list[processes.OrderView], dict[str, str]]:
-        """The orders, and why some cannot be read: those must not stand in the way of the others."""
+    def _load_orders(self, orders: Sequence[str]) -> tuple[list[processes.OrderView], dict[str, str]]:
+        """Return the readable orders and an error for each unreadable one, which must not block the rest."""
         try:
             return (read_views(self.store, orders) if orders else []), {}
         except Poison as error:
             if len(orders) == 1:
                 return [], {orders[0]: str(error)}
-        parts = [self._views([order_id]) for order_id in orders]
+        parts = [self._load_orders([order_id]) for order_id in orders]
         return [view for views, _ in parts for view in views], {
-            key: why for _, some in parts for key, why in some.items()
+            key: reason for _, errors in parts for key, reason in errors.items()
         }
 
-    def _foreseen(self, letter: DeadLetterRecord, sight: DecisionContext) -> DryRunResult:
-        if letter.run is None:
-            return foresee_message(letter, self.messages)
-        if why := sight.refusal(letter):
-            return DryRunResult(letter=letter.id, subject=str(letter.run), outlook=why, would_run=False)
-        known = sight.orders[letter.run.order_id]
-        needed = self._needed(known.view, letter.run)
-        context = Context(now=sight.now, policy=self.policy, warehouses=self.warehouses, stock=self._stock(needed))
-        return foresee_run(letter, letter.run, known.view, context)
+    def _dry_run(self, record: DeadLetterRecord, context: DecisionContext) -> DryRunResult:
+        if record.run is None:
+            return foresee_message(record, self.messages)
+        if reason := context.refusal(record):
+            return DryRunResult(letter=record.id, subject=str(record.run), outlook=reason, would_run=False)
+        loaded = context.orders[record.run.order_id]
+        needed = self._stock_streams(loaded.view, record.run)
+        step_context = Context(
+            now=context.now, policy=self.policy, warehouses=self.warehouses, stock=self._load_stock(needed)
+        )
+        return foresee_run(record, record.run, loaded.view, step_context)
 
-    def _needed(self, view: processes.OrderView, run: RunKey) -> set[str]:
+    def _stock_streams(self, view: processes.OrderView, run: RunKey) -> set[str]:
         return steps.stock_to_begin(view, run, self.warehouses) if view.order.placed else set()
 
-    def _stock(self, streams: set[str]) -> StockBook:
+    def _load_stock(self, streams: set[str]) -> StockBook:
         loaded = {stream: (stocks.Stock(), 0) for stream in streams}
-        for stream, some in groupby(self.store.read(dict.fromkeys(streams, 0)), key=lambda recorded: recorded.stream):
-            events = [recorded.event for recorded in some]
+        for stream, stream_events in groupby(
+            self.store.read(dict.fromkeys(streams, 0)), key=lambda recorded: recorded.stream
+        ):
+            events = [recorded.event for recorded in stream_events]
             loaded[stream] = (stocks.fold(events), len(events))
         return StockBook(loaded)
 
 
-def _note(letter_id: int, state: DeadLetterState, person: Operator) -> Note:
-    return Note(letter_id=letter_id, state=state, by=person.by, reason=person.reason)
+def _note(letter_id: int, state: DeadLetterState, operator: Operator) -> Note:
+    return Note(letter_id=letter_id, state=state, by=operator.by, reason=operator.reason)
 
 
-def _refused(letter: DeadLetterRecord, sight: DecisionContext) -> Plan | None:
-    why = sight.refusal(letter)
-    return Plan(refused=why) if why else None
+def _reject_unreadable(record: DeadLetterRecord, context: DecisionContext) -> Plan | None:
+    reason = context.refusal(record)
+    return Plan(refused=reason) if reason else None
 
 
-def _append(decision: Decision, live: Mapping[int, Plan]) -> list[int]:
-    """Append the units; the ids of those that met a conflict."""
-    units = [(key, plan.unit) for key, plan in live.items() if plan.unit]
-    verdicts = decision.append([unit for _, unit in units]) if units else []
-    return [key for (key, _), verdict in zip(units, verdicts, strict=True) if verdict.outcome != "appended"]
+def _append(decision: Decision, applicable: Mapping[int, Plan]) -> list[int]:
+    """Append the planned events. Return the IDs of the dead letters that had a version conflict."""
+    requests = [(key, plan.unit) for key, plan in applicable.items() if plan.unit]
+    results = decision.append([request for _, request in requests]) if requests else []
+    return [key for (key, _), result in zip(requests, results, strict=True) if result.outcome != "appended"]
 
 
-def _check(person: Operator) -> str:
-    """The reason as it was typed. Raises `CommandRefused` if it is not fit to be kept as it is."""
-    reason = person.reason
+def _validate_reason(operator: Operator) -> str:
+    """Return the plaintext reason. Raises `CommandRefused` if it cannot be stored verbatim."""
+    reason = operator.reason
     if not isinstance(reason, str):
-        raise TypeError("a reason is sealed here, for the letter that it is about")
+        raise TypeError("reason must be plaintext; the manager encrypts it for each dead letter")
     if not reason.strip():
-        raise CommandRefused("say why; it is kept with the decision", field="reason")
+        raise CommandRefused("is required; it is stored with the decision", field="reason")
     if parse_note(reason, "reason") != reason:
         raise CommandRefused("must be one line", field="reason")
     return reason
 
 
-def _not_open(letter: DeadLetterRecord) -> str:
-    who = f" by {letter.noted_by}" if letter.noted_by else ""
-    return f"it is not open any more: {letter.state.value}{who}"
+def _not_open_message(record: DeadLetterRecord) -> str:
+    actor = f" by {record.noted_by}" if record.noted_by else ""
+    return f"it is no longer open: {record.state.value}{actor}"
 
 
-def _faster(letter: DeadLetterRecord) -> str:
-    return f"somebody was faster: {letter.state.value} by {letter.noted_by}" if letter.noted_by else "it died again"
+def _conflict_message(record: DeadLetterRecord) -> str:
+    return f"changed concurrently: {record.state.value} by {record.noted_by}" if record.noted_by else "it failed again"

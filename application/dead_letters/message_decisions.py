@@ -1,7 +1,7 @@
-"""What a decision about a message writes: its event on the letter's own stream, and perhaps the message itself.
+"""Plan operator decisions on dead-lettered broker messages: retry, edit, discard and restore.
 
-A message goes back to the queue that it came from, which its letter remembers; nobody types a queue. One whose queue is none of ours (a
-stranger may write any name into a label), or of which only the beginning was kept, cannot be sent as it is.
+Each decision appends an event to the dead letter's stream. A retry republishes the message to its recorded origin
+queue. It is rejected if the body is truncated or the queue is unknown (a sender can put any name in a header).
 """
 
 import ast
@@ -22,100 +22,106 @@ from orderwright.domain.dead_letters import (
 )
 from orderwright.domain.errors import CommandRefused
 
-Judge = Callable[[Inbound], str]
-"""Reads a message as its consumer would, without doing anything. Returns what would happen; raises `CommandRefused` if it would be refused."""
+Validator = Callable[[Inbound], str]
+"""Validates a message as its consumer would and describes the effect. Raises `CommandRefused` if it is invalid."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Messages:
-    """Decisions about messages of these queues."""
+    """Validates and retries messages that came from one of `queues`."""
 
     queues: Collection[str]
-    judge: Judge
+    judge: Validator
 
-    def retried(self, letter: DeadLetterRecord, sight: DecisionContext, person: Operator) -> Plan:
-        """Send it to where it came from."""
+    def retried(self, record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
+        """Plan to republish the message to its origin queue."""
         try:
-            message = self.again(letter)
-        except CommandRefused as refused:
-            return Plan(refused=refused.reason)
-        event = MessageRetried(queue=letter.origin, by=person.by, note=person.reason, at=sight.now)
-        unit = on_letter(letter, event, "retry", sight, person)
-        return Plan(unit=unit, state=DeadLetterState.RETRIED, message=message, words=f"sent to {letter.origin}")
+            message = self.again(record)
+        except CommandRefused as error:
+            return Plan(refused=error.reason)
+        event = MessageRetried(queue=record.origin, by=operator.by, note=operator.reason, at=context.now)
+        request = _append_request(record, event, "retry", context, operator)
+        return Plan(unit=request, state=DeadLetterState.RETRIED, message=message, words=f"sent to {record.origin}")
 
-    def again(self, letter: DeadLetterRecord) -> Outbound:
-        """The message as it will be sent. Raises `CommandRefused`."""
-        if letter.is_erased:
-            raise CommandRefused("a person in it was forgotten, and what it said was erased: discard this letter")
-        if letter.body is None or not letter.is_whole:
-            kept = len(letter.body or b"")
+    def again(self, record: DeadLetterRecord) -> Outbound:
+        """Build the message to republish. Raises `CommandRefused` if it cannot be resent."""
+        if record.is_erased:
+            raise CommandRefused("the message was erased with a customer's personal data: discard this dead letter")
+        if record.body is None or not record.is_whole:
+            stored = len(record.body or b"")
             raise CommandRefused(
-                f"only {kept} of its {letter.size} bytes were kept: submit it again, and discard this letter"
+                f"only {stored} of its {record.size} bytes were kept: resubmit it and discard this dead letter"
             )
-        if letter.origin not in self.queues:
-            raise CommandRefused(f"it came from {letter.origin!a}, which is no queue of ours")
+        if record.origin not in self.queues:
+            raise CommandRefused(f"it came from {record.origin!a}, which is not an Orderwright queue")
         return Outbound(
-            queue=letter.origin,
-            body=letter.body,
-            content_type=_content_type(letter),
-            message_id=letter.message_id or None,
-            correlation_id=_label(letter, "correlation-id"),
-            reply_to=_label(letter, "reply-to"),
+            queue=record.origin,
+            body=record.body,
+            content_type=_content_type(record),
+            message_id=record.message_id or None,
+            correlation_id=_header(record, "correlation-id"),
+            reply_to=_header(record, "reply-to"),
         )
 
-    def judged(self, letter: DeadLetterRecord) -> str:
-        """What its consumer would say. Raises `CommandRefused` if it would be refused again."""
-        message = self.again(letter)
+    def judged(self, record: DeadLetterRecord) -> str:
+        """Describe the effect of resending the message. Raises `CommandRefused` if its consumer would reject it."""
+        message = self.again(record)
         return self.judge(Inbound(queue=message.queue, body=message.body, content_type=message.content_type))
 
 
-def discarded(letter: DeadLetterRecord, sight: DecisionContext, person: Operator) -> Plan:
-    """Nobody will look at it any more."""
-    unit = on_letter(letter, MessageDiscarded(by=person.by, note=person.reason, at=sight.now), "discard", sight, person)
-    return Plan(unit=unit, state=DeadLetterState.DISCARDED, words="discarded; `restore` takes it back")
+def discarded(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
+    """Plan to discard the dead letter."""
+    request = _append_request(
+        record, MessageDiscarded(by=operator.by, note=operator.reason, at=context.now), "discard", context, operator
+    )
+    return Plan(unit=request, state=DeadLetterState.DISCARDED, words="discarded; undo with `dlq restore`")
 
 
-def restored(letter: DeadLetterRecord, sight: DecisionContext, person: Operator) -> Plan:
-    """The discard is taken back."""
-    unit = on_letter(letter, MessageRestored(by=person.by, note=person.reason, at=sight.now), "restore", sight, person)
-    return Plan(unit=unit, state=DeadLetterState.OPEN, words="open again")
+def restored(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
+    """Plan to reopen the discarded dead letter."""
+    request = _append_request(
+        record, MessageRestored(by=operator.by, note=operator.reason, at=context.now), "restore", context, operator
+    )
+    return Plan(unit=request, state=DeadLetterState.OPEN, words="reopened")
 
 
-def edited(letter: DeadLetterRecord, copy: int, sight: DecisionContext, person: Operator) -> AppendRequest:
-    """The original is done with; the copy goes on."""
-    event = MessageEdited(copy=copy, by=person.by, note=person.reason, at=sight.now)
-    return on_letter(letter, event, "edit", sight, person)
+def edited(record: DeadLetterRecord, copy: int, context: DecisionContext, operator: Operator) -> AppendRequest:
+    """Build the append request that marks the original as replaced by its edited copy."""
+    event = MessageEdited(copy=copy, by=operator.by, note=operator.reason, at=context.now)
+    return _append_request(record, event, "edit", context, operator)
 
 
-def on_letter(
-    letter: DeadLetterRecord,
+def _append_request(
+    record: DeadLetterRecord,
     event: Any,  # noqa: ANN401 - any dead-letter event
-    verb: str,
-    sight: DecisionContext,
-    person: Operator,
+    action: str,
+    context: DecisionContext,
+    operator: Operator,
 ) -> AppendRequest:
-    """The unit with one event on the letter's stream."""
-    stream = letter_stream(letter.id)
+    """Build a request that appends one event to the dead letter's stream."""
+    stream = letter_stream(record.id)
     return AppendRequest(
         lock=stream,
-        expected={stream: sight.versions.get(stream, 0)},
+        expected={stream: context.versions.get(stream, 0)},
         events=[(stream, event)],
-        meta=meta(letter, verb, person),
+        meta=meta(record, action, operator),
     )
 
 
-def _content_type(letter: DeadLetterRecord) -> str:
-    """An edited copy is JSON; anything else goes as it came."""
-    if letter.original_of is not None:
+def _content_type(record: DeadLetterRecord) -> str:
+    """Return the original content type, or JSON for an edited copy."""
+    if record.original_of is not None:
         return "application/json"
-    told = letter.headers.get("ow-content-type")
+    content_type = record.headers.get("ow-content-type")
     try:
-        told = ast.literal_eval(told) if isinstance(told, str) else letter.headers.get("content-type")
+        content_type = (
+            ast.literal_eval(content_type) if isinstance(content_type, str) else record.headers.get("content-type")
+        )
     except (ValueError, SyntaxError):
-        told = None
-    return told if isinstance(told, str) else "application/octet-stream"
+        content_type = None
+    return content_type if isinstance(content_type, str) else "application/octet-stream"
 
 
-def _label(letter: DeadLetterRecord, name: str) -> str | None:
-    value = letter.headers.get(name)
+def _header(record: DeadLetterRecord, name: str) -> str | None:
+    value = record.headers.get(name)
     return value if isinstance(value, str) else None

@@ -1,8 +1,7 @@
-"""One decision for all letters that match, page by page, at a rate, until it is stopped.
+"""Apply one action to all dead letters that match a filter, in rate-limited batches.
 
-What is done leaves the filter (it is not open any more), so whoever was stopped, or killed, goes on by saying the same again. Letters
-that die while it runs have higher ids than those counted at the start, or died after it: they are left alone, or a retry of a
-broken step would never end.
+Processed dead letters no longer match, so rerunning an interrupted command resumes it. Failures that occur after the
+start are excluded; otherwise retrying a broken step would never end.
 """
 
 from collections.abc import Callable, Sequence
@@ -14,26 +13,26 @@ from typing import Protocol
 from orderwright.application.dead_letters.decision import Outcome
 from orderwright.application.ports.dead_letters import DeadLetterRecord, Filter, Term
 
-PAGE = 200
-TURN_S = 0.25
-MOST_KEPT = 1_000
+PAGE_SIZE = 200
+BATCH_INTERVAL_S = 0.25
+MAX_REPORTED = 1_000
 
 Decide = Callable[[Sequence[int]], list[Outcome]]
 
 
-class Pages(Protocol):
-    """Where letters are found."""
+class DeadLetterSource(Protocol):
+    """Lists and counts dead letters."""
 
     def page(
-        self, wanted: Filter, *, after: int = 0, limit: int = 100, newest: bool = False
+        self, criteria: Filter, *, after: int = 0, limit: int = 100, newest: bool = False
     ) -> Sequence[DeadLetterRecord]: ...
 
-    def count(self, wanted: Filter) -> int: ...
+    def count(self, criteria: Filter) -> int: ...
 
 
 @dataclass(slots=True)
 class Tally:
-    """How far it came. `refused` holds the first thousand that were not done."""
+    """Progress of a bulk action. `refused` holds the first `MAX_REPORTED` rejections."""
 
     total: int
     done: int = 0
@@ -45,14 +44,17 @@ class Tally:
         refused = [outcome for outcome in outcomes if not outcome.done]
         self.done += len(outcomes) - len(refused)
         self.not_done += len(refused)
-        self.refused += refused[: MOST_KEPT - len(self.refused)]
+        self.refused += refused[: MAX_REPORTED - len(self.refused)]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Redrive:
-    """`wait` sleeps, and says whether it was asked to stop meanwhile. `rate` is letters a second; None: as fast as it goes."""
+    """A bulk action.
 
-    pages: Pages
+    `rate` is in dead letters per second, or None for no limit. `wait` sleeps and returns whether a stop was requested.
+    """
+
+    pages: DeadLetterSource
     decide: Decide
     wait: Callable[[float], bool]
     rate: float | None = None
@@ -60,28 +62,28 @@ class Redrive:
     on_progress: Callable[[int, int], object] = lambda _done, _total: None
     clock: Callable[[], float] = monotonic
 
-    def run(self, wanted: Filter, now: datetime) -> Tally:
-        """Decide about all that match now."""
-        matching = Filter((*wanted.terms, Term("until", (now,))))
+    def run(self, criteria: Filter, now: datetime) -> Tally:
+        """Apply the action to the matching dead letters that failed before `now`."""
+        matching = Filter((*criteria.terms, Term("until", (now,))))
         total = self.pages.count(matching)
         tally = Tally(total if self.limit is None else min(total, self.limit))
-        after, began = 0, self.clock()
-        while (left := tally.total - tally.done - tally.not_done) > 0:
-            page = self.pages.page(matching, after=after, limit=min(self._at_once(), left))
+        after, started_at = 0, self.clock()
+        while (remaining := tally.total - tally.done - tally.not_done) > 0:
+            page = self.pages.page(matching, after=after, limit=min(self._batch_size(), remaining))
             if not page:
                 break
-            if self._pace(tally, began):
+            if self._throttle(tally, started_at):
                 tally.stopped = True
                 break
-            tally.add(self.decide([letter.id for letter in page]))
+            tally.add(self.decide([record.id for record in page]))
             self.on_progress(tally.done + tally.not_done, tally.total)
             after = page[-1].id
         return tally
 
-    def _at_once(self) -> int:
-        return PAGE if self.rate is None else max(1, min(PAGE, int(self.rate * TURN_S)))
+    def _batch_size(self) -> int:
+        return PAGE_SIZE if self.rate is None else max(1, min(PAGE_SIZE, int(self.rate * BATCH_INTERVAL_S)))
 
-    def _pace(self, tally: Tally, began: float) -> bool:
-        """Wait until so many may have been done; True if it was stopped."""
-        due = began + (tally.done + tally.not_done) / self.rate if self.rate else began
+    def _throttle(self, tally: Tally, started_at: float) -> bool:
+        """Wait until the rate allows the next batch. Return True if a stop was requested."""
+        due = started_at + (tally.done + tally.not_done) / self.rate if self.rate else started_at
         return self.wait(max(0.0, due - self.clock()))

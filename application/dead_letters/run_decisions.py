@@ -1,7 +1,8 @@
-"""What a decision about a run writes: its event on the order's process stream, and what the process manager makes of it.
+"""Plan operator decisions on failed step runs: retry, discard, restore and resolve.
 
-A run of an order that does not exist has no process to write to; what is decided about it goes to the letter's own stream, and it can
-only be discarded. A dead run that has no row any more (the work list was derived again) is wanted anew by the same unit that revives it.
+Each decision appends an event to the order's process stream and updates the job queue to match. If the order does not
+exist, the dead letter can only be discarded, and the event goes to its own stream. If a job queue rebuild has removed
+the run's row, the retry recreates it in the same append request.
 """
 
 from collections.abc import Sequence
@@ -21,107 +22,119 @@ from orderwright.domain.process.steps.manual_resolution import refused_refund
 Change = tuple[str, Any]
 
 
-def retried(letter: DeadLetterRecord, run: RunKey, sight: DecisionContext, policy: Policy, person: Operator) -> Plan:
-    """Make the run due again, its attempts and crashes forgotten."""
-    known = sight.orders[run.order_id]
-    if known.view.order.placed is None:
+def retried(
+    record: DeadLetterRecord, run: RunKey, context: DecisionContext, policy: Policy, operator: Operator
+) -> Plan:
+    """Plan to reschedule the run and reset its attempt and crash counts."""
+    order = context.orders[run.order_id]
+    if order.view.order.placed is None:
         return Plan(refused=f"there is no order {decode_id(run.order_id)}; it can only be discarded")
     event = StepRetried(
-        step=run.step, part=run.part, ordinal=run.ordinal, by=person.by, note=person.reason, at=sight.now
+        step=run.step, part=run.part, ordinal=run.ordinal, by=operator.by, note=operator.reason, at=context.now
     )
-    unit, after = changed(letter, known, [_on_process(run, event)], "retry", policy, person, revived=run)
-    if run not in after.wants and not refused_refund(after.view, run):  # which waits for its turn
+    request, after = _append_request(record, order, [_on_process(run, event)], "retry", policy, operator, revived=run)
+    if run not in after.wants and not refused_refund(after.view, run):  # a refund may be queued
         return Plan(
             state=DeadLetterState.OBSOLETE,
-            refused="the order does not want this any more (it went on, or is being cancelled); the letter is obsolete now",
+            refused="the order no longer needs this step (it has advanced or is being cancelled); marked obsolete",
         )
-    return Plan(unit=unit, state=DeadLetterState.RETRIED, announce=_due(unit, run), words=f"{run} is due again")
-
-
-def discarded(letter: DeadLetterRecord, run: RunKey, sight: DecisionContext, policy: Policy, person: Operator) -> Plan:
-    """Nobody will try the run again; its order stays stopped until somebody decides about that."""
-    event = StepDiscarded(
-        step=run.step, part=run.part, ordinal=run.ordinal, by=person.by, note=person.reason, at=sight.now
-    )
-    unit, _ = changed(letter, sight.orders[run.order_id], [_on_process(run, event)], "discard", policy, person)
     return Plan(
-        unit=unit,
+        unit=request, state=DeadLetterState.RETRIED, announce=_wake_ups(request, run), words=f"{run} is due again"
+    )
+
+
+def discarded(
+    record: DeadLetterRecord, run: RunKey, context: DecisionContext, policy: Policy, operator: Operator
+) -> Plan:
+    """Plan to discard the run. Its order stays blocked until an operator cancels it or restores the dead letter."""
+    event = StepDiscarded(
+        step=run.step, part=run.part, ordinal=run.ordinal, by=operator.by, note=operator.reason, at=context.now
+    )
+    request, _ = _append_request(
+        record, context.orders[run.order_id], [_on_process(run, event)], "discard", policy, operator
+    )
+    return Plan(
+        unit=request,
         state=DeadLetterState.DISCARDED,
-        words=f"{run} will not be tried again; cancel the order, or restore the letter",
+        words=f"{run} will not be retried; cancel the order or restore the dead letter",
     )
 
 
-def restored(letter: DeadLetterRecord, run: RunKey, sight: DecisionContext, policy: Policy, person: Operator) -> Plan:
-    """The discard is taken back."""
+def restored(
+    record: DeadLetterRecord, run: RunKey, context: DecisionContext, policy: Policy, operator: Operator
+) -> Plan:
+    """Plan to reopen the discarded dead letter."""
     event = StepRestored(
-        step=run.step, part=run.part, ordinal=run.ordinal, by=person.by, note=person.reason, at=sight.now
+        step=run.step, part=run.part, ordinal=run.ordinal, by=operator.by, note=operator.reason, at=context.now
     )
-    unit, _ = changed(letter, sight.orders[run.order_id], [_on_process(run, event)], "restore", policy, person)
-    return Plan(unit=unit, state=DeadLetterState.OPEN, words=f"{run} is a dead letter again")
+    request, _ = _append_request(
+        record, context.orders[run.order_id], [_on_process(run, event)], "restore", policy, operator
+    )
+    return Plan(unit=request, state=DeadLetterState.OPEN, words=f"{run} is a dead letter again")
 
 
 def concluded(
-    letter: DeadLetterRecord,
+    record: DeadLetterRecord,
     run: RunKey,
-    sight: DecisionContext,
+    context: DecisionContext,
     policy: Policy,
-    person: Operator,
+    operator: Operator,
     changes: Sequence[Change],
 ) -> Plan:
-    """`changes` record what a person found out; the discard beside them says who it was, and why."""
-    known = sight.orders[run.order_id]
-    if known.view.order.placed is None:
+    """Plan a manual resolution. `changes` record the outcome; `StepDiscarded` records the operator and reason."""
+    order = context.orders[run.order_id]
+    if order.view.order.placed is None:
         raise CommandRefused(f"there is no order {decode_id(run.order_id)}")
     event = StepDiscarded(
-        step=run.step, part=run.part, ordinal=run.ordinal, by=person.by, note=person.reason, at=sight.now
+        step=run.step, part=run.part, ordinal=run.ordinal, by=operator.by, note=operator.reason, at=context.now
     )
-    unit, after = changed(letter, known, [*changes, _on_process(run, event)], "conclude", policy, person)
-    next_steps = ", ".join(sorted(key.step.value for key in after.wants)) or "nothing"
+    request, after = _append_request(record, order, [*changes, _on_process(run, event)], "conclude", policy, operator)
+    next_steps = ", ".join(sorted(key.step.value for key in after.wants)) or "none"
     return Plan(
-        unit=unit,
+        unit=request,
         state=DeadLetterState.CONCLUDED,
-        announce=_due(unit),
-        words=f"{run} is concluded; the order wants next: {next_steps}",
+        announce=_wake_ups(request),
+        words=f"{run} is resolved; next steps: {next_steps}",
     )
 
 
-def exists(letter: DeadLetterRecord, sight: DecisionContext) -> bool:
-    """The letter is of a run, and of an order that was placed."""
-    return letter.run is not None and sight.orders[letter.run.order_id].view.order.placed is not None
+def exists(record: DeadLetterRecord, context: DecisionContext) -> bool:
+    """Return whether the dead letter is a run of an existing order."""
+    return record.run is not None and context.orders[record.run.order_id].view.order.placed is not None
 
 
-def changed(  # noqa: PLR0913 - the parts of a unit
-    letter: DeadLetterRecord,
-    known: LoadedOrder,
+def _append_request(  # noqa: PLR0913 - the parts of an append request
+    record: DeadLetterRecord,
+    order: LoadedOrder,
     changes: Sequence[Change],
-    verb: str,
+    action: str,
     policy: Policy,
-    person: Operator,
+    operator: Operator,
     *,
     revived: RunKey | None = None,
 ) -> tuple[AppendRequest, LoadedOrder]:
-    """The unit with these events, and the order after it."""
-    view = known.view
+    """Return the append request for these events and the resulting order state."""
+    view = order.view
     for stream, event in changes:
         if not stream.startswith("stock-"):
             view = processes.extend(view, stream, [event])
     after = LoadedOrder.of(view, policy)
-    unit = AppendRequest(
+    request = AppendRequest(
         lock=view.order_id,
-        expected={stream: 0 for stream, _ in changes} | dict(known.view.versions),
+        expected={stream: 0 for stream, _ in changes} | dict(order.view.versions),
         events=changes,
-        meta=meta(letter, verb, person),
-        wanted=sorted(want for key, want in after.wants.items() if key not in known.wants or key == revived),
-        dropped=sorted(known.wants.keys() - after.wants.keys()),
+        meta=meta(record, action, operator),
+        wanted=sorted(desired for key, desired in after.wants.items() if key not in order.wants or key == revived),
+        dropped=sorted(order.wants.keys() - after.wants.keys()),
         revived=[revived] if revived and revived in after.wants else [],
     )
-    return unit, after
+    return request, after
 
 
 def _on_process(run: RunKey, event: StepRetried | StepDiscarded | StepRestored) -> Change:
     return processes.process_stream(run.order_id), event
 
 
-def _due(unit: AppendRequest, run: RunKey | None = None) -> list[tuple[str, str]]:
-    due = [(want.key.step.value, want.key.order_id) for want in unit.wanted if want.due is None]
+def _wake_ups(request: AppendRequest, run: RunKey | None = None) -> list[tuple[str, str]]:
+    due = [(desired.key.step.value, desired.key.order_id) for desired in request.wanted if desired.due is None]
     return due if run is None else [*due, (run.step.value, run.order_id)]

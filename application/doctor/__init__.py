@@ -44,40 +44,40 @@ def examine(checks: Checks) -> Iterator[Finding]:
     """Run the checks in dependency order, so that the first failure is the root cause."""
     yield installation.python()
     yield from checks.services()
-    cluster = list(_tried("etcd", checks.etcd, "check ORDERWRIGHT_COORDINATION_URL"))
+    cluster = list(_run_check("etcd", checks.etcd, "check ORDERWRIGHT_COORDINATION_URL"))
     yield from cluster
-    agreed = not any(finding.state == "fail" and finding.check == coordination.CHECK for finding in cluster)
-    server = list(_tried("database", checks.database, "start PostgreSQL, or check DATABASE_URL"))
+    has_quorum = not any(finding.state == "fail" and finding.check == coordination.CHECK for finding in cluster)
+    server = list(_run_check("database", checks.database, "start PostgreSQL, or check DATABASE_URL"))
     yield from server
     if any(finding.state == "fail" and finding.check == "database" for finding in server):
         return
-    schema = list(_tried("migrations", checks.migrations, "orderwright migrate up"))
+    schema = list(_run_check("migrations", checks.migrations, "orderwright migrate up"))
     yield from schema
     if any(finding.state == "fail" for finding in schema):
         return
-    yield from _tried("broker", checks.broker, "start the broker, or check ORDERWRIGHT_BROKER_URL")
-    if agreed:
-        yield from _tried("etcd epochs", checks.etcd_epochs)
-        yield from _tried("settings", checks.settings)
+    yield from _run_check("broker", checks.broker, "start the broker, or check ORDERWRIGHT_BROKER_URL")
+    if has_quorum:
+        yield from _run_check("etcd epochs", checks.etcd_epochs)
+        yield from _run_check("settings", checks.settings)
     yield from _data_checks(checks)
 
 
 def _data_checks(checks: Checks) -> Iterator[Finding]:
-    yield from _tried("replica", checks.replica)
-    yield from _tried("projections", checks.projections)
-    yield from _tried(read_models.CHECK, checks.order_rows)
-    yield from _tried("work", checks.job_queue)
-    yield from _tried("planning", checks.planning)
-    yield from _tried("master key", checks.encryption)
-    yield from _tried("promises", checks.guarantees)
-    yield from _tried("hints", checks.webhooks)
-    yield from _tried("orders", checks.orders)
+    yield from _run_check("replica", checks.replica)
+    yield from _run_check("projections", checks.projections)
+    yield from _run_check(read_models.CHECK, checks.order_rows)
+    yield from _run_check("work", checks.job_queue)
+    yield from _run_check("planning", checks.planning)
+    yield from _run_check("master key", checks.encryption)
+    yield from _run_check("promises", checks.guarantees)
+    yield from _run_check("hints", checks.webhooks)
+    yield from _run_check("orders", checks.orders)
     if checks.verify_all:
-        yield from _tried("audit", checks.audit)
-        yield from _tried("events", checks.full_scan)
+        yield from _run_check("audit", checks.audit)
+        yield from _run_check("events", checks.full_scan)
 
 
-def _tried(name: str, check: Check, fix: str = "see the log") -> Iterator[Finding]:
+def _run_check(name: str, check: Check, fix: str = "see the log") -> Iterator[Finding]:
     try:
         yield from check()
     except OrderwrightError as error:

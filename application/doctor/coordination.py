@@ -1,4 +1,4 @@
-"""The cluster of etcd, if there is one: its members one by one, whether they agree, and whether it remembers the leases it gave out."""
+"""Health checks for the optional etcd cluster: members, quorum, alarms and loss of lease history."""
 
 from collections import Counter
 from collections.abc import Iterator
@@ -7,93 +7,98 @@ from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.etcd_status import Cluster, EpochStatus, Member
 
 CHECK = "etcd"
-PAGE = "docs/operations/etcd.md"
+DOCS = "docs/operations/etcd.md"
 MEGABYTE = 1024 * 1024
 
 
 def examine(cluster: Cluster | None) -> Iterator[Finding]:
-    """Nothing, if leases and settings are in PostgreSQL."""
+    """Check the cluster. Yields nothing if leases and settings are stored in PostgreSQL."""
     if cluster is not None:
         yield from judge(cluster)
 
 
 def judge(cluster: Cluster) -> Iterator[Finding]:
-    """The majority first: without one nothing else matters."""
-    away = [one for one in cluster.members if one.trouble]
+    """Check the quorum first, then consistency between members, then alarms."""
+    unreachable = [member for member in cluster.members if member.trouble]
     if cluster.disagrees:
-        why = f"{_answering(cluster)}, and no majority of them agrees: {cluster.disagrees}"
-        fix = "start the members that are away; what is held and set stays as it is until then"
+        why = f"{_reachability(cluster)}, no quorum: {cluster.disagrees}"
+        fix = "start the unreachable members; leases and settings stay unchanged until then"
         yield Finding(check=CHECK, state="fail", why=why, fix=fix)
-    elif away:
-        why = f"{_answering(cluster)}; {'; '.join(f'{one.address}: {one.trouble}' for one in away)}"
-        yield Finding(check=CHECK, state="warn", why=why, fix="start it, or look at its log: etcdctl endpoint status")
+    elif unreachable:
+        why = f"{_reachability(cluster)}; {'; '.join(f'{member.address}: {member.trouble}' for member in unreachable)}"
+        yield Finding(
+            check=CHECK, state="warn", why=why, fix="start the member or check its log: etcdctl endpoint status"
+        )
     else:
-        yield Finding(check=CHECK, state="ok", why=f"{_answering(cluster)}, {_described(cluster)}")
-    yield from _at_odds(cluster)
+        yield Finding(check=CHECK, state="ok", why=f"{_reachability(cluster)}, {_describe(cluster)}")
+    yield from _inconsistencies(cluster)
     yield from _alarms(cluster)
 
 
-def _answering(cluster: Cluster) -> str:
-    answering = sum(not one.trouble for one in cluster.members)
-    return f"{answering} of {len(cluster.members)} members answer"
+def _reachability(cluster: Cluster) -> str:
+    reachable = sum(not member.trouble for member in cluster.members)
+    return f"{reachable} of {len(cluster.members)} members reachable"
 
 
-def _described(cluster: Cluster) -> str:
-    told = [one for one in cluster.members if one.tells]
-    if not told:
-        return "and tell version and leader to root alone"
-    size = max(one.size for one in told) / MEGABYTE
-    leaders = [one.address for one in told if one.id == one.leader]
-    named = f"leader {leaders[0]}, " if leaders else ""
-    return f"{named}version {told[0].version}, {size:.1f} MB"
+def _describe(cluster: Cluster) -> str:
+    reporting = [member for member in cluster.members if member.tells]
+    if not reporting:
+        return "version and leader visible to root only"
+    size = max(member.size for member in reporting) / MEGABYTE
+    leaders = [member.address for member in reporting if member.id == member.leader]
+    leader = f"leader {leaders[0]}, " if leaders else ""
+    return f"{leader}version {reporting[0].version}, {size:.1f} MB"
 
 
-def _at_odds(cluster: Cluster) -> Iterator[Finding]:
-    """Members that live in different worlds: cut off from each other, of two clusters, in the midst of an upgrade."""
-    here = [one for one in cluster.members if one.tells and not one.trouble]
-    if len({one.leader for one in here}) > 1:
-        why = (
-            f"the members follow different leaders: {'; '.join(f'{one.address}: {_leader(one, here)}' for one in here)}"
-        )
-        fix = f"look again; then look at the network between them, and whether all are of one cluster ({PAGE})"
+def _inconsistencies(cluster: Cluster) -> Iterator[Finding]:
+    """Report differing leaders or versions, which indicate a network partition, mixed clusters or an upgrade."""
+    members = [member for member in cluster.members if member.tells and not member.trouble]
+    if len({member.leader for member in members}) > 1:
+        leaders = "; ".join(f"{member.address}: {_leader(member, members)}" for member in members)
+        why = f"the members follow different leaders: {leaders}"
+        fix = f"if this persists, check the network and that all members belong to one cluster ({DOCS})"
         yield Finding(check="etcd leader", state="warn", why=why, fix=fix)
-    versions = Counter(one.version for one in here)
+    versions = Counter(member.version for member in members)
     if len(versions) > 1:
         why = f"the members run different versions: {', '.join(sorted(versions))}"
         yield Finding(check="etcd version", state="warn", why=why, fix="finish the upgrade")
 
 
-def _leader(member: Member, here: list[Member]) -> str:
+def _leader(member: Member, members: list[Member]) -> str:
     if not member.leader:
         return "none"
-    return next((one.address for one in here if one.id == member.leader), f"id {int(member.leader):x}")
+    return next((peer.address for peer in members if peer.id == member.leader), f"id {int(member.leader):x}")
 
 
 def _alarms(cluster: Cluster) -> Iterator[Finding]:
     if cluster.alarms is None:
-        why = "the cluster does not tell us of its alarms"
+        why = "cannot read the cluster's alarms"
         yield Finding(check="etcd alarms", state="warn", why=why, fix="etcdctl alarm list, as root")
     elif cluster.alarms:
-        why = f"the cluster has raised {', '.join(cluster.alarms)}: it takes no change and no new lease"
-        yield Finding(check="etcd alarms", state="fail", why=why, fix=f"etcdctl alarm list; what to do: {PAGE}")
+        why = f"the cluster has raised {', '.join(cluster.alarms)}: it rejects writes and new leases"
+        yield Finding(check="etcd alarms", state="fail", why=why, fix=f"etcdctl alarm list; see {DOCS}")
 
 
-def epochs(going: EpochStatus | None) -> Iterator[Finding]:
-    """Whether the cluster is the one that gave out the leases which PostgreSQL remembers. Needs the schema."""
-    if going is not None:
-        yield judge_epochs(going)
+def epochs(status: EpochStatus | None) -> Iterator[Finding]:
+    """Check that this cluster issued the fencing tokens (epochs) recorded in PostgreSQL. Requires the schema."""
+    if status is not None:
+        yield judge_epochs(status)
 
 
-def judge_epochs(going: EpochStatus) -> Finding:
-    """Leases mend themselves, for whoever is refused one raises the base. What was set since is lost all the same."""
-    if going.reached is None and going.fenced:
-        return _set_back("the cluster has given out no lease yet", going)
-    if going.reached is not None and going.reached < going.fenced:
-        return _set_back(f"the cluster has come to epoch {going.reached}", going)
-    return Finding(check="etcd epochs", state="ok", why=f"PostgreSQL has seen none beyond {going.fenced}")
+def judge_epochs(status: EpochStatus) -> Finding:
+    """Detect a wiped or rolled-back cluster.
+
+    Leases recover automatically, because a process whose token is rejected raises the epoch base. Settings changes are
+    lost.
+    """
+    if status.reached is None and status.fenced:
+        return _rolled_back("the cluster has not issued any lease", status)
+    if status.reached is not None and status.reached < status.fenced:
+        return _rolled_back(f"the cluster is at epoch {status.reached}", status)
+    return Finding(check="etcd epochs", state="ok", why=f"the highest epoch recorded in PostgreSQL is {status.fenced}")
 
 
-def _set_back(found: str, going: EpochStatus) -> Finding:
-    why = f"{found}, PostgreSQL has seen {going.fenced}: the cluster was wiped or set back"
-    fix = "leases go on by themselves when they are taken next; settings: orderwright settings restore --reason ..."
+def _rolled_back(detail: str, status: EpochStatus) -> Finding:
+    why = f"{detail}, but PostgreSQL has recorded epoch {status.fenced}: the cluster was wiped or rolled back"
+    fix = "leases recover automatically; to recover settings: orderwright settings restore --reason ..."
     return Finding(check="etcd epochs", state="warn", why=why, fix=fix)

@@ -1,4 +1,4 @@
-"""Whether people are sealed, and under a key that is secret."""
+"""Health checks that personal data is encrypted and that the master key is secret and current."""
 
 from collections.abc import Callable, Iterator, Sequence
 from typing import Protocol
@@ -6,7 +6,7 @@ from typing import Protocol
 from orderwright.application.doctor.findings import Finding
 from orderwright.domain.errors import Misconfigured
 
-PAGE = "docs/operations/personal-data.md"
+DOCS = "docs/operations/personal-data.md"
 
 
 class MasterKey(Protocol):
@@ -25,22 +25,22 @@ def examine(master: MasterKey, keys: WrappedKeys, verify: Callable[[], None], *,
     """Check the master key and the customer keys that it wraps. `verify` raises `Misconfigured` for a wrong key."""
     try:
         verify()
-        former = keys.wrapped_otherwise(master.current, limit=1)
+        outdated_keys = keys.wrapped_otherwise(master.current, limit=1)
     except Misconfigured as error:
-        yield Finding(check="master key", state="fail", why=str(error), fix=f"see {PAGE}")
+        yield Finding(check="master key", state="fail", why=str(error), fix=f"see {DOCS}")
         return
     if master.is_development and not embedded:
         yield Finding(
             check="master key",
             state="warn",
-            why="people are sealed under the key of development, which everybody knows",
-            fix=f"orderwright customers master-key, and put it in ORDERWRIGHT_MASTER_KEY_FILE ({PAGE})",
+            why="personal data is encrypted with the public development key",
+            fix=f"orderwright customers master-key, and put it in ORDERWRIGHT_MASTER_KEY_FILE ({DOCS})",
         )
-    elif former:
+    elif outdated_keys:
         yield Finding(
             check="master key",
             state="warn",
-            why="some keys are still wrapped by a former one",
+            why="some customer keys are still wrapped by a previous master key",
             fix="orderwright customers rewrap",
         )
     else:
@@ -50,7 +50,9 @@ def examine(master: MasterKey, keys: WrappedKeys, verify: Callable[[], None], *,
 def plain_text(*, found: bool) -> Iterator[Finding]:
     """Report personal data that an earlier release stored unencrypted."""
     if found:
-        why = "orders or dead letters of an earlier release hold people in plain text"
-        yield Finding(check="personal data", state="warn", why=why, fix="orderwright customers seal, as the owner")
+        why = "orders or dead letters from an earlier release contain unencrypted personal data"
+        yield Finding(
+            check="personal data", state="warn", why=why, fix="orderwright customers encrypt, as the database owner"
+        )
     else:
-        yield Finding(check="personal data", state="ok", why="sealed")
+        yield Finding(check="personal data", state="ok", why="encrypted")

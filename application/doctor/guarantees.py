@@ -1,4 +1,4 @@
-"""Promises that a few rows of a live system can show broken, or soon to be."""
+"""Health checks for PostgreSQL conditions that the reliability guarantees depend on."""
 
 from collections.abc import Iterator, Mapping, Sequence
 
@@ -6,69 +6,72 @@ from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.diagnosis import ServerDiagnosis, Strain
 
 LONG_TRANSACTION_S = 60.0
-SHARE = 0.9
-NOTIFY_SHARE = 0.1
+MAX_CONNECTION_USAGE = 0.9
+MAX_NOTIFY_QUEUE_USAGE = 0.1
 
 
 def examine(diagnosis: ServerDiagnosis, *, embedded: bool) -> Iterator[Finding]:
-    """The append-only log, the readers' mark, the bounds."""
+    """Check that events are append-only, that no transaction blocks readers, and that resources are within limits."""
     yield _append_only(guarded=diagnosis.is_append_only())
-    if not embedded:  # the embedded one has a single login, and nobody else's data
-        yield _rights(diagnosis.unbound())
-    strain = diagnosis.strain()
-    yield _mark(strain)
-    yield _transactions(strain)
-    yield _connections(strain)
-    if strain.notify_queue > NOTIFY_SHARE:
-        why = f"the server's notification queue is {strain.notify_queue:.0%} full; a full one fails commits"
-        fix = "end the session that listens and does not read (pg_stat_activity)"
+    if not embedded:  # the embedded database has a single login and is not shared
+        yield _privileges(diagnosis.unbound())
+    load = diagnosis.strain()
+    yield _prepared_transactions(load)
+    yield _long_transactions(load)
+    yield _connections(load)
+    if load.notify_queue > MAX_NOTIFY_QUEUE_USAGE:
+        why = f"the server's notification queue is {load.notify_queue:.0%} full; commits fail at 100%"
+        fix = "terminate the LISTEN session that is not consuming notifications (see pg_stat_activity)"
         yield Finding(check="notifications", state="warn", why=why, fix=fix)
 
 
 def _append_only(*, guarded: bool) -> Finding:
     if guarded:
-        why = "the events table refuses UPDATE, DELETE and TRUNCATE"
+        why = "the events table rejects UPDATE, DELETE and TRUNCATE"
         return Finding(check="append-only", state="ok", why=why, promise="P41")
     return Finding(
         check="append-only",
         state="fail",
-        why="the trigger that keeps events from being changed is gone or switched off",
+        why="the trigger that makes events append-only is missing or disabled",
         fix="ALTER TABLE events ENABLE TRIGGER events_are_for_ever;",
         promise="P41",
     )
 
 
-def _rights(unbound: Mapping[str, Sequence[str]]) -> Finding:
-    """The trigger is the second lock; whoever owns the table, or is a superuser, has the key to it."""
-    if unbound:
-        logins = "; ".join(f"{name} ({', '.join(uses)})" for name, uses in unbound.items())
-        why = f"no grant keeps these logins from changing events: {logins}"
-        fix = "give each role a login of its own: orderwright migrate grants (docs/operations/postgres.md)"
+def _privileges(unrestricted: Mapping[str, Sequence[str]]) -> Finding:
+    """Report logins that can modify events. The trigger is not enough: owners and superusers can disable it."""
+    if unrestricted:
+        logins = "; ".join(f"{name} ({', '.join(uses)})" for name, uses in unrestricted.items())
+        why = f"these logins have privileges to modify events: {logins}"
+        fix = "give each role its own login: orderwright migrate grants (docs/operations/postgres.md)"
         return Finding(check="event rights", state="warn", why=why, fix=fix, promise="P41")
-    why = "who is connected now may add events and change none"
+    why = "connected logins can append events but not modify them"
     return Finding(check="event rights", state="ok", why=why, promise="P41")
 
 
-def _mark(strain: Strain) -> Finding:
-    """A transaction that was prepared and forgotten holds back every reader of the global order."""
-    if strain.prepared:
-        why = f"{strain.prepared} prepared transactions are left open; they may hold back every projection"
+def _prepared_transactions(load: Strain) -> Finding:
+    """Report prepared transactions. An abandoned one blocks all readers of the global event log."""
+    if load.prepared:
+        why = f"{load.prepared} prepared transactions are open and may block all projections"
         fix = "SELECT gid FROM pg_prepared_xacts; then COMMIT or ROLLBACK PREPARED"
         return Finding(check="prepared transactions", state="warn", why=why, fix=fix, promise="P16")
     return Finding(check="prepared transactions", state="ok", why="none", promise="P16")
 
 
-def _transactions(strain: Strain) -> Finding:
-    if strain.oldest_transaction_s > LONG_TRANSACTION_S:
-        why = f"a transaction has been open for {strain.oldest_transaction_s:.0f} s ({strain.oldest_application}); dead rows pile up"
-        fix = f"SELECT pg_terminate_backend({strain.oldest_pid});"
+def _long_transactions(load: Strain) -> Finding:
+    if load.oldest_transaction_s > LONG_TRANSACTION_S:
+        why = (
+            f"a transaction has been open for {load.oldest_transaction_s:.0f} s ({load.oldest_application}); "
+            "vacuum cannot remove dead rows"
+        )
+        fix = f"SELECT pg_terminate_backend({load.oldest_pid});"
         return Finding(check="long transactions", state="warn", why=why, fix=fix)
-    return Finding(check="long transactions", state="ok", why=f"the oldest is {strain.oldest_transaction_s:.0f} s old")
+    return Finding(check="long transactions", state="ok", why=f"the oldest is {load.oldest_transaction_s:.0f} s old")
 
 
-def _connections(strain: Strain) -> Finding:
-    why = f"{strain.connections} of {strain.max_connections}"
-    if strain.connections > SHARE * strain.max_connections:
+def _connections(load: Strain) -> Finding:
+    why = f"{load.connections} of {load.max_connections}"
+    if load.connections > MAX_CONNECTION_USAGE * load.max_connections:
         fix = "raise max_connections, or run fewer processes"
         return Finding(check="connections", state="warn", why=why, fix=fix)
     return Finding(check="connections", state="ok", why=why)

@@ -1,4 +1,4 @@
-"""What this installation is made of: the interpreter, the gateway, the server, the schema, the broker, the read models."""
+"""Health checks for the installation: Python, external services, database, migrations, broker and projections."""
 
 import platform
 import sys
@@ -12,13 +12,13 @@ from orderwright.application.projections.read_models import ProjectionStatus
 from orderwright.application.support.migration_names import summarize_migrations
 from orderwright.domain.errors import StoreUnavailable
 
-OLDEST_PYTHON = (3, 11)
-OLDEST_POSTGRES = 140_000
-LONG_LAG_S = 30.0
-FULL_QUEUE = 10_000
+MIN_PYTHON = (3, 11)
+MIN_POSTGRES = 140_000
+MAX_LAG_S = 30.0
+MAX_QUEUE_DEPTH = 10_000
 
 
-class ServiceHealth(Protocol):
+class ServiceProbe(Protocol):
     """Health checks of external services. `stands_for` lists those behind `gateway_url`; `trouble` is its error."""
 
     @property
@@ -28,46 +28,46 @@ class ServiceHealth(Protocol):
 
 
 def python() -> Finding:
-    """The interpreter."""
-    good = sys.version_info[:2] >= OLDEST_PYTHON
-    return Finding(check="python", state="ok" if good else "fail", why=platform.python_version())
+    """Check the Python version."""
+    supported = sys.version_info[:2] >= MIN_PYTHON
+    return Finding(check="python", state="ok" if supported else "fail", why=platform.python_version())
 
 
-def services(health: ServiceHealth, gateway_url: str | None) -> Iterator[Finding]:
-    """The outside world answers, and takes us."""
+def services(health: ServiceProbe, gateway_url: str | None) -> Iterator[Finding]:
+    """Check that the external services are reachable and accept the configured credentials."""
     if health.stands_for:
         yield _gateway(health, gateway_url)
     for service in health.checked():
-        why = service.trouble or " ".join(filter(None, (_without_user(service.choice), service.remark)))
-        mend = f"start it, or correct {service.name}_service (orderwright config show); orders wait and go on by themselves"
-        fix = mend if service.trouble else ""
+        why = service.trouble or " ".join(filter(None, (_strip_credentials(service.choice), service.remark)))
+        remedy = f"start it or correct {service.name}_service (orderwright config show); orders resume automatically"
+        fix = remedy if service.trouble else ""
         yield Finding(check=f"{service.name} service", state="fail" if service.trouble else "ok", why=why, fix=fix)
 
 
-def _without_user(choice: str) -> str:
-    scheme, found, rest = choice.partition("://")
-    return f"{scheme}://{rest.rpartition('@')[2]}" if found else choice
+def _strip_credentials(choice: str) -> str:
+    scheme, separator, rest = choice.partition("://")
+    return f"{scheme}://{rest.rpartition('@')[2]}" if separator else choice
 
 
-def _gateway(health: ServiceHealth, url: str | None) -> Finding:
+def _gateway(health: ServiceProbe, url: str | None) -> Finding:
     if not url:
         return Finding(
             check="gateway",
             state="warn",
             why="gateway_url is not set, so no worker can start here",
-            fix="set ORDERWRIGHT_GATEWAY_URL; `orderwright simulator` plays one",
+            fix="set ORDERWRIGHT_GATEWAY_URL; for testing, run `orderwright simulator`",
         )
-    trouble = health.trouble()
-    if trouble:
-        return Finding(check="gateway", state="fail", why=trouble, fix=f"start what listens at {url}")
+    error = health.trouble()
+    if error:
+        return Finding(check="gateway", state="fail", why=error, fix=f"start the service at {url}")
     return Finding(check="gateway", state="ok", why=url)
 
 
 def database(diagnosis: ServerDiagnosis, pooler: Callable[[], PoolerStatus], *, embedded: bool) -> Iterator[Finding]:
-    """The server, and whether a commit survives a crash."""
+    """Check the PostgreSQL version, role, connection pooler and durability settings."""
     server = diagnosis.server()
-    kind = "embedded" if embedded else "yours"
-    supported = server.version_number >= OLDEST_POSTGRES
+    kind = "embedded" if embedded else "external"
+    supported = server.version_number >= MIN_POSTGRES
     yield Finding(
         check="database",
         state="ok" if supported else "fail",
@@ -75,7 +75,12 @@ def database(diagnosis: ServerDiagnosis, pooler: Callable[[], PoolerStatus], *, 
         fix="" if supported else "upgrade to PostgreSQL 14 or newer",
     )
     if server.is_standby:
-        yield Finding(check="database", state="fail", why="it is a standby and takes no writes", fix="name the primary")
+        yield Finding(
+            check="database",
+            state="fail",
+            why="the server is a read-only standby",
+            fix="point DATABASE_URL at the primary",
+        )
     yield from _pooler(pooler())
     for name, value in server.durability.items():
         state: State = "fail" if value == "off" else "ok"
@@ -84,21 +89,23 @@ def database(diagnosis: ServerDiagnosis, pooler: Callable[[], PoolerStatus], *, 
 
 
 def replica(lag: Callable[[], tuple[bool, float | None] | None], max_lag_s: float) -> Iterator[Finding]:
-    """How far behind the replica is, if there is one."""
-    fix = "look at pg_stat_replication on the primary; until then read models are read there"
+    """Check the replication lag, if a replica is configured."""
+    fix = "check pg_stat_replication on the primary; queries use the primary in the meantime"
     try:
-        found = lag()
+        status = lag()
     except StoreUnavailable as error:
         yield Finding(check="replica", state="warn", why=str(error), fix=fix)
         return
-    if found is None:
+    if status is None:
         return
-    is_standby, lag_s = found
+    is_standby, lag_s = status
     if not is_standby:
-        why = "replica_url leads to a server that is no standby"
-        yield Finding(check="replica", state="warn", why=why, fix="name a standby, or unset ORDERWRIGHT_REPLICA_URL")
+        why = "the server at replica_url is not a standby"
+        yield Finding(
+            check="replica", state="warn", why=why, fix="point ORDERWRIGHT_REPLICA_URL at a standby, or unset it"
+        )
     elif lag_s is None or lag_s > max_lag_s:
-        why = "never replayed anything" if lag_s is None else f"{lag_s:.1f} s behind"
+        why = "has not replayed any transaction" if lag_s is None else f"{lag_s:.1f} s behind"
         yield Finding(check="replica", state="warn", why=why, fix=fix)
     else:
         yield Finding(check="replica", state="ok", why=f"{lag_s:.1f} s behind")
@@ -107,16 +114,19 @@ def replica(lag: Callable[[], tuple[bool, float | None] | None], max_lag_s: floa
 def _pooler(status: PoolerStatus) -> Iterator[Finding]:
     match status:
         case "in the way":
-            why = "a connection pooler is in the way: leases end by expiry only, wake-ups are polled for, no migrations or replays"
-            yield Finding(check="pooler", state="warn", why=why, fix="set ORDERWRIGHT_DIRECT_URL to the way past it")
+            why = (
+                "all connections go through a pooler: leases are freed only on expiry, wake-ups are polled, "
+                "and migrations and replays cannot run"
+            )
+            yield Finding(check="pooler", state="warn", why=why, fix="set ORDERWRIGHT_DIRECT_URL to bypass the pooler")
         case "passed by":
-            yield Finding(check="pooler", state="ok", why="direct_url leads past it")
+            yield Finding(check="pooler", state="ok", why="bypassed by direct_url")
         case "none":
             pass
 
 
 def migrations(pending: Sequence[str], diagnosis: ServerDiagnosis) -> Iterator[Finding]:
-    """The schema is up to date, and so are those who work with it."""
+    """Check for pending migrations and for processes that run an older release."""
     if pending:
         yield Finding(
             check="migrations",
@@ -128,58 +138,68 @@ def migrations(pending: Sequence[str], diagnosis: ServerDiagnosis) -> Iterator[F
     yield Finding(check="migrations", state="ok", why="up to date")
     yield Finding(check="pgmq", state="ok", why=diagnosis.pgmq())
     if older := diagnosis.older_processes():
-        why = f"of an older release: {', '.join(older)}"
-        yield Finding(check="processes", state="warn", why=why, fix="start them again (docs/operations/upgrade.md)")
+        why = f"running an older release: {', '.join(older)}"
+        yield Finding(check="processes", state="warn", why=why, fix="restart them (docs/operations/upgrade.md)")
 
 
 def broker(status: BrokerStatus, kind: str) -> Iterator[Finding]:
-    """The queues are there and are not growing."""
+    """Check that the broker connection is secure and that all queues exist and have no large backlog."""
     yield from _connection_security(status)
     depths = status.depths()
     missing = [queue for queue, depth in depths.items() if depth is None]
-    full = [f"{queue} holds {depth}" for queue, depth in depths.items() if (depth or 0) > FULL_QUEUE]
+    full = [f"{queue} holds {depth}" for queue, depth in depths.items() if (depth or 0) > MAX_QUEUE_DEPTH]
     waiting = sum(depth or 0 for depth in depths.values())
     if full:
         yield Finding(check="broker", state="warn", why=f"{kind}: {', '.join(full)}", fix="start more workers")
     elif missing:
-        why = f"{kind}: {len(missing)} queues are not there yet; whoever starts first makes them"
+        why = f"{kind}: {len(missing)} queues do not exist yet; the first process to start creates them"
         yield Finding(check="broker", state="warn", why=why, fix="orderwright relay")
     else:
         yield Finding(check="broker", state="ok", why=f"{kind}: {len(depths)} queues, {waiting} messages")
     if depths[DEAD_QUEUE]:
-        why = f"{depths[DEAD_QUEUE]} messages that could not be read wait to be stored"
-        yield Finding(check="dead messages", state="warn", why=why, fix="orderwright keeper")
+        why = f"{depths[DEAD_QUEUE]} unreadable messages are waiting to be stored as dead letters"
+        yield Finding(check="dead messages", state="warn", why=why, fix="orderwright dlq-consumer")
 
 
 def _connection_security(status: BrokerStatus) -> Iterator[Finding]:
     if exposed := status.unencrypted_hosts():
-        why = f"orders and the password travel in the clear to {', '.join(exposed)}"
+        why = f"orders and the password are sent unencrypted to {', '.join(exposed)}"
         yield Finding(check="broker transport", state="warn", why=why, fix="use amqps:// (docs/operations/rabbitmq.md)")
     if guests := status.guest_hosts():
-        why = f"logs in as guest, whose password everybody knows, at {', '.join(guests)}"
+        why = f"uses the default guest account at {', '.join(guests)}"
         yield Finding(
-            check="broker user", state="warn", why=why, fix="a user a role: orderwright broker definitions --passwords"
+            check="broker user",
+            state="warn",
+            why=why,
+            fix="create one user per role: orderwright broker definitions --passwords",
         )
 
 
 def projections(statuses: Iterable[ProjectionStatus]) -> Iterator[Finding]:
-    """The read models keep up."""
-    for one in statuses:
-        name = f"projection {one.name}"
-        if one.state == "stopped":
-            yield Finding(check=name, state="fail", why=one.reason, fix=f"orderwright replay {one.name}")
-        elif one.lag_s > LONG_LAG_S and one.wanted is not None:
-            why = f"{one.lag_s:.0f} s behind while its {one.partitions} partitions are to become {one.wanted}, at {one.barrier}"
+    """Check that no projection has stopped or is lagging."""
+    for status in statuses:
+        name = f"projection {status.name}"
+        if status.state == "stopped":
+            yield Finding(check=name, state="fail", why=status.reason, fix=f"orderwright replay {status.name}")
+        elif status.lag_s > MAX_LAG_S and status.wanted is not None:
+            why = (
+                f"{status.lag_s:.0f} s behind while changing from {status.partitions} to {status.wanted} partitions "
+                f"at position {status.barrier}"
+            )
             fix = (
-                f"orderwright projector, or orderwright projections partition {one.partitions} {one.name} to give it up"
+                f"orderwright projector; to abort: orderwright projections partition {status.partitions} {status.name}"
             )
             yield Finding(check=name, state="warn", why=why, fix=fix)
-        elif one.lag_s > LONG_LAG_S:
-            why = f"{one.lag_events} events and {one.lag_s:.0f} s behind"
+        elif status.lag_s > MAX_LAG_S:
+            why = f"{status.lag_events} events and {status.lag_s:.0f} s behind"
             yield Finding(check=name, state="warn", why=why, fix="orderwright projector")
         else:
-            yield Finding(check=name, state="ok", why=f"at {one.position} of {one.head}{_parts(one.partitions)}")
+            yield Finding(
+                check=name,
+                state="ok",
+                why=f"at {status.position} of {status.head}{_partition_suffix(status.partitions)}",
+            )
 
 
-def _parts(partitions: int) -> str:
+def _partition_suffix(partitions: int) -> str:
     return f", in {partitions} partitions" if partitions > 1 else ""

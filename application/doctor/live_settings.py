@@ -1,4 +1,4 @@
-"""What somebody has set while the program runs: what stands still because of it, and who does not go by it."""
+"""Health checks for live (runtime-changeable) settings: lost changes, paused steps and outdated processes."""
 
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -29,54 +29,56 @@ class SettingsStatus(Protocol):
 
 
 def examine(live: SettingsStatus, *, uses_etcd: bool) -> Iterator[Finding]:
-    """The version in force, pauses, and processes that are behind."""
-    changes = live.changes()
-    now = changes.now()
-    yield from _lost(live.kept(), now, uses_etcd=uses_etcd)
+    """Check that the current settings are valid and applied everywhere, and report anything they pause."""
+    editor = live.changes()
+    current = editor.now()
+    yield from _lost_changes(live.kept(), current, uses_etcd=uses_etcd)
     try:
-        effective = live.effective(now)
-    except CommandRefused as refused:
-        why = f"version {now.version} is not understood by this version of the program: {refused.reason}"
+        effective = live.effective(current)
+    except CommandRefused as error:
+        why = f"settings version {current.version} is not supported by this release: {error.reason}"
         fix = "upgrade, or orderwright settings rollback VERSION --reason ..."
         yield Finding(check="settings", state="fail", why=why, fix=fix)
         return
-    yield from _standing_still(effective, changes.origins(now))
-    yield _followers(now.version, {known: count for known, count in live.followers().items() if known < now.version})
+    yield from _pauses(effective, editor.origins(current))
+    yield _outdated_processes(
+        current.version, {version: count for version, count in live.followers().items() if version < current.version}
+    )
 
 
-def _lost(cached: CachedRevision, now: Revision, *, uses_etcd: bool) -> Iterator[Finding]:
-    kept = cached.load()
-    if kept is not None and kept.version > now.version:
-        why = f"this host has seen version {kept.version}, the store has {now.version}: changes were lost"
+def _lost_changes(cached: CachedRevision, current: Revision, *, uses_etcd: bool) -> Iterator[Finding]:
+    saved = cached.load()
+    if saved is not None and saved.version > current.version:
+        why = f"this host has seen version {saved.version}, the store has {current.version}: changes were lost"
         path = cached.path
         fix = (
             "orderwright settings restore --reason ..."
             if uses_etcd
-            else f"set them again until they are newer, or remove {path} and restart"
+            else f"reapply the changes until the stored version is newer, or remove {path} and restart"
         )
         yield Finding(check="lost settings", state="fail", why=why, fix=fix)
 
 
-def _standing_still(effective: Effective, origins: dict[str, Change]) -> Iterator[Finding]:
+def _pauses(effective: Effective, origins: dict[str, Change]) -> Iterator[Finding]:
     if effective.paused:
-        why = f"{', '.join(sorted(effective.paused))}: paused {_by(origins['paused'])}"
+        why = f"{', '.join(sorted(effective.paused))}: paused {_attribution(origins['paused'])}"
         fix = "orderwright settings unset paused --reason ..."
         yield Finding(check="paused steps", state="warn", why=why, fix=fix)
     if not effective.intake_open:
-        why = f"no new orders are taken in: closed {_by(origins['intake_open'])}"
+        why = f"not accepting new orders: closed {_attribution(origins['intake_open'])}"
         fix = "orderwright settings unset intake_open --reason ..."
         yield Finding(check="intake", state="warn", why=why, fix=fix)
 
 
-def _followers(version: int, behind: dict[int, int]) -> Finding:
-    """Whoever is behind for longer than a moment refused the version, or hangs."""
+def _outdated_processes(version: int, behind: dict[int, int]) -> Finding:
+    """Report processes on an older version. One that stays behind has rejected the new version or is hung."""
     if behind:
-        why = f"{sum(behind.values())} processes do not know version {version} yet, the oldest knows {min(behind)}"
+        why = f"{sum(behind.values())} processes have not loaded version {version}; the oldest is on {min(behind)}"
         return Finding(
-            check="settings", state="warn", why=why, fix="look again; then restart them, and look into their logs"
+            check="settings", state="warn", why=why, fix="if this persists, restart them and check their logs"
         )
-    return Finding(check="settings", state="ok", why=f"version {version}" if version else "as each process was told")
+    return Finding(check="settings", state="ok", why=f"version {version}" if version else "no live overrides")
 
 
-def _by(change: Change) -> str:
+def _attribution(change: Change) -> str:
     return f"since {change.at:%Y-%m-%d %H:%M} UTC by {change.who}: {change.why}"

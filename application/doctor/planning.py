@@ -1,7 +1,7 @@
-"""Do orders that could be planned get their plan? If none does, who or what is in the way.
+"""Health check that detects a stall in fulfillment planning (stock allocation) and finds its cause.
 
-Planning asks nobody outside, so no breaker tells of it; and a run that a worker holds is not overdue for anybody else. It shows only
-in this: orders have wanted a plan for a while, and nobody has got one.
+Planning calls no external service, so no circuit breaker reports it, and a claimed job does not count as overdue. The
+only symptom is that orders are waiting while none has been planned recently.
 """
 
 from collections.abc import Callable, Iterator
@@ -12,12 +12,12 @@ from orderwright.application.ports.diagnosis import JobDiagnosis
 from orderwright.application.settings.live import Effective
 from orderwright.domain.process.runs import Step
 
-PATIENCE_S = 60.0
+STALL_AFTER_S = 60.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Stall:
-    """`orders` wait for a plan, at most the thousand that have waited longest are named; `why` nobody gets one, and what to do about it."""
+    """A planning stall with its cause and remedy. `orders` lists up to 1,000 of the longest-waiting orders."""
 
     orders: tuple[str, ...]
     why: str
@@ -25,27 +25,27 @@ class Stall:
 
 
 def examine(diagnosis: JobDiagnosis, live: Callable[[], Effective]) -> Iterator[Finding]:
-    """One finding: whether planning gets on."""
-    if found := stall(diagnosis, live):
-        yield Finding(check="planning", state="warn", why=found.why, fix=found.fix)
+    """Report whether planning is making progress."""
+    if stalled := stall(diagnosis, live):
+        yield Finding(check="planning", state="warn", why=stalled.why, fix=stalled.fix)
     else:
-        yield Finding(check="planning", state="ok", why="orders whose turn it is get their plan")
+        yield Finding(check="planning", state="ok", why="stock allocation is not stalled")
 
 
 def stall(diagnosis: JobDiagnosis, live: Callable[[], Effective]) -> Stall | None:
-    """What keeps all orders from being planned; None if some are, or none has waited for long."""
-    found = diagnosis.unplanned()
-    if found.waited_s <= PATIENCE_S or (found.planned_s is not None and found.planned_s <= PATIENCE_S):
+    """Return the current stall, or None if an order was planned recently or none has waited long."""
+    backlog = diagnosis.unplanned()
+    if backlog.waited_s <= STALL_AFTER_S or (backlog.planned_s is not None and backlog.planned_s <= STALL_AFTER_S):
         return None
-    why, fix = f"no worker has taken on any of them ({found.orders})", "orderwright worker"
+    why, fix = "no worker has claimed any of them", "orderwright worker"
     if Step.ALLOCATE in live().paused:
-        why, fix = "the step allocate is paused", "orderwright settings unset paused --reason ..."
+        why, fix = "the allocate step is paused", "orderwright settings unset paused --reason ..."
     elif blocker := diagnosis.blocker():
         pid, application = blocker
-        why = f"{application or 'a session'} (process {pid}) keeps the lock of a stock or an order that they need"
+        why = f"{application or 'a session'} (process {pid}) holds a stock or order lock that they need"
         fix = f"SELECT pg_terminate_backend({pid});"
-    elif found.held:
-        why = f"worker {found.holder} has {found.held} of them and does not get done"
-        fix = f"look into the log of {found.holder}, then restart it"
-    told = f"{found.orders} orders have waited to be planned for up to {found.waited_s:.0f} s, and none is: {why}"
-    return Stall(orders=tuple(found.long), why=told, fix=fix)
+    elif backlog.held:
+        why = f"worker {backlog.holder} has {backlog.held} of them and is not making progress"
+        fix = f"check the log of {backlog.holder}, then restart it"
+    summary = f"planning is stalled, with {backlog.orders} orders waiting for up to {backlog.waited_s:.0f} s: {why}"
+    return Stall(orders=tuple(backlog.long), why=summary, fix=fix)

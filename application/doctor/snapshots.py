@@ -1,4 +1,4 @@
-"""Whether each snapshot of a stock is what its events come to."""
+"""Health check that compares each stock snapshot with the state rebuilt from its events."""
 
 from collections.abc import Iterator, Sequence
 from typing import Protocol
@@ -7,7 +7,7 @@ from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.store import StockStore
 from orderwright.domain.stock import Ledger, Stock
 
-PAGE = 1000
+PAGE_SIZE = 1000
 
 
 class Snapshots(StockStore, Protocol):
@@ -16,27 +16,27 @@ class Snapshots(StockStore, Protocol):
 
 
 def examine(stock: Snapshots) -> Finding:
-    """Fold every stock that has a snapshot from its first event."""
-    if wrong := next(_wrong(stock), None):
-        why = f"the snapshot of {wrong} is not what its events come to"
-        fix = "TRUNCATE stock_snapshots; then restart the workers, which make them anew"
+    """Replay every stock stream that has a snapshot and report the first mismatch."""
+    if stream := next(_mismatched_streams(stock), None):
+        why = f"the snapshot of {stream} does not match its events"
+        fix = "TRUNCATE stock_snapshots; then restart the workers, which rebuild the snapshots"
         return Finding(check="stock snapshots", state="fail", why=why, fix=fix, promise="P11")
-    return Finding(check="stock snapshots", state="ok", why="each is what its events come to", promise="P11")
+    return Finding(check="stock snapshots", state="ok", why="all snapshots match their events", promise="P11")
 
 
-def _wrong(stock: Snapshots) -> Iterator[str]:
+def _mismatched_streams(stock: Snapshots) -> Iterator[str]:
     after = ""
-    while streams := stock.known(after, PAGE):
+    while streams := stock.known(after, PAGE_SIZE):
         after = streams[-1]
         for stream, (state, version) in stock.snapshots(streams).items():
             ledger = Ledger()
             while ledger.version < version:
-                for event in stock.events({stream: ledger.version}, min(PAGE, version - ledger.version))[stream]:
+                for event in stock.events({stream: ledger.version}, min(PAGE_SIZE, version - ledger.version))[stream]:
                     ledger.apply(event)
-            if _whole(ledger.stock()) != _whole(state):
+            if _comparable(ledger.stock()) != _comparable(state):
                 yield stream
 
 
-def _whole(stock: Stock) -> tuple[Stock, list[str]]:
-    """With the order of the queue, which equal mappings need not share."""
+def _comparable(stock: Stock) -> tuple[Stock, list[str]]:
+    """Add the order of the backorder queue, which mapping equality ignores."""
     return stock, list(stock.backorders)

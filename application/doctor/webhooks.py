@@ -1,4 +1,4 @@
-"""What outside services told us by themselves: whether anybody follows it, and what only people can answer."""
+"""Health checks for incoming webhooks: unprocessed or failed events and open payment disputes."""
 
 from collections.abc import Iterator, Sequence
 from typing import Protocol
@@ -7,7 +7,7 @@ from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.webhooks import Tally
 from orderwright.domain.keys import decode_id
 
-NAMED = 5
+MAX_LISTED = 5
 
 
 class InboxStatus(Protocol):
@@ -18,24 +18,24 @@ class InboxStatus(Protocol):
 
 
 def examine(inbox: InboxStatus) -> Iterator[Finding]:
-    """Nothing is said where nobody ever told us anything."""
-    tally = inbox.tally()
-    if tally.newest is None:
+    """Check the inbox. Yields nothing if it holds no webhooks."""
+    stats = inbox.tally()
+    if stats.newest is None:
         return
-    if tally.waiting:
-        why = f"{tally.waiting} wait to be followed{f': {tally.trouble}' if tally.trouble else ''}"
-        yield Finding(check="hints", state="warn", why=why, fix="orderwright web --serve hooks, and see its log")
-    elif tally.given_up:
-        why = f"{tally.given_up} led nowhere: {tally.trouble}"
-        yield Finding(check="hints", state="warn", why=why, fix="look for them at the service that sent them")
+    if stats.waiting:
+        why = f"{stats.waiting} webhooks are waiting to be processed{f': {stats.trouble}' if stats.trouble else ''}"
+        yield Finding(check="hints", state="warn", why=why, fix="orderwright web --serve webhooks, and check its log")
+    elif stats.given_up:
+        why = f"{stats.given_up} webhooks could not be processed: {stats.trouble}"
+        yield Finding(check="hints", state="warn", why=why, fix="review these events at the service that sent them")
     else:
-        why = f"{tally.lately} in the last day, the newest at {tally.newest:%Y-%m-%d %H:%M} UTC"
+        why = f"{stats.lately} in the last day, the newest at {stats.newest:%Y-%m-%d %H:%M} UTC"
         yield Finding(check="hints", state="ok", why=why)
-    if disputes := inbox.disputes(NAMED + 1):
+    if disputes := inbox.disputes(MAX_LISTED + 1):
         yield _disputes(disputes)
 
 
 def _disputes(disputes: Sequence[tuple[str, str]]) -> Finding:
-    named = ", ".join(f"{decode_id(order_id)} ({dispute})" for dispute, order_id in disputes[:NAMED])
-    why = f"customers want their money back from their banks: {named}" + (" and more" if len(disputes) > NAMED else "")
-    return Finding(check="disputes", state="warn", why=why, fix="answer in Stripe's dashboard, before it is too late")
+    listed = ", ".join(f"{decode_id(order_id)} ({dispute})" for dispute, order_id in disputes[:MAX_LISTED])
+    why = f"open payment disputes (chargebacks): {listed}" + (" and more" if len(disputes) > MAX_LISTED else "")
+    return Finding(check="disputes", state="warn", why=why, fix="respond in the Stripe Dashboard before the deadline")

@@ -1,40 +1,40 @@
-"""The dead letters in which somebody is found. Such a message was never an order, so its body is all there is to look at."""
+"""Find dead-lettered messages that mention a customer. They never became orders, so their text must be searched."""
 
 import re
 from collections.abc import Iterator, Sequence
 
 from orderwright.application.ports.dead_letters import DeadLetterRecord, Filter, Letters, Term
 
-AT_ONCE = 10
-"""Each may be of 2.5 MiB."""
+BATCH_SIZE = 10
+"""Small, because a message can be 2.5 MiB."""
 _MESSAGES = Filter((Term("kind", ("message",)),))
 _ESCAPED = re.compile(r"\\u([0-9a-fA-F]{4})")
-_TELLING = 4
+_MIN_DISTINCTIVE_LENGTH = 4
 
 
-def letters_about(letters: Letters, words: Sequence[str]) -> Iterator[DeadLetterRecord]:
-    """Those with one of the words in their body or labels, whole."""
-    if not words:
+def letters_about(dead_letters: Letters, identifiers: Sequence[str]) -> Iterator[DeadLetterRecord]:
+    """Yield the messages whose body or headers contain one of the identifiers as a whole word."""
+    if not identifiers:
         return
-    pattern, after = _pattern(words), 0
-    while page := letters.page(_MESSAGES, after=after, limit=AT_ONCE):
+    pattern, after = _pattern(identifiers), 0
+    while page := dead_letters.page(_MESSAGES, after=after, limit=BATCH_SIZE):
         after = page[-1].id
-        yield from (letter for letter in letters.get([one.id for one in page]) if pattern.search(_text(letter)))
+        yield from (record for record in dead_letters.get([row.id for row in page]) if pattern.search(_text(record)))
 
 
-def _pattern(words: Sequence[str]) -> re.Pattern[str]:
-    """A short word may mean anything, so it counts only where a customer is named."""
-    forms = []
-    for word in words:
-        plain = re.escape(word)
-        if len(word) < _TELLING:
-            plain = rf'(?<=customer_id":"){plain}|(?<=customer_id": "){plain}'
-        forms.append(rf"(?<![\w.+-])(?:{plain})(?![\w+-])")
-    return re.compile("|".join(forms), re.IGNORECASE)
+def _pattern(identifiers: Sequence[str]) -> re.Pattern[str]:
+    """Build the search pattern. A short identifier is ambiguous, so it matches only as a `customer_id` value."""
+    alternatives = []
+    for identifier in identifiers:
+        escaped = re.escape(identifier)
+        if len(identifier) < _MIN_DISTINCTIVE_LENGTH:
+            escaped = rf'(?<=customer_id":"){escaped}|(?<=customer_id": "){escaped}'
+        alternatives.append(rf"(?<![\w.+-])(?:{escaped})(?![\w+-])")
+    return re.compile("|".join(alternatives), re.IGNORECASE)
 
 
-def _text(letter: DeadLetterRecord) -> str:
-    """What a person would read in it, whatever wrote the JSON."""
-    labels = " ".join(str(value) for value in letter.headers.values())
-    text = f"{letter.message_id} {labels} {(letter.body or b'').decode('utf-8', 'replace')}"
+def _text(record: DeadLetterRecord) -> str:
+    """Return the searchable text of a message, with JSON Unicode escapes decoded."""
+    headers = " ".join(str(value) for value in record.headers.values())
+    text = f"{record.message_id} {headers} {(record.body or b'').decode('utf-8', 'replace')}"
     return _ESCAPED.sub(lambda match: chr(int(match[1], 16)), text)

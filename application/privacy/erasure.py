@@ -1,18 +1,18 @@
-"""Forget people: their keys are destroyed, and with them everything that was sealed.
+"""GDPR erasure by crypto-shredding: destroy a customer's keys, which makes their encrypted data unreadable.
 
-Nothing may be sealed with a key once it is gone, or an order would be accepted that nobody can ship. So there is an order of steps, and a person may be
-forgotten again from any of them:
+Nothing may be encrypted with a destroyed key, or an order could be accepted that cannot be shipped. The steps therefore
+run in this order, and an erasure interrupted at any step can be rerun:
 
-    1  nothing is open                       else it is refused, and named
-    2  withdraw his keys                     what is new of him gets another key
-    3  wait until nobody uses the old ones   `KEY_TRUST_S`, then for whoever is appending
-    4  nothing is open now                   else he has his keys back, as in 1
-    5  write him on the list                 that outlives the database
-    6  erase the letters about him           each has a key of its own
-    7  destroy his keys
+1. Reject the erasure if the customer has open orders.
+2. Withdraw the keys, so that new data gets a new key.
+3. Wait for cached keys to expire (`KEY_TRUST_S`) and for appends in progress.
+4. Check for open orders again. If there are any, reinstate the keys and reject the erasure.
+5. Record the erasure in the erasure log, outside the database.
+6. Erase the dead letters that mention the customer. Each has its own key.
+7. Destroy the keys.
 
-A process that stood still between sealing and appending for longer than that leaves an order without readable people: its first step is a dead letter,
-and a person cancels it.
+A process that stalls for longer than that wait between encrypting and appending stores an order with unreadable
+personal data. Its first step becomes a dead letter, and an operator must cancel the order.
 """
 
 from collections.abc import Callable, Sequence
@@ -28,11 +28,11 @@ from orderwright.application.privacy.key_lookup import Found, Keys
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.keys import decode_id
 
-NAMED = 5
+MAX_LISTED = 5
 
 
-class Ordered(Protocol):
-    """An order as the read model has it."""
+class CustomerOrder(Protocol):
+    """An order's row in the read model."""
 
     @property
     def order_id(self) -> str: ...
@@ -45,24 +45,24 @@ class Ordered(Protocol):
 
 
 class Orders(Protocol):
-    """The orders of people."""
+    """Looks up orders by key owner."""
 
-    def of(self, owners: Sequence[str]) -> Sequence[Ordered]:
-        """With everything in it that was appended before the call."""
+    def of(self, owners: Sequence[str]) -> Sequence[CustomerOrder]:
+        """Return the owners' orders, reflecting all events appended before the call."""
         ...
 
 
-class Erasable(Letters, Protocol):
-    """Dead letters whose content can be taken away."""
+class ErasableDeadLetters(Letters, Protocol):
+    """A dead-letter store that supports erasure."""
 
     def erase(self, ids: Sequence[int]) -> None:
-        """Body, labels and what was said about them."""
+        """Erase the body, headers and operator notes."""
         ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ErasureResult:
-    """What was erased: keys of people, and dead letters, some of which were still open."""
+    """The numbers of keys destroyed, dead letters erased, and erased dead letters that were still open."""
 
     keys: int
     letters: int
@@ -71,29 +71,34 @@ class ErasureResult:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Eraser:
-    """On behalf of a `person`. `discard` says of letters that nothing will be done; `pause` waits until a withdrawn key is used by nobody."""
+    """Erases customers on behalf of an operator.
+
+    `discard` discards dead letters. `pause` waits until no process uses a withdrawn key.
+    """
 
     keys: Keys
     orders: Orders
-    letters: Erasable
+    letters: ErasableDeadLetters
     forgotten: ErasureLog
     person: Operator
     discard: Callable[[Sequence[int], Operator], object]
     pause: Callable[[], object]
 
     def check(self, owners: Sequence[str]) -> int:
-        """How many orders these people have. Raises `CommandRefused` while anything of them is open, and names it."""
-        ordered = self.orders.of(owners)
-        if matters := _open_matters(ordered):
-            more = f" and {len(matters) - NAMED} more" if len(matters) > NAMED else ""
-            raise CommandRefused(f"cannot be forgotten yet: {', '.join(matters[:NAMED])}{more}")
-        return len(ordered)
+        """Return the number of orders of these owners. Raises `CommandRefused` if any is open."""
+        orders = self.orders.of(owners)
+        if blockers := _blockers(orders):
+            more = f" and {len(blockers) - MAX_LISTED} more" if len(blockers) > MAX_LISTED else ""
+            raise CommandRefused(f"cannot be erased yet: {', '.join(blockers[:MAX_LISTED])}{more}")
+        return len(orders)
 
-    def __call__(self, found: Found) -> ErasureResult:
-        """Forget them. Raises as `check`; then nothing has changed."""
-        owners = found.owners
-        if any(word.casefold() in str(self.person.reason).casefold() for word in found.words):
-            raise CommandRefused("is kept with the record, so leave out who it is", field="reason")
+    def __call__(self, customer: Found) -> ErasureResult:
+        """Erase the customer. If this raises `CommandRefused` for an open order, nothing has changed."""
+        owners = customer.owners
+        if any(identifier.casefold() in str(self.person.reason).casefold() for identifier in customer.words):
+            raise CommandRefused(
+                "must not identify the customer, because it is stored in the erasure log", field="reason"
+            )
         if owners:
             self.check(owners)
             self.keys.withdraw(owners)
@@ -103,16 +108,16 @@ class Eraser:
             except BaseException:
                 self.keys.reinstate(owners)
                 raise
-        self.forgotten.add(found, by=self.person.by, reason=str(self.person.reason))
-        letters = list(letters_about(self.letters, found.words))
-        is_open = [letter.id for letter in letters if letter.state == "open"]
-        if is_open:
-            self.discard(is_open, self.person)
-        self.keys.destroy([letter.owner for letter in letters])
-        self.letters.erase([letter.id for letter in letters])
-        return ErasureResult(keys=self.keys.destroy(owners), letters=len(letters), open_letters=len(is_open))
+        self.forgotten.add(customer, by=self.person.by, reason=str(self.person.reason))
+        records = list(letters_about(self.letters, customer.words))
+        open_ids = [record.id for record in records if record.state == "open"]
+        if open_ids:
+            self.discard(open_ids, self.person)
+        self.keys.destroy([record.owner for record in records])
+        self.letters.erase([record.id for record in records])
+        return ErasureResult(keys=self.keys.destroy(owners), letters=len(records), open_letters=len(open_ids))
 
 
-def _open_matters(ordered: Sequence[Ordered]) -> list[str]:
-    """Whatever still needs the person; each kind of it has its line here."""
-    return [f"order {decode_id(order.order_id)} is open" for order in ordered if order.is_open]
+def _blockers(orders: Sequence[CustomerOrder]) -> list[str]:
+    """List the reasons why the customer's data is still needed."""
+    return [f"order {decode_id(order.order_id)} is open" for order in orders if order.is_open]

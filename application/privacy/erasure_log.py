@@ -1,7 +1,7 @@
-"""The list of those who were forgotten. It lies outside the database, so that a backup that is restored does not bring them back.
+"""The log of erased customers. It is stored outside the database so that erasures survive a backup restore.
 
-It names nobody who was forgotten: a line says who did it and why, and holds the pseudonyms of the person and hashes of what he was
-called, keyed with a random key that only the master key opens. So it is of use to whoever has that, and belongs beside it.
+The log names no customer. Each line holds the operator, the reason, the customer's pseudonyms and keyed hashes of their
+identifiers. The hash key is random and wrapped by the master key, so back up the log with the master key.
 """
 
 import json
@@ -21,8 +21,8 @@ from orderwright.domain.errors import Misconfigured
 _OWNER = "forgotten"
 
 
-class Masters(Protocol):
-    """The master keys."""
+class KeyWrapper(Protocol):
+    """Wraps and unwraps keys with the master keys."""
 
     @property
     def current(self) -> str: ...
@@ -32,7 +32,7 @@ class Masters(Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Entry:
-    """Somebody who was forgotten `at` a time; what came after it is a new beginning."""
+    """One erasure. It does not cover orders placed after `at`."""
 
     at: datetime
     owners: frozenset[str]
@@ -40,30 +40,30 @@ class Entry:
 
 
 class ErasureLog:
-    """One file, to which lines are only added. Raises `Misconfigured` where it cannot be read.
+    """An append-only JSON Lines file. Raises `Misconfigured` if it cannot be parsed.
 
-    `now` tells the time by which orders are placed.
+    `now` must be the clock that timestamps orders.
     """
 
-    def __init__(self, path: Path, masters: Masters, now: Callable[[], datetime]) -> None:
+    def __init__(self, path: Path, masters: KeyWrapper, now: Callable[[], datetime]) -> None:
         self.path = path
         self._masters = masters
         self._now = now
 
-    def add(self, found: Found, *, by: str, reason: str) -> None:
-        """On the disk when it returns."""
+    def add(self, customer: Found, *, by: str, reason: str) -> None:
+        """Append an erasure and sync it to disk."""
         key = self._key
         line = {
             "at": self._now().isoformat(),
             "by": by,
             "reason": reason,
-            "owners": list(found.owners),
-            "hashes": [_hash(key, word) for word in found.words],
+            "owners": list(customer.owners),
+            "hashes": [_hash(key, identifier) for identifier in customer.words],
         }
         _write(self.path, [line], "a")
 
     def entries(self) -> list[Entry]:
-        """Everybody on it."""
+        """Return all recorded erasures."""
         return [
             Entry(
                 at=datetime.fromisoformat(line["at"]),
@@ -74,30 +74,30 @@ class ErasureLog:
             if "at" in line
         ]
 
-    def named(self, words: Sequence[str]) -> frozenset[str]:
-        """The hashes of what somebody is called."""
+    def named(self, identifiers: Sequence[str]) -> frozenset[str]:
+        """Return the keyed hashes of a customer's identifiers."""
         key = self._key
-        return frozenset(_hash(key, word) for word in words)
+        return frozenset(_hash(key, identifier) for identifier in identifiers)
 
     def rewrap(self) -> None:
-        """Let the current master key open it."""
+        """Rewrap the hash key with the current master key."""
         lines = list(self._lines())
         if lines and lines[0]["master"] != self._masters.current:
             key = self._key
-            beside = self.path.with_suffix(".new")
-            _write(beside, [self._head(key), *lines[1:]], "w")
-            beside.replace(self.path)
+            temporary = self.path.with_suffix(".new")
+            _write(temporary, [self._header(key), *lines[1:]], "w")
+            temporary.replace(self.path)
 
     @cached_property
     def _key(self) -> bytes:
-        """Made with the file."""
-        head = next(self._lines(), None)
-        if head is None:
-            _write(self.path, [self._head(os.urandom(32))], "a")
-            head = next(self._lines())  # of two who make it at once the first has made it
-        return self._masters.unwrap(b64decode(head["key"]), _OWNER, head["master"])
+        """The hash key, generated when the file is created."""
+        header = next(self._lines(), None)
+        if header is None:
+            _write(self.path, [self._header(os.urandom(32))], "a")
+            header = next(self._lines())  # if two processes race, the first header wins
+        return self._masters.unwrap(b64decode(header["key"]), _OWNER, header["master"])
 
-    def _head(self, key: bytes) -> dict[str, Any]:
+    def _header(self, key: bytes) -> dict[str, Any]:
         return {"key": b64encode(self._masters.wrap(key, _OWNER)).decode(), "master": self._masters.current}
 
     def _lines(self) -> Iterator[dict[str, Any]]:
@@ -109,7 +109,7 @@ class ErasureLog:
             try:
                 yield json.loads(line)
             except ValueError:
-                raise Misconfigured(f"{self.path} is no list of forgotten customers, or it is damaged") from None
+                raise Misconfigured(f"{self.path} is damaged or is not an erasure log; check forgotten_file") from None
 
 
 def _write(path: Path, lines: Sequence[dict[str, Any]], mode: str) -> None:
@@ -121,5 +121,5 @@ def _write(path: Path, lines: Sequence[dict[str, Any]], mode: str) -> None:
         os.fsync(file.fileno())
 
 
-def _hash(key: bytes, word: str) -> str:
-    return blake2b(word.casefold().encode(), key=key, digest_size=16, person=b"ow forgotten").hexdigest()
+def _hash(key: bytes, identifier: str) -> str:
+    return blake2b(identifier.casefold().encode(), key=key, digest_size=16, person=b"ow forgotten").hexdigest()

@@ -1,4 +1,4 @@
-"""Everything about a person as one document: for somebody who asks what is known of him."""
+"""Export all data about a customer as one document, for a GDPR subject access request."""
 
 from dataclasses import dataclass
 from typing import Any
@@ -12,28 +12,28 @@ from orderwright.application.privacy.key_lookup import Found
 from orderwright.application.queries.event_view import shown
 from orderwright.domain.keys import decode_id
 
-_OURS = ("content_hash", "payment_token", "token", "customer")
-"""What says nothing to a person."""
+_INTERNAL_FIELDS = ("content_hash", "payment_token", "token", "customer")
+"""Technical fields that mean nothing to the customer."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Export:
-    """`document` is plain data, to be written as JSON."""
+    """Builds a customer's data export."""
 
     safe: KeyStore
     store: Reader
     orders: Orders
     letters: Letters
 
-    def document(self, found: Found) -> dict[str, Any]:
-        """With all texts opened. Whatever was erased says so."""
-        ordered = self.orders.of(found.owners) if found.owners else ()
+    def document(self, customer: Found) -> dict[str, Any]:
+        """Return the decrypted data, ready for JSON serialization. Erased values are marked as such."""
+        orders = self.orders.of(customer.owners) if customer.owners else ()
         return {
-            "known_as": list(found.words),
-            "orders": [self._order(order.order_id) for order in ordered],
+            "known_as": list(customer.words),
+            "orders": [self._order(order.order_id) for order in orders],
             "messages_that_were_never_orders": [
-                {"at": letter.first_died_at, "text": (letter.body or b"").decode("utf-8", "backslashreplace")}
-                for letter in letters_about(self.letters, found.words)
+                {"at": record.first_died_at, "text": (record.body or b"").decode("utf-8", "backslashreplace")}
+                for record in letters_about(self.letters, customer.words)
             ],
         }
 
@@ -41,11 +41,15 @@ class Export:
         return {
             "order_id": decode_id(order_id),
             "events": [
-                {"at": one.recorded_at, "type": type(one.event).__name__, **_without_ours(shown(one.event, self.safe))}
-                for one in self.store.read_orders([order_id])
+                {
+                    "at": recorded.recorded_at,
+                    "type": type(recorded.event).__name__,
+                    **_without_internal_fields(shown(recorded.event, self.safe)),
+                }
+                for recorded in self.store.read_orders([order_id])
             ],
         }
 
 
-def _without_ours(data: dict[str, Any]) -> dict[str, Any]:
-    return {name: value for name, value in data.items() if name not in _OURS}
+def _without_internal_fields(data: dict[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in data.items() if name not in _INTERNAL_FIELDS}

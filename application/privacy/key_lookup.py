@@ -1,4 +1,4 @@
-"""Whose keys are meant. A customer may have several: one that was withdrawn, or one for each order that he placed as a guest."""
+"""Find all encryption keys of a customer. There may be several: withdrawn keys, and one per guest order."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -12,32 +12,32 @@ from orderwright.domain.personal import CustomerIdentity, KeyRow
 
 
 class Keys(Protocol):
-    """The keys of people, for those who manage them."""
+    """Administrative access to customer keys."""
 
     def of_person(self, lookup: bytes) -> list[KeyRow]:
-        """All keys of one person that are not destroyed, also one that was withdrawn."""
+        """Return a customer's keys, including withdrawn but not destroyed ones."""
         ...
 
     def withdraw(self, owners: Sequence[str]) -> None:
-        """What is new of these people gets another key."""
+        """Stop using these keys for new data."""
         ...
 
     def reinstate(self, owners: Sequence[str]) -> None:
-        """Take that back."""
+        """Undo `withdraw`."""
         ...
 
     def destroy(self, owners: Sequence[str]) -> int:
-        """Nothing that these sealed is ever read again."""
+        """Destroy the keys, making their data permanently unreadable. Return the number destroyed."""
         ...
 
     def page(self, *, after: str = "", limit: int = 1000) -> list[KeyRow]:
-        """Those that are not destroyed, by their owners."""
+        """Return a page of the keys that are not destroyed, ordered by owner."""
         ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Found:
-    """`words` are what this person is called in a message: his customer ids, addresses and, of a guest, the orders."""
+    """A customer's key owners (pseudonyms) and identifiers: customer IDs, email addresses and guest order IDs."""
 
     owners: tuple[str, ...]
     words: tuple[str, ...]
@@ -45,32 +45,32 @@ class Found:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Finder:
-    """Raises `CommandRefused` where more than one person could be meant."""
+    """Looks up a customer's keys. Raises `CommandRefused` if the lookup is ambiguous."""
 
     keys: Keys
     safe: KeyStore
     store: Reader
 
     def customer(self, customer_id: str) -> Found:
-        """By the shop's own key. He may be in letters alone, and have no key."""
+        """Look up by the shop's customer ID. A customer who appears only in dead letters has no key."""
         rows = self.keys.of_person(self.safe.lookup(CustomerIdentity(customer_id=customer_id)))
         return Found(owners=tuple(row.owner for row in rows), words=(customer_id,))
 
     def email(self, address: str) -> Found:
-        """Whoever ordered with this address, as a customer or as a guest."""
+        """Look up all customers and guests who ordered with this email address."""
         owners = self.safe.owners_by_email(address)
         names = self.safe.names(owners)
-        known = tuple(name for owner, name in names.items() if name != owner)
-        customers = [self.customer(name).owners for name in known]
-        return Found(owners=tuple(dict.fromkeys([*owners, *sum(customers, ())])), words=(address, *known))
+        customer_ids = tuple(name for owner, name in names.items() if name != owner)
+        customers = [self.customer(name).owners for name in customer_ids]
+        return Found(owners=tuple(dict.fromkeys([*owners, *sum(customers, ())])), words=(address, *customer_ids))
 
     def guest(self, order_id: str) -> Found:
-        """Who placed this order without being a customer."""
+        """Look up the guest who placed this order."""
         events = self.store.read({f"order-{order_id}": 0})
         if not events:
             raise CommandRefused(f"there is no order {decode_id(order_id)}")
         owner = events[0].event.customer
         name = self.safe.names([owner]).get(owner, owner)
         if name != owner:
-            raise CommandRefused(f"order {decode_id(order_id)} is of a customer, not of a guest: forget {name!r}")
+            raise CommandRefused(f"order {decode_id(order_id)} is not a guest order: use the customer ID {name!r}")
         return Found(owners=(owner,), words=(decode_id(order_id),))

@@ -1,4 +1,4 @@
-"""Who was forgotten, and is known again because an older backup was restored. Whoever ordered again since is somebody new."""
+"""Find erased customers whose keys reappeared because an older database backup was restored."""
 
 from collections.abc import Iterator
 
@@ -7,19 +7,19 @@ from orderwright.application.privacy.erasure import Orders
 from orderwright.application.privacy.erasure_log import ErasureLog
 from orderwright.application.privacy.key_lookup import Found, Keys
 
-AT_ONCE = 1_000
+BATCH_SIZE = 1_000
 
 
-def returned(keys: Keys, safe: KeyStore, forgotten: ErasureLog, orders: Orders) -> Iterator[Found]:
-    """One at a time; reads all keys."""
-    entries = forgotten.entries()
+def returned(keys: Keys, key_store: KeyStore, erasure_log: ErasureLog, orders: Orders) -> Iterator[Found]:
+    """Scan all keys and yield the customers to erase again. Skips those who ordered after their erasure."""
+    entries = erasure_log.entries()
     after = ""
-    while entries and (rows := keys.page(after=after, limit=AT_ONCE)):
+    while entries and (rows := keys.page(after=after, limit=BATCH_SIZE)):
         after = rows[-1].owner
-        names = safe.names([row.owner for row in rows if row.name])
+        names = key_store.names([row.owner for row in rows if row.name])
         for row in rows:
             name = names.get(row.owner)
-            hashes = forgotten.named([name]) if name else frozenset()
-            ends = [entry.at for entry in entries if row.owner in entry.owners or hashes & entry.hashes]
-            if ends and all(order.placed_at <= max(ends) for order in orders.of([row.owner])):
+            hashes = erasure_log.named([name]) if name else frozenset()
+            erased_at = [entry.at for entry in entries if row.owner in entry.owners or hashes & entry.hashes]
+            if erased_at and all(order.placed_at <= max(erased_at) for order in orders.of([row.owner])):
                 yield Found(owners=(row.owner,), words=(name,) if name else ())

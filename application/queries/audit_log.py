@@ -31,7 +31,7 @@ class ConfigChange(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AuditLogQuery:
-    """Both lists are newest first."""
+    """Reads the audit log, newest entries first."""
 
     models: ReadModels
     breakers: BreakerControl
@@ -43,9 +43,9 @@ class AuditLogQuery:
     def config_changes(self, limit: int) -> list[ConfigChange]:
         """Return the operator changes among the last `limit` breaker transitions, and the latest settings changes."""
         breakers = [
-            ConfigChange(one.at, one.who, f"{one.dependency}: {one.before} to {one.after}", one.why)
-            for one in self.breakers.history(None, limit)
-            if one.who
+            ConfigChange(change.at, change.who, f"{change.dependency}: {change.before} to {change.after}", change.why)
+            for change in self.breakers.history(None, limit)
+            if change.who
         ]
         settings = [
             ConfigChange(change.at, change.who, told(differences), change.why)

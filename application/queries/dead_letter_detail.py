@@ -1,4 +1,4 @@
-"""One dead letter, with its history and the ways to resolve it."""
+"""Query one dead letter, with its history and the ways to resolve it."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -51,8 +51,10 @@ class DeadLetterQuery:
         events = self.manager.history(record)
         keys = self.keys() if personal_data and events else REDACTED
         history = [
-            HistoryEntry(one.recorded_at, type(one.event).__name__, one.event.by, keys.text(one.event.note))
-            for one in events
+            HistoryEntry(
+                recorded.recorded_at, type(recorded.event).__name__, recorded.event.by, keys.text(recorded.event.note)
+            )
+            for recorded in events
         ]
         return DeadLetterDetail(
             record=record,

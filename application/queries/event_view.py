@@ -1,6 +1,6 @@
-"""Events as people may see them: keys as the shop writes them, personal data opened, times as they are.
+"""Convert events for display: decode IDs and decrypt or redact personal data.
 
-Idempotency keys stay as the other side has them, and texts as they were typed.
+Timestamps, free text and idempotency keys are unchanged, so that the keys match the provider's records.
 """
 
 from datetime import datetime
@@ -13,8 +13,8 @@ from orderwright.application.ports.encryption import SEALED, Decryptor
 from orderwright.domain.keys import decode_id
 from orderwright.domain.personal import Note, Sealed
 
-_KEYS = frozenset({"order_id", "fulfillment_id", "stood_down", "sku"})
-_SEALED = {"owner", "text"}
+_ID_FIELDS = frozenset({"order_id", "fulfillment_id", "stood_down", "sku"})
+_ENCRYPTED_VALUE_FIELDS = {"owner", "text"}
 
 
 class _Redactor:
@@ -40,24 +40,24 @@ def redacted(event: object) -> dict[str, Any]:
     return {name: SEALED if name == "note" and value else value for name, value in shown(event, REDACTED).items()}
 
 
-def shown(event: object, safe: Decryptor) -> dict[str, Any]:
-    """The data of an event; `erased` stands for what was forgotten."""
+def shown(event: object, decryptor: Decryptor) -> dict[str, Any]:
+    """Return an event's data with personal data decrypted. Erased values become a placeholder."""
     data = to_builtins(event, builtin_types=(datetime,))
-    return {name: _shown(value, name, safe) for name, value in data.items()}
+    return {name: _display_value(value, name, decryptor) for name, value in data.items()}
 
 
-def _shown(data: Any, name: str, safe: Decryptor) -> Any:  # noqa: ANN401 - whatever an event is made of
+def _display_value(data: Any, name: str, decryptor: Decryptor) -> Any:  # noqa: ANN401 - any field value
     match data:
-        case dict() if data.keys() == _SEALED:
-            text = safe.open(Sealed(**data))
+        case dict() if data.keys() == _ENCRYPTED_VALUE_FIELDS:
+            text = decryptor.open(Sealed(**data))
             if text is None:
-                return safe.unread
+                return decryptor.unread
             return orjson.loads(text) if name == "person" else text.decode()
         case dict():
-            return {name: _shown(value, name, safe) for name, value in data.items()}
+            return {name: _display_value(value, name, decryptor) for name, value in data.items()}
         case list() | tuple():
-            return [_shown(value, name, safe) for value in data]
-        case str() if name in _KEYS:
+            return [_display_value(value, name, decryptor) for value in data]
+        case str() if name in _ID_FIELDS:
             return decode_id(data)
         case _:
             return data

@@ -1,4 +1,4 @@
-"""The job queue, and the orders that are missing from it."""
+"""Query the job queue and find orders whose jobs are missing."""
 
 from dataclasses import dataclass, replace
 from typing import Protocol
@@ -28,5 +28,5 @@ class JobQuery:
 
     def stuck_orders(self, on_progress: Progress) -> list[StuckOrder]:
         """Return the open orders that no job will advance. Reads every event."""
-        found = audit(self.store, self.policy, self.diagnosis.missing, on_progress=on_progress)
-        return [replace(order, order_id=decode_id(order.order_id)) for order in found]
+        stuck = audit(self.store, self.policy, self.diagnosis.missing, on_progress=on_progress)
+        return [replace(order, order_id=decode_id(order.order_id)) for order in stuck]

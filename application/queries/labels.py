@@ -1,4 +1,4 @@
-"""Plain words for what the program has names for, in commands and on pages."""
+"""Display labels and formatting helpers shared by the CLI and the dashboard."""
 
 from collections.abc import Mapping
 
@@ -7,7 +7,7 @@ from orderwright.domain.process.steps.definitions import DEFINITIONS
 from orderwright.domain.values import Money
 
 STEPS: Mapping[str, str] = {step.value: definition.description for step, definition in DEFINITIONS.items()}
-"""What a step does."""
+"""A verb phrase that describes each step."""
 SERVICES: Mapping[str, str] = {
     "risk": "the risk service",
     "payment": "the payment gateway",
@@ -20,17 +20,17 @@ _UNITS = (("d", 86_400), ("h", 3_600), ("min", 60), ("s", 1))
 
 
 def format_duration(seconds: float | None) -> str:
-    """A duration in its greatest unit and the next one: nobody counts the seconds of hours."""
-    left = int(seconds or 0)
-    for place, (unit, size) in enumerate(_UNITS):
-        if left >= size:
-            rest = [f"{left % size // smaller} {name}" for name, smaller in _UNITS[place + 1 : place + 2]]
-            return " ".join([f"{left // size} {unit}", *[one for one in rest if not one.startswith("0 ")]])
+    """Format a duration in its two largest units, such as "2 h 5 min"."""
+    total = int(seconds or 0)
+    for index, (unit, size) in enumerate(_UNITS):
+        if total >= size:
+            rest = [f"{total % size // smaller} {name}" for name, smaller in _UNITS[index + 1 : index + 2]]
+            return " ".join([f"{total // size} {unit}", *[part for part in rest if not part.startswith("0 ")]])
     return "0 s"
 
 
 def spaced(name: str) -> str:
-    """A name of the program as people write it."""
+    """Replace the underscores in an identifier with spaces."""
     return name.replace("_", " ")
 
 

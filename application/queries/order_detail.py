@@ -1,4 +1,4 @@
-"""One order with its status and events. It is read from the event store, so it never lags."""
+"""Query one order with its status and events. Reads the event store, so the result never lags."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -78,7 +78,7 @@ class OrderDetailQuery:
     stall: Callable[[], Stall | None]
 
     def get(self, order_id: str, *, personal_data: bool = False) -> OrderDetail:
-        """Raises `CommandRefused` if the order does not exist. The shop's customer ID is included even when redacted."""
+        """Return the order, or raise `CommandRefused`. The shop's customer ID is included even when redacted."""
         events, keys = order_events(self.store, order_id), self.keys()
         summary, view, runs = fold_order(events), view_of(order_id, events), self.store.runs(order_id)
         summary.order_id = decode_id(summary.order_id)
@@ -102,7 +102,7 @@ class OrderDetailQuery:
         self, summary: OrderSummary, runs: Sequence[RunRow], stall: Stall | None, *, is_unpaid: bool
     ) -> BlockingReason:
         services = {run.parked_on or DEPENDENCY.get(run.key.step, "") for run in runs if run.state == "ready"} - {""}
-        breakers = {one.dependency: one for one in self.breakers().view(services)} if services else {}
+        breakers = {breaker.dependency: breaker for breaker in self.breakers().view(services)} if services else {}
         holder = next((run.holder for run in runs if run.state == "running" and run.holder), None)
         worker = self.diagnosis.holder(holder) if holder else ""
         stalled = stall.why if stall else ""

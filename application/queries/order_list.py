@@ -24,7 +24,7 @@ class OrderListQuery:
 
     def find(
         self,
-        wanted: OrderFilter,
+        criteria: OrderFilter,
         *,
         limit: int = 50,
         before: int | None = None,
@@ -39,9 +39,9 @@ class OrderListQuery:
         stalled = self.stall() is not None
 
         def next_page(models: ReadModels) -> list[ListedOrder]:
-            return models.page(wanted, limit=min(limit, PAGE), before=before, stalled=stalled)
+            return models.page(criteria, limit=min(limit, PAGE), before=before, stalled=stalled)
 
-        needed = ["order_summary", "overview"] if wanted.article else ["order_summary"]
+        needed = ["order_summary", "overview"] if criteria.article else ["order_summary"]
         while limit:
             page = self.models.ask(next_page, models=needed, at_least=at_least)
             names = self.keys().names([order.summary.customer_id for order in page]) if personal_data and page else {}

@@ -1,4 +1,4 @@
-"""Why is this order not moving? One sentence: what stops it, or what comes next, and who has it."""
+"""Summarize an order's status in one sentence: what blocks the order, or what happens next."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -13,12 +13,12 @@ from orderwright.domain.process.steps.definitions import DEPENDENCY
 if TYPE_CHECKING:
     from orderwright.application.breakers.control import BreakerView
 
-PATIENCE = timedelta(minutes=1)
-"""Work that is due is begun within moments where workers run and are not behind."""
+OVERDUE_AFTER = timedelta(minutes=1)
+"""Healthy workers claim a due job well within this time."""
 
 
-class Standing(Protocol):
-    """What of an order's summary decides."""
+class OrderState(Protocol):
+    """The fields of an order summary that determine its status."""
 
     outcome: str | None
     holds: list[str]
@@ -29,9 +29,10 @@ class Standing(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class BlockingReason:
-    """`tone`: stuck (a person has to do something), waits, moves, or ended. `more` is what was said about the last attempt.
+    """An order's status message.
 
-    `at`: the time with which the words end, as the reader's clock has it.
+    `tone` is "stuck" (needs an operator), "waits", "moves" or "ended". `more` holds details such as the last error. If
+    `at` is set, the caller appends it to the message in the reader's time zone.
     """
 
     tone: str
@@ -40,8 +41,8 @@ class BlockingReason:
     at: datetime | None = None
 
 
-def why(  # noqa: PLR0913 - each can be left out
-    order: Standing,
+def why(  # noqa: PLR0913 - the extra arguments are optional
+    order: OrderState,
     runs: Sequence[RunRow],
     breakers: Mapping[str, "BreakerView"],
     *,
@@ -50,50 +51,60 @@ def why(  # noqa: PLR0913 - each can be left out
     stalled: str = "",
     unpaid: bool = False,
 ) -> BlockingReason:
-    """The first that is true, beginning with what a person has to do. `unpaid`: something was sent, and no money will come for it by itself."""
+    """Return the first status that applies, starting with those that need an operator.
+
+    `unpaid` means that a parcel has shipped and its payment will not be collected automatically.
+    """
     return (
         _stuck(order, runs, stalled, unpaid=unpaid)
-        or _under_way(runs, holder)
-        or _behind_a_breaker(runs, breakers, now)
+        or _running(runs, holder)
+        or _blocked_by_breaker(runs, breakers, now)
         or _due(runs, now)
-        or _waits(order, runs, now)
+        or _waiting(order, runs, now)
     )
 
 
-def _stuck(order: Standing, runs: Sequence[RunRow], stalled: str, *, unpaid: bool) -> BlockingReason | None:
+def _stuck(order: OrderState, runs: Sequence[RunRow], stalled: str, *, unpaid: bool) -> BlockingReason | None:
     if dead := next((run for run in runs if run.state == "dead"), None):
-        words = f"It stands still: to {STEPS[dead.key.step]} has failed {_times(dead.attempts)}, and a person has to decide."
-        return BlockingReason("stuck", words, dead.last_error or "")
+        message = f"Blocked: failed {_times(dead.attempts)} to {_step(dead)}. An operator must review the dead letter."
+        return BlockingReason("stuck", message, dead.last_error or "")
     if unpaid:
-        return BlockingReason("stuck", "Something was sent and is not paid: somebody has to decide about the money.")
+        return BlockingReason("stuck", "Shipped but not paid: an operator must collect or write off the amount.")
     if order.outcome is None and order.holds:
         return BlockingReason(
-            "stuck", f"It is held ({', '.join(map(spaced, order.holds)).lower()}) until somebody releases it."
+            "stuck", f"On hold ({', '.join(map(spaced, order.holds)).lower()}) until an operator releases it."
         )
-    return BlockingReason("stuck", "It waits for its plan, and no order gets one.", stalled) if stalled else None
+    return (
+        BlockingReason("stuck", "Waiting for stock allocation, which is stalled for all orders.", stalled)
+        if stalled
+        else None
+    )
 
 
-def _under_way(runs: Sequence[RunRow], holder: str) -> BlockingReason | None:
+def _running(runs: Sequence[RunRow], holder: str) -> BlockingReason | None:
     for run in runs:
         if run.state == "running":
-            who = holder or "a worker"
+            worker = holder or "a worker"
             return BlockingReason(
-                "moves", f"It moves: {who} is about to {_step(run)}, attempt {run.attempts}.", _last(run)
+                "moves", f"In progress: {worker} is on attempt {run.attempts} to {_step(run)}.", _last_error(run)
             )
     return None
 
 
-def _behind_a_breaker(
+def _blocked_by_breaker(
     runs: Sequence[RunRow], breakers: Mapping[str, "BreakerView"], now: datetime
 ) -> BlockingReason | None:
-    """Workers may have parked it there, or leave it where it is until the service is well."""
+    """Report a job blocked by a circuit breaker, whether a worker has parked it or it is still unclaimed."""
     for run in runs:
         service = DEPENDENCY.get(run.key.step, "") if run.due_at <= now else ""
         breaker = breakers.get(run.parked_on or service)
         if breaker is not None and breaker.state is not State.CLOSED:
             service = SERVICES.get(breaker.dependency, breaker.dependency)
-            words = f"It waits to {_step(run)}: {service} is left alone (its breaker is {spaced(breaker.state)}), and {_runs(breaker.waiting)} for it."
-            return BlockingReason("waits", words, breaker.why)
+            message = (
+                f"Waiting to {_step(run)}: the circuit breaker for {service} is {spaced(breaker.state)} "
+                f"({_job_count(breaker.waiting)} waiting)."
+            )
+            return BlockingReason("waits", message, breaker.why)
     return None
 
 
@@ -103,46 +114,53 @@ def _due(runs: Sequence[RunRow], now: datetime) -> BlockingReason | None:
         return None
     run = min(due, key=lambda run: run.due_at)
     waited = now - run.due_at
-    if waited > PATIENCE:
-        words = f"It has waited for {format_duration(waited.total_seconds())} to {_step(run)}, and no worker has taken it on.{_tried(run)}"
-        return BlockingReason("waits", words, _last(run))
+    if waited > OVERDUE_AFTER:
+        message = (
+            f"Waiting for {format_duration(waited.total_seconds())} to {_step(run)}: "
+            f"no worker has claimed the job.{_attempts_suffix(run)}"
+        )
+        return BlockingReason("waits", message, _last_error(run))
     return BlockingReason(
-        "moves", f"It is about to {_step(run)}: the next free worker does it.{_tried(run)}", _last(run)
+        "moves", f"Queued: the next free worker will {_step(run)}.{_attempts_suffix(run)}", _last_error(run)
     )
 
 
-def _waits(order: Standing, runs: Sequence[RunRow], now: datetime) -> BlockingReason:
+def _waiting(order: OrderState, runs: Sequence[RunRow], now: datetime) -> BlockingReason:
     picking = [parcel["number"] for parcel in order.parcel_details if parcel["state"] == "picking"]
     if order.outcome is None and picking:
-        return BlockingReason("waits", f"The warehouse has to send parcel {', '.join(map(str, picking))}.")
-    later = sorted((run for run in runs if run.due_at > now), key=lambda run: (run.key.step is Step.EXPIRE, run.due_at))
+        return BlockingReason("waits", f"Waiting for the warehouse to ship parcel {', '.join(map(str, picking))}.")
+    scheduled = sorted(
+        (run for run in runs if run.due_at > now), key=lambda run: (run.key.step is Step.EXPIRE, run.due_at)
+    )
     if order.outcome is None and order.stage == "backordered":
         missing = order.units_backordered
         return BlockingReason(
-            "waits", f"It waits for {missing} {'unit that is' if missing == 1 else 'units that are'} not in stock."
+            "waits", f"Backordered: {missing} {'unit is' if missing == 1 else 'units are'} out of stock."
         )
-    if later:
-        run = later[0]
-        return BlockingReason("waits", f"It will {_step(run)}.{_tried(run)} Not before", _last(run), run.due_at)
+    if scheduled:
+        run = scheduled[0]
+        return BlockingReason(
+            "waits", f"Scheduled to {_step(run)}.{_attempts_suffix(run)} Not before", _last_error(run), run.due_at
+        )
     if order.outcome is not None:
-        return BlockingReason("ended", f"It has ended ({spaced(order.outcome)}): nothing will happen to it any more.")
-    return BlockingReason("stuck", "Nothing would move it: whoever has a shell runs orderwright work audit.")
+        return BlockingReason("ended", f"Finished ({spaced(order.outcome)}): no further steps.")
+    return BlockingReason("stuck", "Stuck: the order has no job. Ask an administrator to run orderwright jobs audit.")
 
 
 def _step(run: RunRow) -> str:
     return STEPS[run.key.step]
 
 
-def _tried(run: RunRow) -> str:
-    return f" It was tried {_times(run.attempts)}." if run.attempts else ""
+def _attempts_suffix(run: RunRow) -> str:
+    return f" Attempted {_times(run.attempts)}." if run.attempts else ""
 
 
-def _last(run: RunRow) -> str:
+def _last_error(run: RunRow) -> str:
     return run.last_error or ""
 
 
-def _runs(count: int) -> str:
-    return "1 run waits" if count == 1 else f"{count} runs wait"
+def _job_count(count: int) -> str:
+    return "1 job" if count == 1 else f"{count} jobs"
 
 
 def _times(count: int) -> str:

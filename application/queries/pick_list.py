@@ -1,4 +1,4 @@
-"""The parcels that a warehouse has to ship, with their contents, addresses and due times."""
+"""Query the pick list: the parcels that a warehouse has to ship, with contents, addresses and due times."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -77,7 +77,7 @@ def _entry(view: OrderView, number: int, keys: Decryptor) -> PickListEntry:
         order_id=decode_id(view.order_id),
         parcel=number,
         warehouse=parcel.created.warehouse,
-        goods=[(some.line, decode_id(some.sku), names.get(some.line, ""), some.quantity) for some in parcel.units],
+        goods=[(units.line, decode_id(units.sku), names.get(units.line, ""), units.quantity) for units in parcel.units],
         to=person.ship_to if person else None,
         service=str(placed.service),
         note=" ".join(filter(None, (person.note, person.gift_message))) if person else "",

@@ -1,4 +1,4 @@
-"""The staff of the shop: the way to write to them, what they were told, and what there is to tell."""
+"""Build the adapters for alerting: the email sender, the alert state store and daily statistics."""
 
 from contextlib import ExitStack
 from datetime import datetime
@@ -17,20 +17,18 @@ if TYPE_CHECKING:
 
 
 class Alerts:
-    """What it opens goes on `opened`."""
+    """Factory for the alerting adapters, which close with `exit_stack`."""
 
-    def __init__(self, settings: Settings, storage: Storage, opened: ExitStack) -> None:
+    def __init__(self, settings: Settings, storage: Storage, exit_stack: ExitStack) -> None:
         self._settings = settings
         self._storage = storage
-        self._opened = opened
+        self._exit_stack = exit_stack
 
     def mail(self) -> "StaffMail":
-        """Letters to `alert_mail`, by the mail server that also writes to customers. Raises `Misconfigured`."""
+        """Create the sender for `alert_mail`, using the SMTP server for customer emails. Raises `Misconfigured`."""
         settings = self._settings
         if not settings.alert_mail:
-            raise Misconfigured(
-                "nobody is to be told: set alert_mail to an address of your staff (docs/how-to/troubleshooting.md)"
-            )
+            raise Misconfigured("alerts have no recipient: set alert_mail to an email address (docs/how-to/troubleshooting.md)")
         if not settings.mail_service.startswith("smtp"):
             raise Misconfigured(
                 "alert_mail needs a mail server: set mail_service to smtps://user@host (docs/how-to/email.md)"
@@ -45,23 +43,23 @@ class Alerts:
             to=settings.alert_mail,
             deadline_s=settings.call_deadline_s,
         )
-        self._opened.callback(mail.close)
+        self._exit_stack.callback(mail.close)
         return mail
 
     def notes(self) -> "PostgresAlertState":
-        """What they were told."""
+        """Return the store that records which alerts were sent."""
         from orderwright.infrastructure.postgres.alert_state import PostgresAlertState
 
         return PostgresAlertState(self._storage.dsn())
 
     def day(self, since: datetime, until: datetime) -> "DailyStats":
-        """The shop in numbers."""
+        """Return order and payment statistics for the period."""
         from orderwright.infrastructure.postgres.daily_stats import day
 
         return day(self._storage.dsn(), since, until)
 
     def server_folder(self) -> "Path | None":
-        """Where PostgreSQL keeps its data, if that is on this machine."""
+        """Return PostgreSQL's data directory if it is on this host."""
         from orderwright.infrastructure.postgres.data_directory import server_folder
 
         return server_folder(self._storage.dsn())

@@ -1,4 +1,4 @@
-"""The breakers of this installation."""
+"""Build the circuit breakers and rate limits for external services."""
 
 from collections.abc import Sequence
 from contextlib import ExitStack
@@ -19,19 +19,19 @@ from orderwright.infrastructure.postgres.database import Database
 
 
 class BreakerFactory:
-    """For roles that call the outside or announce calls, and for people; what it opens goes on `opened`."""
+    """Factory for the circuit breaker objects of workers, relays and operators. They close with `exit_stack`."""
 
-    def __init__(self, settings: Settings, storage: Storage, live: LiveSettings, opened: ExitStack) -> None:
+    def __init__(self, settings: Settings, storage: Storage, live: LiveSettings, exit_stack: ExitStack) -> None:
         self._settings = settings
         self._storage = storage
         self._live = live
-        self._opened = opened
+        self._exit_stack = exit_stack
         self._pool: Database | None = None
 
     def breakers(self, role: str) -> FleetBreakers:
-        """The breakers as one process uses them."""
+        """Create this process's view of the shared circuit breakers."""
         return FleetBreakers(
-            self._board(),
+            self._breaker_store(),
             process=default_name(role),
             limits=breaker_limits(self._settings),
             forgive=self._storage.store().forgive,
@@ -39,24 +39,26 @@ class BreakerFactory:
         )
 
     def control(self) -> BreakerControl:
-        """The breakers as a person sees them, by the limits that the fleet goes by now."""
+        """Create the operator interface to the breakers, using the current live thresholds."""
         limits = breaker_limits(self._live.in_force().settings)
-        return BreakerControl(self._board(), limits, process=default_name("cli"), overlook=self._overlook)
+        return BreakerControl(
+            self._breaker_store(), limits, process=default_name("cli"), overlook=self._exclude_outage_time
+        )
 
     def call_rates(self) -> CallRates:
-        """What is left of the rates that dependencies are held to."""
+        """Return the store of the remaining rate limit budget of each service."""
         return PostgresCallRates(self._database())
 
-    def _overlook(self, steps: Sequence[Step], began: datetime, ended: datetime, /) -> int:
-        """A store is opened when it is asked, which is seldom."""
+    def _exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime, /) -> int:
+        """Delegate to the event store, which is opened lazily because this is rarely needed."""
         return self._storage.store().overlook(steps, began, ended)
 
-    def _board(self) -> BreakerStore:
+    def _breaker_store(self) -> BreakerStore:
         return PostgresBreakers(self._database())
 
     def _database(self) -> Database:
-        """On connections of its own: a call that has to be counted must not wait for an append."""
+        """Return a dedicated connection pool, so that recording a call never waits for an append."""
         if self._pool is None:
             self._pool = Database(self._storage.migrated(), application="orderwright breakers", size=2)
-            self._opened.callback(self._pool.close)
+            self._exit_stack.callback(self._pool.close)
         return self._pool

@@ -1,4 +1,4 @@
-"""What an operator does with the broker: make the queues, look at them, print the definitions of a whole installation."""
+"""Broker administration: create and check queues, and generate RabbitMQ definitions."""
 
 import re
 import time
@@ -20,18 +20,18 @@ if TYPE_CHECKING:
 
     from orderwright.infrastructure.messaging.inspection import Checked
 
-WORK = [queue_of(step) for step in Step]
-SHORTEST_PASSWORD = 16
+STEP_QUEUES = [queue_of(step) for step in Step]
+MIN_PASSWORD_LENGTH = 16
 
 
 class BrokerAdmin:
-    """The queues themselves, not what is in them."""
+    """Creates and inspects the broker's queues."""
 
     def __init__(self, messaging: Messaging) -> None:
         self._messaging = messaging
 
     def setup(self, wait_s: float = 0.0) -> list[tuple[str, bool]]:
-        """Make the queues that are missing; which were. Waits so long for a broker that does not answer."""
+        """Create missing queues and return (name, was created) pairs. Waits up to `wait_s` for the broker."""
         backoff = Backoff(longest_s=0.5, within_s=wait_s)
         while True:
             try:
@@ -60,7 +60,7 @@ class BrokerAdmin:
         return self._messaging.broker().settings.guests
 
     def check(self) -> "Iterator[Checked]":
-        """Whether the queues are as they should be."""
+        """Check that the queues exist and are configured correctly."""
         from orderwright.infrastructure.messaging.inspection import Checked, inspect_amqp
 
         broker = self._messaging.broker()
@@ -80,23 +80,23 @@ class BrokerAdmin:
 
 
 def broker_definitions(*, vhost: str, nodes: int, max_length: int, passwords: Path | None) -> Definitions:
-    """What `rabbitmqctl import_definitions` makes of an empty broker."""
+    """Build the definitions that `rabbitmqctl import_definitions` loads into an empty broker."""
     settings = BrokerSettings(url="amqp://localhost", dead_queue=DEAD_QUEUE, group_size=nodes, max_length=max_length)
-    roles = rights(settings, WORK, INTAKE_QUEUE)
-    known = {} if passwords is None else read_passwords(passwords, set(roles))
-    return definitions(settings, WORK, INTAKE_QUEUE, vhost=vhost, passwords=known)
+    roles = rights(settings, STEP_QUEUES, INTAKE_QUEUE)
+    by_role = {} if passwords is None else read_passwords(passwords, set(roles))
+    return definitions(settings, STEP_QUEUES, INTAKE_QUEUE, vhost=vhost, passwords=by_role)
 
 
 def read_passwords(path: Path, roles: set[str]) -> dict[str, str]:
-    """One `role password` a line. Raises `Misconfigured`, which never repeats a password."""
-    found: dict[str, str] = {}
+    """Parse a file with one `role password` pair per line. Raises `Misconfigured`, never quoting a password."""
+    passwords: dict[str, str] = {}
     for number, line in enumerate(read_text(path).splitlines(), 1):
         if not line.strip() or line.startswith("#"):
             continue
         parts = re.fullmatch(r"([a-z]+)\s+(\S+)", line.strip())
         if parts is None or parts[1] not in roles:
             raise Misconfigured(f"{path}, line {number}: write `role password`; roles are {', '.join(sorted(roles))}")
-        if len(parts[2]) < SHORTEST_PASSWORD:
-            raise Misconfigured(f"{path}, line {number}: a password has at least {SHORTEST_PASSWORD} characters")
-        found[parts[1]] = parts[2]
-    return found
+        if len(parts[2]) < MIN_PASSWORD_LENGTH:
+            raise Misconfigured(f"{path}, line {number}: the password needs at least {MIN_PASSWORD_LENGTH} characters")
+        passwords[parts[1]] = parts[2]
+    return passwords

@@ -1,4 +1,4 @@
-"""Where leases and live settings are, and in etcd's case how to get there: Postgres, or etcd if a `coordination_url` is set."""
+"""Build the stores for leases and live settings: PostgreSQL by default, or etcd if `coordination_url` is set."""
 
 from collections.abc import Sequence
 from contextlib import closing
@@ -24,43 +24,43 @@ if TYPE_CHECKING:
 
 
 class Coordination:
-    """Leases of named work, and the cluster that keeps them if there is one; what it opens goes on `opened`."""
+    """Factory for leases and etcd status. Its connections close with `exit_stack`."""
 
-    def __init__(self, settings: Settings, storage: Storage, opened: "ExitStack") -> None:
+    def __init__(self, settings: Settings, storage: Storage, exit_stack: "ExitStack") -> None:
         self._settings = settings
         self._storage = storage
-        self._opened = opened
+        self._exit_stack = exit_stack
 
     def leases(self, role: str) -> Leases:
-        """Exclusive use of named things, given back when everything is closed."""
-        time = timedelta(seconds=self._settings.lease_s)
-        leases = Leases(self._table(), default_name(role), time)
-        self._opened.callback(leases.close)
+        """Create a lease manager that releases its leases on shutdown."""
+        duration = timedelta(seconds=self._settings.lease_s)
+        leases = Leases(self._table(), default_name(role), duration)
+        self._exit_stack.callback(leases.close)
         return leases
 
     def held(self) -> Sequence[LeaseRow]:
-        """Every lease that was not given back."""
+        """Return all leases that have not been released."""
         return self._table().rows()
 
     def cluster(self) -> Cluster | None:
-        """How the cluster of etcd is, member by member; None if there is none."""
+        """Return the status of each etcd member, or None without etcd."""
         return etcd_cluster(self._settings)
 
     def epochs_going(self) -> EpochStatus | None:
-        """Whether the cluster of etcd remembers the leases that the database has seen; None if there is none."""
+        """Return the highest fencing tokens in etcd and PostgreSQL, or None without etcd."""
         return epochs_going(self._settings, self._storage.direct())
 
     def _table(self) -> LeaseTable:
         self._storage.migrated()
-        return lease_table(self._settings, self._storage.direct(), self._opened)
+        return lease_table(self._settings, self._storage.direct(), self._exit_stack)
 
 
-def lease_table(settings: Settings, direct: str, opened: "ExitStack") -> LeaseTable:
-    """The table of leases of this installation. What it opens is put on `opened`."""
+def lease_table(settings: Settings, direct: str, exit_stack: "ExitStack") -> LeaseTable:
+    """Open the configured lease store. It closes with `exit_stack`."""
     if settings.coordination_url is None:
         return PostgresLeases(direct)
     client = etcd(settings)
-    opened.callback(client.close)
+    exit_stack.callback(client.close)
     from orderwright.infrastructure.etcd.leases import EtcdLeases
     from orderwright.infrastructure.postgres.fences import Fences
 
@@ -68,14 +68,14 @@ def lease_table(settings: Settings, direct: str, opened: "ExitStack") -> LeaseTa
 
 
 def settings_store(settings: Settings, direct: str) -> SettingsStore:
-    """Where the settings are that change while the program runs; whoever asks for it closes it."""
+    """Open the configured live settings store. The caller must close it."""
     if settings.coordination_url is None:
         return PostgresSettings(direct)
     return etcd_settings(settings)
 
 
 def etcd_settings(settings: Settings) -> "EtcdSettings":
-    """The settings in etcd; whoever asks for them closes them."""
+    """Open the live settings store in etcd. The caller must close it."""
     client = etcd(settings)
     from orderwright.infrastructure.etcd.settings_store import EtcdSettings
 
@@ -83,7 +83,7 @@ def etcd_settings(settings: Settings) -> "EtcdSettings":
 
 
 def etcd_place(settings: Settings) -> str:
-    """Which keys of which members are meant, whatever the order of the members and with TLS or without."""
+    """Identify the cluster and key prefix, independently of endpoint order and TLS."""
     from orderwright.infrastructure.etcd.address import read_url
 
     endpoints, _ = read_url(settings.coordination_url or "")
@@ -91,29 +91,29 @@ def etcd_place(settings: Settings) -> str:
 
 
 def etcd_cluster(settings: Settings) -> Cluster | None:
-    """How the cluster is; None if the settings name none. Raises `Misconfigured`."""
+    """Return the cluster's status, or None without etcd. Raises `Misconfigured`."""
     if settings.coordination_url is None:
         return None
-    etcd(settings).close()  # says what is missing or dangerous
+    etcd(settings).close()  # reports missing or insecure configuration
     from orderwright.infrastructure.etcd.health import examine
 
     return examine(_access(settings))
 
 
 def epochs_going(settings: Settings, direct: str) -> EpochStatus | None:
-    """Where the epochs of leases go on; None if the settings name no cluster. Reads only."""
+    """Read the highest fencing tokens in etcd and PostgreSQL. Returns None without etcd."""
     if settings.coordination_url is None:
         return None
     with closing(etcd(settings)) as client:
         from orderwright.infrastructure.etcd.health import reached
         from orderwright.infrastructure.postgres.fences import Fences
 
-        fenced = Fences(direct).highest()  # before the cluster is asked: what is given out meanwhile is no trouble
+        fenced = Fences(direct).highest()  # read first, so that a lease issued meanwhile causes no false alarm
         return EpochStatus(reached=reached(client), fenced=fenced)
 
 
 def etcd(settings: Settings) -> "Etcd":
-    """A client of the cluster that the settings name. Raises `Misconfigured`."""
+    """Create a client for the configured etcd cluster. Raises `Misconfigured`."""
     from orderwright.infrastructure.etcd.factory import connect
 
     return connect(_access(settings))

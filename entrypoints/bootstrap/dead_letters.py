@@ -1,4 +1,4 @@
-"""The review of dead letters, with the same eyes on messages as the consumers have."""
+"""Build the dead-letter manager, with the same message validation that the queue consumers use."""
 
 from collections.abc import Iterable
 from contextlib import ExitStack
@@ -19,22 +19,22 @@ if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager
 
 
-def review(settings: Settings, storage: Storage, messaging: Messaging, opened: ExitStack) -> "DeadLetterManager":
-    """Look at dead letters and decide about them; connects to the broker only to send a message."""
+def review(settings: Settings, storage: Storage, messaging: Messaging, exit_stack: ExitStack) -> "DeadLetterManager":
+    """Create the manager. It connects to the broker only when it publishes."""
     from orderwright.application.dead_letters import DeadLetterManager
     from orderwright.application.dead_letters.message_decisions import Messages
 
-    def announce_late(pairs: Iterable[tuple[str, str]]) -> None:
-        """Whoever only looks needs no broker."""
+    def send_wakeups(pairs: Iterable[tuple[str, str]]) -> None:
+        """Connect lazily, so that read-only use needs no broker."""
         messaging.announce()(pairs)
 
     publisher = messaging.broker().publisher()
-    opened.callback(publisher.close)
+    exit_stack.callback(publisher.close)
     return DeadLetterManager(
         store=storage.store(),
         letters=storage.letters(),
         publisher=publisher,
-        announce=announce_late,
+        announce=send_wakeups,
         policy=policy(settings),
         warehouses=warehouses(settings),
         messages=Messages(queues=frozenset(QUEUES), judge=judge),
@@ -43,34 +43,34 @@ def review(settings: Settings, storage: Storage, messaging: Messaging, opened: E
 
 
 def judge(inbound: Inbound) -> str:
-    """What the queue's consumer would make of the message. Raises `CommandRefused`."""
+    """Describe what the consumer would do with the message. Raises `CommandRefused` if it is invalid."""
     from orderwright.infrastructure.messaging.hardening import json_only
 
-    refused = json_only(BrokerSettings(url="memory://").body_limit)(inbound)
-    if refused is not None:
-        raise CommandRefused(refused)
-    return _judged_orders(inbound) if inbound.queue == INTAKE_QUEUE else _judged_frame(inbound)
+    error = json_only(BrokerSettings(url="memory://").body_limit)(inbound)
+    if error is not None:
+        raise CommandRefused(error)
+    return _validate_orders(inbound) if inbound.queue == INTAKE_QUEUE else _validate_wake_ups(inbound)
 
 
-def _judged_orders(inbound: Inbound) -> str:
+def _validate_orders(inbound: Inbound) -> str:
     from orderwright.application.submission import Refusal
     from orderwright.workers.intake.consumer import open_message
 
-    opened = open_message(inbound)
-    refusals = [part for part in opened.parts if isinstance(part, Refusal)]
+    message = open_message(inbound)
+    refusals = [part for part in message.parts if isinstance(part, Refusal)]
     if refusals:
         problems = "; ".join(f"{error.field}: {error.reason}" for refusal in refusals for error in refusal.errors)
-        raise CommandRefused(f"{len(refusals)} of {len(opened.parts)} orders are refused: {problems[:500]}")
-    ids = ", ".join(order.order_id for order in opened.orders()[:3])
-    more = f" and {len(opened.parts) - 3} more" if len(opened.parts) > 3 else ""
-    return f"would be accepted: {ids}{more} (an order that is known already stays as it is)"
+        raise CommandRefused(f"{len(refusals)} of {len(message.parts)} orders are invalid: {problems[:500]}")
+    ids = ", ".join(order.order_id for order in message.orders()[:3])
+    more = f" and {len(message.parts) - 3} more" if len(message.parts) > 3 else ""
+    return f"would be accepted: {ids}{more} (existing orders are not changed)"
 
 
-def _judged_frame(inbound: Inbound) -> str:
+def _validate_wake_ups(inbound: Inbound) -> str:
     try:
-        frame = decode_wakeups(inbound.body)
+        batch = decode_wakeups(inbound.body)
     except UndecodableMessage as error:
         raise CommandRefused(error.reason) from None
-    if frame.step not in set(Step):
-        raise CommandRefused(f"step {frame.step!r} is unknown to this version")
-    return f"would wake {len(frame.orders)} orders for {frame.step}"
+    if batch.step not in set(Step):
+        raise CommandRefused(f"step {batch.step!r} is unknown to this version")
+    return f"would wake {len(batch.orders)} orders for {batch.step}"

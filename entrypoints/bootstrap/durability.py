@@ -1,4 +1,4 @@
-"""Whether what was committed survives a crash of the database's server: whoever writes orders asks before it begins."""
+"""Verify at startup that PostgreSQL is configured to keep committed transactions after a crash."""
 
 from collections.abc import Mapping
 
@@ -12,23 +12,26 @@ log = structlog.get_logger()
 
 
 def require_durability(store: PostgresStore, *, accept_data_loss: bool) -> Mapping[str, str]:
-    """The settings that decide it, as the store's own sessions have them. Raises `Misconfigured` if one is off, unless that is accepted."""
+    """Return the durability settings in effect for the store's sessions.
+
+    Raises `Misconfigured` if one is off, unless `accept_data_loss` is set.
+    """
     with store.transaction() as transaction:
-        found = server_of(transaction.connection).durability
-    off = " and ".join(f"{name} = off" for name, value in found.items() if value == "off")
-    if off and not accept_data_loss:
+        settings = server_of(transaction.connection).durability
+    disabled = " and ".join(f"{name} = off" for name, value in settings.items() if value == "off")
+    if disabled and not accept_data_loss:
         raise Misconfigured(
-            f"the database may lose accepted orders in a crash ({off}): switch that on, for the server or where this database"
-            " or login has its own value; where losing orders does no harm, set accept_data_loss = true"
+            f"the database may lose accepted orders in a crash ({disabled}): enable this on the server and in any"
+            " database or role override; if losing orders is acceptable, set accept_data_loss = true"
             " (ORDERWRIGHT_ACCEPT_DATA_LOSS)"
         )
-    return found
+    return settings
 
 
 def tell(durability: Mapping[str, str]) -> None:
-    """Say once what a long-running role works with."""
-    found = ", ".join(f"{name}={value}" for name, value in durability.items())
+    """Log the durability settings when a long-running process starts."""
+    settings = ", ".join(f"{name}={value}" for name, value in durability.items())
     if "off" in durability.values():
-        log.warning("the database may lose accepted orders in a crash, as accept_data_loss allows", found=found)
+        log.warning("the database may lose accepted orders in a crash, as accept_data_loss allows", found=settings)
     else:
-        log.info("the database keeps what it has committed", found=found)
+        log.info("database commits are durable", found=settings)

@@ -1,4 +1,4 @@
-"""The outside world: a payment gateway, a carrier, mail and a risk service behind one URL."""
+"""Access to the external services (payment, carrier, mail, risk, warehouse): adapters, health and statements."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
@@ -16,57 +16,57 @@ if TYPE_CHECKING:
 
 
 class Gateway:
-    """What it opens goes on `opened`."""
+    """Lazy factory for external service adapters, which close with `exit_stack`."""
 
-    def __init__(self, settings: Settings, opened: ExitStack) -> None:
+    def __init__(self, settings: Settings, exit_stack: ExitStack) -> None:
         self._settings = settings
-        self._opened = opened
+        self._exit_stack = exit_stack
 
     @property
     def books_url(self) -> str | None:
-        """Where the payment service shows its books over HTTP; None if it does not."""
+        """The base URL for the payment service's statement, or None if it has no HTTP statement."""
         service = self._settings.payment_service
         return (service if "://" in service else None) if service else self._settings.gateway_url
 
     def world(self) -> "GatewayRouter":
-        """Every service that the settings name. Raises `Misconfigured`."""
+        """Build a router for all configured services. Raises `Misconfigured`."""
         from orderwright.entrypoints.bootstrap.services import world
 
-        return world(self._settings, self._opened)
+        return world(self._settings, self._exit_stack)
 
     def alone(self, name: str) -> "GatewayRouter":
-        """One service, for whoever asks nothing of the others. Raises `Misconfigured`."""
+        """Build a router for one service only. Raises `Misconfigured`."""
         from orderwright.entrypoints.bootstrap.services import alone
 
-        return alone(name, self._settings, self._opened)
+        return alone(name, self._settings, self._exit_stack)
 
     def stranger(self, name: str) -> "GatewayRouter | None":
-        """The same service, asked with a wrong token; None if it does not know us by one."""
+        """Build a router for one service with an invalid token, or return None if it uses no token."""
         from orderwright.entrypoints.bootstrap.services import stranger
 
-        return stranger(name, self._settings, self._opened)
+        return stranger(name, self._settings, self._exit_stack)
 
     def mode(self, name: str) -> str:
-        """Whether what that service does is real: `test`, `live`, or nothing if it does not say. Raises what keeps it from being used."""
+        """Return the service's mode: "test", "live" or "" if unreported. Raises if the service is unusable."""
         from orderwright.entrypoints.bootstrap.service_health import mode
 
         return mode(name, self._settings)
 
     def checked(self) -> "Iterator[Checked]":
-        """The services that have settings of their own, each asked whether it can be used."""
+        """Check the health of each individually configured service."""
         from orderwright.entrypoints.bootstrap.service_health import checked
 
         return checked(self._settings)
 
     @property
     def stands_for(self) -> Sequence[str]:
-        """The services that are behind `gateway_url`."""
+        """The names of the services that use `gateway_url`."""
         from orderwright.entrypoints.bootstrap.service_health import served_by_gateway
 
         return served_by_gateway(self._settings)
 
     def trouble(self) -> str | None:
-        """Why the outside world does not answer; None if it does."""
+        """Return the error from the health check of `gateway_url`, or None if it is healthy."""
         from orderwright.entrypoints.bootstrap.services import proof
         from orderwright.infrastructure.gateways.health import trouble
 
@@ -74,13 +74,13 @@ class Gateway:
 
     @staticmethod
     def export(file: Path) -> "Iterator[ExportedPayment] | None":
-        """The payments in a table that the gateway's dashboard exported; None for a file of movements."""
+        """Read a payments export from the provider's dashboard. Returns None if the file is a statement instead."""
         from orderwright.infrastructure.gateways.payments_export import is_table, payments_of
 
         return payments_of(file) if is_table(file) else None
 
     def books(self, file: Path | None) -> Iterator[Sequence["Movement"]]:
-        """The payment gateway's movements of money, as it shows them itself or as a file has them."""
+        """Return the pages of the payment gateway's statement, from `file` or over HTTP."""
         from orderwright.entrypoints.bootstrap.services import proof
         from orderwright.infrastructure.gateways.statement import pages_of_file, pages_over_http
 
@@ -89,6 +89,6 @@ class Gateway:
         if not self.books_url:
             service = self._settings.payment_service
             if service:
-                raise Misconfigured(f"payment_service is {service}, which shows no books: name them with --statement")
-            raise Misconfigured("gateway_url is not set: name the gateway, or its books as a file with --statement")
+                raise Misconfigured(f"payment_service {service} provides no statement: pass a file with --statement")
+            raise Misconfigured("gateway_url is not set: set it, or pass a statement file with --statement")
         return pages_over_http(self.books_url, deadline_s=self._settings.call_deadline_s, headers=proof(self._settings))

@@ -6,7 +6,7 @@ from orderwright.workers.webhooks.inbox import InboxProcessor
 
 
 def inbox_processor(runtime: Runtime) -> InboxProcessor:
-    """Its command handler needs no access to customer keys."""
-    announce = runtime.messaging.announce()
-    handler = CommandHandler(store=runtime.storage.store(), announce=announce, policy=runtime.policy())
-    return InboxProcessor(runtime.hints.kept(), runtime.hints.look_again(), handler, announce)
+    """Build the processor. Its command handler needs no access to customer keys."""
+    send_wakeups = runtime.messaging.announce()
+    handler = CommandHandler(store=runtime.storage.store(), announce=send_wakeups, policy=runtime.policy())
+    return InboxProcessor(runtime.hints.kept(), runtime.hints.look_again(), handler, send_wakeups)

@@ -1,4 +1,4 @@
-"""The settings of this installation that change while it runs: where they are, and following them."""
+"""Build the store, watcher, editor and local cache for live settings, which can change without a restart."""
 
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack, closing, suppress
@@ -20,44 +20,44 @@ from orderwright.infrastructure.settings_cache import FileSettingsCache
 
 
 class LiveSettings:
-    """For whatever goes by settings that may change; what it opens goes on `opened`."""
+    """Access to the live settings. Its connections close with `exit_stack`."""
 
-    def __init__(self, settings: Settings, storage: Storage, opened: ExitStack) -> None:
+    def __init__(self, settings: Settings, storage: Storage, exit_stack: ExitStack) -> None:
         self._settings = settings
         self._storage = storage
-        self._opened = opened
-        self._live: SettingsWatcher | None = None
+        self._exit_stack = exit_stack
+        self._watcher: SettingsWatcher | None = None
 
     def store(self) -> SettingsStore:
-        """Where they are."""
-        store = self._opened_store()
-        self._opened.callback(store.close)
+        """Open the settings store."""
+        store = self._open_store()
+        self._exit_stack.callback(store.close)
         return store
 
-    def _opened_store(self) -> SettingsStore:
+    def _open_store(self) -> SettingsStore:
         self._storage.migrated()
         return settings_store(self._settings, self._storage.direct())
 
     def followed(self) -> SettingsWatcher:
-        """What holds now, followed until everything is closed."""
-        if self._live is None:
-            self._live = SettingsWatcher(self.store(), self.effective, self.kept())
-            self._opened.callback(self._live.stop)
-            self._live.start()
-        return self._live
+        """Return the shared watcher, which tracks changes until shutdown."""
+        if self._watcher is None:
+            self._watcher = SettingsWatcher(self.store(), self.effective, self.kept())
+            self._exit_stack.callback(self._watcher.stop)
+            self._watcher.start()
+        return self._watcher
 
     def in_force(self) -> Effective:
-        """What the fleet goes by, for a command that is soon over: looked at once, and neither followed nor kept."""
-        seen = [Revision(), self.kept().load() or Revision()]
-        with suppress(StoreUnavailable), closing(self._opened_store()) as store:
-            seen.append(store.read())
-        for revision in sorted(seen, key=attrgetter("version"), reverse=True):
+        """Read the current settings once, without watching or caching them. Intended for short-lived commands."""
+        revisions = [Revision(), self.kept().load() or Revision()]
+        with suppress(StoreUnavailable), closing(self._open_store()) as store:
+            revisions.append(store.read())
+        for revision in sorted(revisions, key=attrgetter("version"), reverse=True):
             with suppress(CommandRefused):
                 return self.effective(revision)
-        raise AssertionError("what a process was told at its start is always understood")
+        raise AssertionError("the startup settings must always be valid")
 
     def changes(self) -> SettingsEditor:
-        """The same for people, who change them."""
+        """Create the editor that operators use to change settings."""
         return SettingsEditor(self.store(), partial(accepted, self._settings))
 
     def subscribe(self) -> Callable[[int, float], Revision | None]:
@@ -65,33 +65,33 @@ class LiveSettings:
         return self.store().wait
 
     def restore(self, *, who: str, why: str) -> Revision:
-        """Put in force again what this host has kept and a cluster of etcd has lost. Raises `CommandRefused`."""
+        """Restore settings that etcd has lost from this host's cache. Raises `CommandRefused`."""
         if self._settings.coordination_url is None:
-            raise CommandRefused("PostgreSQL notices by itself that it was set back, and goes on beyond what was seen")
-        kept = self.kept().load()
-        if kept is None:
-            raise CommandRefused("no settings are kept on this host (data_dir)")
+            raise CommandRefused("settings restore applies only to etcd; PostgreSQL detects a rollback automatically")
+        cached = self.kept().load()
+        if cached is None:
+            raise CommandRefused("no settings are cached on this host (data_dir)")
         with closing(etcd_settings(self._settings)) as store:
-            return store.restore(kept, who=who, why=why, request=uuid4().hex)
+            return store.restore(cached, who=who, why=why, request=uuid4().hex)
 
     def followers(self) -> Mapping[int, int]:
-        """How many processes know which version; etcd sees only watches, so there nobody can tell."""
+        """Count the processes at each settings version. Empty with etcd, which does not track this."""
         if self._settings.coordination_url is not None:
             return {}
         with closing(PostgresSettings(self._storage.direct())) as store:
             return store.followers()
 
     def effective(self, revision: Revision) -> Effective:
-        """What a revision comes to in this process. Raises `CommandRefused`."""
+        """Apply a revision to this process's startup settings. Raises `CommandRefused` if it is invalid."""
         return effective(self._settings, revision)
 
     def kept(self) -> FileSettingsCache:
-        """The last good ones on this host; what is kept of one store says nothing about another."""
+        """Return this host's cache of the last valid settings. Each store has its own cache file."""
         name = sha256(self._store_name().encode()).hexdigest()[:12]
         return FileSettingsCache(self._settings.data_dir / f"settings-{name}.json")
 
     def _store_name(self) -> str:
-        """The same however the way there is written: it must be found again after a password or TLS has changed."""
+        """Return an identifier for the store that is stable across password and TLS changes."""
         if self._settings.coordination_url is not None:
             return etcd_place(self._settings)
         if self._settings.database_url is None:

@@ -1,4 +1,4 @@
-"""The broker: a way to it, and announcing work over it."""
+"""Build the message broker connection and the publisher that wakes up workers."""
 
 from contextlib import ExitStack, suppress
 from dataclasses import replace
@@ -17,16 +17,16 @@ if TYPE_CHECKING:
 
 
 class Messaging:
-    """Connects when it is asked for something; what it opens goes on `opened`."""
+    """Lazy factory for broker connections, which close with `exit_stack`."""
 
-    def __init__(self, settings: Settings, storage: Storage, opened: ExitStack) -> None:
+    def __init__(self, settings: Settings, storage: Storage, exit_stack: ExitStack) -> None:
         self._settings = settings
         self._storage = storage
-        self._opened = opened
+        self._exit_stack = exit_stack
         self._wake_ups: WakeUps | None = None
 
     def broker(self) -> "Broker":
-        """The broker. Only a `pgmq://` that names no database has its queues in ours."""
+        """Return the configured broker. A `pgmq://` URL without a database uses the main database."""
         from orderwright.infrastructure.messaging.broker import connect
 
         settings = BrokerSettings(
@@ -38,31 +38,34 @@ class Messaging:
             key=self._settings.broker_key,
             message_keys=self._settings.message_keys_file,
         )
-        return connect(replace(settings, dsn=self._queues()) if settings.needs_dsn else settings)
+        return connect(replace(settings, dsn=self._queue_dsn()) if settings.needs_dsn else settings)
 
-    def _queues(self) -> str:
-        """Past the pooler, if we can: a session of one's own hears of messages instead of asking for them."""
+    def _queue_dsn(self) -> str:
+        """Return a DSN that bypasses the pooler if possible, so that consumers can LISTEN instead of polling."""
         self._storage.migrated()
         return self._storage.direct()
 
     def declared(self) -> "Broker":
-        """With its queues. Consumers declare again whenever they connect, so a broker that is away is no reason not to start."""
+        """Return the broker after declaring its queues.
+
+        An unavailable broker does not prevent startup, because consumers declare the queues on every connect.
+        """
         broker = self.broker()
         with suppress(BrokerUnavailable):
             broker.declare(QUEUES)
         return broker
 
     def wake_ups(self) -> WakeUps:
-        """Where work is announced."""
+        """Return the shared wake-up publisher."""
         if self._wake_ups is None:
-            broker = self.broker()  # a wake-up that is lost costs time only, and so does the disk
+            broker = self.broker()  # not durable: a lost wake-up only causes a delay
             publisher = replace(broker, settings=replace(broker.settings, durable=False)).publisher()
-            self._opened.callback(publisher.close)
+            self._exit_stack.callback(publisher.close)
             with suppress(BrokerUnavailable):
                 publisher.declare([*QUEUES, DEAD_QUEUE])
             self._wake_ups = WakeUps(publisher)
         return self._wake_ups
 
     def announce(self) -> SendWakeUps:
-        """Announces work after a commit; a broker that is away is logged, not raised."""
+        """Return a function that sends wake-ups after a commit. It logs broker outages instead of raising."""
         return patiently(self.wake_ups().announce)

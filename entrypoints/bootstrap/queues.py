@@ -1,4 +1,4 @@
-"""The names of the broker's queues that belong to no single module."""
+"""The names of the message broker's queues."""
 
 from orderwright.application.ports.messaging import DEAD_QUEUE, INTAKE_QUEUE
 from orderwright.domain.process.runs import Step

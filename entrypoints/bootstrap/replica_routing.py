@@ -1,4 +1,4 @@
-"""Where read models are read: on the replica if there is one that keeps up, else on the primary."""
+"""Route read model queries to the read replica, or to the primary if the replica is missing or lagging."""
 
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, TypeVar
@@ -20,57 +20,57 @@ log = structlog.get_logger()
 
 
 class ReplicaRouter:
-    """One way to the replica and one to the primary, opened when they are used; closed with `opened`."""
+    """Opens connection pools to the replica and the primary on first use. They close with `exit_stack`."""
 
-    def __init__(self, settings: "Settings", primary: str, opened: "ExitStack") -> None:
+    def __init__(self, settings: "Settings", primary: str, exit_stack: "ExitStack") -> None:
         self._settings = settings
         self._primary = primary
-        self._opened = opened
-        self._said = False
+        self._exit_stack = exit_stack
+        self._warned = False
         self._queries: dict[str, ReadModelQueries] = {}
         url = settings.replica_url
         self.replica = readable(url.get_secret_value(), "replica_url") if url else None
 
-    def ask(self, question: Callable[[ReadModelQueries], T], *, models: Sequence[str], at_least: int = 0) -> T:
-        """The answer of the replica, once the read models have reached the position there; else that of the primary.
+    def ask(self, query: Callable[[ReadModelQueries], T], *, models: Sequence[str], at_least: int = 0) -> T:
+        """Run `query` on the replica once `models` have reached position `at_least`, falling back to the primary.
 
-        Raises `replica.Behind` if they do not get there in time on the primary either.
+        Raises `replica.Behind` if they do not reach it in time on the primary either.
         """
         if self.replica is not None:
             try:
-                return self._ask_replica(self.replica, question, models, at_least)
+                return self._query_replica(self.replica, query, models, at_least)
             except StoreUnavailable as error:
-                self._say_once(str(error))
+                self._warn_once(str(error))
         if at_least:
             wait_s = self._settings.replica_wait_s
             replica.await_position(self._primary, models=models, at_least=at_least, wait_s=wait_s)
-        return question(self.on_primary())
+        return query(self.on_primary())
 
     def lag(self) -> tuple[bool, float | None] | None:
         """Return whether the replica is a standby and its lag in seconds, or None if there is no replica."""
         return None if self.replica is None else replica.state(self.replica)
 
     def on_primary(self) -> ReadModelQueries:
-        """The questions to the primary."""
+        """Return the query interface for the primary."""
         return self.queries(self._primary)
 
     def queries(self, dsn: str) -> ReadModelQueries:
-        """The questions to one server."""
+        """Return the query interface for one server."""
         if dsn not in self._queries:
             writable = dsn != self.replica
             database = Database(dsn, application="orderwright queries", size=2, writable=writable)
-            self._opened.callback(database.close)
+            self._exit_stack.callback(database.close)
             self._queries[dsn] = ReadModelQueries(database)
         return self._queries[dsn]
 
-    def _ask_replica(
-        self, dsn: str, question: Callable[[ReadModelQueries], T], models: Sequence[str], at_least: int
+    def _query_replica(
+        self, dsn: str, query: Callable[[ReadModelQueries], T], models: Sequence[str], at_least: int
     ) -> T:
         wait_s, lag_s = self._settings.replica_wait_s, self._settings.replica_lag_s
         replica.require(dsn, lag_s=lag_s, models=models, at_least=at_least, wait_s=wait_s)
-        return question(self.queries(dsn))
+        return query(self.queries(dsn))
 
-    def _say_once(self, why: str) -> None:
-        if not self._said:
-            log.warning("the primary is asked instead of the replica", why=why)
-        self._said = True
+    def _warn_once(self, reason: str) -> None:
+        if not self._warned:
+            log.warning("querying the primary instead of the replica", why=reason)
+        self._warned = True

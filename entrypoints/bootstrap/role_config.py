@@ -1,4 +1,4 @@
-"""The settings in the terms of the roles that they concern."""
+"""Convert the application settings into configuration for workers, circuit breakers, retries and timers."""
 
 import os
 import socket
@@ -16,16 +16,16 @@ from orderwright.domain.process.routing import Warehouse
 from orderwright.domain.process.runs import Step
 from orderwright.workers.step_worker.settings import WorkerSettings
 
-CALL_GRACE_S = 5.0  # an inquiry and a request, each with its deadline, and then a while
+CALL_GRACE_S = 5.0  # margin added to the timeouts of an operation's calls
 
 
-def worker_settings(now: Effective, name: str, steps: frozenset[Step] = frozenset(Step)) -> WorkerSettings:
-    """The part of the settings that a step worker needs, in its own terms."""
-    settings = now.settings
+def worker_settings(effective: Effective, name: str, steps: frozenset[Step] = frozenset(Step)) -> WorkerSettings:
+    """Build a step worker's configuration."""
+    settings = effective.settings
     return WorkerSettings(
         name=name,
         steps=steps,
-        paused=now.paused,
+        paused=effective.paused,
         batch=settings.batch,
         in_flight=settings.in_flight,
         threads=settings.call_threads,
@@ -36,18 +36,18 @@ def worker_settings(now: Effective, name: str, steps: frozenset[Step] = frozense
         policy=policy(settings),
         retry=retries(settings),
         retry_share=settings.retry_share,
-        call_limit=timedelta(seconds=_calls(settings) * settings.call_deadline_s + CALL_GRACE_S),
+        call_limit=timedelta(seconds=_max_calls(settings) * settings.call_deadline_s + CALL_GRACE_S),
         warehouses=warehouses(settings),
     )
 
 
-def _calls(settings: Settings) -> int:
-    """So many calls an operation makes at most, its inquiry included. Stripe knows what became of it only by looking around."""
+def _max_calls(settings: Settings) -> int:
+    """Return the most calls that one operation makes, including its status lookup, which takes several with Stripe."""
     return 7 if settings.payment_service == "stripe" else 2
 
 
 def breaker_limits(settings: Settings) -> Limits:
-    """The breakers' thresholds; a permit outlives the longest call, which may be an inquiry and an act."""
+    """Build the circuit breaker thresholds. A probe permit outlasts a status lookup plus the request."""
     return Limits(
         failure_rate=settings.breaker_failure_rate,
         minimum_calls=settings.breaker_minimum_calls,
@@ -58,21 +58,21 @@ def breaker_limits(settings: Settings) -> Limits:
         open_s=settings.breaker_open_s,
         open_cap_s=max(settings.breaker_open_s, settings.breaker_open_cap_s),
         permits=settings.breaker_probes,
-        permit_s=(_calls(settings) + 1) * settings.call_deadline_s,
+        permit_s=(_max_calls(settings) + 1) * settings.call_deadline_s,
         release_factor=settings.breaker_release_factor,
         release_floor=settings.breaker_release_floor,
     )
 
 
 def retries(settings: Settings) -> RetryTable:
-    """The common retry policy and what differs from it."""
+    """Build the default retry policy and its overrides."""
     common = RetryPolicy(
         attempts=settings.attempts,
         base_s=settings.backoff_s,
         cap_s=settings.backoff_cap_s,
         deadline_s=settings.give_up_after_s,
     )
-    special = {
+    overrides = {
         name: RetryPolicy(
             attempts=rule.attempts or common.attempts,
             base_s=rule.backoff_s or common.base_s,
@@ -81,20 +81,20 @@ def retries(settings: Settings) -> RetryTable:
         )
         for name, rule in settings.retries.items()
     }
-    return RetryTable(common=common, special=special)
+    return RetryTable(common=common, special=overrides)
 
 
 def settings_of(file: Path) -> Settings:
-    """The settings of one file and nothing else, whatever the environment says."""
+    """Load settings from one file, ignoring environment variables."""
     return load(environment={}, file=file)[0]
 
 
-PAID_BEFORE = ("pi_", "cs_")
-"""How Stripe's tokens begin that the shop's checkout hands over with the money behind them."""
+PREPAID_TOKEN_PREFIXES = ("pi_", "cs_")
+"""Prefixes of the Stripe IDs for payments already made at the shop's checkout."""
 
 
 def policy(settings: Settings) -> Policy:
-    """The process manager's durations."""
+    """Build the process manager's timeouts and business rules."""
     return Policy(
         key_window=timedelta(seconds=_key_window_s(settings)),
         backorder_recheck=timedelta(seconds=settings.backorder_recheck_s),
@@ -106,24 +106,24 @@ def policy(settings: Settings) -> Policy:
         sender=_SENDERS.get(settings.warehouse_service, "service"),
         pick_within=timedelta(seconds=settings.pick_within_s),
         unheard_of=timedelta(seconds=settings.unheard_of_s),
-        paid_before=PAID_BEFORE if settings.payment_service == "stripe" else (),
+        paid_before=PREPAID_TOKEN_PREFIXES if settings.payment_service == "stripe" else (),
     )
 
 
 def _key_window_s(settings: Settings) -> float:
-    """Whatever the settings say, Stripe forgets keys after a day (/api/idempotent_requests)."""
-    longest_s = 86_400.0 if settings.payment_service == "stripe" else settings.gateway_key_window_s
-    return min(settings.gateway_key_window_s, longest_s)
+    """Return the idempotency key lifetime, capped at one day for Stripe (/api/idempotent_requests)."""
+    max_s = 86_400.0 if settings.payment_service == "stripe" else settings.gateway_key_window_s
+    return min(settings.gateway_key_window_s, max_s)
 
 
 _SENDERS: Mapping[str, Literal["carrier", "person"]] = {"": "carrier", "manual": "person"}
 
 
 def warehouses(settings: Settings) -> tuple[Warehouse, ...]:
-    """The warehouses in order of preference."""
-    return tuple(Warehouse(id=place.id, countries=place.countries) for place in settings.warehouses)
+    """Return the warehouses in order of preference."""
+    return tuple(Warehouse(id=warehouse.id, countries=warehouse.countries) for warehouse in settings.warehouses)
 
 
 def default_name(role: str) -> str:
-    """A name that a person recognises: role, host and pid."""
+    """Return a readable process name: role@host:pid."""
     return f"{role}@{socket.gethostname()}:{os.getpid()}"

@@ -1,6 +1,6 @@
-"""The long-running roles, and the door through which orders come in, each composed of the parts of a runtime.
+"""Build the long-running processes (roles): step worker, order intake, dead-letter consumer, projector and relay.
 
-`pulse` is where the loop of a role shows that it turns.
+Each accepts a heartbeat, which its main loop updates for liveness checks.
 """
 
 from collections.abc import Callable, Iterable
@@ -39,7 +39,7 @@ def step_worker(
     world: "GatewayRouter | None" = None,
     pulse: HeartbeatPort | None = None,
 ) -> WorkerRole:
-    """A step worker with its consumer; `world` replaces the one that the settings name."""
+    """Build a step worker with its consumer. A gateway router, if given, replaces the configured services."""
     tell(runtime.storage.durability())
     world = world or runtime.gateway.world()
     return worker_role(
@@ -58,14 +58,14 @@ def step_worker(
 
 
 def intake(runtime: "Runtime", actor: str = "intake", before_storing: Callable[[], object] = lambda: None) -> "Intake":
-    """The door for orders."""
+    """Build the service that accepts new orders."""
     from orderwright.application.intake.accept import Intake
 
     runtime.storage.durability()
     live = runtime.live.followed()
     return Intake(
         runtime.storage.store(),
-        _announce_unpaused(runtime),
+        _unpaused_wake_ups(runtime),
         runtime.policy(),
         safe=runtime.storage.safe(),
         actor=actor,
@@ -76,27 +76,27 @@ def intake(runtime: "Runtime", actor: str = "intake", before_storing: Callable[[
 
 
 def intake_consumer(runtime: "Runtime", *, pulse: HeartbeatPort | None = None) -> "IntakeConsumer":
-    """The door for orders that come over the broker."""
+    """Build the consumer for orders submitted through the broker."""
     from orderwright.workers.intake.consumer import IntakeConsumer
     from orderwright.workers.intake.replies import Replies
 
     tell(runtime.storage.durability())
     broker, live = runtime.messaging.declared(), runtime.live.followed()
-    replies, dead = broker.publisher(), broker.publisher()
+    replies, dlq_publisher = broker.publisher(), broker.publisher()
     runtime.closing(replies.close)
-    runtime.closing(dead.close)
-    bury = DeadLetterSender(publisher=dead, queue=DEAD_QUEUE)
+    runtime.closing(dlq_publisher.close)
+    dead_letter = DeadLetterSender(publisher=dlq_publisher, queue=DEAD_QUEUE)
 
-    def refuse(inbound: Inbound, reason: str) -> None:
-        """What only came too often may have been accepted: nobody can tell its sender."""
-        (bury if inbound.deliveries > bury.give_up_after else role.refuse)(inbound, reason)
+    def reject(inbound: Inbound, reason: str) -> None:
+        """Reject a message. One that exceeded the delivery limit may have been accepted, so it gets no reply."""
+        (dead_letter if inbound.deliveries > dead_letter.give_up_after else role.refuse)(inbound, reason)
 
-    consumer = broker.consumer([INTAKE_QUEUE], on_unreadable=refuse, prefetch=100)
+    consumer = broker.consumer([INTAKE_QUEUE], on_unreadable=reject, prefetch=100)
     role = IntakeConsumer(
         consumer,
         intake(runtime, "broker"),
         Replies(replies),
-        bury,
+        dead_letter,
         is_open=lambda: live.now().intake_open,
         pulse=pulse,
     )
@@ -104,7 +104,7 @@ def intake_consumer(runtime: "Runtime", *, pulse: HeartbeatPort | None = None) -
 
 
 def keeper(runtime: "Runtime", *, pulse: HeartbeatPort | None = None) -> DeadLetterConsumer:
-    """Stores the broker's dead letters, sealed."""
+    """Build the consumer that encrypts and stores the broker's dead letters."""
     runtime.storage.safe()
     broker = runtime.messaging.declared()
     consumer = broker.consumer([DEAD_QUEUE], on_unreadable=leave, check=anything)
@@ -114,7 +114,7 @@ def keeper(runtime: "Runtime", *, pulse: HeartbeatPort | None = None) -> DeadLet
 
 
 def projector(runtime: "Runtime", *, partitions: int | None = None, pulse: HeartbeatPort | None = None) -> Projector:
-    """Keeps its share of the read models up to date; `partitions` is how many each is to have from now on."""
+    """Build a projector. `partitions`, if given, changes the partition count of every read model."""
     projections = runtime.storage.projections()
     if partitions is not None:
         projections.partition(partitions)
@@ -122,7 +122,7 @@ def projector(runtime: "Runtime", *, partitions: int | None = None, pulse: Heart
 
 
 def relay(runtime: "Runtime", *, partitions: int | None = None, pulse: HeartbeatPort | None = None) -> Relay:
-    """Announces what is due, for its share of the work; `partitions`: in how many parts from now on."""
+    """Build a relay, which sends wake-ups for due jobs. `partitions`, if given, changes the partition count."""
     store, wake_ups, breakers = (
         runtime.storage.store(),
         runtime.messaging.wake_ups(),
@@ -130,31 +130,31 @@ def relay(runtime: "Runtime", *, partitions: int | None = None, pulse: Heartbeat
     )
     if partitions is not None:
         store.set_partitions("relay", partitions)
-    share = RelayAssigner(runtime.coordination.leases("relay"), lambda: store.partitions("relay"))
+    assigner = RelayAssigner(runtime.coordination.leases("relay"), lambda: store.partitions("relay"))
     role = Relay(
         store,
         wake_ups.announce,
         wake_ups.backlog,
         breakers=breakers,
-        share=share,
+        share=assigner,
         bell=runtime.storage.bell(),
         pulse=pulse,
     )
 
-    def adopt(now: Effective) -> None:
-        breakers.change(breaker_limits(now.settings))
-        role.pause(now.paused)
+    def apply_settings(effective: Effective) -> None:
+        breakers.change(breaker_limits(effective.settings))
+        role.pause(effective.paused)
 
-    runtime.live.followed().on_change(adopt)
+    runtime.live.followed().on_change(apply_settings)
     return role
 
 
-def _announce_unpaused(runtime: "Runtime") -> SendWakeUps:
-    """Announces nothing of a step that is paused: its rows wait, and the relay announces them afterwards."""
-    announce, live = runtime.messaging.announce(), runtime.live.followed()
+def _unpaused_wake_ups(runtime: "Runtime") -> SendWakeUps:
+    """Return a wake-up sender that skips paused steps. The relay wakes their jobs when the pause ends."""
+    send_wakeups, live = runtime.messaging.announce(), runtime.live.followed()
 
     def unpaused(pairs: Iterable[tuple[str, str]]) -> None:
         paused = live.now().paused
-        announce([pair for pair in pairs if pair[0] not in paused])
+        send_wakeups([pair for pair in pairs if pair[0] not in paused])
 
     return unpaused

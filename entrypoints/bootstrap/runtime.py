@@ -1,4 +1,4 @@
-"""Everything that a role or a command is made of, in named parts."""
+"""The dependency container used by CLI commands and long-running processes."""
 
 from collections.abc import Callable
 from contextlib import ExitStack
@@ -28,23 +28,23 @@ if TYPE_CHECKING:
 
 
 class Runtime:
-    """Its parts connect when they are asked for something, and are closed together, in reverse order, the embedded server last."""
+    """Holds all components. They connect on first use and close in reverse order, the embedded database last."""
 
     def __init__(self, settings: Settings) -> None:
-        opened = self._opened = ExitStack()
+        exit_stack = self._exit_stack = ExitStack()
         self.settings = settings
-        self.storage = Storage(settings, opened)
-        self.messaging = Messaging(settings, self.storage, opened)
+        self.storage = Storage(settings, exit_stack)
+        self.messaging = Messaging(settings, self.storage, exit_stack)
         self.broker_admin = BrokerAdmin(self.messaging)
-        self.coordination = Coordination(settings, self.storage, opened)
-        self.live = LiveSettings(settings, self.storage, opened)
-        self.breaking = BreakerFactory(settings, self.storage, self.live, opened)
-        self.gateway = Gateway(settings, opened)
-        self.hints = Webhooks(settings, self.storage, opened)
+        self.coordination = Coordination(settings, self.storage, exit_stack)
+        self.live = LiveSettings(settings, self.storage, exit_stack)
+        self.breaking = BreakerFactory(settings, self.storage, self.live, exit_stack)
+        self.gateway = Gateway(settings, exit_stack)
+        self.hints = Webhooks(settings, self.storage, exit_stack)
         self.queries = Queries(settings, self.storage, self.live, self.breaking, self.review)
         self.maintenance = Maintenance(settings, self.storage)
         self.customers = Customers(settings, self.storage)
-        self.staff = Alerts(settings, self.storage, opened)
+        self.staff = Alerts(settings, self.storage, exit_stack)
 
     def __enter__(self) -> Self:
         return self
@@ -53,24 +53,24 @@ class Runtime:
         self.close()
 
     def close(self) -> None:
-        """Close whatever was opened."""
-        self._opened.close()
+        """Close all open resources."""
+        self._exit_stack.close()
 
     def closing(self, close: Callable[[], object]) -> None:
-        """Call this at the end, too."""
-        self._opened.callback(close)
+        """Register a callback to run on close."""
+        self._exit_stack.callback(close)
 
     def pulse(self, role: str) -> Heartbeat | NullHeartbeat:
-        """Where the loop of a role shows that it turns; it goes away when everything is closed."""
-        folder = self.settings.runtime_dir
-        if folder is None:
+        """Create a role's heartbeat file for liveness checks. It is removed on close."""
+        directory = self.settings.runtime_dir
+        if directory is None:
             return NullHeartbeat()
-        heart = Heartbeat(folder, role, live_s=self.settings.stuck_s)
-        self.closing(heart.close)
-        return heart
+        heartbeat = Heartbeat(directory, role, live_s=self.settings.stuck_s)
+        self.closing(heartbeat.close)
+        return heartbeat
 
     def policy(self) -> Policy:
-        """The process manager's durations."""
+        """Return the process manager's timeouts and business rules."""
         return role_config.policy(self.settings)
 
     def handler(self, *, dry_run: bool = False) -> CommandHandler:
@@ -79,10 +79,10 @@ class Runtime:
             store=self.storage.store(),
             announce=self.messaging.announce(),
             policy=self.policy(),
-            warehouses=[place.id for place in self.settings.warehouses],
+            warehouses=[warehouse.id for warehouse in self.settings.warehouses],
             key_store=self.storage.unchecked_safe() if dry_run else self.storage.safe(),
         )
 
     def review(self) -> "DeadLetterManager":
-        """What a person does about dead letters."""
-        return review(self.settings, self.storage, self.messaging, self._opened)
+        """Create the dead-letter manager."""
+        return review(self.settings, self.storage, self.messaging, self._exit_stack)

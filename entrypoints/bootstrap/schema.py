@@ -1,4 +1,4 @@
-"""The schema of one database, and the read models in it."""
+"""Bind schema migrations and read model administration to a database."""
 
 from collections.abc import Callable, Iterable
 from functools import partial
@@ -30,7 +30,7 @@ class Migrations:
 
 
 class Projections:
-    """The read models of one database; `direct` is the way past a pooler, for what needs a session of its own."""
+    """Read model administration. `direct` is a DSN that bypasses the pooler, for session-level operations."""
 
     def __init__(self, dsn: str, *, direct: str) -> None:
         from orderwright.infrastructure.postgres import projections
@@ -45,7 +45,7 @@ class Projections:
     def projector(
         self, leases: Leases, pulse: HeartbeatPort | None = None, bell: AppendListener | None = None
     ) -> Projector:
-        """The role that keeps up to date what it gets the leases of."""
+        """Build a projector that updates the partitions for which it holds leases."""
         projections = self._module.PostgresProjector(self._dsn, guard=leases.table.guard)
         return Projector(projections, PartitionBalancer(leases, "projector", projections.names), pulse, bell)
 
@@ -56,10 +56,10 @@ class Projections:
         on_progress: Callable[[int, int], object],
         stopping: Callable[[], bool],
     ) -> "Replay[Rebuilt]":
-        """Rebuild the named ones, or all."""
+        """Prepare a rebuild of the named read models, or of all if `names` is None."""
         return Replay(self._module.PostgresRebuild(self._direct, names), on_progress=on_progress, stopping=stopping)
 
 
 def migration_sql() -> list[tuple[str, str]]:
-    """Name and text of every migration; connects to nothing."""
+    """Return the name and SQL of every migration, without connecting to a database."""
     return [(migration.name, migration.sql) for migration in read_migrations()]

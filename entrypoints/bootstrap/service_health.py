@@ -1,4 +1,4 @@
-"""Whether each service can be used, and whether what it does is real."""
+"""Check whether each external service is usable and whether it is in test or live mode."""
 
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -11,12 +11,12 @@ from orderwright.infrastructure.gateways.health import health
 
 
 def served_by_gateway(settings: Settings) -> list[str]:
-    """The services that `gateway_url` stands for."""
+    """Return the names of the services that use `gateway_url`."""
     return [name for name in ("payment", "carrier", "mail", "risk") if not getattr(settings, f"{name}_service")]
 
 
 def checked(settings: Settings) -> Iterator[Checked]:
-    """Ask each of the others whether it is there, and takes us; nothing is changed there."""
+    """Check that each individually configured service is reachable and accepts the credentials. Read-only."""
     for name in ("payment", "carrier", "mail", "risk", "warehouse"):
         choice = str(getattr(settings, f"{name}_service"))
         if choice:
@@ -24,25 +24,25 @@ def checked(settings: Settings) -> Iterator[Checked]:
 
 
 def mode(name: str, settings: Settings) -> str:
-    """`test` or `live`, or nothing if it does not say so. Raises what keeps it from being used."""
+    """Return the service's mode: "test", "live" or "" if unreported. Raises if the service is unusable."""
     choice = str(getattr(settings, f"{name}_service")) or settings.gateway_url or ""
     if choice.startswith("smtp"):
         return ""
     if "://" in choice:
         return health(choice, headers=proof(settings)).mode or ""
     if ":" in choice:
-        tell = getattr(made_by(f"{name}_service", choice), "mode", None)
-        return str(tell()) if tell else ""
-    with ExitStack() as opened:
-        return Services(settings, opened).stripe().check() if choice == "stripe" else ""
+        get_mode = getattr(made_by(f"{name}_service", choice), "mode", None)
+        return str(get_mode()) if get_mode else ""
+    with ExitStack() as exit_stack:
+        return Services(settings, exit_stack).stripe().check() if choice == "stripe" else ""
 
 
 def _check(name: str, choice: str, settings: Settings) -> Checked:
     try:
         if choice.startswith("smtp"):
-            with ExitStack() as opened:
-                return Checked(name, choice, trouble=Services(settings, opened).mail().check() or "")
-        told = mode(name, settings)
+            with ExitStack() as exit_stack:
+                return Checked(name, choice, trouble=Services(settings, exit_stack).mail().check() or "")
+        service_mode = mode(name, settings)
     except OrderwrightError as error:
         return Checked(name, choice, trouble=str(error))
-    return Checked(name, choice, remark=f"{told} mode" if told else "")
+    return Checked(name, choice, remark=f"{service_mode} mode" if service_mode else "")

@@ -1,7 +1,7 @@
-"""The database: the way to it, its schema, and what is kept in it.
+"""Build the database connections and the stores that use them.
 
-Without a `database_url` it brings up the embedded PostgreSQL of the data folder; processes that share the folder share the
-server, and the last one to leave stops it.
+Without a `database_url`, this starts the embedded PostgreSQL server in the data directory. Processes that share the
+directory share the server, and the last one to exit stops it.
 """
 
 from collections.abc import Mapping
@@ -33,50 +33,51 @@ if TYPE_CHECKING:
 
 
 class Storage:
-    """Connects when it is asked for something; what it opens goes on `opened`."""
+    """Lazy factory for database-backed stores, which close with `exit_stack`."""
 
-    def __init__(self, settings: Settings, opened: ExitStack) -> None:
+    def __init__(self, settings: Settings, exit_stack: ExitStack) -> None:
         self._settings = settings
-        self._opened = opened
+        self._exit_stack = exit_stack
         self._dsn: str | None = None
         self._direct: str | None = None
         self._server: EmbeddedPostgres | None = None
         self._store: PostgresStore | None = None
         self._read_models: ReplicaRouter | None = None
         self._keys: PostgresPersonKeys | None = None
-        self._safe: EnvelopeKeyStore | None = None
+        self._key_store: EnvelopeKeyStore | None = None
 
     def dsn(self) -> str:
-        """The database's DSN; starts the embedded server if there is no other."""
+        """Return the database's DSN, starting the embedded server if no database is configured."""
         if self._dsn is None:
             url = self._settings.database_url
             self._dsn = readable(url.get_secret_value()) if url else self._embedded()
         return self._dsn
 
     def direct(self) -> str:
-        """The DSN of the same database past a pooler, if there is one, for what needs a session of its own."""
+        """Return a DSN that bypasses the connection pooler, for session-level operations."""
         if self._direct is None:
             url = self._settings.direct_url
             self._direct = readable(url.get_secret_value(), "direct_url") if url else self.dsn()
             if url and same_database(self.dsn(), self._direct) is False:
-                raise Misconfigured("direct_url names another database than database_url")
+                raise Misconfigured("direct_url and database_url must point to the same database")
         return self._direct
 
     def _embedded(self) -> str:
-        self._server = self._opened.enter_context(embedded_server(self._settings.data_dir))
+        self._server = self._exit_stack.enter_context(embedded_server(self._settings.data_dir))
         return self._server.start().dsn
 
     def revive(self) -> bool:
-        """Start the embedded server again if it died under us; True if that was so."""
+        """Restart the embedded server if it has died. Return whether it was restarted."""
         if self._server is None or self._server.status().running:
             return False
         self._server.start()
         return True
 
     def migrated(self) -> str:
-        """The DSN of a database that has all migrations.
+        """Return the DSN after ensuring that the schema is current.
 
-        The embedded database is migrated on the way; any other is only checked: raises `Misconfigured`.
+        The embedded database is migrated automatically. Raises `Misconfigured` if an external one has pending
+        migrations.
         """
         dsn = self.dsn()
         if self._settings.database_url is None:
@@ -86,65 +87,65 @@ class Storage:
         return dsn
 
     def store(self) -> PostgresStore:
-        """The event store and work list."""
+        """Return the event store and job queue."""
         if self._store is None:
             self._store = PostgresStore(self.migrated(), direct=self.direct())
-            self._opened.callback(self._store.close)
+            self._exit_stack.callback(self._store.close)
         return self._store
 
     def bell(self) -> PostgresAppendListener:
-        """Tells a role that events were appended; whoever listens closes it."""
+        """Create a listener for append notifications. The caller must close it."""
         return PostgresAppendListener(self.direct())
 
     def person_keys(self) -> PostgresPersonKeys:
-        """Where the keys of people are, with the login that is for them."""
+        """Return the table of customer keys, using the `keys_url` login if set."""
         url = self._settings.keys_url
         if url is None:
             return self.store().person_keys
         if self._keys is None:
             dsn = readable(url.get_secret_value(), "keys_url")
             if same_database(self.dsn(), dsn) is False:
-                raise Misconfigured("keys_url names another database than database_url")
+                raise Misconfigured("keys_url and database_url must point to the same database")
             database = Database(dsn, application="orderwright keys", size=2)
-            self._opened.callback(database.close)
+            self._exit_stack.callback(database.close)
             self._keys = PostgresPersonKeys(database.connection)
         return self._keys
 
     def safe(self) -> EnvelopeKeyStore:
-        """What the keys of people seal and open. Raises `Misconfigured` if our master key is another one than that of the installation."""
-        safe = self.unchecked_safe()
-        safe.check()
-        return safe
+        """Return the key store. Raises `Misconfigured` if the master key does not match the database."""
+        key_store = self.unchecked_safe()
+        key_store.check()
+        return key_store
 
     def readers_safe(self) -> EnvelopeKeyStore:
-        """For whoever only looks: a login without the right to the keys sees that something is sealed."""
+        """Return a key store for display. A login without access to the keys gets placeholders."""
         try:
             return self.safe()
         except NotAllowed:
             return EnvelopeKeyStore(NullKeyTable(), MasterKeys([]), unread=SEALED)
 
     def unchecked_safe(self) -> EnvelopeKeyStore:
-        """The same for whoever may find nothing in it that is sealed, and may have no right to the keys."""
-        if self._safe is None:
+        """Return the key store without verifying the master key, for callers that may not need or have key access."""
+        if self._key_store is None:
             secrets = (self._settings.master_key, self._settings.former_master_key)
             masters = MasterKeys([secret.get_secret_value() for secret in secrets if secret])
-            self._safe = EnvelopeKeyStore(self.person_keys(), masters)
-        return self._safe
+            self._key_store = EnvelopeKeyStore(self.person_keys(), masters)
+        return self._key_store
 
     def letters(self) -> PostgresDeadLetters:
-        """The dead letters."""
+        """Return the dead-letter store."""
         return PostgresDeadLetters(self.store(), self.unchecked_safe())
 
     def durability(self) -> Mapping[str, str]:
-        """To be asked for before orders are written. Raises `Misconfigured` if the database may lose them and nobody accepts that."""
+        """Verify durability before writing orders. Raises `Misconfigured` if it is off without `accept_data_loss`."""
         return require_durability(self.store(), accept_data_loss=self._settings.accept_data_loss)
 
     def migrations(self) -> Migrations:
-        """The schema."""
+        """Return the migration runner."""
         return Migrations(self.direct())
 
     def projections(self) -> Projections:
-        """The read models themselves: to keep up to date, to rebuild, to check."""
+        """Return the interface that updates, rebuilds and verifies read models."""
         return Projections(self.migrated(), direct=self.direct())
 
     def read_models(self) -> "ReplicaRouter":
@@ -152,15 +153,15 @@ class Storage:
         from orderwright.entrypoints.bootstrap.replica_routing import ReplicaRouter
 
         if self._read_models is None:
-            self._read_models = ReplicaRouter(self._settings, self.migrated(), self._opened)
+            self._read_models = ReplicaRouter(self._settings, self.migrated(), self._exit_stack)
         return self._read_models
 
     def diagnosis(self) -> Diagnosis:
-        """What can be asked about the database's health and the work list."""
+        """Return the diagnostic queries for the database and the job queue."""
         return Diagnosis(self.dsn())
 
     def pooler(self) -> PoolerStatus:
-        """Whether the database is behind a connection pooler, and whether `direct_url` leads past it."""
+        """Detect a connection pooler and whether `direct_url` bypasses it."""
         if not self.diagnosis().is_pooled():
             return "none"
         return "in the way" if Diagnosis(self.direct()).is_pooled() else "passed by"

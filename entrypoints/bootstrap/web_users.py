@@ -1,4 +1,4 @@
-"""Who may open the pages."""
+"""Build the store of dashboard user accounts."""
 
 from orderwright.entrypoints.bootstrap.runtime import Runtime
 from orderwright.infrastructure.postgres.database import Database
@@ -8,7 +8,7 @@ __all__ = ["WebUsers", "web_users"]
 
 
 def web_users(runtime: Runtime) -> WebUsers:
-    """On connections of their own, closed with the runtime."""
+    """Open the store on a dedicated connection pool that closes with the runtime."""
     database = Database(runtime.storage.migrated(), application="orderwright pages", size=2)
     runtime.closing(database.close)
     return WebUsers(database)

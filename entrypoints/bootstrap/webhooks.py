@@ -1,4 +1,4 @@
-"""What outside services tell us by themselves: how it is known to be theirs, read, kept, and looked into."""
+"""Build the components for incoming webhooks: signing secrets, parsers, the inbox and the status lookup."""
 
 import re
 from collections.abc import Callable, Sequence
@@ -17,48 +17,48 @@ if TYPE_CHECKING:
     from orderwright.infrastructure.postgres.webhook_inbox import PostgresWebhookInbox
 
 Secrets = Callable[[], Sequence[str]]
-"""Those that count now: a file may have changed."""
+"""Returns the currently valid secrets, which may change when a secret file is rotated."""
 
 
 class Webhooks:
-    """What it opens goes on `opened`."""
+    """Factory for webhook components, which close with `exit_stack`."""
 
-    def __init__(self, settings: Settings, storage: Storage, opened: ExitStack) -> None:
+    def __init__(self, settings: Settings, storage: Storage, exit_stack: ExitStack) -> None:
         self._settings = settings
         self._storage = storage
-        self._opened = opened
+        self._exit_stack = exit_stack
 
     def kept(self) -> "PostgresWebhookInbox":
-        """Those that came."""
+        """Return the inbox of received webhooks."""
         return self._storage.store().hints
 
     def of_stripe(self) -> tuple[Secrets, Callable[[bytes], WebhookEvent | None]] | None:
-        """The secrets that sign Stripe's events, and what reads them; None if there are no secrets. Raises `Misconfigured`."""
+        """Return Stripe's signing secrets and event parser, or None if no secret is set. Raises `Misconfigured`."""
         secret = self._settings.stripe_webhook_secret
         if secret is None:
             return None
         if self._settings.payment_service != "stripe":
-            raise Misconfigured("stripe_webhook_secret is set, and payment_service is not stripe")
-        secrets = _several(secret)
-        if not secrets() or not all(re.fullmatch(r"whsec_\S+", one) for one in secrets()):
-            raise Misconfigured("stripe_webhook_secret: such a secret begins with whsec_")
+            raise Misconfigured("stripe_webhook_secret is set, but payment_service is not stripe")
+        secrets = _split_secrets(secret)
+        if not secrets() or not all(re.fullmatch(r"whsec_\S+", value) for value in secrets()):
+            raise Misconfigured("stripe_webhook_secret: each secret must start with whsec_")
         from orderwright.infrastructure.gateways.stripe.webhook_events import hint_of
 
         return secrets, hint_of
 
     def of_services(self) -> Secrets | None:
-        """What signs the hints of services that speak our protocol, if there is anything."""
+        """Return the signing secrets for services that implement the Orderwright protocol, or None if unset."""
         token = self._settings.service_token
         return (lambda: [current(token.get_secret_value())]) if token else None
 
     def look_again(self) -> Callable[[WebhookEvent], PaymentStatus]:
-        """Asks the payment gateway. Raises `Misconfigured`."""
+        """Return a function that fetches a payment's current status from the gateway. Raises `Misconfigured`."""
         if self._settings.payment_service != "stripe":
-            return lambda hint: PaymentStatus(order_id=hint.order_id)
+            return lambda webhook: PaymentStatus(order_id=webhook.order_id)
         from orderwright.entrypoints.bootstrap.services import stripe_of
 
-        return stripe_of(self._settings, self._opened).look_again
+        return stripe_of(self._settings, self._exit_stack).look_again
 
 
-def _several(secret: "SecretStr") -> Secrets:
+def _split_secrets(secret: "SecretStr") -> Secrets:
     return lambda: current(secret.get_secret_value()).split()

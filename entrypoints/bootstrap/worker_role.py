@@ -1,4 +1,4 @@
-"""A step worker and the consumer that fills its mailbox, as one role: put together here, from what the installation has."""
+"""Build the worker process: a step worker and the broker consumer that delivers its wake-ups."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -27,10 +27,10 @@ from orderwright.workers.step_worker.unknown_orders import UnknownOrderHandler
 from orderwright.workers.step_worker.wakeup_queues import WakeUpQueues
 from orderwright.workers.step_worker.worker import StepWorker
 
-TOLD_S = 5.0  # only we write to these queues, and tell of it: they need not be looked into often
+POLL_INTERVAL_S = 5.0  # every publisher to these queues sends a notification, so polling can be infrequent
 
 
-def worker_role(  # noqa: PLR0913 - this is what a worker is made of
+def worker_role(  # noqa: PLR0913 - the worker's dependencies
     name: str,
     steps: Iterable[Step],
     *,
@@ -44,76 +44,76 @@ def worker_role(  # noqa: PLR0913 - this is what a worker is made of
     rates: CallRates,
     pulse: HeartbeatPort | None,
 ) -> "WorkerRole":
-    """A worker for these steps that goes by the live settings."""
+    """Build a worker for these steps that applies live settings changes."""
     settings = worker_settings(live.now(), name, frozenset(steps))
-    dead = broker.publisher()
-    bury = DeadLetterSender(publisher=dead, queue=DEAD_QUEUE)
+    dlq_publisher = broker.publisher()
+    dead_letter = DeadLetterSender(publisher=dlq_publisher, queue=DEAD_QUEUE)
     queues = [queue_of(step) for step in sorted(settings.steps)]
-    told = replace(broker, settings=replace(broker.settings, poll_interval_s=TOLD_S))
-    consumer = told.consumer(queues, on_unreadable=bury, prefetch=20)
-    announcing = WakeUpSender(announce)
-    rationing = RateLimiter(breakers, rates)
+    slow_polling_broker = replace(broker, settings=replace(broker.settings, poll_interval_s=POLL_INTERVAL_S))
+    consumer = slow_polling_broker.consumer(queues, on_unreadable=dead_letter, prefetch=20)
+    wake_up_sender = WakeUpSender(announce)
+    rate_limiter = RateLimiter(breakers, rates)
     worker = StepWorker(
         store,
         world,
-        announcing,
+        wake_up_sender,
         settings,
         breakers=breakers,
-        grants=rationing,
+        grants=rate_limiter,
         frames=WakeUpQueues(consumer, settings.steps, queue_of),
         pulse=pulse,
         prepare=world.prepare,
         together=together,
     )
 
-    def adopt(now: Effective) -> None:
-        breakers.change(breaker_limits(now.settings))
-        rationing.adopt(now.rates)
-        worker.adopt(worker_settings(now, name, settings.steps))
+    def apply_settings(effective: Effective) -> None:
+        breakers.change(breaker_limits(effective.settings))
+        rate_limiter.adopt(effective.rates)
+        worker.adopt(worker_settings(effective, name, settings.steps))
 
-    live.on_change(adopt)
-    strangers = UnknownOrderHandler(PostgresDeadLetters(store).unknown_orders, bury)
-    return WorkerRole(worker, consumer, announcing, strangers, dead)
+    live.on_change(apply_settings)
+    unknown_orders = UnknownOrderHandler(PostgresDeadLetters(store).unknown_orders, dead_letter)
+    return WorkerRole(worker, consumer, wake_up_sender, unknown_orders, dlq_publisher)
 
 
 class WorkerRole:
-    """Runs them together, and ends them together; `dead` is where frames that name nobody's orders are sent."""
+    """Starts and stops a worker with its helper threads. Wake-ups for unknown orders go to `dlq_publisher`."""
 
     def __init__(
         self,
         worker: StepWorker,
         consumer: Consumer,
-        announcing: WakeUpSender,
-        strangers: UnknownOrderHandler,
-        dead: Publisher,
+        wake_up_sender: WakeUpSender,
+        unknown_orders: UnknownOrderHandler,
+        dlq_publisher: Publisher,
     ) -> None:
         self._worker = worker
         self._consumer = consumer
-        self._announcing = announcing
-        self._strangers = strangers
-        self._dead = dead
+        self._wake_up_sender = wake_up_sender
+        self._unknown_orders = unknown_orders
+        self._dlq_publisher = dlq_publisher
 
     def run(self) -> bool:
-        """Work until `stop`; frames are taken no more when the worker has drained. True if it did so in time."""
+        """Run until `stop`, consuming wake-ups until the worker has drained. Return whether it drained in time."""
         tune_gc()
-        self._strangers.start()
-        self._announcing.start(self._worker.fail)
+        self._unknown_orders.start()
+        self._wake_up_sender.start(self._worker.fail)
         self._consumer.start(self._on_message)
         try:
             return self._worker.run()
         finally:
             self._consumer.stop(3.0)
-            self._strangers.stop(3.0)
-            self._announcing.stop(3.0)
-            self._dead.close()
+            self._unknown_orders.stop(3.0)
+            self._wake_up_sender.stop(3.0)
+            self._dlq_publisher.close()
 
     def stop(self) -> None:
-        """Ask for the drain; safe in a signal handler."""
+        """Request a graceful shutdown. Safe to call from a signal handler."""
         self._worker.stop()
 
     def _on_message(self, inbound: Inbound) -> None:
-        frame = decode_wakeups(inbound.body)
-        if frame.step not in set(Step):
-            raise UndecodableMessage(f"step {frame.step!r} is unknown to this version")
-        in_vain = lambda: self._strangers.came(inbound, frame.orders)  # noqa: E731 - said if nothing is found for it
-        self._worker.mailbox.put(WakeUp(frame.orders, inbound.settle, in_vain))
+        batch = decode_wakeups(inbound.body)
+        if batch.step not in set(Step):
+            raise UndecodableMessage(f"step {batch.step!r} is unknown to this version")
+        on_no_jobs = lambda: self._unknown_orders.came(inbound, batch.orders)  # noqa: E731 - a small callback
+        self._worker.mailbox.put(WakeUp(batch.orders, inbound.settle, on_no_jobs))

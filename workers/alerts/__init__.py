@@ -1,1 +1,1 @@
-"""`orderwright watch`: tells the staff of the shop by mail what a person must decide or mend, and how the day was."""
+"""`orderwright alerts`: email operators about problems that need attention, and send a daily summary."""

@@ -1,4 +1,4 @@
-"""The daily letter of this moment, for whoever wants to see it or has a program of his own that sends it."""
+"""Render the daily summary on demand, for display or for delivery by another program."""
 
 from datetime import UTC, datetime
 
@@ -8,11 +8,11 @@ from orderwright.workers.alerts.scanner import ScanResult
 from orderwright.workers.alerts.state import DAY, AlertEmail, AlertState, looked
 
 
-def daily_letter(staff: AlertChannel, seen: ScanResult) -> tuple[str, bool]:
-    """Subject and text of the last 24 hours, and whether there is something to decide or mend. Nothing is noted."""
+def daily_letter(channel: AlertChannel, scan: ScanResult) -> tuple[str, bool]:
+    """Return the summary of the last 24 hours and whether any alert is active. Does not change the alert state."""
     now = datetime.now(UTC)
-    notes = looked(AlertState(), seen.troubles, now)
+    state = looked(AlertState(), scan.troubles, now)
     period = now - DAY, now
-    letter = AlertEmail(news=[], lasting=list(seen.troubles), over=[], day=period)
-    subject, text = write(letter, notes, staff.day(*period) if seen.all else None, now)
-    return f"{subject}\n\n{text}", bool(seen.troubles)
+    email = AlertEmail(news=[], lasting=list(scan.troubles), over=[], day=period)
+    subject, text = write(email, state, channel.day(*period) if scan.all else None, now)
+    return f"{subject}\n\n{text}", bool(scan.troubles)

@@ -1,4 +1,4 @@
-"""Disks that fill up: a full one stops PostgreSQL, and with it everything."""
+"""Check free disk space. A full disk stops PostgreSQL and therefore all order processing."""
 
 import shutil
 from collections.abc import Iterable, Iterator
@@ -6,28 +6,28 @@ from pathlib import Path
 
 from orderwright.application.doctor import Finding
 
-SHARE = 0.1
-ENOUGH = 10 * 1024**3
-"""Bytes that are no trouble, however small a share of a large disk they are."""
+MIN_FREE_FRACTION = 0.1
+SUFFICIENT_FREE_BYTES = 10 * 1024**3
+"""This much free space never raises an alert, however large the disk is."""
 
 
-def disks(folders: Iterable[Path]) -> Iterator[Finding]:
-    """One finding a disk, under the name of the first folder that is on it."""
-    seen = set()
-    for folder in folders:
+def disks(directories: Iterable[Path]) -> Iterator[Finding]:
+    """Yield one finding per disk, named after the first of the directories on it."""
+    devices = set()
+    for directory in directories:
         try:
-            device, usage = folder.stat().st_dev, shutil.disk_usage(folder)
-        except OSError:  # it is not there yet, or not ours to see
+            device, usage = directory.stat().st_dev, shutil.disk_usage(directory)
+        except OSError:  # missing or not accessible
             continue
-        if device not in seen:
-            seen.add(device)
-            yield judge(folder, total=usage.total, free=usage.free)
+        if device not in devices:
+            devices.add(device)
+            yield judge(directory, total=usage.total, free=usage.free)
 
 
-def judge(folder: Path, *, total: int, free: int) -> Finding:
-    """`free` is what is left for those who are not root."""
+def judge(directory: Path, *, total: int, free: int) -> Finding:
+    """Evaluate one disk. `free` is the number of bytes available to non-root users."""
     why = f"{free / 1024**3:.1f} of {total / 1024**3:.1f} GB are free"
-    if free >= min(SHARE * total, ENOUGH):
-        return Finding(check=f"disk of {folder}", state="ok", why=why)
-    fix = f"df --human-readable {folder}; then make room there, or give it a larger disk"
-    return Finding(check=f"disk of {folder}", state="fail", why=why, fix=fix)
+    if free >= min(MIN_FREE_FRACTION * total, SUFFICIENT_FREE_BYTES):
+        return Finding(check=f"disk of {directory}", state="ok", why=why)
+    fix = f"df --human-readable {directory}; then free up space or enlarge the disk"
+    return Finding(check=f"disk of {directory}", state="fail", why=why, fix=fix)

@@ -1,63 +1,66 @@
-"""Writes the letters to the staff: a subject that can be read on a telephone, then each trouble with the command that mends it."""
+"""Render alert emails and daily summaries: a short subject, then each alert with the command that fixes it."""
 
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from textwrap import shorten
 
+from orderwright.application.doctor.findings import check_title
 from orderwright.application.ports.alerts import DailyStats
 from orderwright.application.queries.labels import format_money
 from orderwright.workers.alerts.state import AlertEmail, AlertState, TrackedAlert
 
-ROOM = 40
-"""For names in a subject that is one line on its way."""
+MAX_SUBJECT_NAMES_LENGTH = 40
+"""Keeps the subject header on one line and readable on a phone."""
 
 
-def write(letter: AlertEmail, notes: AlertState, day: DailyStats | None, now: datetime) -> tuple[str, str]:
-    """Subject and text."""
+def write(email: AlertEmail, state: AlertState, stats: DailyStats | None, now: datetime) -> tuple[str, str]:
+    """Return the subject and body."""
     parts = [
-        _troubles("New:" if letter.day else "", letter.news, notes.known, now),
-        _troubles("Open:", letter.lasting, notes.known, now),
-        _over(letter.over, notes.known),
+        _alert_lines("New:" if email.day else "", email.news, state.known, now),
+        _alert_lines("Open:", email.lasting, state.known, now),
+        _resolved_lines(email.over, state.known),
     ]
-    if letter.day and day:
-        parts = [*(parts if any(parts) else [["Nothing needs a person."]]), _day(day, letter.day, now)]
-    return _subject(letter), "\n\n".join("\n".join(part) for part in parts if part) + "\n"
+    if email.day and stats:
+        parts = [*(parts if any(parts) else [["No action is needed."]]), _summary_lines(stats, email.day, now)]
+    return _subject(email), "\n\n".join("\n".join(part) for part in parts if part) + "\n"
 
 
-def _subject(letter: AlertEmail) -> str:
-    named = shorten("; ".join([*letter.news, *letter.lasting]), ROOM, placeholder=" ...")
-    if letter.day:
-        return f"Orderwright, {letter.day[1]:%Y-%m-%d}: {named or 'all is well'}"
-    return f"Orderwright needs you: {named}"
+def _subject(email: AlertEmail) -> str:
+    names = shorten(
+        "; ".join(map(check_title, [*email.news, *email.lasting])), MAX_SUBJECT_NAMES_LENGTH, placeholder=" ..."
+    )
+    if email.day:
+        return f"Orderwright, {email.day[1]:%Y-%m-%d}: {names or 'no alerts'}"
+    return f"Orderwright alert: {names}"
 
 
-def _troubles(title: str, names: Sequence[str], known: Mapping[str, TrackedAlert], now: datetime) -> list[str]:
+def _alert_lines(title: str, names: Sequence[str], alerts: Mapping[str, TrackedAlert], now: datetime) -> list[str]:
     lines = [title] if title and names else []
     for name in names:
-        one = known[name]
-        lines += [f"* {name}: {one.trouble.why}"]
-        lines += [f"  since {_utc(one.since)}"] if one.since < now else []
-        lines += [f"  what to do: {one.trouble.fix}"] if one.trouble.fix else []
+        alert = alerts[name]
+        lines += [f"* {check_title(name)}: {alert.trouble.why}"]
+        lines += [f"  since {_utc(alert.since)}"] if alert.since < now else []
+        lines += [f"  what to do: {alert.trouble.fix}"] if alert.trouble.fix else []
     return lines
 
 
-def _over(names: Sequence[str], known: Mapping[str, TrackedAlert]) -> list[str]:
-    told = [f"* {name}, since {_utc(gone)}" for name in names if (gone := known[name].gone)]
-    return ["Over:", *told] if told else []
+def _resolved_lines(names: Sequence[str], alerts: Mapping[str, TrackedAlert]) -> list[str]:
+    lines = [f"* {check_title(name)}, since {_utc(cleared_at)}" for name in names if (cleared_at := alerts[name].gone)]
+    return ["Resolved:", *lines] if lines else []
 
 
-def _day(day: DailyStats, period: tuple[datetime, datetime], now: datetime) -> list[str]:
+def _summary_lines(stats: DailyStats, period: tuple[datetime, datetime], now: datetime) -> list[str]:
     since, until = period
     return [
         f"From {_utc(since)} to {_utc(until)}:",
-        f"* orders: {day.accepted} accepted, {day.closed} closed, {day.cancelled} cancelled",
-        f"* captured: {_money(day.captured)}",
-        f"* refunded: {_money(day.refunded)}",
+        f"* orders: {stats.accepted} accepted, {stats.closed} closed, {stats.cancelled} cancelled",
+        f"* captured: {_money(stats.captured)}",
+        f"* refunded: {_money(stats.refunded)}",
         "",
-        "Open orders:" if day.waiting else "No order is open.",
+        "Open orders:" if stats.waiting else "No open orders.",
         *(
-            f"* {one.orders} {one.stage.replace('_', ' ')}, the longest for {_long(now - one.since)}"
-            for one in day.waiting
+            f"* {group.orders} {group.stage.replace('_', ' ')}, the longest for {_format_age(now - group.since)}"
+            for group in stats.waiting
         ),
     ]
 
@@ -68,7 +71,7 @@ def _money(amounts: Mapping[str, int]) -> str:
     )
 
 
-def _long(time: timedelta) -> str:
+def _format_age(time: timedelta) -> str:
     minutes = max(0, int(time.total_seconds() // 60))
     for size, unit in ((1440, "d"), (60, "h")):
         if minutes >= size:

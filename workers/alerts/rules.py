@@ -1,4 +1,4 @@
-"""Which findings of the doctor are a matter for a person, day or night: whatever fails, and the warnings that will not go away by themselves."""
+"""Select the health check findings that raise an alert: all failures, and warnings that need an operator."""
 
 from collections.abc import Iterable, Mapping
 
@@ -6,7 +6,7 @@ from orderwright.application.doctor import Finding
 from orderwright.application.support.logs import printable
 from orderwright.workers.alerts.state import Alert
 
-WARNINGS = frozenset(
+ALERTING_WARNINGS = frozenset(
     {
         "dead letters",
         "dead messages",
@@ -18,25 +18,27 @@ WARNINGS = frozenset(
         "planning",
     }
 )
-"""Other warnings are advice for whoever sets the installation up."""
-KINDS = ("breaker ", "projection ")
-"""Of these there is one for each service and read model."""
-BLINDING = frozenset({"database", "migrations"})
-"""After one of these fails, the doctor looks no further."""
+"""Other warnings are configuration advice and raise no alert."""
+ALERTING_PREFIXES = ("breaker ", "projection ")
+"""Prefixes of the checks that exist once per service or read model."""
+PREREQUISITE_CHECKS = frozenset({"database", "migrations"})
+"""If one of these fails, the remaining checks are skipped."""
 
 
 def troubles(findings: Iterable[Finding]) -> Mapping[str, Alert]:
-    """By the names of their checks. What outsiders wrote can neither break a line nor turn it."""
+    """Return the alerts by check name. Escapes line breaks and bidirectional controls in untrusted text."""
     return {
-        one.check: Alert(why=printable(one.why), fix=printable(one.fix)) for one in findings if _concerns_a_person(one)
+        finding.check: Alert(why=printable(finding.why), fix=printable(finding.fix))
+        for finding in findings
+        if _should_alert(finding)
     }
 
 
 def saw_all(findings: Iterable[Finding]) -> bool:
-    """Whether what was not found is not there."""
-    return not any(one.state == "fail" and one.check in BLINDING for one in findings)
+    """Return whether all checks ran, so that a missing alert means that the problem is absent."""
+    return not any(finding.state == "fail" and finding.check in PREREQUISITE_CHECKS for finding in findings)
 
 
-def _concerns_a_person(finding: Finding) -> bool:
-    is_lasting = finding.check in WARNINGS or finding.check.startswith(KINDS)
-    return finding.state == "fail" or (finding.state == "warn" and is_lasting)
+def _should_alert(finding: Finding) -> bool:
+    is_persistent = finding.check in ALERTING_WARNINGS or finding.check.startswith(ALERTING_PREFIXES)
+    return finding.state == "fail" or (finding.state == "warn" and is_persistent)

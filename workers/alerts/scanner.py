@@ -1,4 +1,4 @@
-"""One look at the whole installation: what the doctor finds, and how full the disks are."""
+"""Scan the installation for alerts by running the `doctor` health checks and checking disk space."""
 
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, suppress
@@ -15,7 +15,7 @@ from orderwright.workers.alerts.state import Alert
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ScanResult:
-    """`all`: what is not among the troubles is well."""
+    """The active alerts, and whether all checks could run."""
 
     troubles: Mapping[str, Alert]
     all: bool
@@ -29,19 +29,19 @@ class ScanTarget(NamedTuple):
 
 
 class HealthScanner:
-    """Remembers where the database is, which nobody can ask for when its disk is full."""
+    """Runs scans. Caches the database's data directory, which cannot be queried once its disk is full."""
 
     def __init__(self, connect: Callable[[], AbstractContextManager[ScanTarget]], data_dir: Path) -> None:
         self._connect = connect
         self._data_dir = data_dir
-        self._server: Path | None = None
+        self._database_dir: Path | None = None
 
     def look(self) -> ScanResult:
-        """With connections of its own, which end with the look."""
+        """Run one scan on new connections and close them afterwards."""
         with self._connect() as target:
             findings = list(examine(target.checks))
             if saw_all(findings):
                 with suppress(StoreUnavailable):
-                    self._server = target.server_folder()
-        folders = filter(None, (self._data_dir, self._server))
-        return ScanResult(troubles=troubles([*findings, *disks(folders)]), all=saw_all(findings))
+                    self._database_dir = target.server_folder()
+        directories = filter(None, (self._data_dir, self._database_dir))
+        return ScanResult(troubles=troubles([*findings, *disks(directories)]), all=saw_all(findings))

@@ -1,10 +1,10 @@
-"""What is told when: from what was seen and what was told before to the next letter. Pure, so a clock of values can try it.
+"""Alert deduplication and throttling: pure functions that decide when to send an email and what it reports.
 
-A trouble that lasts is told once, together with all others that are there by then; letters keep a distance. The daily letter tells again
-what is still there. A trouble is over when it has stayed away for a while, and the next letter says so. What comes back soon after is told
-once an hour at most.
+A persistent alert is reported once, together with all other new alerts, and emails are rate-limited. The daily summary
+repeats active alerts. An alert is resolved after it has been absent for a while, and the next email says so. A
+recurring alert is reported at most once an hour.
 
-A trouble has a name, which is that of its check: another order with the same trouble is no news before the next daily letter.
+Alerts are identified by check name, so another order with the same problem first appears in the daily summary.
 """
 
 from collections.abc import Mapping, Sequence
@@ -13,26 +13,29 @@ from datetime import UTC, datetime, timedelta
 from msgspec import Struct
 from msgspec.structs import replace
 
-LASTS = timedelta(minutes=3)
-"""What ends sooner needs nobody."""
-CALM = timedelta(minutes=10)
-"""How long a trouble must stay away to be over."""
-DISTANCE = timedelta(minutes=10)
-"""Between a letter and the next that is not the daily one."""
-AGAIN = timedelta(hours=1)
-"""Before what was over and came back is news."""
+MIN_DURATION = timedelta(minutes=3)
+"""An alert that clears sooner triggers no email."""
+RESOLVE_AFTER = timedelta(minutes=10)
+"""How long an alert must be absent to count as resolved."""
+MIN_EMAIL_INTERVAL = timedelta(minutes=10)
+"""The minimum time between emails. The daily summary is exempt."""
+RENOTIFY_AFTER = timedelta(hours=1)
+"""The minimum time before a recurring alert is reported again."""
 DAY = timedelta(days=1)
 
 
 class Alert(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """What a person must decide or mend. `fix` is the command for it."""
+    """A problem that needs an operator. `fix` is the command that fixes it."""
 
     why: str
     fix: str
 
 
 class TrackedAlert(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A trouble that is there `since`, or was until `gone`. `told`: when a letter last said how it is."""
+    """An alert with the times it started (`since`), cleared (`gone`) and was last emailed (`told`).
+
+    The field names are stored.
+    """
 
     trouble: Alert
     since: datetime
@@ -41,31 +44,31 @@ class TrackedAlert(Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     @property
     def was_told(self) -> bool:
-        """This time, and not only when it was there before."""
+        """Whether the current occurrence has been reported."""
         return self.told is not None and self.told >= self.since
 
     def is_over(self, now: datetime) -> bool:
-        return self.gone is not None and now - self.gone >= CALM
+        return self.gone is not None and now - self.gone >= RESOLVE_AFTER
 
     def is_news(self, now: datetime) -> bool:
-        return self.gone is None and not self.was_told and (self.told is None or now - self.told >= AGAIN)
+        return self.gone is None and not self.was_reported and (self.told is None or now - self.told >= RENOTIFY_AFTER)
 
     def is_good_news(self, now: datetime) -> bool:
-        """It is over, and whoever was told of it does not know."""
+        """Return whether a reported alert is resolved and no email has said so yet."""
         if self.gone is None or self.told is None:
             return False
-        return self.is_over(now) and self.since <= self.told < self.gone + CALM
+        return self.is_resolved(now) and self.since <= self.told < self.gone + RESOLVE_AFTER
 
 
 class AlertState(Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """All that is remembered. `day`: up to when the daily letters have told."""
+    """The stored state: tracked alerts by name (`known`) and the end of the last summarized period (`day`)."""
 
     known: dict[str, TrackedAlert] = {}
     day: datetime | None = None
 
 
 class AlertEmail(Struct, frozen=True, kw_only=True):
-    """What the next letter tells, by names; with a `day`, from when to when, it is the daily one."""
+    """The names of the new, ongoing and resolved alerts to report. A daily summary also has a period."""
 
     news: Sequence[str]
     lasting: Sequence[str]
@@ -73,58 +76,68 @@ class AlertEmail(Struct, frozen=True, kw_only=True):
     day: tuple[datetime, datetime] | None = None
 
 
-def looked(notes: AlertState, found: Mapping[str, Alert], now: datetime, *, saw_all: bool = True) -> AlertState:
-    """After a look. Where it could not see all, what it did not find may still be there."""
-    known = {name: _missed(one, now) if saw_all else one for name, one in notes.known.items() if name not in found}
-    known |= {name: _seen(notes.known.get(name), trouble, now) for name, trouble in found.items()}
-    return replace(notes, known={name: one for name, one in sorted(known.items()) if not _is_forgotten(one, now)})
+def looked(state: AlertState, active: Mapping[str, Alert], now: datetime, *, saw_all: bool = True) -> AlertState:
+    """Return the state after a scan. An incomplete scan clears no alerts."""
+    tracked = {
+        name: _mark_cleared(entry, now) if saw_all else entry
+        for name, entry in state.known.items()
+        if name not in active
+    }
+    tracked |= {name: _mark_active(state.known.get(name), alert, now) for name, alert in active.items()}
+    return replace(state, known={name: entry for name, entry in sorted(tracked.items()) if not _is_expired(entry, now)})
 
 
-def due(notes: AlertState, now: datetime, *, hour: int, daily: bool = True) -> AlertEmail | None:
-    """The letter that is to be written now."""
+def due(state: AlertState, now: datetime, *, hour: int, daily: bool = True) -> AlertEmail | None:
+    """Return the email that is due now, if any."""
     until = last_hour(now, hour)
-    if daily and notes.day is not None and notes.day < until:
-        return _letter(notes, now, day=(notes.day, until))
-    told = [one.told for one in notes.known.values() if one.told is not None]
-    lasts = any(one.is_news(now) and now - one.since >= LASTS for one in notes.known.values())
-    return _letter(notes, now) if lasts and (not told or now - max(told) >= DISTANCE) else None
+    if daily and state.day is not None and state.day < until:
+        return _build_email(state, now, day=(state.day, until))
+    sent_times = [entry.told for entry in state.known.values() if entry.told is not None]
+    has_persisted = any(entry.is_new(now) and now - entry.since >= MIN_DURATION for entry in state.known.values())
+    return (
+        _build_email(state, now)
+        if has_persisted and (not sent_times or now - max(sent_times) >= MIN_EMAIL_INTERVAL)
+        else None
+    )
 
 
-def told(notes: AlertState, letter: AlertEmail, now: datetime) -> AlertState:
-    """After the letter was sent."""
-    names = {*letter.news, *letter.lasting, *letter.over}
-    known = {name: replace(one, told=now) if name in names else one for name, one in notes.known.items()}
-    return replace(notes, known=known, day=letter.day[1] if letter.day else notes.day)
+def told(state: AlertState, email: AlertEmail, now: datetime) -> AlertState:
+    """Return the state after the email was sent."""
+    names = {*email.news, *email.lasting, *email.over}
+    tracked = {name: replace(entry, told=now) if name in names else entry for name, entry in state.known.items()}
+    return replace(state, known=tracked, day=email.day[1] if email.day else state.day)
 
 
-def begun(notes: AlertState, now: datetime, *, hour: int) -> AlertState:
-    """The first daily letter comes at the next hour for it, and tells of a whole day."""
-    return notes if notes.day is not None else replace(notes, day=last_hour(now, hour))
+def begun(state: AlertState, now: datetime, *, hour: int) -> AlertState:
+    """Initialize the schedule so that the first daily summary is sent at the next `hour` and covers a full day."""
+    return state if state.day is not None else replace(state, day=last_hour(now, hour))
 
 
 def last_hour(now: datetime, hour: int) -> datetime:
-    """When it was last time for the daily letter."""
+    """Return the most recent scheduled time of the daily summary."""
     today = now.astimezone(UTC).replace(hour=hour, minute=0, second=0, microsecond=0)
     return today if today <= now else today - DAY
 
 
-def _letter(notes: AlertState, now: datetime, day: tuple[datetime, datetime] | None = None) -> AlertEmail:
-    known = notes.known.items()
-    news = [name for name, one in known if one.is_news(now)]
-    lasting = [name for name, one in known if day and one.gone is None and name not in news]
-    return AlertEmail(news=news, lasting=lasting, over=[name for name, one in known if one.is_good_news(now)], day=day)
+def _build_email(state: AlertState, now: datetime, day: tuple[datetime, datetime] | None = None) -> AlertEmail:
+    tracked = state.known.items()
+    new = [name for name, entry in tracked if entry.is_new(now)]
+    ongoing = [name for name, entry in tracked if day and entry.gone is None and name not in new]
+    return AlertEmail(
+        news=new, lasting=ongoing, over=[name for name, entry in tracked if entry.is_newly_resolved(now)], day=day
+    )
 
 
-def _seen(known: TrackedAlert | None, trouble: Alert, now: datetime) -> TrackedAlert:
-    if known is None or known.is_over(now):
-        return TrackedAlert(trouble=trouble, since=now, told=known.told if known else None)
-    return replace(known, trouble=trouble, gone=None)
+def _mark_active(tracked: TrackedAlert | None, alert: Alert, now: datetime) -> TrackedAlert:
+    if tracked is None or tracked.is_resolved(now):
+        return TrackedAlert(trouble=alert, since=now, told=tracked.told if tracked else None)
+    return replace(tracked, trouble=alert, gone=None)
 
 
-def _missed(known: TrackedAlert, now: datetime) -> TrackedAlert:
-    return known if known.gone is not None else replace(known, gone=now)
+def _mark_cleared(tracked: TrackedAlert, now: datetime) -> TrackedAlert:
+    return tracked if tracked.gone is not None else replace(tracked, gone=now)
 
 
-def _is_forgotten(known: TrackedAlert, now: datetime) -> bool:
-    was_long_ago = known.told is None or now - known.told >= AGAIN
-    return known.is_over(now) and not known.is_good_news(now) and was_long_ago
+def _is_expired(tracked: TrackedAlert, now: datetime) -> bool:
+    was_long_ago = tracked.told is None or now - tracked.told >= RENOTIFY_AFTER
+    return tracked.is_resolved(now) and not tracked.is_newly_resolved(now) and was_long_ago

@@ -1,8 +1,8 @@
-"""The role that writes to the staff. Several may run: whoever has the lease looks and writes.
+"""The worker that emails alerts to operators. Several may run; only the lease owner scans and sends.
 
-While the database is away there is no lease to be had, and that is the very thing to be told: then whoever had it last goes on, from
-memory. What was told is noted after the mail server has taken the letter. Whoever is killed in between sends it again, with the same
-Message-ID; whoever finds the mail server away tries again at the next look, with what there is to tell by then.
+A database outage makes the lease unavailable but must be reported, so the last owner continues from its in-memory
+state. State is saved after the mail server accepts an email. A crash in between causes a resend with the same
+Message-ID. If the mail server is unavailable, the worker retries after the next scan.
 """
 
 import threading
@@ -27,8 +27,8 @@ if TYPE_CHECKING:
 log = structlog.get_logger()
 
 LEASE = "watch"
-LOOK_EVERY_S = 60.0
-BEAT_S = 1.0
+SCAN_INTERVAL_S = 60.0
+HEARTBEAT_INTERVAL_S = 1.0
 
 
 def _now() -> datetime:
@@ -36,11 +36,11 @@ def _now() -> datetime:
 
 
 class AlertWorker:
-    """`run` returns when it was stopped. Raises `Misconfigured` if nobody can be written to."""
+    """Scans periodically and sends alerts. Raises `Misconfigured` if no recipient or mail server is set."""
 
     def __init__(
         self,
-        staff: AlertChannel,
+        channel: AlertChannel,
         leases: Callable[[str], "Leases"],
         *,
         hour: int,
@@ -48,90 +48,90 @@ class AlertWorker:
         clock: Callable[[], datetime] = _now,
         pulse: HeartbeatPort | None = None,
     ) -> None:
-        self._staff = staff
-        self._mail = staff.mail()
+        self._channel = channel
+        self._mail = channel.mail()
         self._hour = hour
         self._open_leases = leases
-        self._look = look
+        self._scan = look
         self._clock = clock
-        self._pulse = pulse or NullHeartbeat()
+        self._heartbeat = pulse or NullHeartbeat()
         self._stop = threading.Event()
         self._leases: Leases | None = None
         self._lease: Lease | None = None
-        self._writes = True
-        self._reached = False
-        self._notes = self._stored = AlertState()
+        self._is_leader = True
+        self._store_reachable = False
+        self._state = self._stored = AlertState()
 
     def stop(self) -> None:
-        """Ask the role to end."""
+        """Ask `run` to return."""
         self._stop.set()
 
     def run(self) -> None:
-        """Look every minute until stopped."""
-        look_at = time.monotonic()
+        """Scan every minute until stopped."""
+        next_scan_at = time.monotonic()
         while not self._stop.is_set():
-            if time.monotonic() >= look_at:
+            if time.monotonic() >= next_scan_at:
                 self.turn()
-                look_at = time.monotonic() + LOOK_EVERY_S
-            self._pulse.beat(reached=self._reached)
-            self._stop.wait(BEAT_S)
+                next_scan_at = time.monotonic() + SCAN_INTERVAL_S
+            self._heartbeat.beat(reached=self._store_reachable)
+            self._stop.wait(HEARTBEAT_INTERVAL_S)
 
     def turn(self) -> None:
-        """One look, and the letter that follows from it."""
-        if not self._is_writer():
+        """Run one scan and send an email if one is due."""
+        if not self._check_leadership():
             return
-        seen, now = self._look(), self._clock()
-        if not self._is_writer():  # a look may take long
+        scan, now = self._scan(), self._clock()
+        if not self._check_leadership():  # the lease may have expired during the scan
             return
-        notes = looked(begun(self._remembered(), now, hour=self._hour), seen.troubles, now, saw_all=seen.all)
-        letter = due(notes, now, hour=self._hour, daily=seen.all)
-        self._note(notes if letter is None else self._tell(letter, notes, now))
+        state = looked(begun(self._load_state(), now, hour=self._hour), scan.troubles, now, saw_all=scan.all)
+        email = due(state, now, hour=self._hour, daily=scan.all)
+        self._save_state(state if email is None else self._send(email, state, now))
 
-    def _is_writer(self) -> bool:
+    def _check_leadership(self) -> bool:
         try:
             self._leases = self._leases or self._open_leases(LEASE)
             if self._lease is None or self._lease.is_over():
                 self._lease = self._leases.take(LEASE, outside=True)
-            self._writes, self._reached = self._lease is not None, True
+            self._is_leader, self._store_reachable = self._lease is not None, True
         except StoreUnavailable:
-            self._reached = False
-        return self._writes
+            self._store_reachable = False
+        return self._is_leader
 
-    def _tell(self, letter: AlertEmail, notes: AlertState, now: datetime) -> AlertState:
-        """The notes as they are afterwards."""
+    def _send(self, email: AlertEmail, state: AlertState, now: datetime) -> AlertState:
+        """Send the email and return the new state, which is unchanged if sending failed."""
         try:
-            day = self._staff.day(*letter.day) if letter.day else None
-            subject, text = write(letter, notes, day, now)
-            self._mail.send(subject, text, key=_key(letter, notes))
+            stats = self._channel.day(*email.day) if email.day else None
+            subject, text = write(email, state, stats, now)
+            self._mail.send(subject, text, key=_idempotency_key(email, state))
         except Transient as error:
-            log.warning("the staff could not be told and will be later", reason=error.reason)
-            return notes
-        log.info("the staff was told", subject=subject)
-        return told(notes, letter, now)
+            log.warning("could not send the alert email; will retry", reason=error.reason)
+            return state
+        log.info("alert email sent", subject=subject)
+        return told(state, email, now)
 
-    def _remembered(self) -> AlertState:
-        """What is stored if somebody else has written there; else ours, which may know more since the database was away."""
+    def _load_state(self) -> AlertState:
+        """Return the stored state if another worker changed it, else the local state, which may be newer."""
         try:
-            text = self._staff.notes().read()
+            text = self._channel.notes().read()
         except StoreUnavailable:
-            return self._notes
+            return self._state
         stored = msgspec.json.decode(text, type=AlertState) if text else AlertState()
         if stored != self._stored:
-            self._notes = self._stored = stored
-        return self._notes
+            self._state = self._stored = stored
+        return self._state
 
-    def _note(self, notes: AlertState) -> None:
-        self._notes = notes
-        if notes == self._stored or self._lease is None:
+    def _save_state(self, state: AlertState) -> None:
+        self._state = state
+        if state == self._stored or self._lease is None:
             return
         try:
-            self._staff.notes().write(msgspec.json.encode(notes).decode(), self._lease.guard)
-            self._stored = notes
+            self._channel.notes().write(msgspec.json.encode(state).decode(), self._lease.guard)
+            self._stored = state
         except Transient as error:
-            log.warning("what the staff was told is not stored yet", reason=error.reason)
+            log.warning("could not save the alert state; will retry", reason=error.reason)
 
 
-def _key(letter: AlertEmail, notes: AlertState) -> str:
-    """The same for a letter that tells the same."""
-    news = [(name, notes.known[name].since.isoformat()) for name in (*letter.news, *letter.over)]
-    return f"watch:{letter.day and letter.day[1].isoformat()}:{news}"
+def _idempotency_key(email: AlertEmail, state: AlertState) -> str:
+    """Return a key that is equal for emails that report the same changes."""
+    alerts = [(name, state.known[name].since.isoformat()) for name in (*email.news, *email.over)]
+    return f"watch:{email.day and email.day[1].isoformat()}:{alerts}"

@@ -1,7 +1,7 @@
-"""What follows from hints: the thing is looked at again where it is, and its order goes on now instead of later.
+"""Process incoming webhooks: fetch the current status from the provider and expedite the affected order's jobs.
 
-Hints may come twice, late and in any order, and whatever is done here may be done twice: it only depends on how things are now. What cannot be
-looked at is tried again, for days; a refund that bounces is told by nobody else.
+Webhooks may arrive twice, late or out of order. Processing is idempotent because it depends only on the current status.
+Failed lookups are retried for days, since a webhook is the only notice of a refund that fails after success.
 """
 
 from collections.abc import Callable, Sequence
@@ -24,66 +24,66 @@ from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 log = structlog.get_logger()
 
-AT_ONCE = 10
-SWEEP_S = 5.0
-TIDY_EVERY = 720
-MOST_TRIES = 80
-LONGEST_PAUSE_S = 3_600
+BATCH_SIZE = 10
+POLL_INTERVAL_S = 5.0
+PRUNE_EVERY_ROUNDS = 720
+MAX_ATTEMPTS = 80
+MAX_BACKOFF_S = 3_600
 
-OF_PAYMENTS = tuple(step for step, dependency in DEPENDENCY.items() if dependency == "payment")
+PAYMENT_STEPS = tuple(step for step, dependency in DEPENDENCY.items() if dependency == "payment")
 
 
 class WebhookInbox(Protocol):
     def take(self, limit: int) -> Sequence[tuple[WebhookEvent, int]]: ...
 
-    def settle(self, hint: WebhookEvent, *, order_id: str = "", trouble: str = "") -> None: ...
+    def settle(self, webhook: WebhookEvent, *, order_id: str = "", trouble: str = "") -> None: ...
 
-    def put_off(self, hint: WebhookEvent, pause: timedelta, trouble: str) -> None: ...
+    def put_off(self, webhook: WebhookEvent, pause: timedelta, trouble: str) -> None: ...
 
     def forget(self) -> int: ...
 
     def hasten(self, order_id: str, steps: Sequence[Step], part: int | None) -> tuple[Sequence[Step], bool]: ...
 
 
-class _NotYetError(Exception):
-    """It has to be looked at once more."""
+class _RetryLaterError(Exception):
+    """The webhook must be processed again later."""
 
 
 class InboxProcessor:
-    """A thread of its own, since a look outside may take its time."""
+    """Processes the inbox on a background thread, because provider calls can be slow."""
 
     def __init__(
         self,
-        hints: WebhookInbox,
-        look_again: Callable[[WebhookEvent], PaymentStatus],
+        inbox: WebhookInbox,
+        fetch_status: Callable[[WebhookEvent], PaymentStatus],
         handler: CommandHandler,
-        announce: SendWakeUps,
+        send_wakeups: SendWakeUps,
     ) -> None:
-        self._hints = hints
-        self._look_again = look_again
+        self._inbox = inbox
+        self._fetch_status = fetch_status
         self._handler = handler
-        self._announce = announce
+        self._send_wakeups = send_wakeups
         self._woken = Event()
         self._stopping = Event()
-        self._backoff = Backoff(longest_s=SWEEP_S)
+        self._backoff = Backoff(longest_s=POLL_INTERVAL_S)
         self._thread = Thread(target=self._run, name="hints", daemon=True)
 
     def start(self) -> None:
         self._thread.start()
 
     def stop(self) -> None:
-        """What is not followed yet is kept."""
+        """Stop the thread. Unprocessed webhooks stay in the inbox."""
         self._stopping.set()
         self._woken.set()
         if self._thread.ident is not None:
             self._thread.join(5.0)
 
     def wake(self) -> None:
-        """Something came in."""
+        """Signal that a webhook has arrived."""
         self._woken.set()
 
     def is_ready(self) -> bool:
-        """The database was there when it was last needed."""
+        """Return whether the last database access succeeded."""
         return not self._backoff.failures
 
     def _run(self) -> None:
@@ -91,87 +91,91 @@ class InboxProcessor:
         while not self._stopping.is_set():
             self._woken.clear()
             try:
-                if rounds % TIDY_EVERY == 0:
-                    self._hints.forget()
-                more = self.follow()
+                if rounds % PRUNE_EVERY_ROUNDS == 0:
+                    self._inbox.forget()
+                processed = self.follow()
                 self._backoff.reset()
                 rounds += 1
             except StoreUnavailable as error:
-                log.warning("hints wait", reason=error.reason)
+                log.warning("webhook processing is waiting for the database", reason=error.reason)
                 self._stopping.wait(self._backoff.next_pause())
                 continue
-            if not more:
-                self._woken.wait(SWEEP_S)
+            if not processed:
+                self._woken.wait(POLL_INTERVAL_S)
 
     def follow(self) -> int:
-        """Follow those that are due; returns how many there were."""
-        taken = self._hints.take(AT_ONCE)
-        for hint, tries in taken:
+        """Process one batch of due webhooks and return its size."""
+        batch = self._inbox.take(BATCH_SIZE)
+        for webhook, attempts in batch:
             try:
-                self._hints.settle(hint, order_id=self._followed(hint))
+                self._inbox.settle(webhook, order_id=self._process(webhook))
             except StoreUnavailable:
                 raise
-            except (_NotYetError, Transient, VersionConflict) as error:
-                self._put_off(hint, tries, str(error))
-            except CommandRefused as error:  # the order has gone on without it, or is of another installation
-                log.info("a hint changes nothing", service=hint.service, hint=hint.id, reason=str(error))
-                self._hints.settle(hint)
+            except (_RetryLaterError, Transient, VersionConflict) as error:
+                self._retry_later(webhook, attempts, str(error))
+            except CommandRefused as error:  # the order has moved on or belongs to another installation
+                log.info("webhook ignored", service=webhook.service, hint=webhook.id, reason=str(error))
+                self._inbox.settle(webhook)
             except OrderwrightError as error:
-                self._give_up(hint, str(error))
-            except Exception as error:  # a mistake of ours in one must not keep all others waiting
-                log.exception("a hint could not be followed", service=hint.service, hint=hint.id)
-                self._put_off(hint, tries, type(error).__name__)
-        return len(taken)
+                self._give_up(webhook, str(error))
+            except Exception as error:  # a bug triggered by one webhook must not block the others
+                log.exception("webhook processing failed", service=webhook.service, hint=webhook.id)
+                self._retry_later(webhook, attempts, type(error).__name__)
+        return len(batch)
 
-    def _put_off(self, hint: WebhookEvent, tries: int, why: str) -> None:
-        if tries >= MOST_TRIES:
-            self._give_up(hint, why)
+    def _retry_later(self, webhook: WebhookEvent, attempts: int, reason: str) -> None:
+        if attempts >= MAX_ATTEMPTS:
+            self._give_up(webhook, reason)
         else:
-            self._hints.put_off(hint, timedelta(seconds=min(2**tries, LONGEST_PAUSE_S)), why)
+            self._inbox.put_off(webhook, timedelta(seconds=min(2**attempts, MAX_BACKOFF_S)), reason)
 
-    def _give_up(self, hint: WebhookEvent, why: str) -> None:
-        log.warning("a hint leads nowhere", service=hint.service, hint=hint.id, kind=hint.kind, reason=why)
-        self._hints.settle(hint, trouble=why)
+    def _give_up(self, webhook: WebhookEvent, reason: str) -> None:
+        log.warning(
+            "giving up on a webhook", service=webhook.service, hint=webhook.id, kind=webhook.kind, reason=reason
+        )
+        self._inbox.settle(webhook, trouble=reason)
 
-    def _followed(self, hint: WebhookEvent) -> str:
-        """Returns the order that it was about, if any."""
-        if hint.service == SERVICES:
-            _, _, part = hint.about.partition(":")[0].partition("+")
-            self._hasten(hint.order_id, tuple(DEPENDENCY), int(part or 0))
-            return hint.order_id
-        seen = self._look_again(hint)
-        if not seen.order_id:
+    def _process(self, webhook: WebhookEvent) -> str:
+        """Process a webhook and return the affected order's ID, or "" if there is none."""
+        if webhook.service == SERVICES:
+            _, _, part = webhook.about.partition(":")[0].partition("+")
+            self._expedite(webhook.order_id, tuple(DEPENDENCY), int(part or 0))
+            return webhook.order_id
+        status = self._fetch_status(webhook)
+        if not status.order_id:
             return ""
-        if seen.bounced:
-            self._bounce(hint, seen)
-        if (dispute := seen.dispute) is not None:
+        if status.bounced:
+            self._record_failed_refund(webhook, status)
+        if (dispute := status.dispute) is not None:
             command = RecordDispute(
-                decode_id(seen.order_id),
-                reference=hint.about,
+                decode_id(status.order_id),
+                reference=webhook.about,
                 amount=dispute.amount,
                 reason=dispute.reason,
                 lost=dispute.lost,
             )
-            self._execute(hint, command)
-        if seen.paid:
-            self._execute(hint, ConfirmCustomerPayment(decode_id(seen.order_id)))
-        self._hasten(seen.order_id, OF_PAYMENTS, None)
-        return seen.order_id
+            self._execute(webhook, command)
+        if status.paid:
+            self._execute(webhook, ConfirmCustomerPayment(decode_id(status.order_id)))
+        self._expedite(status.order_id, PAYMENT_STEPS, None)
+        return status.order_id
 
-    def _bounce(self, hint: WebhookEvent, seen: PaymentStatus) -> None:
+    def _record_failed_refund(self, webhook: WebhookEvent, status: PaymentStatus) -> None:
         try:
-            self._execute(hint, RecordRefundBounced(decode_id(seen.order_id), reference=hint.about, code=seen.bounced))
+            self._execute(
+                webhook, RecordRefundBounced(decode_id(status.order_id), reference=webhook.about, code=status.bounced)
+            )
         except CommandRefused as error:
             if error.field == "reference":
-                raise _NotYetError("the refund has failed before its success was noted") from None
+                raise _RetryLaterError("the refund failed before its success was recorded") from None
             raise
 
-    def _execute(self, hint: WebhookEvent, command: OrderCommand) -> None:
-        self._handler.execute(command, key=f"{hint.service}:{hint.id}", actor=hint.service)
+    def _execute(self, webhook: WebhookEvent, command: OrderCommand) -> None:
+        self._handler.execute(command, key=f"{webhook.service}:{webhook.id}", actor=webhook.service)
 
-    def _hasten(self, order_id: str, steps: Sequence[Step], part: int | None) -> None:
-        """Whoever is asking at this moment may hear how things were, and has to ask once more."""
-        hastened, is_asking = self._hints.hasten(order_id, steps, part)
-        self._announce([(step, order_id) for step in hastened])
-        if is_asking:
-            raise _NotYetError("it is being asked about")
+    def _expedite(self, order_id: str, steps: Sequence[Step], part: int | None) -> None:
+        """Make the order's jobs due now. Retry later if one is running, since it may receive a stale status."""
+        expedited, is_running = self._inbox.hasten(order_id, steps, part)
+        self._send_wakeups([(step, order_id) for step in expedited])
+        if is_running:
+            raise _RetryLaterError("a request for this order is in progress")

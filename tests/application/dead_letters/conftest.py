@@ -1,4 +1,4 @@
-"""A review over the shop's store, and a broker in memory for the messages that it sends."""
+"""Fixtures: a dead-letter manager on PostgreSQL with a fake broker publisher."""
 
 import hashlib
 import random
@@ -21,15 +21,15 @@ ADA = Operator(by="ada", reason="the gateway is back")
 
 
 @dataclass
-class Post:
-    """Takes messages, or is away."""
+class FakePublisher:
+    """Records published messages, or simulates a broker outage."""
 
     sent: list[Outbound] = field(default_factory=list)
-    away: bool = False
+    unavailable: bool = False
 
     def publish(self, messages: Sequence[Outbound]) -> None:
-        if self.away:
-            raise BrokerUnavailable("away")
+        if self.unavailable:
+            raise BrokerUnavailable("unavailable")
         self.sent += messages
 
     def depth(self, queue: str) -> int | None:
@@ -43,34 +43,34 @@ class Post:
     def close(self) -> None: ...
 
 
-def judge(inbound: Inbound) -> str:
-    """Take what looks like an object."""
+def validate(inbound: Inbound) -> str:
+    """Accept any message that looks like a JSON object."""
     if not inbound.body.startswith(b"{") or inbound.content_type != "application/json":
-        raise CommandRefused("is no object")
+        raise CommandRefused("is not an object")
     return "would be accepted"
 
 
 @pytest.fixture
-def post() -> Post:
-    return Post()
+def publisher() -> FakePublisher:
+    return FakePublisher()
 
 
 @pytest.fixture
-def letters(shop: PostgresShop) -> Letters:
+def dead_letters(shop: PostgresShop) -> Letters:
     return letters_of(shop.store)
 
 
 @pytest.fixture
-def review(shop: PostgresShop, letters: Letters, post: Post) -> DeadLetterManager:
-    return make_review(shop, letters, post)
+def manager(shop: PostgresShop, dead_letters: Letters, publisher: FakePublisher) -> DeadLetterManager:
+    return make_manager(shop, dead_letters, publisher)
 
 
-def make_review(shop: PostgresShop, letters: Letters, post: Post) -> DeadLetterManager:
-    messages = Messages(queues={"ow_orders", "ow_risk"}, judge=judge)
+def make_manager(shop: PostgresShop, dead_letters: Letters, publisher: FakePublisher) -> DeadLetterManager:
+    messages = Messages(queues={"ow_orders", "ow_risk"}, judge=validate)
     return DeadLetterManager(
         store=shop.store,
-        letters=letters,
-        publisher=post,
+        letters=dead_letters,
+        publisher=publisher,
         announce=shop.announce,
         policy=shop.policy,
         warehouses=WAREHOUSES,
@@ -80,10 +80,10 @@ def make_review(shop: PostgresShop, letters: Letters, post: Post) -> DeadLetterM
 
 
 @pytest.fixture
-def keep(letters: Letters) -> Callable[..., int]:
-    """Let a message become a letter."""
+def store_message(dead_letters: Letters) -> Callable[..., int]:
+    """Return a function that stores a message as a dead letter and returns its ID."""
 
-    def keep(body: bytes = b'{"a":1}', **changes: object) -> int:
+    def store_message(body: bytes = b'{"a":1}', **changes: object) -> int:
         values: dict[str, object] = {
             "reason": "no JSON",
             "origin": "ow_orders",
@@ -94,12 +94,12 @@ def keep(letters: Letters) -> Callable[..., int]:
             "headers": {"content-type": "application/json"},
             **changes,
         }
-        return letters.keep(Message(**values))  # type: ignore[arg-type]
+        return dead_letters.keep(Message(**values))  # type: ignore[arg-type]
 
-    return keep
+    return store_message
 
 
-def only(review: DeadLetterManager, text: str = "") -> DeadLetterRecord:
-    """The one letter that matches."""
-    [letter] = review.page(parse_filter(text, now=review.store.now()))
-    return letter
+def find_one(manager: DeadLetterManager, text: str = "") -> DeadLetterRecord:
+    """Return the single dead letter that matches the filter."""
+    [dead_letter] = manager.page(parse_filter(text, now=manager.store.now()))
+    return dead_letter

@@ -1,4 +1,4 @@
-"""The language in which dead letters are chosen."""
+"""Parsing of dead-letter filter expressions."""
 
 from datetime import UTC, datetime, timedelta
 
@@ -16,7 +16,7 @@ def terms(text: str) -> list[Term]:
 
 
 @pytest.mark.parametrize(
-    ("text", "found"),
+    ("text", "expected"),
     [
         ("", [OPEN]),
         ("state=any", []),
@@ -38,30 +38,30 @@ def terms(text: str) -> list[Term]:
         ("reason~a=b", [Term("reason", ("a=b",), within=True), OPEN]),
     ],
 )
-def test_a_filter_says_what_is_wanted(text: str, found: list[Term]) -> None:
-    assert terms(text) == found
+def test_valid_filter_is_parsed_into_terms(text: str, expected: list[Term]) -> None:
+    assert terms(text) == expected
 
 
-def test_the_default_state_is_the_callers() -> None:
-    wanted = parse_filter("step=void", now=NOW, state=DeadLetterState.DISCARDED)
-    assert wanted.terms[1:] == (Term("state", ("discarded",)),)
+def test_caller_sets_the_default_state() -> None:
+    criteria = parse_filter("step=void", now=NOW, state=DeadLetterState.DISCARDED)
+    assert criteria.terms[1:] == (Term("state", ("discarded",)),)
 
 
 @pytest.mark.parametrize(
     ("text", "field", "hint"),
     [
         ("stpe=void", "stpe", "did you mean step?"),
-        ("colour=red", "colour", "there are step, order"),
+        ("colour=red", "colour", "valid fields are step, order"),
         ("step=captur", "step", "did you mean capture?"),
-        ("state=closed", "state", "none"),
+        ("state=closed", "state", "not a valid value"),
         ("step~cap", "step", "= and != only"),
         ("step=", "step", "no value"),
         ("since=soon", "since", "neither an age"),
-        ("since=999999d", "since", "no calendar"),
+        ("since=999999d", "since", "too far in the past"),
         ("order=A 17", "filter", "write field=value"),
         ("since!=2h", "since", "takes = only"),
-        ("id=x", "id", "no number"),
-        ("id=9999999999999999", "id", "no number"),
+        ("id=x", "id", "not a number"),
+        ("id=9999999999999999", "id", "not a number"),
         ("group=zz", "group", "eight hexadecimal digits"),
         ("capture", "filter", "write field=value"),
         ("reason~'open", "filter", "quotation mark"),
@@ -69,9 +69,9 @@ def test_the_default_state_is_the_callers() -> None:
         ("a" * 3000, "filter", "longer than"),
     ],
 )
-def test_what_cannot_be_understood_names_the_field(text: str, field: str, hint: str) -> None:
-    with pytest.raises(BadFilter) as bad:
+def test_invalid_filter_error_names_the_field(text: str, field: str, hint: str) -> None:
+    with pytest.raises(BadFilter) as error:
         parse_filter(text, now=NOW)
-    assert bad.value.field == field
-    assert hint in bad.value.reason
-    assert "\x1b" not in str(bad.value)
+    assert error.value.field == field
+    assert hint in error.value.reason
+    assert "\x1b" not in str(error.value)

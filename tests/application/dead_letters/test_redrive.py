@@ -1,4 +1,4 @@
-"""Bulk decisions: page by page, at a rate, until they are stopped."""
+"""Bulk actions on dead letters: batching, rate limiting, stopping and resuming."""
 
 from collections.abc import Callable, Sequence
 
@@ -7,84 +7,90 @@ from orderwright.application.ports.dead_letters import Filter, Letters
 from tests.application.dead_letters.conftest import ADA
 
 
-class Timer:
-    """A clock that is moved by waiting."""
+class FakeClock:
+    """A clock that advances only when `wait` is called."""
 
-    def __init__(self, patience_s: float = 1e9) -> None:
+    def __init__(self, stop_after_s: float = 1e9) -> None:
         self.now = 0.0
-        self.patience_s = patience_s
+        self.stop_after_s = stop_after_s
 
     def __call__(self) -> float:
         return self.now
 
     def wait(self, time_s: float) -> bool:
         self.now += time_s
-        return self.now > self.patience_s
+        return self.now > self.stop_after_s
 
 
-def test_all_that_match_are_decided_and_what_dies_meanwhile_is_left(
-    review: DeadLetterManager, keep: Callable[..., int]
+def test_processes_all_matches_except_later_failures(
+    manager: DeadLetterManager, store_message: Callable[..., int]
 ) -> None:
-    ids = [keep(b"{%d" % number) for number in range(450)]
+    ids = [store_message(b"{%d" % number) for number in range(450)]
     late: list[int] = []
     sizes: list[int] = []
 
-    def decide(some: Sequence[int]) -> list[Outcome]:
-        late.append(keep(b"{late %d" % len(late)))
-        sizes.append(len(some))
-        return review.discard(some, ADA)
+    def decide(batch: Sequence[int]) -> list[Outcome]:
+        late.append(store_message(b"{late %d" % len(late)))
+        sizes.append(len(batch))
+        return manager.discard(batch, ADA)
 
-    wanted, timer, shown = parse_filter("kind=message", now=review.store.now()), Timer(), list[tuple[int, int]]()
-    drive = Redrive(
-        pages=review, decide=decide, wait=timer.wait, on_progress=lambda *now: shown.append(now), clock=timer
+    criteria, clock, progress = (
+        parse_filter("kind=message", now=manager.store.now()),
+        FakeClock(),
+        list[tuple[int, int]](),
     )
-    tally = drive.run(wanted, review.store.now())
+    redrive = Redrive(
+        pages=manager, decide=decide, wait=clock.wait, on_progress=lambda *now: progress.append(now), clock=clock
+    )
+    tally = redrive.run(criteria, manager.store.now())
     assert (tally.total, tally.done, tally.not_done, tally.stopped) == (450, 450, 0, False)
     assert sizes == [200, 200, 50]
-    assert shown == [(200, 450), (400, 450), (450, 450)]
-    assert {letter.id for letter in review.page(wanted, limit=999)} == set(late)
+    assert progress == [(200, 450), (400, 450), (450, 450)]
+    assert {dead_letter.id for dead_letter in manager.page(criteria, limit=999)} == set(late)
     assert not set(ids) & set(late)
 
 
-def test_a_rate_is_kept_and_a_stop_says_how_far_it_came(review: DeadLetterManager, keep: Callable[..., int]) -> None:
+def test_respects_the_rate_and_reports_progress_when_stopped(
+    manager: DeadLetterManager, store_message: Callable[..., int]
+) -> None:
     for number in range(100):
-        keep(b"{%d" % number)
-    timer, decided = Timer(patience_s=1.0), list[int]()
+        store_message(b"{%d" % number)
+    clock, decided = FakeClock(stop_after_s=1.0), list[int]()
 
-    def decide(some: Sequence[int]) -> list[Outcome]:
-        decided.extend(some)
-        return review.discard(some, ADA)
+    def decide(batch: Sequence[int]) -> list[Outcome]:
+        decided.extend(batch)
+        return manager.discard(batch, ADA)
 
-    drive = Redrive(pages=review, decide=decide, wait=timer.wait, rate=40.0, clock=timer)
-    tally = drive.run(Filter(), review.store.now())
+    redrive = Redrive(pages=manager, decide=decide, wait=clock.wait, rate=40.0, clock=clock)
+    tally = redrive.run(Filter(), manager.store.now())
     assert tally.stopped
-    assert tally.done == len(decided) == 50  # ten at once, and the sixth ten would have begun after 1.25 s
+    assert tally.done == len(decided) == 50  # batches of ten; the sixth would start at 1.25 s
 
 
-def test_what_was_stopped_goes_on_with_the_same_words(
-    review: DeadLetterManager, keep: Callable[..., int], letters: Letters
+def test_rerunning_resumes_an_interrupted_redrive(
+    manager: DeadLetterManager, store_message: Callable[..., int], dead_letters: Letters
 ) -> None:
     for number in range(30):
-        keep(b"{%d" % number)
-    wanted, timer = parse_filter("", now=review.store.now()), Timer()
+        store_message(b"{%d" % number)
+    criteria, clock = parse_filter("", now=manager.store.now()), FakeClock()
 
     def run(limit: int | None) -> int:
-        drive = Redrive(
-            pages=review, decide=lambda some: review.discard(some, ADA), wait=timer.wait, limit=limit, clock=timer
+        redrive = Redrive(
+            pages=manager, decide=lambda batch: manager.discard(batch, ADA), wait=clock.wait, limit=limit, clock=clock
         )
-        return drive.run(wanted, review.store.now()).done
+        return redrive.run(criteria, manager.store.now()).done
 
     assert (run(10), run(None), run(None)) == (10, 20, 0)
-    assert letters.count(wanted) == 0
+    assert dead_letters.count(criteria) == 0
 
 
-def test_letters_that_cannot_be_done_are_counted_and_not_tried_for_ever(
-    review: DeadLetterManager, keep: Callable[..., int]
+def test_rejected_dead_letters_are_counted_and_not_retried(
+    manager: DeadLetterManager, store_message: Callable[..., int]
 ) -> None:
-    keep(origin="elsewhere")
-    keep()
-    timer = Timer()
-    drive = Redrive(pages=review, decide=lambda some: review.retry(some, ADA), wait=timer.wait, clock=timer)
-    tally = drive.run(parse_filter("", now=review.store.now()), review.store.now())
+    store_message(origin="elsewhere")
+    store_message()
+    clock = FakeClock()
+    redrive = Redrive(pages=manager, decide=lambda batch: manager.retry(batch, ADA), wait=clock.wait, clock=clock)
+    tally = redrive.run(parse_filter("", now=manager.store.now()), manager.store.now())
     assert (tally.total, tally.done, tally.not_done) == (2, 1, 1)
     assert "no queue of ours" in tally.refused[0].words

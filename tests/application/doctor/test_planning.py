@@ -1,4 +1,4 @@
-"""A stall of planning has a name: orders want a plan, nobody gets one, and this is why."""
+"""Doctor findings for planning stalls and corrupted stock snapshots."""
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -25,49 +25,49 @@ def runtime(database: str) -> Iterator[Runtime]:
 
 @pytest.fixture
 def waiting(runtime: Runtime, database: str) -> Runtime:
-    """Two orders have wanted a plan for an hour."""
-    wants = [DesiredRun(RunKey(order_id, Step.ALLOCATE, 0, 1)) for order_id in ("o1", "o2")]
-    runtime.storage.store().append([unit({}, wanted=wants)])
+    """A runtime with two orders that have waited an hour for allocation."""
+    runs = [DesiredRun(RunKey(order_id, Step.ALLOCATE, 0, 1)) for order_id in ("o1", "o2")]
+    runtime.storage.store().append([unit({}, wanted=runs)])
     with psycopg.connect(database) as connection:
         connection.execute("UPDATE step_runs SET due_at = due_at - interval '1 h'")
     return runtime
 
 
-def test_without_orders_that_wait_there_is_no_stall(runtime: Runtime) -> None:
+def test_no_stall_without_waiting_orders(runtime: Runtime) -> None:
     assert [finding.state for finding in health_checks(runtime).planning()] == ["ok"]
 
 
-def test_orders_that_nobody_has_taken_on_want_a_worker(waiting: Runtime) -> None:
+def test_unclaimed_jobs_suggest_starting_a_worker(waiting: Runtime) -> None:
     [finding] = health_checks(waiting).planning()
     assert finding.state == "warn"
     assert "2 orders" in finding.why
     assert finding.fix == "orderwright worker"
 
 
-def test_a_worker_that_does_not_get_done_is_named(waiting: Runtime) -> None:
+def test_stall_names_the_hung_worker(waiting: Runtime) -> None:
     store = waiting.storage.store()
     store.claim(["o1"], [Step.ALLOCATE], store.register("slow", HOUR))
-    found = planning.stall(waiting.storage.diagnosis(), waiting.live.in_force)
-    assert found is not None
-    assert "worker slow has 1 of them" in found.why
-    assert sorted(found.orders) == ["o1", "o2"]
+    stall = planning.stall(waiting.storage.diagnosis(), waiting.live.in_force)
+    assert stall is not None
+    assert "worker slow has 1 of them" in stall.why
+    assert sorted(stall.orders) == ["o1", "o2"]
 
 
-def test_whoever_keeps_a_lock_that_they_need_is_named(waiting: Runtime, database: str) -> None:
+def test_stall_names_the_session_that_holds_the_lock(waiting: Runtime, database: str) -> None:
     locking = "SELECT lock_keys('{stock-north+cup}')"
     with (
         ThreadPoolExecutor(1) as pool,
         psycopg.connect(database, autocommit=True) as waiter,
-        psycopg.connect(database, application_name="old console") as keeper,
+        psycopg.connect(database, application_name="old console") as blocker,
     ):
-        keeper.execute(locking)
+        blocker.execute(locking)
         pool.submit(waiter.execute, locking)
         await_that(lambda: waiting.storage.diagnosis().blocker() is not None)
-        found = planning.stall(waiting.storage.diagnosis(), waiting.live.in_force)
-        pid = keeper.info.backend_pid
-    assert found is not None
-    assert "old console" in found.why
-    assert found.fix == f"SELECT pg_terminate_backend({pid});"
+        stall = planning.stall(waiting.storage.diagnosis(), waiting.live.in_force)
+        pid = blocker.info.backend_pid
+    assert stall is not None
+    assert "old console" in stall.why
+    assert stall.fix == f"SELECT pg_terminate_backend({pid});"
 
 
 def test_a_snapshot_that_differs_from_its_events_is_found(runtime: Runtime) -> None:

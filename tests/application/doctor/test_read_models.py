@@ -1,4 +1,4 @@
-"""The doctor sees when what people look at is not what happened."""
+"""Doctor findings for read models that differ from the events."""
 
 from collections.abc import Iterator
 
@@ -19,10 +19,10 @@ def runtime(database: str) -> Iterator[Runtime]:
     with Runtime(load({"database_url": database}, environment={})[0]) as runtime:
         order_id = keys.encode_id("#1001")
         stream, placed = order_stream(order_id), an_order(order_id=order_id)
-        unit = AppendRequest(
+        request = AppendRequest(
             lock=order_id, expected={stream: 0}, events=[(stream, placed)], meta=Meta(command_id="place")
         )
-        runtime.storage.store().append([unit])
+        runtime.storage.store().append([request])
         yield runtime
 
 
@@ -30,16 +30,16 @@ def replay(runtime: Runtime) -> None:
     runtime.storage.projections().replay(None, on_progress=lambda _done, _total: None, stopping=lambda: False).run()
 
 
-def test_rows_that_the_projector_has_not_made_yet_are_no_fault(runtime: Runtime) -> None:
+def test_projection_lag_is_not_a_failure(runtime: Runtime) -> None:
     assert health_checks(runtime).order_rows()[0].state == "ok"
 
 
-@pytest.mark.parametrize("spoil", ["DELETE FROM order_summary_v1", "UPDATE order_summary_v1 SET total = 1"])
-def test_rows_that_somebody_spoiled_are_found(runtime: Runtime, database: str, spoil: str) -> None:
+@pytest.mark.parametrize("corruption", ["DELETE FROM order_summary_v1", "UPDATE order_summary_v1 SET total = 1"])
+def test_corrupted_rows_are_detected(runtime: Runtime, database: str, corruption: str) -> None:
     replay(runtime)
     assert health_checks(runtime).order_rows()[0].state == "ok"
     with psycopg.connect(database) as connection:
-        connection.execute(spoil)
-    found = health_checks(runtime).order_rows()[0]
-    assert (found.state, found.fix.split()[:2]) == ("fail", ["orderwright", "replay"])
-    assert "says of #1001 is not" in found.why
+        connection.execute(corruption)
+    finding = health_checks(runtime).order_rows()[0]
+    assert (finding.state, finding.fix.split()[:2]) == ("fail", ["orderwright", "replay"])
+    assert "does not match the events for #1001" in finding.why

@@ -1,4 +1,4 @@
-"""What earlier releases stored in plain text is sealed where it is, and means the same as before."""
+"""In-place encryption of the plaintext personal data stored by earlier releases."""
 
 from collections.abc import Iterator
 from random import Random
@@ -23,7 +23,7 @@ from tests.contracts.letters import message
 from tests.infrastructure.postgres.projections.read_side import catch_up
 from tests.infrastructure.postgres.stores import letters_of, safe_of
 
-AS_IN_SCHEMA_1 = """
+DOWNGRADE_TO_SCHEMA_1 = """
 UPDATE events SET schema = 1, data = CASE type WHEN 'OrderPlaced'
     THEN data - '{customer, person, country}'::text[] || jsonb_build_object(
         'customer_id', data -> 'customer', 'ship_to', (data #>> '{person,text}')::jsonb -> 'ship_to', 'note', 'ring twice')
@@ -34,12 +34,12 @@ PERSONAL = "SELECT data::text FROM events WHERE type = 'OrderPlaced' OR data ? '
 
 @pytest.fixture
 def store(database: str) -> Iterator[PostgresStore]:
-    """Orders as the first release stored them, in every state that they can be in."""
+    """A store with orders in all states, in the first release's format."""
     store = PostgresStore(database)
     store_events(database, Company(Random(5)).live(600).appended)
     with psycopg.connect(database) as connection:
         connection.execute("SET session_replication_role = replica")
-        connection.execute(AS_IN_SCHEMA_1)
+        connection.execute(DOWNGRADE_TO_SCHEMA_1)
     catch_up(database)
     yield store
     store.close()
@@ -47,30 +47,30 @@ def store(database: str) -> Iterator[PostgresStore]:
 
 def summaries(store: PostgresStore) -> dict[str, OrderSummary]:
     events = store.read_all(after=0, limit=100_000, category="order")
-    placed = [one.event.order_id for one in events if isinstance(one.event, OrderPlaced)]
+    placed = [recorded.event.order_id for recorded in events if isinstance(recorded.event, OrderPlaced)]
     return {order_id: fold_order(store.read_orders([order_id])) for order_id in placed}
 
 
-def seal(database: str, store: PostgresStore, *, batches: int = 1_000) -> int:
-    """With so many batches before it is stopped."""
-    left = iter(range(batches))
+def encrypt(database: str, store: PostgresStore, *, batches: int = 1_000) -> int:
+    """Run the encryptor and request a stop after `batches` batches."""
+    remaining = iter(range(batches))
     with PlainText(database) as plain:
-        run = LegacyDataEncryptor(
+        encryptor = LegacyDataEncryptor(
             codec=codec,
             plain=plain,
             letters=letters_of(store),
             safe=safe_of(store),
             on_progress=lambda _done, _total: None,
-            stopping=lambda: next(left, None) is None,
+            stopping=lambda: next(remaining, None) is None,
         )
-        return run.run()
+        return encryptor.run()
 
 
-def test_every_order_means_the_same_and_nobody_can_read_whose_it_is(database: str, store: PostgresStore) -> None:
-    before, safe = summaries(store), safe_of(store)
-    assert seal(database, store) > len(before) > 20
+def test_encryption_preserves_order_state_and_removes_plaintext(database: str, store: PostgresStore) -> None:
+    before, key_store = summaries(store), safe_of(store)
+    assert encrypt(database, store) > len(before) > 20
     after = summaries(store)
-    names = safe.names([row.customer_id for row in after.values()])
+    names = key_store.names([row.customer_id for row in after.values()])
     for row in after.values():
         row.customer_id = names[row.customer_id]
     assert after == before
@@ -82,35 +82,35 @@ def test_every_order_means_the_same_and_nobody_can_read_whose_it_is(database: st
             True,
         )
     assert not [word for word in ("Ada Private", "Secret Lane", "ring twice", "customer-") if word in stored]
-    [placed, *_] = [one.event for one in store.read_all(after=0, category="order")]
-    person = safe.person(placed.person)
+    [placed, *_] = [recorded.event for recorded in store.read_all(after=0, category="order")]
+    person = key_store.person(placed.person)
     assert (person.note, person.ship_to.name, person.customer_id) == (
         "ring twice",
         "Ada Private",
         names[placed.customer],
     )
-    assert placed.content_hash == safe.key(placed.customer).digest(placed.order_id)
-    assert seal(database, store) == 0
+    assert placed.content_hash == key_store.key(placed.customer).digest(placed.order_id)
+    assert encrypt(database, store) == 0
 
 
-def test_whoever_was_stopped_goes_on(database: str, store: PostgresStore, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("orderwright.application.privacy.encrypt_legacy_data.AT_ONCE", 7)
-    parts = [seal(database, store, batches=count) for count in (1, 3, 1_000)]
+def test_interrupted_encryption_resumes(database: str, store: PostgresStore, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("orderwright.application.privacy.encrypt_legacy_data.BATCH_SIZE", 7)
+    parts = [encrypt(database, store, batches=count) for count in (1, 3, 1_000)]
     assert all(parts)
-    assert seal(database, store) == 0
+    assert encrypt(database, store) == 0
     assert verify(database) == []
 
 
-def test_letters_of_earlier_releases_are_closed_with_what_was_said_about_them(
-    database: str, store: PostgresStore
-) -> None:
+def test_legacy_dead_letters_and_their_notes_are_encrypted(database: str, store: PostgresStore) -> None:
     plain = PostgresDeadLetters(store)
-    kept = plain.keep(message(b"Ada Private", headers={"x": "Ada Private"}))
+    record_id = plain.keep(message(b"Ada Private", headers={"x": "Ada Private"}))
     with plain.deciding() as decision:
-        decision.note([Note(letter_id=kept, state=DeadLetterState.DISCARDED, by="eve", reason="Ada Private called")])
-    seal(database, store)
-    [letter] = letters_of(store).get([kept])
-    assert (letter.body, letter.headers, letter.noted_reason) == (
+        decision.note(
+            [Note(letter_id=record_id, state=DeadLetterState.DISCARDED, by="eve", reason="Ada Private called")]
+        )
+    encrypt(database, store)
+    [record] = letters_of(store).get([record_id])
+    assert (record.body, record.headers, record.noted_reason) == (
         b"Ada Private",
         {"x": "Ada Private"},
         "Ada Private called",
@@ -133,7 +133,7 @@ def test_letters_of_earlier_releases_are_closed_with_what_was_said_about_them(
         "recorded_at = now()",
     ],
 )
-def test_the_owner_changes_nothing_else_even_so(module_database: str, change: str) -> None:
+def test_encryption_mode_allows_no_other_changes_to_events(module_database: str, change: str) -> None:
     with psycopg.connect(module_database) as connection:
         connection.execute(
             "INSERT INTO events (stream, version, type, schema, data, meta) VALUES ('order-x', 1, 'OrderPlaced', 1,"
@@ -144,20 +144,20 @@ def test_the_owner_changes_nothing_else_even_so(module_database: str, change: st
             connection.execute(f"UPDATE events SET {change}".encode())
 
 
-def test_it_does_not_run_beside_a_replay(database: str, store: PostgresStore) -> None:
+def test_encryption_is_rejected_during_a_replay(database: str, store: PostgresStore) -> None:
     with PostgresRebuild(database, ["order_summary"]), pytest.raises(CommandRefused, match="being rebuilt"):
-        seal(database, store)
+        encrypt(database, store)
 
 
-def test_it_is_for_the_owner_alone(database: str) -> None:
+def test_encryption_requires_the_database_owner(database: str) -> None:
     with psycopg.connect(database, autocommit=True) as connection:
         connection.execute("CREATE ROLE ow_nobody LOGIN PASSWORD 'x'")
         try:
-            _refused(psycopg.conninfo.make_conninfo(database, user="ow_nobody", password="x"))
+            _assert_rejected(psycopg.conninfo.make_conninfo(database, user="ow_nobody", password="x"))
         finally:
             connection.execute("DROP ROLE ow_nobody")
 
 
-def _refused(dsn: str) -> Any:
+def _assert_rejected(dsn: str) -> Any:
     with pytest.raises(Misconfigured, match="only the owner"), PlainText(dsn):
         pass

@@ -1,4 +1,4 @@
-"""Why is this order not moving? What a person must do comes first, then who has it, then what it waits for."""
+"""Order status messages and their priority."""
 
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
@@ -28,7 +28,7 @@ OPEN = BreakerView(
 
 
 @dataclass
-class Standing:
+class FakeOrder:
     outcome: str | None = None
     holds: list[str] = field(default_factory=list)
     stage: str = "planned"
@@ -39,31 +39,34 @@ class Standing:
 LABEL = RunRow(RunKey("o1", Step.LABEL, 1), "ready", 0, NOW, NOW, None, None, None)
 
 
-def said(*runs: RunRow, order: Standing | None = None, breaker: BreakerView = OPEN) -> tuple[str, str]:
-    found = why(order or Standing(), runs, {breaker.dependency: breaker}, now=NOW)
-    return found.tone, found.words
+def status_of(*runs: RunRow, order: FakeOrder | None = None, breaker: BreakerView = OPEN) -> tuple[str, str]:
+    status = why(order or FakeOrder(), runs, {breaker.dependency: breaker}, now=NOW)
+    return status.tone, status.words
 
 
-def test_what_nobody_has_taken_on_waits_for_the_service_that_is_left_alone() -> None:
-    waits = "It waits to buy a shipping label: the carrier is left alone (its breaker is open), and 7 runs wait for it."
-    assert said(LABEL) == ("waits", waits)
-    assert said(LABEL._replace(due_at=NOW + timedelta(hours=1), parked_on="carrier")) == ("waits", waits)
-    well = replace(OPEN, state=State.CLOSED)
-    assert said(LABEL, breaker=well) == ("moves", "It is about to buy a shipping label: the next free worker does it.")
+def test_unclaimed_or_parked_job_reports_the_open_breaker() -> None:
+    expected = "Waiting to buy a shipping label: the circuit breaker for the carrier is open (7 jobs waiting)."
+    assert status_of(LABEL) == ("waits", expected)
+    assert status_of(LABEL._replace(due_at=NOW + timedelta(hours=1), parked_on="carrier")) == ("waits", expected)
+    closed = replace(OPEN, state=State.CLOSED)
+    assert status_of(LABEL, breaker=closed) == (
+        "moves",
+        "It is about to buy a shipping label: the next free worker does it.",
+    )
 
 
-def test_what_is_due_later_does_not_wait_for_a_service() -> None:
+def test_scheduled_job_ignores_the_breaker() -> None:
     later = NOW + timedelta(hours=1)
-    found = why(Standing(), [LABEL._replace(due_at=later)], {"carrier": OPEN}, now=NOW)
-    assert (found.tone, found.words, found.at) == ("waits", "It will buy a shipping label. Not before", later)
+    status = why(FakeOrder(), [LABEL._replace(due_at=later)], {"carrier": OPEN}, now=NOW)
+    assert (status.tone, status.words, status.at) == ("waits", "Scheduled to buy a shipping label. Not before", later)
 
 
-def test_what_was_sent_and_is_not_paid_is_for_a_person_to_decide() -> None:
-    found = why(Standing(), [LABEL], {}, now=NOW, unpaid=True)
-    assert (found.tone, found.words.partition(":")[0]) == ("stuck", "Something was sent and is not paid")
+def test_unpaid_shipment_needs_an_operator() -> None:
+    status = why(FakeOrder(), [LABEL], {}, now=NOW, unpaid=True)
+    assert (status.tone, status.words.partition(":")[0]) == ("stuck", "Something was sent and is not paid")
 
 
-def test_a_person_is_needed_before_anything_else() -> None:
+def test_dead_letters_and_holds_take_priority() -> None:
     dead = LABEL._replace(state="dead", attempts=3)
-    assert said(LABEL, dead)[1].startswith("It stands still: to buy a shipping label has failed 3 times")
-    assert said(LABEL, order=Standing(holds=["OTHER"]))[0] == "stuck"
+    assert status_of(LABEL, dead)[1].startswith("It stands still: to buy a shipping label has failed 3 times")
+    assert status_of(LABEL, order=FakeOrder(holds=["OTHER"]))[0] == "stuck"

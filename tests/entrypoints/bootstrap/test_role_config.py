@@ -1,4 +1,4 @@
-"""Settings in the terms of the roles: what one service limits, no setting can stretch."""
+"""Conversion of settings into worker configuration."""
 
 from datetime import timedelta
 
@@ -9,11 +9,12 @@ from orderwright.entrypoints.bootstrap.role_config import policy
 
 
 @pytest.mark.parametrize(
-    ("service", "set_to_h", "holds_h"), [("", 48, 48), ("stripe", 48, 24), ("stripe", 12, 12), ("stripe", None, 24)]
+    ("service", "configured_h", "effective_h"),
+    [("", 48, 48), ("stripe", 48, 24), ("stripe", 12, 12), ("stripe", None, 24)],
 )
-def test_nobody_relies_on_keys_for_longer_than_the_gateway_remembers_them(
-    service: str, set_to_h: int | None, holds_h: int
+def test_idempotency_key_window_is_capped_at_the_provider_limit(
+    service: str, configured_h: int | None, effective_h: int
 ) -> None:
-    more = {} if set_to_h is None else {"gateway_key_window_s": set_to_h * 3600}
-    settings, _ = load({"payment_service": service, "stripe_secret_key": "sk_test_1", **more}, environment={})
-    assert policy(settings).key_window == timedelta(hours=holds_h)
+    overrides = {} if configured_h is None else {"gateway_key_window_s": configured_h * 3600}
+    settings, _ = load({"payment_service": service, "stripe_secret_key": "sk_test_1", **overrides}, environment={})
+    assert policy(settings).key_window == timedelta(hours=effective_h)

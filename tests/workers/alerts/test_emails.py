@@ -1,4 +1,4 @@
-"""What a letter to the staff looks like, and what gets into one."""
+"""Alert email rendering, alert rules and the disk space check."""
 
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -12,29 +12,35 @@ from orderwright.workers.alerts.state import Alert, AlertEmail, AlertState, Trac
 
 GB = 1024**3
 SEVEN = datetime(2026, 5, 2, 7, tzinfo=UTC)
-LETTERS = TrackedAlert(trouble=Alert(why="3", fix="orderwright dlq list"), since=SEVEN - timedelta(hours=2))
+DEAD_LETTERS = TrackedAlert(trouble=Alert(why="3", fix="orderwright dlq list"), since=SEVEN - timedelta(hours=2))
 MAIL = TrackedAlert(
     trouble=Alert(why="open", fix=""), since=SEVEN - timedelta(hours=3), gone=SEVEN - timedelta(hours=1)
 )
-NOTES = AlertState(known={"dead letters": LETTERS, "breaker mail": MAIL})
+STATE = AlertState(known={"dead letters": DEAD_LETTERS, "breaker mail": MAIL})
 
 
-def test_a_trouble_comes_with_the_command_that_mends_it() -> None:
-    letter = AlertEmail(news=["dead letters"], lasting=[], over=["breaker mail"])
-    assert write(letter, NOTES, None, SEVEN) == (
+def test_alert_email_includes_the_fix() -> None:
+    email = AlertEmail(news=["dead letters"], lasting=[], over=["breaker mail"])
+    assert write(email, STATE, None, SEVEN) == (
         "Orderwright needs you: dead letters",
         """\
 * dead letters: 3
   since 2026-05-02 05:00 UTC
   what to do: orderwright dlq list
 
-Over:
+Resolved:
 * breaker mail, since 2026-05-02 06:00 UTC
 """,
     )
 
 
-def test_the_daily_letter_tells_how_the_shop_does() -> None:
+def test_alert_email_uses_the_display_name_of_a_check() -> None:
+    email = AlertEmail(news=["orphans"], lasting=[], over=[])
+    subject, body = write(email, AlertState(known={"orphans": DEAD_LETTERS}), None, SEVEN)
+    assert (subject, body.splitlines()[0]) == ("Orderwright alert: orphaned jobs", "* orphaned jobs: 3")
+
+
+def test_daily_summary_lists_orders_and_payments() -> None:
     day = DailyStats(
         accepted=5,
         closed=3,
@@ -43,9 +49,9 @@ def test_the_daily_letter_tells_how_the_shop_does() -> None:
         refunded={},
         waiting=[Waiting(stage="held", orders=2, since=SEVEN - timedelta(days=3, hours=5))],
     )
-    letter = AlertEmail(news=[], lasting=[], over=[], day=(SEVEN - timedelta(days=1), SEVEN))
-    assert write(letter, NOTES, day, SEVEN) == (
-        "Orderwright, 2026-05-02: all is well",
+    email = AlertEmail(news=[], lasting=[], over=[], day=(SEVEN - timedelta(days=1), SEVEN))
+    assert write(email, STATE, day, SEVEN) == (
+        "Orderwright, 2026-05-02: no alerts",
         """\
 Nothing needs a person.
 
@@ -60,28 +66,28 @@ Open orders:
     )
 
 
-def test_advice_wakes_nobody() -> None:
+def test_configuration_warnings_raise_no_alert() -> None:
     findings = [
         Finding(check="event rights", state="warn", why="", fix=""),
         Finding(check="dead letters", state="warn", why="3", fix="orderwright dlq list"),
         Finding(check="breaker mail", state="warn", why="open", fix=""),
-        Finding(check="gateway", state="fail", why="away\nBcc: all", fix=""),
+        Finding(check="gateway", state="fail", why="down\nBcc: all", fix=""),
         Finding(check="orders", state="ok", why="", fix=""),
     ]
-    found = troubles(findings)
-    assert list(found) == ["dead letters", "breaker mail", "gateway"]
-    assert found["gateway"].why == r"away\nBcc: all"
+    alerts = troubles(findings)
+    assert list(alerts) == ["dead letters", "breaker mail", "gateway"]
+    assert alerts["gateway"].why == r"down\nBcc: all"
     assert saw_all(findings)
-    assert not saw_all([Finding(check="database", state="fail", why="away")])
+    assert not saw_all([Finding(check="database", state="fail", why="down")])
 
 
-def test_a_disk_is_a_trouble_before_it_is_full() -> None:
+def test_low_disk_space_fails_before_the_disk_is_full() -> None:
     assert judge(Path("/data"), total=100 * GB, free=9 * GB).state == "fail"
     assert judge(Path("/data"), total=100 * GB, free=11 * GB).state == "ok"
     assert judge(Path("/data"), total=4000 * GB, free=50 * GB).state == "ok"
 
 
-def test_a_disk_is_told_once_however_many_folders_are_on_it(tmp_path: Path) -> None:
+def test_each_disk_is_reported_once(tmp_path: Path) -> None:
     (tmp_path / "inner").mkdir()
-    [found] = disks([tmp_path / "missing", tmp_path, tmp_path / "inner"])
-    assert found.check == f"disk of {tmp_path}"
+    [finding] = disks([tmp_path / "missing", tmp_path, tmp_path / "inner"])
+    assert finding.check == f"disk of {tmp_path}"

@@ -1,4 +1,4 @@
-"""The staff of a shop with a real database and a real mail server."""
+"""The alert worker against real PostgreSQL and SMTP servers."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -20,7 +20,7 @@ from tests.waiting import await_that
 from tests.workers.test_pulse import running
 
 NOON = datetime(2026, 5, 1, 12, tzinfo=UTC)
-NOWHERE = f"postgresql://nobody@{CLOSED_ADDRESS}/nothing"
+UNREACHABLE_DSN = f"postgresql://nobody@{CLOSED_ADDRESS}/nothing"
 
 
 class Clock:
@@ -32,10 +32,10 @@ class Clock:
 
 
 @contextmanager
-def watching(database: str, box: Postbox, clock: Clock) -> Iterator[AlertWorker]:
+def open_worker(database: str, smtp: Postbox, clock: Clock) -> Iterator[AlertWorker]:
     settings = {
         "database_url": database,
-        "mail_service": f"smtp://127.0.0.1:{box.port}",
+        "mail_service": f"smtp://127.0.0.1:{smtp.port}",
         "mail_from": "Tea & Co. <orders@shop.example>",
         "alert_mail": "staff@shop.example",
     }
@@ -49,75 +49,75 @@ def watching(database: str, box: Postbox, clock: Clock) -> Iterator[AlertWorker]
         )
 
 
-def turn(watch: AlertWorker, clock: Clock, *, minutes: int) -> None:
+def scan_after(worker: AlertWorker, clock: Clock, *, minutes: int) -> None:
     clock.now += timedelta(minutes=minutes)
-    watch.turn()
+    worker.turn()
 
 
 def text(mail: EmailMessage) -> str:
     return str(mail.get_content())
 
 
-def test_a_dead_letter_is_told_once_whoever_is_restarted_or_away(database: str) -> None:
+def test_dead_letter_is_reported_once_across_restarts_and_mail_outages(database: str) -> None:
     clock = Clock()
     with Runtime(load({"database_url": database}, environment={})[0]) as runtime:
         runtime.storage.letters().keep(message())
-    with postbox() as box:
-        with watching(database, box, clock) as watch:
-            watch.turn()
-            assert not box.taken
-            box.replies["DATA"] = "451 later"
-            turn(watch, clock, minutes=4)
-            assert not box.taken
-        box.replies.clear()
-        with watching(database, box, clock) as watch, watching(database, box, clock) as other:
-            turn(watch, clock, minutes=1)
-            turn(other, clock, minutes=1)
-            [told] = box.taken
-            assert box.recipients == ["staff@shop.example"]
-            assert told["From"] == '"Tea & Co." <orders@shop.example>'
-            assert "dead letters: 1" in text(told)
-            assert "orderwright dlq list" in text(told)
-        with watching(database, box, clock) as watch:
-            turn(watch, clock, minutes=60)
-            assert len(box.taken) == 1
-            turn(watch, clock, minutes=18 * 60)
-        assert [mail["Subject"].split(":")[0] for mail in box.taken[1:]] == ["Orderwright, 2026-05-02"]
-        assert "dead letters: 1" in text(box.taken[1])
+    with postbox() as smtp:
+        with open_worker(database, smtp, clock) as worker:
+            worker.turn()
+            assert not smtp.taken
+            smtp.replies["DATA"] = "451 later"
+            scan_after(worker, clock, minutes=4)
+            assert not smtp.taken
+        smtp.replies.clear()
+        with open_worker(database, smtp, clock) as worker, open_worker(database, smtp, clock) as other:
+            scan_after(worker, clock, minutes=1)
+            scan_after(other, clock, minutes=1)
+            [email] = smtp.taken
+            assert smtp.recipients == ["staff@shop.example"]
+            assert email["From"] == '"Tea & Co." <orders@shop.example>'
+            assert "dead letters: 1" in text(email)
+            assert "orderwright dlq list" in text(email)
+        with open_worker(database, smtp, clock) as worker:
+            scan_after(worker, clock, minutes=60)
+            assert len(smtp.taken) == 1
+            scan_after(worker, clock, minutes=18 * 60)
+        assert [mail["Subject"].split(":")[0] for mail in smtp.taken[1:]] == ["Orderwright, 2026-05-02"]
+        assert "dead letters: 1" in text(smtp.taken[1])
 
 
-def test_that_the_database_is_away_is_told_without_it() -> None:
+def test_database_outage_is_reported() -> None:
     clock = Clock()
-    with postbox() as box, watching(NOWHERE, box, clock) as watch:
-        watch.turn()
-        turn(watch, clock, minutes=4)
-        turn(watch, clock, minutes=4)
-        [told] = box.taken
-    assert "database: " in text(told)
+    with postbox() as smtp, open_worker(UNREACHABLE_DSN, smtp, clock) as worker:
+        worker.turn()
+        scan_after(worker, clock, minutes=4)
+        scan_after(worker, clock, minutes=4)
+        [email] = smtp.taken
+    assert "database: " in text(email)
 
 
-def test_the_role_turns_until_it_is_stopped(database: str) -> None:
-    looks: list[ScanResult] = []
+def test_worker_runs_until_stopped(database: str) -> None:
+    scans: list[ScanResult] = []
 
-    def look() -> ScanResult:
-        looks.append(ScanResult(troubles={}, all=True))
-        return looks[-1]
+    def scan() -> ScanResult:
+        scans.append(ScanResult(troubles={}, all=True))
+        return scans[-1]
 
     settings = {"database_url": database, "mail_service": f"smtp://{CLOSED_ADDRESS}", "mail_from": "a@b.example"}
     with Runtime(load({**settings, "alert_mail": "c@b.example"}, environment={})[0]) as runtime:
         with running(
             lambda pulse: AlertWorker(
-                runtime.staff, runtime.coordination.leases, hour=runtime.settings.alert_hour, look=look, pulse=pulse
+                runtime.staff, runtime.coordination.leases, hour=runtime.settings.alert_hour, look=scan, pulse=pulse
             )
-        ) as seen:
-            await_that(lambda: seen.last() is True)
-        assert len(looks) == 1
+        ) as heartbeats:
+            await_that(lambda: heartbeats.last() is True)
+        assert len(scans) == 1
 
 
 @pytest.mark.parametrize(
     ("settings", "missing"),
     [({}, "alert_mail"), ({"alert_mail": "staff@shop.example"}, "mail_service"), ({"alert_mail": "staff"}, "mail")],
 )
-def test_who_cannot_be_written_to_says_what_to_set(settings: dict[str, str], missing: str) -> None:
+def test_missing_mail_configuration_names_the_setting(settings: dict[str, str], missing: str) -> None:
     with Runtime(load(settings, environment={})[0]) as runtime, pytest.raises(Misconfigured, match=missing):
         alert_worker(runtime)
