@@ -53,7 +53,7 @@ def main() -> int:
         take(ada, "pipeline")
         held = program.call("orders", "list", "--stage", "held", "--json").json()
         ada.goes_to(f"/order/{max(held, key=lambda order: order['lines'])['order_id']}")
-        ada.awaits("until somebody releases it.")
+        ada.awaits("until an operator releases it.")
         take(ada, "order")
     return 0
 

@@ -28,7 +28,9 @@ class Alerts:
         """Create the sender for `alert_mail`, using the SMTP server for customer emails. Raises `Misconfigured`."""
         settings = self._settings
         if not settings.alert_mail:
-            raise Misconfigured("alerts have no recipient: set alert_mail to an email address (docs/how-to/troubleshooting.md)")
+            raise Misconfigured(
+                "alerts have no recipient: set alert_mail to an email address (docs/how-to/troubleshooting.md)"
+            )
         if not settings.mail_service.startswith("smtp"):
             raise Misconfigured(
                 "alert_mail needs a mail server: set mail_service to smtps://user@host (docs/how-to/email.md)"

@@ -1,6 +1,6 @@
 """`orderwright doctor`: says whether this installation is well."""
 
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from typing import Annotated
 
 import typer
@@ -24,9 +24,12 @@ def doctor(
     Exit code 1 if a check fails.
     """
     from orderwright.application.doctor import examine
+    from orderwright.application.doctor.findings import check_title
     from orderwright.entrypoints.bootstrap.doctor import health_checks
 
     with cli.runtime() as runtime, progress("reading events") as show:
         findings = list(examine(health_checks(runtime, verify_all=verify_all, on_progress=show)))
+    if cli.form == "table":
+        findings = [replace(finding, check=check_title(finding.check)) for finding in findings]
     cli.rows([asdict(finding) for finding in findings], ["state", "check", "promise", "why", "fix"])
     return FAILED if any(finding.state == "fail" for finding in findings) else 0

@@ -49,7 +49,7 @@ def test_a_hole_in_a_stream_is_found(with_orders: Program, database: str) -> Non
         connection.execute("UPDATE events SET version = 2 WHERE stream = 'order-A-3'")
     assert troubles(with_orders, "--verify-all")["streams"] == (
         "P15",
-        "versions are missing or doubled in order-A-3",
+        "versions are missing or duplicated in order-A-3",
     )
 
 
@@ -85,7 +85,7 @@ def test_what_waits_for_a_breaker_is_told_with_its_breaker_and_not_as_a_lack_of_
     assert found["breaker risk"]["state"] == "warn"
     assert found["breaker risk"]["fix"] == "orderwright breakers auto risk --reason ..."
     assert re.fullmatch(
-        r"forced open since [0-9: -]{16} UTC by cli:.+: fraud alarm; 5 runs wait for it", found["breaker risk"]["why"]
+        r"forced open since [0-9: -]{16} UTC by cli:.+: fraud alarm; 5 jobs waiting", found["breaker risk"]["why"]
     )
 
 

@@ -90,7 +90,7 @@ def test_money_goes_back_once_and_what_the_gateway_refuses_is_for_a_person(
         assert program.call("payments", "refund", "A-1", "--all").code == 0
         await_that(lambda: program.call("dlq", "list", "--json").json())
         [letter] = program.call("dlq", "list", "--json").json()
-        assert "The customer still waits for this money" in program.call("dlq", "show", str(letter["id"])).out
+        assert "The customer has not received this refund" in program.call("dlq", "show", str(letter["id"])).out
         simulator.behave(refused_refund_share=0.0)
         assert program.call("dlq", "retry", str(letter["id"]), "--reason", "they mended it").code == 0
         await_that(lambda: order(program)["payment"] == "refunded")

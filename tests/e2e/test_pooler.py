@@ -50,4 +50,4 @@ def test_the_way_past_a_pooler_is_taken_where_it_matters(
     assert program.call("migrate", "up").code == 0
     assert program.call("replay", "--json").code == 0
     astray = program.call("migrate", "status", ORDERWRIGHT_DIRECT_URL=empty_database)
-    assert (astray.code, "names another database" in astray.err) == (3, True)
+    assert (astray.code, "must point to the same database" in astray.err) == (3, True)

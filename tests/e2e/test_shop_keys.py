@@ -92,4 +92,4 @@ def test_letters_of_an_order_are_found_by_its_own_key(program: Program, simulato
     (letter,) = program.call("dlq", "list", "--json", "order=#2047").json()
     told = program.call("dlq", "show", str(letter["id"])).out
     assert "of order #2047 happened" in told
-    assert "It was asked under the key %232047:auth:1" in told  # to look it up at the gateway
+    assert "The idempotency key was %232047:auth:1" in told  # to look it up at the gateway

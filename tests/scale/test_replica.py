@@ -11,7 +11,7 @@ from tests.e2e.program import Program, order_file
 from tests.servers.postgres_pair import PrimaryAndReplica
 from tests.waiting import await_that
 
-FALLBACK_WARNING = "the primary is asked instead of the replica"
+FALLBACK_WARNING = "querying the primary instead of the replica"
 
 
 @pytest.fixture

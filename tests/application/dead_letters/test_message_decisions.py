@@ -49,8 +49,8 @@ def test_dead_letter_stays_open_if_the_broker_is_unavailable(
 @pytest.mark.parametrize(
     ("changes", "why"),
     [
-        ({"origin": "ow_dead"}, "no queue of ours"),
-        ({"origin": "mysql"}, "no queue of ours"),
+        ({"origin": "ow_dead"}, "not an Orderwright queue"),
+        ({"origin": "mysql"}, "not an Orderwright queue"),
         ({"size": 70_000}, "only 7 of its 70000 bytes were kept"),
     ],
 )
@@ -79,7 +79,7 @@ def test_edit_creates_a_copy_linked_to_the_original(
     assert decisions(manager, dead_letter) == [("MessageEdited", "ada")]
     assert manager.retry([copy], ADA)[0].done
     assert (publisher.sent[0].body, publisher.sent[0].content_type) == (b'{"a":2}', "application/json")
-    with pytest.raises(CommandRefused, match="not open any more: edited by ada"):
+    with pytest.raises(CommandRefused, match="no longer open: edited by ada"):
         manager.edit(dead_letter, b'{"a":3}', ADA)
 
 
@@ -96,7 +96,7 @@ def test_dry_run_predicts_whether_the_message_is_accepted(
 ) -> None:
     good, bad = manager.foresee([store_message(b"{}"), store_message(b"[")])
     assert (good.would_run, good.outlook) == (True, "would be accepted")
-    assert (bad.would_run, bad.outlook) == (False, "would be refused again: is not an object")
+    assert (bad.would_run, bad.outlook) == (False, "would be rejected again: is not an object")
 
 
 def test_a_discarded_message_can_be_restored_and_sent(

@@ -93,4 +93,4 @@ def test_rejected_dead_letters_are_counted_and_not_retried(
     redrive = Redrive(pages=manager, decide=lambda batch: manager.retry(batch, ADA), wait=clock.wait, clock=clock)
     tally = redrive.run(parse_filter("", now=manager.store.now()), manager.store.now())
     assert (tally.total, tally.done, tally.not_done) == (2, 1, 1)
-    assert "no queue of ours" in tally.refused[0].words
+    assert "not an Orderwright queue" in tally.refused[0].words

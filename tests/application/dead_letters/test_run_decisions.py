@@ -65,9 +65,9 @@ def test_dead_letter_is_obsolete_after_the_order_is_cancelled(shop: PostgresShop
     shop.handler.execute(CancelOrder("o1"), key="c1", actor="ada")
     drive(shop, lambda: shop.closed("o1"))
     assert manager.letter(dead_letter.id).state is DeadLetterState.OBSOLETE
-    assert manager.retry([dead_letter.id], ADA)[0].words == "it is not open any more: obsolete"
+    assert manager.retry([dead_letter.id], ADA)[0].words == "it is no longer open: obsolete"
     shop.store.sql("UPDATE dead_letters SET state = 'open'")  # as if its row had been lost before the cancellation
-    assert "does not want this any more" in manager.retry([dead_letter.id], ADA)[0].words
+    assert "no longer needs this step" in manager.retry([dead_letter.id], ADA)[0].words
     assert manager.letter(dead_letter.id).state is DeadLetterState.OBSOLETE
     assert events(shop, StepRetried) == []
 
@@ -76,7 +76,7 @@ def test_a_discarded_run_waits_until_it_is_restored(shop: PostgresShop, manager:
     dead_order(shop)
     dead_letter = find_one(manager)
     assert manager.discard([dead_letter.id], ADA)[0].done
-    assert "not open any more: discarded by ada" in manager.retry([dead_letter.id], ADA)[0].words
+    assert "no longer open: discarded by ada" in manager.retry([dead_letter.id], ADA)[0].words
     assert manager.restore([dead_letter.id], Operator(by="bob", reason="not so fast"))[0].done
     assert not manager.restore([dead_letter.id], ADA)[0].done
     assert events(shop, StepDiscarded) == [("risk", "ada", "the gateway is back")]

@@ -17,13 +17,15 @@ def findings(cluster: Cluster) -> dict[str, tuple[str, str, str]]:
 
 
 def test_healthy_cluster_yields_one_finding() -> None:
-    assert findings(HEALTHY) == {"etcd": ("ok", "3 of 3 members answer, leader etcd1:2379, version 3.5.9, 2.0 MB", "")}
+    assert findings(HEALTHY) == {
+        "etcd": ("ok", "3 of 3 members reachable, leader etcd1:2379, version 3.5.9, 2.0 MB", "")
+    }
 
 
 def test_members_with_restricted_status_count_as_reachable() -> None:
     restricted = [Member(address=member.address, tells=False) for member in MEMBERS]
     assert findings(replace(HEALTHY, members=restricted)) == {
-        "etcd": ("ok", "3 of 3 members answer, and tell version and leader to root alone", "")
+        "etcd": ("ok", "3 of 3 members reachable, version and leader visible to root only", "")
     }
     assert findings(replace(HEALTHY, members=(*restricted[:2], MEMBERS[0])))["etcd"][0] == "ok"
 
@@ -50,7 +52,7 @@ def test_unreadable_alarms_are_a_warning() -> None:
 def test_epoch_behind_postgres_is_reported_as_a_rollback() -> None:
     for reached in (None, 99):
         result = judge_epochs(EpochStatus(reached=reached, fenced=100))
-        assert (result.state, "wiped or set back" in result.why) == ("warn", True)
+        assert (result.state, "wiped or rolled back" in result.why) == ("warn", True)
         assert "orderwright settings restore" in result.fix
 
 

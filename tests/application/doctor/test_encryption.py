@@ -49,4 +49,4 @@ def test_previous_master_key_is_reported_until_all_keys_are_rewrapped(
 
 def test_unencrypted_personal_data_is_reported(problems: Callable[..., list[tuple[str, str]]], database: str) -> None:
     execute(database, INSERT_PLAINTEXT_ORDER)
-    assert problems(master_key=KEY) == [("warn", "orderwright customers seal, as the owner")]
+    assert problems(master_key=KEY) == [("warn", "orderwright customers encrypt, as the database owner")]

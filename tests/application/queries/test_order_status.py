@@ -51,7 +51,7 @@ def test_unclaimed_or_parked_job_reports_the_open_breaker() -> None:
     closed = replace(OPEN, state=State.CLOSED)
     assert status_of(LABEL, breaker=closed) == (
         "moves",
-        "It is about to buy a shipping label: the next free worker does it.",
+        "Queued: the next free worker will buy a shipping label.",
     )
 
 
@@ -63,10 +63,10 @@ def test_scheduled_job_ignores_the_breaker() -> None:
 
 def test_unpaid_shipment_needs_an_operator() -> None:
     status = why(FakeOrder(), [LABEL], {}, now=NOW, unpaid=True)
-    assert (status.tone, status.words.partition(":")[0]) == ("stuck", "Something was sent and is not paid")
+    assert (status.tone, status.words.partition(":")[0]) == ("stuck", "Shipped but not paid")
 
 
 def test_dead_letters_and_holds_take_priority() -> None:
     dead = LABEL._replace(state="dead", attempts=3)
-    assert status_of(LABEL, dead)[1].startswith("It stands still: to buy a shipping label has failed 3 times")
+    assert status_of(LABEL, dead)[1].startswith("Blocked: failed 3 times to buy a shipping label")
     assert status_of(LABEL, order=FakeOrder(holds=["OTHER"]))[0] == "stuck"

@@ -272,7 +272,7 @@ def doubled_numbers(run: Run) -> None:
     [(doubled,)] = run.ask(query)
     run.struck(doubled)
     said = run.shop.command_line.read("doctor", "--verify-all")
-    assert "the carrier gave out" in said, f"the doctor does not name the parcels: {said[-500:]}"
+    assert "the carrier issued tracking number" in said, f"the doctor does not name the parcels: {said[-500:]}"
 
 
 @row("F13", "a thread keeps the processor for 5 s: the lease is lost, and nothing else", group=GROUP, level="N")

@@ -87,7 +87,7 @@ def test_long_lists_come_in_pages_and_groups_say_what_they_have_in_common(desk: 
 @pytest.mark.parametrize(
     ("arguments", "told"),
     [
-        (["list", "stpe=void"], "stpe: there is no such field; did you mean step?"),
+        (["list", "stpe=void"], "stpe: unknown field; did you mean step?"),
         (["list", "since=soon"], "since: 'soon' is neither an age"),
         (["retry", "1"], "--reason is missing"),
         (["retry", "step=void", "--reason", "x"], "add --all-matching"),
@@ -110,7 +110,7 @@ def test_what_cannot_be_meant_is_told_and_nothing_is_done(desk: Desk, arguments:
 def test_a_letter_is_shown_with_what_a_retry_would_do_and_what_to_do(desk: Desk) -> None:
     letter = desk.keep(b"{" + EVIL.encode())
     shown = desk.call("show", str(letter))
-    for words in ("would be refused again", "orderwright dlq edit 1", "body: is no JSON"):
+    for words in ("would be rejected again", "orderwright dlq edit 1", "body: is no JSON"):
         assert words in shown.stdout
     assert "\x1b" not in shown.stdout
     assert desk.data("show", str(letter))["retry_would"]["would_run"] is False
@@ -121,7 +121,7 @@ def test_a_message_is_corrected_sent_and_its_history_told(desk: Desk) -> None:
     letter = desk.keep(order_line(1)[:-1])
     refused = desk.call("edit", str(letter), "--file", "-", "--reason", "typo", stdin=b"{}")
     assert refused.exit_code == 3
-    assert "are refused" in refused.stderr
+    assert "are invalid" in refused.stderr
     edited = desk.call("edit", str(letter), "--file", "-", "--reason", "a brace", "--retry", stdin=order_line(1))
     assert edited.exit_code == 0, edited.stderr
     assert "letter 2 is the edited copy of 1" in edited.stderr
@@ -145,7 +145,7 @@ def test_a_long_message_can_be_edited_and_one_that_no_queue_takes_is_refused_in_
 
 def test_who_looks_at_a_message_that_was_cut_is_told_to_have_it_submitted_again(desk: Desk) -> None:
     desk.keep(b"x" * 3_000_000)
-    assert "submit it again" in desk.data("show", "1")["advice"]
+    assert "resubmit it" in desk.data("show", "1")["advice"]
 
 
 def test_bulk_decisions_concern_what_matches_and_can_be_looked_at_first(desk: Desk) -> None:
@@ -169,7 +169,7 @@ def test_what_was_done_only_in_part_has_an_exit_code_of_its_own(desk: Desk) -> N
     desk.keep(b"{2")
     ended = desk.call("retry", "1", "2", "--reason", "again")
     assert ended.exit_code == 4
-    assert "letter 1: it came from 'elsewhere', which is no queue of ours" in ended.stderr
+    assert "letter 1: it came from 'elsewhere', which is not an Orderwright queue" in ended.stderr
     assert "letter 2: sent to ow_orders" in ended.stderr
 
 

@@ -102,9 +102,9 @@ def test_the_data_of_events_has_keys_as_the_shop_writes_them_and_leaves_texts_al
 
 def test_an_order_says_in_words_what_it_waits_for(shop: PostgresShop, database: str) -> None:
     shop.place("A-1")
-    assert "It is about to assess the fraud risk: the next free worker does it." in call(database, "show", "A-1").stderr
+    assert "Queued: the next free worker will assess the fraud risk." in call(database, "show", "A-1").stderr
     environment = {"DATABASE_URL": database, "ORDERWRIGHT_LOG_LEVEL": "error"}
     assert CliRunner().invoke(app, ["breakers", "open", "risk", "--reason", "a test"], env=environment).exit_code == 0
     shown = json.loads(call(database, "show", "A-1", "--json").stdout)
-    said = "It waits to assess the fraud risk: the risk service is left alone (its breaker is open), and 1 run waits for it."
+    said = "Waiting to assess the fraud risk: the circuit breaker for the risk service is open (1 job waiting)."
     assert shown["why"] == said

@@ -53,7 +53,7 @@ def test_it_serves_until_it_is_told_to_stop(tmp_path: Path, database: str) -> No
         (["--host=192.0.2.1"], {"service_token": "t"}, 3, "cannot listen at 192.0.2.1:8080: Cannot assign"),
         ([], {}, 3, "stripe_webhook_secret or service_token"),
         ([], {"stripe_webhook_secret": "whsec_1"}, 3, "payment_service is not stripe"),
-        ([], {"stripe_webhook_secret": "sk_test_1", "payment_service": "stripe"}, 3, "begins with whsec_"),
+        ([], {"stripe_webhook_secret": "sk_test_1", "payment_service": "stripe"}, 3, "must start with whsec_"),
     ],
 )
 def test_what_cannot_be_served_is_refused_in_one_sentence(

@@ -83,7 +83,7 @@ def test_settings_are_stored_in_etcd_and_restored_from_the_local_cache(
             finding["check"]: finding for finding in json.loads(CliRunner().invoke(app, ["doctor", "--json"]).stdout)
         }
 
-    await_that(lambda: doctor()["etcd"]["why"].startswith("3 of 3 members answer"), within_s=60.0)
+    await_that(lambda: doctor()["etcd"]["why"].startswith("3 of 3 members reachable"), within_s=60.0)
     findings = doctor()
     assert (findings["etcd epochs"]["state"], findings["lost settings"]["state"]) == ("ok", "fail")
     assert findings["lost settings"]["fix"] == "orderwright settings restore --reason ..."

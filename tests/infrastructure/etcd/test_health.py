@@ -31,7 +31,7 @@ def test_unavailable_members_warn_and_lost_quorum_fails(etcd: EtcdCluster, run_c
     healthy = run_checks()
     assert list(healthy) == ["etcd"]
     state, why = healthy["etcd"]
-    assert (state, why.partition(",")[0]) == ("ok", "3 of 3 members answer")
+    assert (state, why.partition(",")[0]) == ("ok", "3 of 3 members reachable")
     assert f"leader {etcd.leader().address}, version 3." in why
     first, second = etcd.followers()
     first.kill()
@@ -39,7 +39,7 @@ def test_unavailable_members_warn_and_lost_quorum_fails(etcd: EtcdCluster, run_c
     assert (state, first.address in why) == ("warn", True)
     second.kill()
     state, why = run_checks()["etcd"]
-    assert (state, why.startswith("1 of 3 members answer, and no majority")) == ("fail", True)
+    assert (state, why.startswith("1 of 3 members reachable, no quorum")) == ("fail", True)
 
 
 def test_members_that_deny_status_requests_count_as_healthy(
@@ -55,7 +55,7 @@ def test_members_that_deny_status_requests_count_as_healthy(
 
     monkeypatch.setattr(Transport, "_send", send)
     state, why = run_checks()["etcd"]
-    assert (state, "3 of 3 members answer" in why) == ("ok", True)
+    assert (state, "3 of 3 members reachable" in why) == ("ok", True)
 
 
 def test_partitioned_member_is_reported_as_having_no_leader(etcd: EtcdCluster, run_checks: RunChecks) -> None:

@@ -22,7 +22,7 @@ STATE = AlertState(known={"dead letters": DEAD_LETTERS, "breaker mail": MAIL})
 def test_alert_email_includes_the_fix() -> None:
     email = AlertEmail(news=["dead letters"], lasting=[], over=["breaker mail"])
     assert write(email, STATE, None, SEVEN) == (
-        "Orderwright needs you: dead letters",
+        "Orderwright alert: dead letters",
         """\
 * dead letters: 3
   since 2026-05-02 05:00 UTC
@@ -53,7 +53,7 @@ def test_daily_summary_lists_orders_and_payments() -> None:
     assert write(email, STATE, day, SEVEN) == (
         "Orderwright, 2026-05-02: no alerts",
         """\
-Nothing needs a person.
+No action is needed.
 
 From 2026-05-01 07:00 UTC to 2026-05-02 07:00 UTC:
 * orders: 5 accepted, 3 closed, 1 cancelled

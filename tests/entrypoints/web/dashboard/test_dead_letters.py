@@ -25,7 +25,7 @@ def test_a_letter_tells_what_a_retry_would_do_and_does_it(shop: PostgresShop, he
     die(shop, outside.AssessRisk, Poison("nonsense"), "o1")
     assert "nonsense" in here.page("/letters").text
     assert "None match" in here.page("/letters?q=step%3Dcapture").text
-    assert "there is no such field" in here.page("/letters?q=colour%3Dred", 409).text
+    assert "unknown field" in here.page("/letters?q=colour%3Dred", 409).text
     page = here.page("/letter/1").text
     assert "It would try again to assess the fraud risk" in page
     assert "would make the request AssessRisk" in page

@@ -77,13 +77,11 @@ def test_an_order_tells_what_stops_it(shop: PostgresShop, here: Browser) -> None
     shop.wake(shop.worker(), "dead")
     drive(shop, lambda: bool(shop.store.dead_letters()))
     page = here.page("/order/dead").text
-    assert "It stands still: to assess the fraud risk has failed once" in page
+    assert "Blocked: failed once to assess the fraud risk" in page
     assert "nonsense" in page
-    assert "It is about to assess the fraud risk" in here.page("/order/new").text
+    assert "Queued: the next free worker will assess the fraud risk" in here.page("/order/new").text
     shop.store.sql("UPDATE step_runs SET due_at = due_at - interval '1 h'")
-    assert (
-        "It has waited for 1 h to assess the fraud risk, and no worker has taken it on" in here.page("/order/new").text
-    )
+    assert "Waiting for 1 h to assess the fraud risk: no worker has claimed the job" in here.page("/order/new").text
 
 
 def test_an_order_says_that_its_service_is_left_alone(shop: PostgresShop, runtime: Runtime, here: Browser) -> None:
@@ -107,7 +105,7 @@ def test_a_hold_and_its_release_keep_who_said_what(shop: PostgresShop, here: Bro
     assert "The order is held." in here.said(held)
     placed = last(shop, "o1", "HoldPlaced")
     assert (placed.reason, placed.by, placed.note) == ("INCORRECT_ADDRESS", "web", "no such street")
-    assert "It is held (incorrect address)" in here.page("/order/o1").text
+    assert "On hold (incorrect address)" in here.page("/order/o1").text
     assert "The order is released." in here.said(here.send("/order/o1", "/release/", note="asked"))
     assert last(shop, "o1", "HoldReleased").by == "web"
 
@@ -120,7 +118,7 @@ def test_a_hold_may_end_by_itself_and_each_is_released_for_itself(shop: Postgres
     assert timedelta(days=1.9) < until - shop.store.now() < timedelta(days=2.1)
     assert here.send("/order/o1", "/hold/", reason="OTHER", days="-1").status_code == 409
     assert "This hold is released" in here.said(here.send("/order/o1", "/release/", reason="OTHER"))
-    assert "It is held (incorrect address)" in here.page("/order/o1").text
+    assert "On hold (incorrect address)" in here.page("/order/o1").text
 
 
 def test_what_became_of_a_parcel_is_said_by_whoever_found_out(shop: PostgresShop, here: Browser) -> None:
@@ -149,7 +147,7 @@ def test_money_goes_back_once_it_came(shop: PostgresShop, here: Browser) -> None
     shop.worker()
     drive(shop, lambda: shop.closed("o1"), woken=True)
     page = here.page("/order/o1").text
-    assert "It has ended" in page
+    assert "Finished (" in page
     assert "the customer was written to: parcel 1 is on its way" in page
     refused = here.send("/order/o1", "/refund/", what="amount", amount="many")
     assert refused.status_code == 409
@@ -173,7 +171,7 @@ def test_somebody_decides_about_money_that_did_not_come(
     shop.place("o1")
     shop.worker()
     drive(shop, lambda: "CaptureFailed" in shop.names("o1"), woken=True)
-    assert "Something was sent and is not paid" in here.get("/order/o1").text.partition("why ")[2][:300]
+    assert "Shipped but not paid" in here.get("/order/o1").text.partition("why ")[2][:300]
     assert "Recorded as paid elsewhere. Effect: settle EUR 44.99." in here.said(
         here.send("/order/o1", "/collect/", how="elsewhere", note="a transfer")
     )

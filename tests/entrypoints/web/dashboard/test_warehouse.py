@@ -36,7 +36,7 @@ def test_a_parcel_that_has_left_leaves_the_list(shop: PostgresShop, packer: Brow
     assert "Oslo" not in listed
     assert "All articles together" in listed
     assert "6 cup" in " ".join(listed.split()), "two orders of three"
-    assert "The warehouse has to send parcel 1" in packer.page("/order/o1").text
+    assert "Waiting for the warehouse to ship parcel 1" in packer.page("/order/o1").text
     left = packer.send("/warehouse", "/shipped/1/o1", carrier="UPS", tracking="1Z 999")
     assert "Parcel 1 of order o1 has left." in packer.said(left)
     assert shop.view("o1").fulfillments[1].handed_over
