@@ -43,17 +43,17 @@ class TrackedAlert(Struct, frozen=True, kw_only=True, omit_defaults=True):
     told: datetime | None = None
 
     @property
-    def was_told(self) -> bool:
+    def was_reported(self) -> bool:
         """Whether the current occurrence has been reported."""
         return self.told is not None and self.told >= self.since
 
-    def is_over(self, now: datetime) -> bool:
+    def is_resolved(self, now: datetime) -> bool:
         return self.gone is not None and now - self.gone >= RESOLVE_AFTER
 
-    def is_news(self, now: datetime) -> bool:
+    def is_new(self, now: datetime) -> bool:
         return self.gone is None and not self.was_reported and (self.told is None or now - self.told >= RENOTIFY_AFTER)
 
-    def is_good_news(self, now: datetime) -> bool:
+    def is_newly_resolved(self, now: datetime) -> bool:
         """Return whether a reported alert is resolved and no email has said so yet."""
         if self.gone is None or self.told is None:
             return False

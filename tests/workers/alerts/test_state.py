@@ -22,7 +22,9 @@ class AlertSimulation:
         self.now = NOON
         self.emails: list[tuple[datetime, AlertEmail]] = []
 
-    def see(self, *names: str, minutes: int = 1, saw_all: bool = True, mail_available: bool = True) -> list[AlertEmail]:
+    def advance(
+        self, *names: str, minutes: int = 1, saw_all: bool = True, mail_available: bool = True
+    ) -> list[AlertEmail]:
         """Advance the clock with these alerts active and return the emails sent meanwhile."""
         before = len(self.emails)
         active: Mapping[str, Alert] = {name: Alert(why="why", fix="fix") for name in names}
