@@ -96,7 +96,7 @@ def test_a_breaker_that_opened_by_itself_points_to_its_service(with_orders: Prog
         connection.execute("UPDATE breakers SET forced = false, probe_at = now() + interval '1 h'")
     found = {one["check"]: one for one in with_orders.call("doctor", "--json").json()}["breaker mail"]
     assert found["why"].startswith("open since")
-    assert found["fix"].startswith("look at the mail service")
+    assert found["fix"].startswith("check the mail service")
 
 
 def test_what_waits_for_a_paused_step_is_no_lack_of_workers(with_orders: Program, database: str) -> None:

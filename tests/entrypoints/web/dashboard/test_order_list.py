@@ -88,7 +88,7 @@ def test_an_order_says_that_its_service_is_left_alone(shop: PostgresShop, runtim
     shop.place("o1")
     runtime.breaking.control().force("risk", State.OPEN, lasting=None, who="cli:ada", why="they called")
     page = here.page("/order/o1").text
-    assert "It waits to assess the fraud risk: the risk service is left alone" in page
+    assert "Waiting to assess the fraud risk: the circuit breaker for the risk service is open" in page
     assert "they called" in page
 
 
