@@ -1,4 +1,4 @@
-"""Tables that people hand in, as spreadsheets save them: units of stock, and orders to cancel. A row that cannot be meant is refused with its line."""
+"""Read stock quantities and order cancellations from CSV files. Errors name the line of the invalid row."""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -13,12 +13,12 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import CancelReason
 
 _UNITS = re.compile(r"([+-]?[0-9]{1,12})(?:[.,]0{1,2})?")
-_SHORTENED = re.compile(r"[0-9](?:[.,][0-9]+)?E\+[0-9]+")
-_REMARKS = 10
+_SCIENTIFIC_NOTATION = re.compile(r"[0-9](?:[.,][0-9]+)?E\+[0-9]+")
+_MAX_WARNINGS = 10
 
 
 class StockRow(NamedTuple):
-    """So many units of an article at a warehouse; `said` holds what else stands in the row."""
+    """A quantity of one SKU at one warehouse, with the row's location in the file and its extra columns."""
 
     place: str
     warehouse: str
@@ -29,7 +29,10 @@ class StockRow(NamedTuple):
 
 @dataclass(slots=True)
 class StockTable:
-    """Rows of `warehouse`, `sku` and the column with the units. `remarks` say what was passed over or guessed, once all rows were read."""
+    """A CSV file with `warehouse`, `sku` and a quantity column.
+
+    Iteration collects warnings about skipped rows and a guessed encoding.
+    """
 
     path: Path
     column: str
@@ -38,35 +41,35 @@ class StockTable:
     remarks: list[str] = field(default_factory=list)
 
     def __iter__(self) -> Iterator[StockRow]:
-        """Raises `CommandRefused` with the line and what is wrong there."""
-        lines, passed_over = TextLines(self.path), 0
+        """Yield the rows. Raise `CommandRefused` with the line number for an invalid row."""
+        lines, skipped = TextLines(self.path), 0
         for number, row in read_table(self.path, ("warehouse", "sku", self.column), self.others, lines=lines):
             if row["warehouse"] and row["sku"]:
                 yield self._row(f"{self.path} line {number}", row)
-            elif (passed_over := passed_over + 1) <= _REMARKS:
+            elif (skipped := skipped + 1) <= _MAX_WARNINGS:
                 missing = "sku" if row["warehouse"] else "warehouse"
-                remark = f"{self.path} line {number} names no {missing} and is not counted: a row of totals?"
+                remark = f"{self.path} line {number} has no {missing} and was skipped (it may be a totals row)"
                 self.remarks.append(remark)
-        if passed_over > _REMARKS:
-            self.remarks.append(f"... nor are {passed_over - _REMARKS} lines more")
+        if skipped > _MAX_WARNINGS:
+            self.remarks.append(f"... and {skipped - _MAX_WARNINGS} more lines were skipped")
         if lines.was_guessed:
             self.remarks.append(f"{self.path} is not UTF-8; it was read as Windows-1252")
 
     def _row(self, place: str, row: Mapping[str, str]) -> StockRow:
-        if _SHORTENED.fullmatch(row["sku"]):
+        if _SCIENTIFIC_NOTATION.fullmatch(row["sku"]):
             raise CommandRefused("the sku was shortened by a spreadsheet: format its column as text", field=place)
         sku = keys.encode_id(keys.checked(row["sku"], f"{place}: sku"))
-        found = _UNITS.fullmatch(row[self.column])
-        if found is None or (found[1][0] in "+-" and not self.signed):
-            written = "-3 or 12" if self.signed else "1204"
-            raise CommandRefused(f"{self.column} must be a whole number of units, written as {written}", field=place)
-        said = {name: row.get(name, "") for name in self.others}
-        return StockRow(place, row["warehouse"], sku, int(found[1]), said)
+        match = _UNITS.fullmatch(row[self.column])
+        if match is None or (match[1][0] in "+-" and not self.signed):
+            example = "-3 or 12" if self.signed else "1204"
+            raise CommandRefused(f"{self.column} must be a whole number of units, written as {example}", field=place)
+        extra = {name: row.get(name, "") for name in self.others}
+        return StockRow(place, row["warehouse"], sku, int(match[1]), extra)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cancellation:
-    """Of one order: all that is open, or some units of some lines."""
+    """A request to cancel the given units of an order, or all open units if `lines` is empty."""
 
     place: str
     order_id: str
@@ -76,21 +79,21 @@ class Cancellation:
 
 
 def read_cancellations(path: Path) -> Iterator[Cancellation]:
-    """Rows about one order are one cancellation. Raises `CommandRefused` with the line and what is wrong there."""
-    found: dict[str, Any] = {}
+    """Yield one cancellation per order, merging its rows. Raise `CommandRefused` for an invalid row."""
+    by_order: dict[str, Any] = {}
     for number, row in read_table(path, ("order_id",), ("line", "quantity", "reason", "note")):
         place = f"{path} line {number}"
         key = keys.encode_id(keys.checked(row["order_id"], f"{place}: order_id"))
         lines = _lines(row, place)
-        if key in found:
-            if not (lines and found[key]["lines"]):
-                raise CommandRefused("the order stands here twice, once without a line", field=place)
-            found[key]["lines"] += lines
+        if key in by_order:
+            if not (lines and by_order[key]["lines"]):
+                raise CommandRefused("the order is listed twice, once without a line; remove one row", field=place)
+            by_order[key]["lines"] += lines
         else:
             reason = _reason(row.get("reason", ""), place)
-            found[key] = {"place": place, "lines": lines, "reason": reason, "note": row.get("note", "")}
-    for key, told in found.items():
-        yield Cancellation(order_id=key, **told)
+            by_order[key] = {"place": place, "lines": lines, "reason": reason, "note": row.get("note", "")}
+    for key, fields in by_order.items():
+        yield Cancellation(order_id=key, **fields)
 
 
 def _lines(row: Mapping[str, str], place: str) -> list[tuple[int, int]]:
@@ -99,7 +102,7 @@ def _lines(row: Mapping[str, str], place: str) -> list[tuple[int, int]]:
         return []
     numbers = [_UNITS.fullmatch(text) for text in (line, quantity)]
     if not all(number and int(number[1]) > 0 for number in numbers):
-        raise CommandRefused("line and quantity belong together: 2 and 1 are one unit of line 2", field=place)
+        raise CommandRefused("line and quantity must both be positive integers, or both be empty", field=place)
     return [(int(numbers[0][1]), int(numbers[1][1]))]  # type: ignore[index] # both matched
 
 

@@ -1,1 +1,1 @@
-"""Where the domain meets the store: a turn of one order, a batch of them, a person's command, and the work that follows from events."""
+"""The processing engine: load orders, run their steps, append the resulting events and schedule the next jobs."""

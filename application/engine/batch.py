@@ -1,11 +1,11 @@
-"""A batch: load what the orders of the inputs need, let the domain decide, append everything in one go.
+"""Process a batch of orders: load their state, run their steps and append all resulting events together.
 
-Orders whose turn moves stock are decided under the locks of that stock, in a transaction that reads what is new, decides and appends;
-so two workers that plan the same SKU follow each other instead of colliding. All others need no lock before the append. What is read is
-kept (`known`, `stock`) and moved on by what was appended, so an order that stays with this worker is read once.
+Orders that change stock are processed in a transaction that locks the stock, reads its new events, decides and appends.
+Two workers that allocate the same SKU therefore run in sequence instead of conflicting. Other orders need no lock
+before the append. Orders and stock are cached and updated after each append, so a worker reads an order only once.
 
-Much stock that is not known yet, or a transaction that came to nothing, makes the parts smaller: some orders go on at once, and no
-part holds its locks for long.
+The batch is split into smaller parts if much of its stock is uncached or a transaction has failed. Some orders then
+advance immediately, and no part holds its locks for long.
 """
 
 from collections import defaultdict
@@ -24,11 +24,11 @@ from orderwright.domain.process.runs import RunKey, Step
 from orderwright.domain.process.steps import Context, StockBook
 
 UNKNOWN_STOCKS = 200
-WHOLE_BATCH = 10_000
+MAX_PART_SIZE = 10_000
 
 
 class Store(EventStore, Protocol):
-    """An event store with transactions, and a quick way to its stock."""
+    """An event store with transactions and fast stock reads."""
 
     @property
     def stock(self) -> StockStore: ...
@@ -38,46 +38,51 @@ class Store(EventStore, Protocol):
 
 @dataclass(slots=True)
 class Batch:
-    """Decides batches and remembers what it read."""
+    """Process batches of orders, caching the orders and stock that they load."""
 
     store: Store
     policy: Policy
     warehouses: tuple[Warehouse, ...]
     known: dict[str, LoadedOrder] = field(default_factory=dict)
     stock: StockCache = field(init=False)
-    _at_most: int = WHOLE_BATCH
+    _max_part_size: int = MAX_PART_SIZE
     _just_read: frozenset[str] = frozenset()
 
     def __post_init__(self) -> None:
         self.stock = StockCache(self.store.stock, self.store.now)
 
     def take(self, inputs: Mapping[str, Inputs], rules: Rules) -> Iterator[list[tuple[Result, AppendResult]]]:
-        """Decide and append, part by part: what was given out is committed, whatever happens to the next part.
+        """Process the inputs and yield the results of each part after it has been committed.
 
-        Raises `StoreUnavailable` (nothing is known of the orders not given out) and whatever a broken order raises.
+        Raise `StoreUnavailable` if the database fails; the outcome of orders not yet yielded is then unknown.
+        Errors from a corrupt order propagate.
         """
         new = [order_id for order_id in inputs if order_id not in self.known]
         self._load(new)
         self._just_read = frozenset(new)
-        with_stock = {order_id: self._stock_of(order_id, some, rules) for order_id, some in inputs.items()}
-        local = {order_id: some for order_id, some in inputs.items() if not with_stock[order_id]}
-        moving = {order_id: some for order_id, some in inputs.items() if with_stock[order_id]}
-        if local:
-            yield self._append(self.store, local, rules, self._context(StockBook({})))
-        while moving:
-            part = self._part(moving, with_stock)
-            yield self._take_with_stock(part, set().union(*(with_stock[order_id] for order_id in part)), rules)
-            moving = {order_id: some for order_id, some in moving.items() if order_id not in part}
+        stock_streams = {
+            order_id: self._required_stock(order_id, order_inputs, rules) for order_id, order_inputs in inputs.items()
+        }
+        without_stock = {
+            order_id: order_inputs for order_id, order_inputs in inputs.items() if not stock_streams[order_id]
+        }
+        pending = {order_id: order_inputs for order_id, order_inputs in inputs.items() if stock_streams[order_id]}
+        if without_stock:
+            yield self._append(self.store, without_stock, rules, self._context(StockBook({})))
+        while pending:
+            part = self._next_part(pending, stock_streams)
+            yield self._process_with_stock(part, set().union(*(stock_streams[order_id] for order_id in part)), rules)
+            pending = {order_id: order_inputs for order_id, order_inputs in pending.items() if order_id not in part}
 
     def look_ahead(self, order_ids: Iterable[str]) -> None:
-        """While these are being paid, have the stock at hand that they are planned with, so that the answer and the plan are one unit.
+        """Prefetch the stock of orders awaiting authorization, so that authorization and allocation share one append.
 
-        Raises what is wrong with any of it. Then it is not at hand, and no answer waits for it.
+        If the read fails, evict that stock and re-raise. The authorization is then recorded without waiting for it.
         """
         streams: set[str] = set()
         for order_id in order_ids:
-            if known := self.known.get(order_id):
-                needed = steps.stock_to_begin(known.view, RunKey(order_id, Step.ALLOCATE), self.warehouses)
+            if loaded := self.known.get(order_id):
+                needed = steps.stock_to_begin(loaded.view, RunKey(order_id, Step.ALLOCATE), self.warehouses)
                 streams |= {stream for stream in needed if stream not in self.stock}
             if len(streams) > UNKNOWN_STOCKS:
                 break
@@ -88,21 +93,21 @@ class Batch:
             raise
 
     def forget(self, order_ids: Iterable[str]) -> None:
-        """Read these orders anew when they are needed again."""
+        """Evict these orders from the cache."""
         for order_id in order_ids:
             self.known.pop(order_id, None)
 
     def forget_all(self) -> None:
-        """Nothing that was read is certain any more: after an outage the database may have gone back in time."""
+        """Clear the caches. Required after an outage, because a failover may have lost recent commits."""
         self.known.clear()
         self.stock.clear()
 
     def look(self, order_id: str) -> LoadedOrder:
-        """One order as it is now."""
+        """Reload one order from the event store."""
         return self.look_at([order_id])[order_id]
 
     def look_at(self, order_ids: Sequence[str]) -> dict[str, LoadedOrder]:
-        """Some orders as they are now."""
+        """Reload these orders from the event store."""
         self.forget(order_ids)
         self._load(order_ids)
         return {order_id: self.known[order_id] for order_id in order_ids}
@@ -117,35 +122,36 @@ class Batch:
         for order_id in order_ids:
             self.known[order_id] = LoadedOrder.of(view_of(order_id, events[order_id]), self.policy)
 
-    def _stock_of(self, order_id: str, inputs: Inputs, rules: Rules) -> set[str]:
-        """What must be at hand, and what spares the order a unit: a payment's answer and the plan after it are one, if the stock is known.
+    def _required_stock(self, order_id: str, inputs: Inputs, rules: Rules) -> set[str]:
+        """Return the stock streams to lock for this order.
 
-        If it is not, the answer does not wait for it.
+        For an authorization response, include the stock to allocate only if it is cached. That saves an append without
+        delaying the response.
         """
         view = self.known[order_id].view
         needed: set[str] = set()
         for run in inputs.begin:
             needed |= steps.stock_to_begin(view, run.key, self.warehouses)
-        for run, answer in inputs.answers:
-            if not isinstance(answer, Exception):
+        for run, response in inputs.answers:
+            if not isinstance(response, Exception):
                 needed |= steps.stock_to_conclude(view, run.key)
                 if run.key.step is Step.AUTHORIZE and rules.carry and Step.ALLOCATE in rules.steps:
                     planned = steps.stock_to_begin(view, run.key._replace(step=Step.ALLOCATE), self.warehouses)
                     needed |= planned if all(stream in self.stock for stream in planned) else set()
         return needed
 
-    def _part(self, moving: Mapping[str, Inputs], with_stock: Mapping[str, set[str]]) -> dict[str, Inputs]:
-        """The first orders, as many as may be decided at once: all, in a worker that knows its stock."""
+    def _next_part(self, pending: Mapping[str, Inputs], stock_streams: Mapping[str, set[str]]) -> dict[str, Inputs]:
+        """Return as many leading orders as fit in one transaction. With a warm cache, that is normally all of them."""
         part: dict[str, Inputs] = {}
-        unknown: set[str] = set()
-        for order_id, some in moving.items():
-            unknown |= {stream for stream in with_stock[order_id] if stream not in self.stock}
-            if part and (len(unknown) > UNKNOWN_STOCKS or len(part) >= self._at_most):
+        uncached: set[str] = set()
+        for order_id, order_inputs in pending.items():
+            uncached |= {stream for stream in stock_streams[order_id] if stream not in self.stock}
+            if part and (len(uncached) > UNKNOWN_STOCKS or len(part) >= self._max_part_size):
                 break
-            part[order_id] = some
+            part[order_id] = order_inputs
         return part
 
-    def _take_with_stock(
+    def _process_with_stock(
         self, inputs: Mapping[str, Inputs], streams: set[str], rules: Rules
     ) -> list[tuple[Result, AppendResult]]:
         self.stock.read(streams)
@@ -157,13 +163,13 @@ class Batch:
                 reach("before_stock_commit")
         except BaseException:
             self.stock.forget(streams)
-            self._at_most = max(1, len(inputs) // 2)
+            self._max_part_size = max(1, len(inputs) // 2)
             raise
-        for result, verdict in outcome:
-            if verdict.outcome != "appended":  # what it wrote to, only refused ones wrote to
+        for result, append_result in outcome:
+            if append_result.outcome != "appended":  # the cached stock includes changes that were rejected
                 self.stock.forget(result.unit.expected)
         self.stock.settle(streams)
-        self._at_most = min(2 * self._at_most, WHOLE_BATCH)
+        self._max_part_size = min(2 * self._max_part_size, MAX_PART_SIZE)
         return outcome
 
     def _context(self, book: StockBook) -> Context:
@@ -172,25 +178,27 @@ class Batch:
     def _append(
         self, store: EventStore | Transaction, inputs: Mapping[str, Inputs], rules: Rules, context: Context
     ) -> list[tuple[Result, AppendResult]]:
-        results = [take_turn(self.known[order_id], some, context, rules) for order_id, some in inputs.items()]
+        results = [
+            take_turn(self.known[order_id], order_inputs, context, rules) for order_id, order_inputs in inputs.items()
+        ]
         reach("before_append")
-        verdicts = self._verdicts(store, results, rules.holder)
-        for result, verdict in zip(results, verdicts, strict=True):
+        append_results = self._append_changes(store, results, rules.holder)
+        for result, append_result in zip(results, append_results, strict=True):
             order_id = result.unit.lock
-            if verdict.outcome == "appended":
+            if append_result.outcome == "appended":
                 self.known[order_id] = result.known
             else:
                 self.known.pop(order_id, None)
-        return list(zip(results, verdicts, strict=True))
+        return list(zip(results, append_results, strict=True))
 
-    def _verdicts(
+    def _append_changes(
         self, store: EventStore | Transaction, results: Sequence[Result], holder: Holder
     ) -> Sequence[AppendResult]:
-        """Append what changes something. An order that was read after its run was claimed needs no second look before the call."""
+        """Append the results. Skip no-op requests of orders loaded after their claim, which need no version check."""
         idle = [result.unit.lock in self._just_read and result.unit.is_idle() for result in results]
-        units = [result.unit for result, is_idle in zip(results, idle, strict=True) if not is_idle]
-        verdicts = iter(store.append(units, holder=holder) if units else ())
-        return [AppendResult(outcome="appended") if is_idle else next(verdicts) for is_idle in idle]
+        requests = [result.unit for result, is_idle in zip(results, idle, strict=True) if not is_idle]
+        append_results = iter(store.append(requests, holder=holder) if requests else ())
+        return [AppendResult(outcome="appended") if is_idle else next(append_results) for is_idle in idle]
 
 
 def _order_of(stream: str) -> str:

@@ -1,8 +1,8 @@
-"""The work list from the events: what is missing is put back, and what nothing would ever move is named.
+"""Rebuild missing job queue rows from the events, and find stuck orders.
 
-The list is derived: every row of it follows from the events by the process manager. So a row that was lost (a restored backup, a
-slip at the database) is made again, and a row that is made although it was just finished is noticed and dropped by whoever claims
-it. Both walk over the whole log in pages with flat memory, while everything else goes on.
+The process manager derives every row from the events, so rows lost to a restore or a manual mistake can be recreated.
+If a row is recreated for a run that has just finished, the worker that claims it drops it. Both operations page through
+the whole event log in constant memory while the system is running.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -22,21 +22,21 @@ from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.process.runs import DesiredRun, RunKey
 
 PAGE = 500
-PATIENCE_S = 30.0
-PAUSE_S = 0.02
+TIMEOUT_S = 30.0
+POLL_INTERVAL_S = 0.02
 
 Progress = Callable[[int, int], object]
 
 
 class JobQueueStore(Reader, Protocol):
-    """What deriving it needs of the store."""
+    """The store operations needed to rebuild the job queue."""
 
-    def want(self, wants: Iterable[DesiredRun]) -> int: ...
+    def want(self, runs: Iterable[DesiredRun]) -> int: ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Derived:
-    """`wanted` runs follow from the events of `orders`, of which `missing` were not on the list."""
+    """Rebuild counts: orders scanned, runs that should exist (`wanted`) and runs that had to be inserted."""
 
     orders: int
     wanted: int
@@ -45,7 +45,7 @@ class Derived:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StuckOrder:
-    """An open order that nothing will move, and why. `discarded`: because a person discarded its dead letter."""
+    """An open order that cannot advance. `discarded` is true if an operator discarded its dead letter."""
 
     order_id: str
     why: str
@@ -53,11 +53,11 @@ class StuckOrder:
 
 
 def derive(store: JobQueueStore, policy: Policy, *, on_progress: Progress = lambda _done, _total: None) -> Derived:
-    """Insert every row that is missing; safe while everything runs, and safe to repeat."""
+    """Insert all missing job queue rows. Idempotent, and safe while workers are running."""
     orders = wanted = missing = 0
     for views in every_order(store, on_progress):
-        wants = [want for view in views for want in _to_be_listed(view, policy)]
-        orders, wanted, missing = orders + len(views), wanted + len(wants), missing + store.want(wants)
+        runs = [run for view in views for run in _expected_runs(view, policy)]
+        orders, wanted, missing = orders + len(views), wanted + len(runs), missing + store.want(runs)
     return Derived(orders=orders, wanted=wanted, missing=missing)
 
 
@@ -68,23 +68,23 @@ def audit(
     *,
     on_progress: Progress = lambda _done, _total: None,
 ) -> Iterator[StuckOrder]:
-    """Open orders without any run, or whose runs are not all on the list. What is suspicious is looked at twice, since orders move."""
+    """Yield open orders that have no runs or lack a queue row. Check each twice, because it may have just advanced."""
     for views in every_order(store, on_progress):
-        suspects = _unmoved(views, policy, missing)
-        if suspects:
-            yield from unmoved(store, policy, missing, list(suspects))
+        candidates = _find_stuck(views, policy, missing)
+        if candidates:
+            yield from unmoved(store, policy, missing, list(candidates))
 
 
 def unmoved(
     store: Reader, policy: Policy, missing: Callable[[Iterable[RunKey]], Sequence[RunKey]], order_ids: Sequence[str]
 ) -> Iterable[StuckOrder]:
-    """Those of these orders that nothing will move, as they are now."""
-    return _unmoved(read_views(store, order_ids), policy, missing).values()
+    """Reload these orders and return those that are stuck."""
+    return _find_stuck(read_views(store, order_ids), policy, missing).values()
 
 
 def every_order(store: Reader, on_progress: Progress) -> Iterator[list[OrderView]]:
-    """All orders, page by page in the order in which they were placed."""
-    total, position = _all_there_is(store), 0
+    """Yield all orders in pages, oldest first."""
+    total, position = _wait_for_head(store), 0
     while True:
         page = store.read_all(after=position, up_to=total, limit=PAGE, category="order")
         if not page:
@@ -98,52 +98,52 @@ def every_order(store: Reader, on_progress: Progress) -> Iterator[list[OrderView
         on_progress(position, total)
 
 
-def _all_there_is(store: Reader) -> int:
-    """The mark once it has reached what is visible now: a first look sees appends under way, and no safe position at all."""
-    head, until = store.head(), monotonic() + PATIENCE_S
+def _wait_for_head(store: Reader) -> int:
+    """Wait for the low-water mark to reach the current head and return it. Appends in progress hold the mark back."""
+    head, deadline = store.head(), monotonic() + TIMEOUT_S
     while (mark := store.low_water_mark()) < head:
-        if monotonic() > until:
-            raise StoreUnavailable(f"appends that began before {PATIENCE_S:.0f} s have not ended")
-        sleep(PAUSE_S)
+        if monotonic() > deadline:
+            raise StoreUnavailable(f"timed out after {TIMEOUT_S:.0f} s waiting for appends in progress; try again")
+        sleep(POLL_INTERVAL_S)
     return mark
 
 
 def read_views(store: Reader, order_ids: Sequence[str]) -> list[OrderView]:
-    """These orders as they are now."""
+    """Load the current state of these orders."""
     views = {order_id: empty_view(order_id) for order_id in order_ids}
-    for stream, some in groupby(store.read_orders(order_ids), key=lambda recorded: recorded.stream):
+    for stream, stream_events in groupby(store.read_orders(order_ids), key=lambda recorded: recorded.stream):
         order_id = stream.partition("-")[2].partition("+")[0]
-        views[order_id] = processes.extend(views[order_id], stream, [recorded.event for recorded in some])
+        views[order_id] = processes.extend(views[order_id], stream, [recorded.event for recorded in stream_events])
     return list(views.values())
 
 
-def _to_be_listed(view: OrderView, policy: Policy) -> list[DesiredRun]:
-    """What is wanted, except for dead runs that a person discarded: a new row would try them again."""
+def _expected_runs(view: OrderView, policy: Policy) -> list[DesiredRun]:
+    """Return the runs that should be queued. Exclude discarded dead letters, which a new row would retry."""
     discarded = view.process.discarded
-    return [want for want in processes.react(view, policy) if want.key[1:] not in discarded]
+    return [run for run in processes.react(view, policy) if run.key[1:] not in discarded]
 
 
-def _unmoved(
+def _find_stuck(
     views: Sequence[OrderView], policy: Policy, missing: Callable[[Iterable[RunKey]], Sequence[RunKey]]
 ) -> dict[str, StuckOrder]:
-    found = {view.order_id: _stuck(view, policy) for view in views if processes.is_stuck(view, policy)}
-    wanted = [want.key for view in views for want in _to_be_listed(view, policy)]
+    stuck = {view.order_id: _explain_stuck(view, policy) for view in views if processes.is_stuck(view, policy)}
+    wanted = [run.key for view in views for run in _expected_runs(view, policy)]
     for key in missing(wanted):
-        why = f"{key} is wanted and not on the work list: run `orderwright work rebuild`"
-        found.setdefault(key.order_id, StuckOrder(order_id=key.order_id, why=why))
-    return found
+        reason = f"{key} is missing from the job queue: run `orderwright work rebuild`"
+        stuck.setdefault(key.order_id, StuckOrder(order_id=key.order_id, why=reason))
+    return stuck
 
 
-def _stuck(view: OrderView, policy: Policy) -> StuckOrder:
-    """All that is wanted of a stuck order was discarded, or nothing is wanted."""
-    discarded = sorted(str(want.key) for want in processes.react(view, policy))
+def _explain_stuck(view: OrderView, policy: Policy) -> StuckOrder:
+    """Explain why an order is stuck: it has no next step, or all its runs were discarded."""
+    discarded = sorted(str(run.key) for run in processes.react(view, policy))
     if not discarded:
-        return StuckOrder(order_id=view.order_id, why="the process manager wants nothing of it")
-    why = f"the dead letter of {', '.join(discarded)} was discarded: {way_out(view.order_id)}"
-    return StuckOrder(order_id=view.order_id, why=why, discarded=True)
+        return StuckOrder(order_id=view.order_id, why="the order is open but has no next step")
+    reason = f"the dead letter of {', '.join(discarded)} was discarded: {way_out(view.order_id)}"
+    return StuckOrder(order_id=view.order_id, why=reason, discarded=True)
 
 
 def way_out(order_id: str) -> str:
-    """What moves an order again whose dead letter was discarded."""
+    """Return the commands that resume or cancel an order whose dead letter was discarded."""
     restore = f"orderwright dlq restore --all-matching order={order_id} --reason ..."
     return f"{restore}, or orderwright orders cancel {in_a_shell(order_id)}"

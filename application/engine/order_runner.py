@@ -1,9 +1,9 @@
-"""One order's turn: from what came in for it (runs to begin, answers to conclude) to one unit to append. No I/O.
+"""Advance one order: turn its claimed runs and service responses into a single append request. Performs no I/O.
 
-A turn goes as far as it can: whatever the process manager wants next and needs nothing from outside is done in the same unit, and
-where the outside has to be asked, the intent is recorded and the call handed back. The worker carries such runs itself, claimed by
-the rows that the unit inserts. A run that needs stock which is not at hand is carried, too, but begun in the next batch, which locks
-that stock first.
+The order advances as far as possible. Follow-up steps that need no external service go into the same append. For a step
+that does, the intent is recorded and the call is returned to the worker. Such follow-up runs are "carried": the append
+inserts their rows already claimed by this worker. A run whose stock is not loaded is carried too, but starts in the
+next batch, which locks that stock first.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
@@ -27,7 +27,10 @@ from orderwright.domain.process.steps import Context, StepResult
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A request to be made once the unit is committed; `act` False: only ask what became of it. `act_within`: not later, None: at any time."""
+    """An external request to send after the append commits.
+
+    If `act` is false, only look up the status of an earlier attempt. `act_within` limits how late it may be sent.
+    """
 
     run: Run
     request: Request
@@ -38,35 +41,37 @@ class Call:
 
 @dataclass(slots=True)
 class Inputs:
-    """What came in for one order."""
+    """The runs to start and the service responses to record for one order."""
 
     begin: list[Run] = field(default_factory=list)
     answers: list[tuple[Run, Answer | Exception]] = field(default_factory=list)
 
     def runs(self) -> list[Run]:
-        """All runs that are concerned."""
+        """Return the runs of all inputs."""
         return [*self.begin, *(run for run, _ in self.answers)]
 
 
 class LoadedOrder(Struct, frozen=True, kw_only=True):
-    """An order's view with what the process manager wants of it, by run."""
+    """An order's state and the runs that the process manager requires for it."""
 
     view: OrderView
     wants: Mapping[RunKey, DesiredRun]
 
     @classmethod
     def of(cls, view: OrderView, policy: Policy) -> Self:
-        """What follows from the view."""
-        return cls(view=view, wants={want.key: want for want in processes.react(view, policy)})
+        """Derive the required runs from the view."""
+        return cls(view=view, wants={desired.key: desired for desired in processes.react(view, policy)})
 
     def hastened(self, before: Mapping[RunKey, DesiredRun]) -> list[str]:
-        """The order itself, if something that was to wait is wanted at once."""
-        soon = any(want.due is None and key in before and before[key].due for key, want in self.wants.items())
-        return [self.view.order_id] if soon else []
+        """Return this order's ID in a list if a previously delayed run is now due, otherwise an empty list."""
+        expedited = any(
+            desired.due is None and key in before and before[key].due for key, desired in self.wants.items()
+        )
+        return [self.view.order_id] if expedited else []
 
 
 class Result(Struct, frozen=True, kw_only=True):
-    """The unit to append, and what to do when it is: calls to make, runs to begin next, rows to announce."""
+    """An append request and the work that follows its commit: external calls, deferred runs and wake-ups."""
 
     unit: AppendRequest
     known: LoadedOrder
@@ -77,16 +82,17 @@ class Result(Struct, frozen=True, kw_only=True):
 
 
 def always(step: Step) -> bool:
-    """There is a place for a run of any step."""
+    """Report free capacity for every step."""
     del step
     return True
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rules:
-    """How this worker takes turns: which steps it carries on itself, if `room` has a place; what else it leaves to the woken.
+    """Worker options for advancing orders.
 
-    `carry` False leaves every next step to them.
+    The worker claims follow-up runs of `steps` while it has capacity and queues the rest for other workers.
+    If `carry` is false, it queues all of them.
     """
 
     steps: frozenset[Step]
@@ -97,93 +103,98 @@ class Rules:
     room: Callable[[Step], bool] = always
 
 
-def settled_by(fate: Retry | GiveUp, run: Run) -> RunDisposition:
-    """What becomes of a run that failed."""
-    if isinstance(fate, GiveUp):
-        return RunDisposition(key=run.key, epoch=run.epoch, state="dead", error=fate.reason)
+def settled_by(decision: Retry | GiveUp, run: Run) -> RunDisposition:
+    """Convert a retry decision to the job queue update for the failed run."""
+    if isinstance(decision, GiveUp):
+        return RunDisposition(key=run.key, epoch=run.epoch, state="dead", error=decision.reason)
     return RunDisposition(
         key=run.key,
         epoch=run.epoch,
         state="ready",
-        due_in=fate.due_in,
-        keep_attempt=fate.keep_attempt,
-        error=fate.reason,
-        parked_on=fate.parked_on,
+        due_in=decision.due_in,
+        keep_attempt=decision.keep_attempt,
+        error=decision.reason,
+        parked_on=decision.parked_on,
     )
 
 
 def empty_view(order_id: str) -> OrderView:
-    """A view that has seen nothing; it still expects the order's own streams not to exist."""
+    """Return a view without events, which expects the order's streams not to exist."""
     streams = (processes.order_stream, processes.payment_stream, processes.process_stream)
     return OrderView(order_id=order_id, versions={stream(order_id): 0 for stream in streams})
 
 
 def view_of(order_id: str, events: Iterable[RecordedEvent]) -> OrderView:
-    """What all events of an order come to."""
+    """Fold an order's events into its view."""
     view = empty_view(order_id)
-    for stream, some in groupby(events, key=lambda recorded: recorded.stream):
-        view = processes.extend(view, stream, [recorded.event for recorded in some])
+    for stream, stream_events in groupby(events, key=lambda recorded: recorded.stream):
+        view = processes.extend(view, stream, [recorded.event for recorded in stream_events])
     return view
 
 
-def take_turn(known: LoadedOrder, inputs: Inputs, context: Context, rules: Rules) -> Result:
-    """Decide everything that can be decided now for one order."""
-    reach("before_turn", known.view.order_id)
-    turn = _Turn(known, context, rules)
-    for run, answer in inputs.answers:
-        turn.conclude(run, answer)
+def take_turn(order: LoadedOrder, inputs: Inputs, context: Context, rules: Rules) -> Result:
+    """Apply the inputs to the order and run every follow-up step that can run now."""
+    reach("before_turn", order.view.order_id)
+    runner = _OrderRunner(order, context, rules)
+    for run, response in inputs.answers:
+        runner.conclude(run, response)
     for run in inputs.begin:
-        turn.begin(run)
+        runner.begin(run)
     if rules.carry:
-        turn.carry_on()
-    return turn.result(inputs)
+        runner.start_next_runs()
+    return runner.result(inputs)
 
 
-class _Turn:
-    def __init__(self, known: LoadedOrder, context: Context, rules: Rules) -> None:
-        self._before = known.wants
-        self._view = known.view
-        self._known: LoadedOrder | None = known
+class _OrderRunner:
+    def __init__(self, order: LoadedOrder, context: Context, rules: Rules) -> None:
+        self._initial_runs = order.wants
+        self._view = order.view
+        self._loaded: LoadedOrder | None = order
         self._context = context
         self._rules = rules
         self._events: list[tuple[str, Any]] = []
-        self._expected = dict(known.view.versions)
+        self._expected = dict(order.view.versions)
         self._calls: dict[RunKey, Call] = {}
-        self._later: dict[RunKey, StepResult] = {}
-        self._troubles: dict[RunKey, Retry | GiveUp] = {}
+        self._rescheduled: dict[RunKey, StepResult] = {}
+        self._failures: dict[RunKey, Retry | GiveUp] = {}
         self._carried: dict[RunKey, Run] = {}
         self._deferred: list[Run] = []
-        self._left: set[RunKey] = set()
+        self._left_for_others: set[RunKey] = set()
         self._stock_before = context.stock.mark()
 
-    def conclude(self, run: Run, answer: Answer | Exception) -> None:
-        if isinstance(answer, Exception):
-            if run.key in self._now().wants:  # else it is nobody's any more: what may have happened is always wanted
-                self._trouble(run, answer)
+    def conclude(self, run: Run, response: Answer | Exception) -> None:
+        if isinstance(response, Exception):
+            # Ignore errors of obsolete runs. A run whose call may have taken effect never becomes obsolete.
+            if run.key in self._current().wants:
+                self._handle_error(run, response)
             return
-        self._attempt(run, lambda: steps.conclude(self._view, run, answer, self._context))
+        self._attempt(run, lambda: steps.conclude(self._view, run, response, self._context))
 
     def begin(self, run: Run) -> None:
         if self._view.order.placed is None:
-            self._troubles[run.key] = GiveUp(reason="there is no such order")  # and nothing to record it in
-        elif run.key not in (wants := self._now().wants):
+            self._failures[run.key] = GiveUp(reason="there is no such order")  # no stream to record StepFailed in
+        elif run.key not in (wants := self._current().wants):
             return
-        elif (fate := self._rules.judge.crashed(run)) is not None:
-            self._give_up(run, fate)
+        elif (decision := self._rules.judge.crashed(run)) is not None:
+            self._give_up(run, decision)
         else:
             self._attempt(run, lambda: steps.begin(self._view, run, self._context))
             if run.key in self._calls and wants == {run.key: DesiredRun(run.key)}:
-                # What is asked for stays wanted, and to ask for it makes nothing else so.
-                self._known = LoadedOrder(view=self._view, wants=wants)
+                # Recording an intent does not change the required runs, so skip deriving them again.
+                self._loaded = LoadedOrder(view=self._view, wants=wants)
 
-    def carry_on(self) -> None:
-        """Begin whatever became wanted by this turn, again and again until nothing new does."""
+    def start_next_runs(self) -> None:
+        """Start newly required runs until no more appear."""
         while True:
-            wants = self._now().wants
-            mine = [key for key in sorted(wants.keys() - self._before) if wants[key].due is None and self._carries(key)]
-            if not mine:
+            wants = self._current().wants
+            claimable = [
+                key
+                for key in sorted(wants.keys() - self._initial_runs)
+                if wants[key].due is None and self._can_claim(key)
+            ]
+            if not claimable:
                 return
-            for key in mine:
+            for key in claimable:
                 run = Run(key, 1, self._rules.holder.epoch)
                 self._carried[key] = run
                 stock = steps.stock_to_begin(self._view, key, self._context.warehouses)
@@ -192,90 +203,94 @@ class _Turn:
                 else:
                     self.begin(run)
 
-    def _carries(self, key: RunKey) -> bool:
-        mine = key.step in self._rules.steps and key not in self._carried and key not in self._left
-        if mine and not self._rules.room(key.step):
-            self._left.add(key)
+    def _can_claim(self, key: RunKey) -> bool:
+        claimable = key.step in self._rules.steps and key not in self._carried and key not in self._left_for_others
+        if claimable and not self._rules.room(key.step):
+            self._left_for_others.add(key)
             return False
-        return mine
+        return claimable
 
     def result(self, inputs: Inputs) -> Result:
-        wanted, runs = self._now().wants, inputs.runs()
+        wanted, runs = self._current().wants, inputs.runs()
         touched = {run.key: run for run in runs}
-        self._give_up_circles(touched, wanted)
-        settled = [self._settle(run, wanted) for run in touched.values()]
-        waiting = [*self._now().hastened(self._before), *self._waiting_for_freed_stock()]
-        before = self._before
+        self._fail_runs_without_progress(touched, wanted)
+        settled = [self._disposition(run, wanted) for run in touched.values()]
+        waiting = [*self._current().hastened(self._initial_runs), *self._waiting_for_freed_stock()]
+        before = self._initial_runs
         deferred = {run.key for run in self._deferred}
         carried = {key for key in self._carried if key in wanted and (key in self._calls or key in deferred)}
-        fresh = sorted(want for key, want in wanted.items() if key not in before and key not in touched)
-        ours = {*touched, *carried}
+        new_runs = sorted(desired for key, desired in wanted.items() if key not in before and key not in touched)
+        owned = {*touched, *carried}
         unit = AppendRequest(
             lock=self._view.order_id,
             expected=self._expected,
             events=self._events,
             meta=self._meta(runs[0]),
             settled=settled,
-            wanted=fresh,
+            wanted=new_runs,
             carried=frozenset(carried),
             dropped=sorted(key for key in before if key not in wanted and key not in touched),
             due_now=waiting,
         )
         return Result(
             unit=unit,
-            known=self._now(),
-            calls=tuple(call for key, call in self._calls.items() if key in wanted and key in ours),
+            known=self._current(),
+            calls=tuple(call for key, call in self._calls.items() if key in wanted and key in owned),
             deferred=tuple(run for run in self._deferred if run.key in carried),
             finished=tuple(run.key for run in settled if run.state != "running"),
             announce=(
-                *((want.key.step, want.key.order_id) for want in fresh if want.key not in carried and want.due is None),
+                *(
+                    (desired.key.step, desired.key.order_id)
+                    for desired in new_runs
+                    if desired.key not in carried and desired.due is None
+                ),
                 *((Step.ALLOCATE, order_id) for order_id in waiting),
             ),
         )
 
-    def _give_up_circles(self, touched: Mapping[RunKey, Run], wanted: Collection[RunKey]) -> None:
-        """A run that did nothing and is still wanted would come again for ever."""
+    def _fail_runs_without_progress(self, touched: Mapping[RunKey, Run], wanted: Collection[RunKey]) -> None:
+        """Fail runs that did nothing but are still required, because they would repeat forever."""
         for key, run in touched.items():
-            if key in wanted and not (key in self._calls or key in self._later or key in self._troubles):
-                self._trouble(run, Poison(f"{key} made no progress"))
+            if key in wanted and not (key in self._calls or key in self._rescheduled or key in self._failures):
+                self._handle_error(run, Poison(f"{key} made no progress"))
 
     def _waiting_for_freed_stock(self) -> list[str]:
-        """Other orders that can have more than before this turn, the longest waiting of each stock first."""
+        """Return other orders that can use the stock just released, longest waiting first for each SKU."""
         waiting = self._context.stock.gainers(self._stock_before)
         return [order_id for order_id in waiting if order_id != self._view.order_id]
 
-    def _now(self) -> LoadedOrder:
-        """The order after all that was decided so far."""
-        if self._known is None:
-            self._known = LoadedOrder.of(self._view, self._context.policy)
-        return self._known
+    def _current(self) -> LoadedOrder:
+        """Return the order with all events decided so far applied."""
+        if self._loaded is None:
+            self._loaded = LoadedOrder.of(self._view, self._context.policy)
+        return self._loaded
 
     def _attempt(self, run: Run, step: Callable[[], StepResult]) -> None:
         stock = self._context.stock.mark()
         try:
             reach("in_turn", run.key.order_id)
-            turn = step()
-        except Exception as error:  # noqa: BLE001 - the one place where any failure of a step becomes its run's fate
+            step_result = step()
+        except Exception as error:  # noqa: BLE001 - every step failure becomes a retry or a dead letter here
             self._context.stock.go_back(stock)
-            self._trouble(run, error)
+            self._handle_error(run, error)
             return
-        if turn.failed and run.key in self._carried:
-            return  # begun again from its row, which can become a dead letter
-        self._apply(turn)
-        if turn.failed:
-            self._give_up(run, GiveUp(reason=turn.failed))
+        if step_result.failed and run.key in self._carried:
+            return  # it runs again from its queue row, which can become a dead letter
+        self._apply(step_result)
+        if step_result.failed:
+            self._give_up(run, GiveUp(reason=step_result.failed))
             return
-        if turn.request is not None:
-            inquire = turn.inquire or run.attempts > 1 or run.crashes > 0
-            self._calls[run.key] = Call(run, turn.request, inquire, turn.act, turn.act_within)
-        elif turn.again_after is not None:
-            self._later[run.key] = turn
+        if step_result.request is not None:
+            inquire = step_result.inquire or run.attempts > 1 or run.crashes > 0
+            self._calls[run.key] = Call(run, step_result.request, inquire, step_result.act, step_result.act_within)
+        elif step_result.again_after is not None:
+            self._rescheduled[run.key] = step_result
 
-    def _apply(self, turn: StepResult) -> None:
+    def _apply(self, step_result: StepResult) -> None:
         written: dict[str, int] = {}
-        for stream, events in turn.changes:
+        for stream, events in step_result.changes:
             written[stream] = written.get(stream, 0) + len(events)
-        for stream, events in turn.changes:
+        for stream, events in step_result.changes:
             self._events += [(stream, event) for event in events]
             if stream.startswith("stock-"):
                 if stream not in self._expected:
@@ -283,53 +298,53 @@ class _Turn:
             else:
                 self._expected.setdefault(stream, 0)
                 self._view = processes.extend(self._view, stream, events)  # type: ignore[arg-type]
-        if turn.changes:
-            self._known = None
+        if step_result.changes:
+            self._loaded = None
 
-    def _trouble(self, run: Run, error: Exception) -> None:
+    def _handle_error(self, run: Run, error: Exception) -> None:
         if run.key in self._carried:
-            return  # its row is inserted as ready, and the trouble counted when it is claimed
-        fate = self._rules.judge.fate(error, run, self._context.now)
-        if isinstance(fate, GiveUp):
-            self._give_up(run, fate)
+            return  # its row is inserted as ready; the failure counts once a worker claims it
+        decision = self._rules.judge.fate(error, run, self._context.now)
+        if isinstance(decision, GiveUp):
+            self._give_up(run, decision)
             return
-        if fate.unknown:
-            self._apply(steps.unknown(self._view, run, fate.reason, self._context.now))
-        self._troubles[run.key] = fate
+        if decision.unknown:
+            self._apply(steps.unknown(self._view, run, decision.reason, self._context.now))
+        self._failures[run.key] = decision
 
-    def _give_up(self, run: Run, fate: GiveUp) -> None:
-        if fate.unknown:
-            self._apply(steps.unknown(self._view, run, fate.reason, self._context.now))
-        self._apply(self._failed(run, fate))
-        self._troubles[run.key] = fate
+    def _give_up(self, run: Run, decision: GiveUp) -> None:
+        if decision.unknown:
+            self._apply(steps.unknown(self._view, run, decision.reason, self._context.now))
+        self._apply(self._step_failed(run, decision))
+        self._failures[run.key] = decision
 
-    def _failed(self, run: Run, fate: GiveUp) -> StepResult:
+    def _step_failed(self, run: Run, decision: GiveUp) -> StepResult:
         key = run.key
         failed = StepFailed(
             step=key.step,
             part=key.part,
             ordinal=key.ordinal,
             attempts=run.attempts,
-            reason=fate.reason,
+            reason=decision.reason,
             at=self._context.now,
-            unknown=fate.unknown or steps.doubtful(self._view, run),
+            unknown=decision.unknown or steps.doubtful(self._view, run),
         )
         return StepResult(changes=((processes.process_stream(key.order_id), (failed,)),))
 
-    def _settle(self, run: Run, wanted: Collection[RunKey]) -> RunDisposition:
+    def _disposition(self, run: Run, wanted: Collection[RunKey]) -> RunDisposition:
         key, epoch = run.key, run.epoch
-        fate = self._troubles.get(key)
-        if fate is not None:
-            return settled_by(fate, run)
+        decision = self._failures.get(key)
+        if decision is not None:
+            return settled_by(decision, run)
         if key not in wanted:
             return RunDisposition(key=key, epoch=epoch, state="done")
         if key in self._calls:
             return RunDisposition(key=key, epoch=epoch, state="running")
-        if key in self._later:
-            again_after = self._later[key].again_after
-            assert again_after is not None  # noqa: S101 - only such turns are put there
+        if key in self._rescheduled:
+            again_after = self._rescheduled[key].again_after
+            assert again_after is not None  # noqa: S101 - checked in `_attempt`
             return RunDisposition(key=key, epoch=epoch, state="answered", due_in=again_after)
-        raise AssertionError(f"{key} has no fate")
+        raise AssertionError(f"{key} has no disposition")
 
     def _meta(self, cause: Run) -> Meta:
         key = str(cause.key)

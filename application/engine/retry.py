@@ -1,9 +1,9 @@
-"""How often a step is tried, and how long it waits in between. The one retry layer: attempts are counted in the database.
+"""Retry policy for failed steps. This is the only retry layer; attempts are counted in the database.
 
-Backoff is exponential with full jitter: a random time between nothing and the current ceiling, so that a fleet that failed together
-does not return together. A time that the other side named (Retry-After) is a floor. What is no fault of the run costs it no
-attempt: the other side was not reached, asked all of us to come later, its breaker is not closed (unless others are served all the
-while, see `application.breakers.outliers`), or too many retries are under way.
+Backoff is exponential with full jitter, so workers that fail together do not retry together. A service's Retry-After
+value is the minimum delay. A failure does not count as an attempt if the service was unreachable or throttling, if the
+retry budget is exhausted, or if the service's circuit breaker is not closed (unless only this order fails; see
+`application.breakers.outliers`).
 """
 
 from collections.abc import Callable, Mapping
@@ -27,15 +27,15 @@ from orderwright.domain.process.runs import Run, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 CRASHES = 5
-BEYOND_S = 20.0  # what is beyond the budget waits for about so long; a breaker will have opened by then if it must
+BEYOND_S = 20.0  # approximate delay of retries over the budget; long enough for a circuit breaker to open
 REASON_LIMIT = 500
-LONGEST_FLOOR_S = 86_400.0
-SHORTEST_S = 0.05
+MAX_RETRY_AFTER_S = 86_400.0
+MIN_DELAY_S = 0.05
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Retry:
-    """Try again after `due_in`, or when the breaker of `parked_on` allows. `keep_attempt` False: the attempt does not count."""
+    """Retry after `due_in`, or when the circuit breaker `parked_on` allows. The attempt counts if `keep_attempt`."""
 
     due_in: timedelta
     keep_attempt: bool
@@ -46,7 +46,7 @@ class Retry:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GiveUp:
-    """A person has to look at it. `unknown`: the other side may have acted, so that is recorded as well."""
+    """Dead-letter the run. `unknown` records that the external service may have executed the request."""
 
     reason: str
     unknown: bool = False
@@ -54,7 +54,7 @@ class GiveUp:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RetryPolicy:
-    """`attempts` in all, and none after `deadline_s` since the first that failed; waits grow from `base_s` to `cap_s`."""
+    """Allow `attempts` tries within `deadline_s` of the first failure, backing off from `base_s` to `cap_s`."""
 
     attempts: int = 8
     base_s: float = 0.5
@@ -62,51 +62,52 @@ class RetryPolicy:
     deadline_s: float = 86_400.0
 
     def of(self, step: Step) -> "RetryPolicy":
-        """The same for every step."""
+        """Return this policy for every step."""
         del step
         return self
 
     def wait(self, attempts: int, random: Callable[[], float], at_least_s: float | None = None) -> timedelta:
-        """How long a run that has been tried `attempts` times waits; `random` gives [0, 1)."""
+        """Return the delay after `attempts` tries. `random` returns a value in [0, 1)."""
         ceiling = min(self.cap_s, self.base_s * 2 ** min(attempts, 30))
-        floor = min(max(at_least_s or 0.0, SHORTEST_S), LONGEST_FLOOR_S)
+        floor = min(max(at_least_s or 0.0, MIN_DELAY_S), MAX_RETRY_AFTER_S)
         return timedelta(seconds=floor + ceiling * random())
 
     def is_over(self, run: Run, now: datetime) -> bool:
-        """Whether the attempt that just failed was the last."""
+        """Return whether the run has exhausted its attempts or passed its deadline."""
         age_s = (now - run.failing_since).total_seconds() if run.failing_since else 0.0
         return run.attempts >= self.attempts or age_s > self.deadline_s
 
 
 class Retries(Protocol):
-    """Knows the policy of every step."""
+    """Look up the retry policy of a step."""
 
     def of(self, step: Step) -> RetryPolicy: ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RetryTable:
-    """The policy of every step: its own, else that of its dependency, else the common one."""
+    """A default retry policy with overrides by step or external service."""
 
     common: RetryPolicy = field(default_factory=RetryPolicy)
     special: Mapping[str, RetryPolicy] = field(default_factory=dict)
 
     def of(self, step: Step) -> RetryPolicy:
-        """The policy of a step."""
+        """Return the step's policy, falling back to its service's policy and then to the default."""
         return self.special.get(step) or self.special.get(DEPENDENCY.get(step, ""), self.common)
 
 
 def unlimited(dependency: str) -> bool:
-    """No budget."""
+    """Allow every retry, as if there were no retry budget."""
     del dependency
     return True
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RetryDecider:
-    """What an error means for a run. `troubled`: dependencies whose breakers are not closed; `may_retry` asks the budget.
+    """Decide whether to retry or dead-letter a failed run.
 
-    `outliers`: dependency and order where only this order fails.
+    `troubled` lists services whose circuit breakers are not closed. `outliers` lists (service, order ID) pairs for
+    orders that fail while others succeed. `may_retry` checks the retry budget.
     """
 
     retries: Retries
@@ -116,53 +117,53 @@ class RetryDecider:
     may_retry: Callable[[str], bool] = unlimited
 
     def fate(self, error: Exception, run: Run, now: datetime) -> Retry | GiveUp:
-        """Try it again, and when; or let a person decide."""
+        """Return when to retry the run, or `GiveUp` if it needs an operator."""
         if isinstance(error, (Poison, CommandRefused)):
-            return GiveUp(reason=_told(error), unknown=isinstance(error, (KeyExpired, Incident)))
+            return GiveUp(reason=_describe(error), unknown=isinstance(error, (KeyExpired, Incident)))
         if isinstance(error, (BreakerOpen, RateLimited, StepPaused)):
-            return self._not_now(error, run)
+            return self._postpone(error, run)
         dependency = DEPENDENCY.get(run.key.step, "")
         is_outlier = (dependency, run.key.order_id) in self.outliers
         remembered = isinstance(error, OutcomeUnknown) and error.remembered
-        excused = dependency in self.troubled and not is_outlier and not remembered
-        blameless = isinstance(error, Unavailable) or excused
-        if not blameless and self.retries.of(run.key.step).is_over(run, now):
-            return GiveUp(reason=_told(error), unknown=_may_have_happened(error))
-        return self._again(error, run, counts=not blameless)
+        during_outage = dependency in self.troubled and not is_outlier and not remembered
+        exempt = isinstance(error, Unavailable) or during_outage
+        if not exempt and self.retries.of(run.key.step).is_over(run, now):
+            return GiveUp(reason=_describe(error), unknown=_may_have_happened(error))
+        return self._retry(error, run, counts=not exempt)
 
     def crashed(self, run: Run) -> GiveUp | None:
-        """Whether the run has ended enough workers. It may have done so after the outside had acted."""
+        """Give up on a run that has crashed too many workers. Its external call may have taken effect."""
         if run.crashes <= CRASHES:
             return None
-        reason = f"its workers ended while they had it, {run.crashes} times in a row"
+        reason = f"workers crashed while processing this run, {run.crashes} times in a row"
         return GiveUp(reason=reason, unknown=run.key.step in DEPENDENCY)
 
-    def _not_now(self, error: BreakerOpen | RateLimited | StepPaused, run: Run) -> Retry:
-        """Nobody has done anything; it concerns all runs of the dependency, or of the step, alike."""
+    def _postpone(self, error: BreakerOpen | RateLimited | StepPaused, run: Run) -> Retry:
+        """Delay the run without counting an attempt: nothing was executed, and the cause is not specific to it."""
         if isinstance(error, BreakerOpen):
             wait, parked_on = timedelta(0), error.dependency
         elif isinstance(error, StepPaused):
             wait, parked_on = timedelta(0), ""
         else:
             wait, parked_on = self.retries.of(run.key.step).wait(1, self.random, error.retry_after_s), ""
-        return Retry(due_in=wait, keep_attempt=False, unknown=False, reason=_told(error), parked_on=parked_on)
+        return Retry(due_in=wait, keep_attempt=False, unknown=False, reason=_describe(error), parked_on=parked_on)
 
-    def _again(self, error: Exception, run: Run, *, counts: bool) -> Retry:
+    def _retry(self, error: Exception, run: Run, *, counts: bool) -> Retry:
         policy, dependency = self.retries.of(run.key.step), DEPENDENCY.get(run.key.step)
         attempts = min(run.attempts, 4) if isinstance(error, Unavailable) else run.attempts
         wait = policy.wait(attempts, self.random, getattr(error, "retry_after_s", None))
         if dependency is not None and dependency not in self.troubled and not self.may_retry(dependency):
             counts = False
             wait = max(wait, timedelta(seconds=min(policy.cap_s, BEYOND_S) * (0.5 + self.random() / 2)))
-        return Retry(due_in=wait, keep_attempt=counts, unknown=_may_have_happened(error), reason=_told(error))
+        return Retry(due_in=wait, keep_attempt=counts, unknown=_may_have_happened(error), reason=_describe(error))
 
 
 def _may_have_happened(error: Exception) -> bool:
-    """An error that nobody foresaw says nothing about the other side."""
+    """Return whether the service may have executed the request. Assume so for unexpected errors."""
     return isinstance(error, OutcomeUnknown) or not isinstance(error, Transient)
 
 
-def _told(error: Exception) -> str:
-    """What an error says, as text that every log and every database takes."""
+def _describe(error: Exception) -> str:
+    """Format an error as bounded, printable text that is safe to log and store."""
     text = f"{type(error).__name__}: {error}"[:REASON_LIMIT]
     return "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text)

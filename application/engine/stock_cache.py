@@ -1,8 +1,8 @@
-"""What a worker remembers of stock, so that little is left to read while it holds the locks of many articles.
+"""Per-worker cache of stock state, which minimizes reads while stock locks are held.
 
-Before the locks a stock is brought up to date from its snapshot, unless that was done a moment ago; under them only what has come since is
-read. Every so many events a stock's snapshot is renewed, by whoever appends the event that makes the number full, or finds a long way from the
-last one.
+Before locking, stock is loaded from its snapshot and updated, unless it was refreshed recently. Under the lock, only
+newer events are read. A worker saves a new snapshot when its append crosses the snapshot interval, or when it had to
+read at least that many events.
 """
 
 from collections import Counter, OrderedDict
@@ -14,29 +14,29 @@ from orderwright.domain.process.steps import StockBook
 from orderwright.domain.stock import Ledger
 
 STOCKS = 10_000
-ENTRIES = 1_000_000  # allocations and waiting orders of all of them
+ENTRIES = 1_000_000  # limit on allocations and backorders across all cached streams
 EVENTS_AT_ONCE = 500
-STREAMS_AT_ONCE = 100
+STREAMS_PER_READ = 100
 NEVER = datetime.min.replace(tzinfo=UTC)
-RECENT = timedelta(seconds=0.5)  # what comes in the meantime is quickly read under the locks
+FRESH_FOR = timedelta(seconds=0.5)  # so few events arrive in this time that reading them under the lock is cheap
 
 
 def snapshot_interval(ledger: Ledger) -> int:
-    """The number of events between two snapshots. Those of a large stock are large, so they are fewer."""
+    """Return the number of events between snapshots. Large ledgers are snapshotted less often."""
     return 100 if len(ledger) < 1_000 else 500
 
 
 class StockCache:
-    """Used by one thread. Whatever raises `StoreUnavailable` leaves it as true as it was."""
+    """LRU cache of stock ledgers. Not thread-safe. Remains consistent after `StoreUnavailable`."""
 
     def __init__(self, store: StockStore, clock: Callable[[], datetime], *, save_snapshots: bool = True) -> None:
         self._save_snapshots = save_snapshots
         self._store = store
         self._clock = clock
         self._ledgers: OrderedDict[str, Ledger] = OrderedDict()
-        self._seen_at: dict[str, datetime] = {}
+        self._refreshed_at: dict[str, datetime] = {}
         self._entries: Counter[str] = Counter()
-        self._due: set[str] = set()
+        self._snapshots_due: set[str] = set()
 
     def __len__(self) -> int:
         return len(self._ledgers)
@@ -45,73 +45,82 @@ class StockCache:
         return stream in self._ledgers
 
     def read(self, streams: Collection[str]) -> None:
-        """Bring these up to date, whoever works on them at the same time."""
-        unknown = sorted(stream for stream in set(streams) if stream not in self._ledgers)
-        since = self._clock() - RECENT
-        if old := [stream for stream in set(streams).difference(unknown) if self._seen_at.get(stream, NEVER) < since]:
-            self._catch_up(old)
-        for first in range(0, len(unknown), STREAMS_AT_ONCE):
-            some = unknown[first : first + STREAMS_AT_ONCE]
-            snapshots = self._store.snapshots(some)
-            self._ledgers.update((stream, Ledger(*snapshots.get(stream, (None, 0)))) for stream in some)
-            self._catch_up(some)
+        """Load or refresh these streams without locking them."""
+        uncached = sorted(stream for stream in set(streams) if stream not in self._ledgers)
+        since = self._clock() - FRESH_FOR
+        if stale := [
+            stream for stream in set(streams).difference(uncached) if self._refreshed_at.get(stream, NEVER) < since
+        ]:
+            self._catch_up(stale)
+        for first in range(0, len(uncached), STREAMS_PER_READ):
+            chunk = uncached[first : first + STREAMS_PER_READ]
+            snapshots = self._store.snapshots(chunk)
+            self._ledgers.update((stream, Ledger(*snapshots.get(stream, (None, 0)))) for stream in chunk)
+            self._catch_up(chunk)
             self._renew_snapshots()
         self._renew_snapshots()
 
     def book(self, streams: Iterable[str]) -> StockBook:
-        """These as they were when they were read last."""
+        """Return the cached state of these streams."""
         return StockBook({stream: self._ledgers[stream] for stream in streams})
 
     def locked_book(self, transaction: Transaction, streams: Collection[str], beside: Iterable[str]) -> StockBook:
-        """Lock these, and the keys `beside` them, until the commit: the stocks as they are. Afterwards they are to be settled, or forgotten."""
+        """Lock the streams and the additional keys until commit, and return the current stock.
+
+        Afterwards, the caller must either mark the streams as committed or evict them.
+        """
         versions = {stream: self._ledgers[stream].version for stream in streams}
         for recorded in transaction.lock([*streams, *beside], versions):
             self._ledgers[recorded.stream].apply(recorded.event)
         return self.book(streams)
 
     def settle(self, streams: Iterable[str]) -> None:
-        """What was applied to these is committed."""
+        """Mark the changes to these streams as committed, and evict old entries if the cache is full."""
         now = self._clock()
         for stream in streams:
             if ledger := self._ledgers.get(stream):
-                self._note(stream, ledger, ledger.settle())
+                self._track_growth(stream, ledger, ledger.settle())
                 self._ledgers.move_to_end(stream)
-                self._seen_at[stream] = now
+                self._refreshed_at[stream] = now
         while len(self._ledgers) > STOCKS or (self._entries.total() > ENTRIES and len(self._ledgers) > 1):
             self.forget([next(iter(self._ledgers))])
 
     def forget(self, streams: Iterable[str]) -> None:
-        """Read these anew when they are needed again."""
+        """Evict these streams."""
         for stream in streams:
             self._ledgers.pop(stream, None)
-            self._seen_at.pop(stream, None)
+            self._refreshed_at.pop(stream, None)
             self._entries.pop(stream, None)
-            self._due.discard(stream)
+            self._snapshots_due.discard(stream)
 
     def clear(self) -> None:
-        """Read everything anew."""
+        """Evict all streams."""
         self.forget(list(self._ledgers))
 
     def _catch_up(self, streams: Sequence[str]) -> None:
-        read, seen_at = Counter[str](), dict.fromkeys(streams, self._clock())
+        read, refreshed_at = Counter[str](), dict.fromkeys(streams, self._clock())
         while streams:
-            news = self._store.events({stream: self._ledgers[stream].version for stream in streams}, EVENTS_AT_ONCE)
-            for stream, events in news.items():
+            new_events = self._store.events(
+                {stream: self._ledgers[stream].version for stream in streams}, EVENTS_AT_ONCE
+            )
+            for stream, events in new_events.items():
                 for event in events:
                     self._ledgers[stream].apply(event)
                 read[stream] += len(events)
-            streams = [stream for stream, events in news.items() if len(events) == EVENTS_AT_ONCE]
-        self._seen_at |= seen_at
-        self._due |= {stream for stream, count in read.items() if count >= snapshot_interval(self._ledgers[stream])}
+            streams = [stream for stream, events in new_events.items() if len(events) == EVENTS_AT_ONCE]
+        self._refreshed_at |= refreshed_at
+        self._snapshots_due |= {
+            stream for stream, count in read.items() if count >= snapshot_interval(self._ledgers[stream])
+        }
 
-    def _note(self, stream: str, ledger: Ledger, new: int) -> None:
+    def _track_growth(self, stream: str, ledger: Ledger, new: int) -> None:
         self._entries[stream] = len(ledger)
         interval = snapshot_interval(ledger)
         if ledger.version // interval != (ledger.version - new) // interval:
-            self._due.add(stream)
+            self._snapshots_due.add(stream)
 
     def _renew_snapshots(self) -> None:
-        if self._due and self._save_snapshots:
-            ledgers = {stream: self._ledgers[stream] for stream in self._due}
+        if self._snapshots_due and self._save_snapshots:
+            ledgers = {stream: self._ledgers[stream] for stream in self._snapshots_due}
             self._store.keep({stream: (ledger.stock(), ledger.version) for stream, ledger in ledgers.items()})
-            self._due.clear()
+            self._snapshots_due.clear()

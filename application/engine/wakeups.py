@@ -1,7 +1,7 @@
-"""Announcing work after a commit. A broker that is away must not fail what has been committed: the relay announces it later.
+"""Notify workers of new jobs through the broker after a commit, on a best-effort basis.
 
-Nor must one that says nothing hold up those who decide: it costs the whole time-out of a confirmation until that is known. So a
-worker announces from a thread of its own (`WakeUpSender`). What waits there is bounded, and what finds no room is dropped.
+A broker outage must not fail committed work; the relay sends missed wake-ups later. An unresponsive broker blocks for
+the full confirmation timeout, so workers send from a background thread with a bounded buffer that drops the overflow.
 """
 
 import threading
@@ -17,62 +17,62 @@ log = structlog.get_logger()
 
 SendWakeUps = Callable[[Iterable[tuple[str, str]]], None]
 
-QUIET_S = 5.0
-ROOM = 10_000
+COOLDOWN_S = 5.0
+BUFFER_SIZE = 10_000
 
 
-def patiently(announce: SendWakeUps, clock: Callable[[], float] = monotonic) -> SendWakeUps:
-    """As `announce`, for pairs of step and order id, but without an error when the broker does not take them.
+def patiently(send: SendWakeUps, clock: Callable[[], float] = monotonic) -> SendWakeUps:
+    """Wrap a sender of (step, order ID) pairs so that broker errors are logged instead of raised.
 
-    A broker that did not answer is then left alone for a while: waiting for it again and again would hold up the work.
+    After a failure, skip sending for `COOLDOWN_S` so that repeated timeouts do not delay processing.
     """
-    quiet_until = float("-inf")
+    cooldown_until = float("-inf")
 
-    def announce_or_log(pairs: Iterable[tuple[str, str]]) -> None:
-        nonlocal quiet_until
-        wanted = list(pairs)
-        if not wanted or clock() < quiet_until:
+    def send_or_log(pairs: Iterable[tuple[str, str]]) -> None:
+        nonlocal cooldown_until
+        wake_ups = list(pairs)
+        if not wake_ups or clock() < cooldown_until:
             return
         try:
-            announce(wanted)
+            send(wake_ups)
         except BrokerUnavailable as error:
-            quiet_until = clock() + QUIET_S
-            log.warning("wake-ups not sent, the relay will", reason=error.reason, wake_ups=len(wanted))
+            cooldown_until = clock() + COOLDOWN_S
+            log.warning("could not send wake-ups; the relay will retry", reason=error.reason, wake_ups=len(wake_ups))
 
-    return announce_or_log
+    return send_or_log
 
 
 class WakeUpSender:
-    """As `announce`, for whoever must never wait: a thread of its own sends what has gathered, all at once.
+    """Send buffered wake-ups in batches from a background thread.
 
-    An error that is none of the broker's ends the thread and goes to `fail`.
+    An error raised by `send` stops the thread and is passed to the `fail` callback.
     """
 
-    def __init__(self, announce: SendWakeUps, *, room: int = ROOM) -> None:
-        self._announce = announce
-        self._room = room
-        self._waiting: deque[tuple[str, str]] = deque()
+    def __init__(self, send: SendWakeUps, *, room: int = BUFFER_SIZE) -> None:
+        self._send = send
+        self._capacity = room
+        self._buffer: deque[tuple[str, str]] = deque()
         self._changed = threading.Condition()
         self._stopping = False
         self._fail: Callable[[BaseException], None] = lambda _error: None
         self._thread = threading.Thread(target=self._run, name="announcing", daemon=True)
 
     def __call__(self, pairs: Iterable[tuple[str, str]]) -> None:
-        """Never blocks, never raises."""
-        wanted = list(pairs)
+        """Buffer wake-ups. Never blocks or raises."""
+        wake_ups = list(pairs)
         with self._changed:
-            taken = wanted[: self._room - len(self._waiting)]
-            self._waiting.extend(taken)
+            buffered = wake_ups[: self._capacity - len(self._buffer)]
+            self._buffer.extend(buffered)
             self._changed.notify()
-        if len(taken) < len(wanted):
-            log.warning("no room for wake-ups, the relay will send them", wake_ups=len(wanted) - len(taken))
+        if len(buffered) < len(wake_ups):
+            log.warning("wake-up buffer is full; the relay will send the rest", wake_ups=len(wake_ups) - len(buffered))
 
     def start(self, fail: Callable[[BaseException], None]) -> None:
         self._fail = fail
         self._thread.start()
 
     def stop(self, timeout_s: float) -> bool:
-        """Send what waits, as far as the time allows; True if all was tried."""
+        """Flush the buffer and stop. Return whether that finished within the timeout."""
         with self._changed:
             self._stopping = True
             self._changed.notify()
@@ -82,15 +82,15 @@ class WakeUpSender:
 
     def _run(self) -> None:
         try:
-            while pairs := self._take():
-                self._announce(pairs)
-        except BaseException as error:  # noqa: BLE001 - whoever started us has to end
+            while pairs := self._drain():
+                self._send(pairs)
+        except BaseException as error:  # noqa: BLE001 - the owning worker must shut down
             self._fail(error)
 
-    def _take(self) -> list[tuple[str, str]]:
-        """At least one; none at the end."""
+    def _drain(self) -> list[tuple[str, str]]:
+        """Wait for wake-ups and return all of them. Return an empty list once stopped."""
         with self._changed:
-            self._changed.wait_for(lambda: self._waiting or self._stopping)
-            pairs = list(self._waiting)
-            self._waiting.clear()
+            self._changed.wait_for(lambda: self._buffer or self._stopping)
+            pairs = list(self._buffer)
+            self._buffer.clear()
         return pairs

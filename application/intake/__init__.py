@@ -1,1 +1,1 @@
-"""From submissions to accepted orders: a file, a queue or a program brings them, one gate and one transaction accept them."""
+"""Order intake: validate and store orders submitted from a file, a queue or a program."""

@@ -1,11 +1,10 @@
-"""Intake: from submissions to accepted orders. An order is accepted when its first event is committed, and not before.
+"""Store validated submissions as orders. An order is accepted once its first event is committed.
 
-Accepting is idempotent by the order's key. Whoever got no answer submits again: the same content under the same key is told to be
-known already, other content is refused, and there is one order either way. So no outcome here is ever dangerous to repeat, and a
-`StoreUnavailable` may simply be tried again by the caller.
+Intake is idempotent by order ID: resubmitting the same content returns `AlreadyKnown`, and different content is
+rejected. A caller can therefore always retry after a lost response or `StoreUnavailable`.
 
-After the commit the first step is announced to the workers. A broker that is away costs nothing but time: the relay announces what
-was not, so its errors are logged and it is left alone for a while.
+After the commit, intake sends wake-ups for the first step. A broker error is logged and starts a cooldown. It only
+delays the orders, because the relay sends missed wake-ups.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -33,7 +32,7 @@ Announce = Callable[[Sequence[tuple[Step, str]]], None]
 
 QUIET_S = 5.0
 KEY_TRUST_S = 5.0
-"""So long after a key was given out nothing is sealed with it any more: whoever destroys one waits for that."""
+"""How long a fetched encryption key may be used. Erasure waits this long before destroying a key."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -45,14 +44,20 @@ class Accepted:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AlreadyKnown:
-    """The very same order was accepted before."""
+    """An identical order was already accepted. Nothing changed."""
 
     order_id: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Refused:
-    """Nothing was stored. `is_known`: the key belongs to an order that was accepted with other content."""
+    """The order was rejected and nothing was stored.
+
+    Attributes:
+        order_id: The submitted ID, or None if it could not be read.
+        errors: The invalid fields and the reasons.
+        is_known: True if an order with this ID but different content already exists.
+    """
 
     order_id: str | None
     errors: tuple[FieldError, ...]
@@ -63,13 +68,14 @@ Outcome = Accepted | AlreadyKnown | Refused
 
 
 class Intake:
-    """May be shared between threads. Without a `safe` nothing is sealed: for trials that hold no real people.
+    """Accept batches of orders. Thread-safe.
 
-    `insist_on_payable` raises `CommandRefused` if the payment service can never take this amount by this token. `before_storing` is called when a
-    batch is ready to be stored, and may wait.
+    Without a key store, personal data is not encrypted; use that only with test data. The payment check raises
+    `CommandRefused` if the payment service can never charge the amount to the token. `before_storing` is called just
+    before each append and may block.
     """
 
-    def __init__(  # noqa: PLR0913 - most can be left out
+    def __init__(  # noqa: PLR0913 - most arguments are optional
         self,
         store: EventStore,
         announce: Announce,
@@ -84,77 +90,81 @@ class Intake:
     ) -> None:
         self._store = store
         self._is_open = is_open
-        self._insist_on_payable = insist_on_payable
+        self._check_payable = insist_on_payable
         self._before_storing = before_storing
-        self._announce = announce
+        self._send_wake_ups = announce
         self._policy = policy or Policy()
-        self._safe = safe
+        self._key_store = safe
         self._actor = actor
         self._clock = clock
-        self._quiet_until = float("-inf")
+        self._cooldown_until = float("-inf")
 
     def accept(self, batch: Sequence[OrderSubmission]) -> list[Outcome]:
-        """One outcome a submission, in their order. Raises `StoreUnavailable` and `IntakeClosed`; then submitting again is safe."""
+        """Return one outcome per submission, in order. Safe to retry after `StoreUnavailable` or `IntakeClosed`."""
         if not self._is_open():
             raise IntakeClosed
         try:
             return self._accept(batch)
         except (CommandRefused, Poison) as error:
             if len(batch) > 1:
-                return [outcome for one in batch for outcome in self.accept([one])]
-            return [_refused_alone(batch[0], error)]
+                return [outcome for order in batch for outcome in self.accept([order])]
+            return [_rejection_from_error(batch[0], error)]
 
     def _accept(self, batch: Sequence[OrderSubmission]) -> list[Outcome]:
         for order in batch:
-            self._look_at_payment(order)
-        began = self._clock()
-        asked = self._sealed(batch)
-        firsts: dict[str, OrderPlaced] = {}
-        for placed in asked:
-            firsts.setdefault(placed.order_id, placed)
-        fresh = self._append(list(firsts.values()), began)
-        known = self._stored([order_id for order_id in firsts if order_id not in fresh]) | fresh
+            self._validate_payment(order)
+        keys_fetched_at = self._clock()
+        events = self._encrypted_events(batch)
+        first_by_id: dict[str, OrderPlaced] = {}
+        for placed in events:
+            first_by_id.setdefault(placed.order_id, placed)
+        created = self._append(list(first_by_id.values()), keys_fetched_at)
+        stored = self._load_orders([order_id for order_id in first_by_id if order_id not in created]) | created
         return [
-            self._outcome(order, placed, known[placed.order_id], fresh)
-            for order, placed in zip(batch, asked, strict=True)
+            self._outcome(order, placed, stored[placed.order_id], created)
+            for order, placed in zip(batch, events, strict=True)
         ]
 
-    def _look_at_payment(self, order: OrderSubmission) -> None:
-        """Whoever submits again what was accepted before is told so, whatever the payment service takes by now."""
+    def _validate_payment(self, order: OrderSubmission) -> None:
+        """Reject a new order that cannot be charged. Exempt existing orders, so that resubmission stays idempotent."""
         due = order.total - sum([part.amount for part in order.settled])
         if order.payment is None or not due:
             return
         try:
-            self._insist_on_payable(Money(amount=due, currency=order.currency), order.payment.token)
+            self._check_payable(Money(amount=due, currency=order.currency), order.payment.token)
         except CommandRefused:
             if not self._store.read({order_stream(keys.encode_id(order.order_id)): NO_STREAM}):
                 raise
 
-    def _sealed(self, batch: Sequence[OrderSubmission]) -> list[OrderPlaced]:
-        """Their events, sealed with keys that are stored already."""
+    def _encrypted_events(self, batch: Sequence[OrderSubmission]) -> list[OrderPlaced]:
+        """Build the `OrderPlaced` events, encrypting personal data with keys that are already committed."""
         now = self._store.now()
-        people = [None] * len(batch) if self._safe is None else self._safe.keys_of([who(order) for order in batch])
-        letters = self._policy.letters
-        return [to_placed(order, now, key, letters) for order, key in zip(batch, people, strict=True)]
+        customer_keys = (
+            [None] * len(batch) if self._key_store is None else self._key_store.keys_of([who(order) for order in batch])
+        )
+        optional_emails = self._policy.letters
+        return [to_placed(order, now, key, optional_emails) for order, key in zip(batch, customer_keys, strict=True)]
 
-    def _append(self, placed: Sequence[OrderPlaced], began: float) -> dict[str, Order]:
-        """Those orders of the batch that were new. Their keys were asked for when it `began`."""
-        units = [self._unit(one) for one in placed]
+    def _append(self, placed: Sequence[OrderPlaced], keys_fetched_at: float) -> dict[str, Order]:
+        """Append the events and return the newly created orders by ID."""
+        requests = [self._append_request(event) for event in placed]
         self._before_storing()
-        if self._clock() - began > KEY_TRUST_S:
-            raise StoreUnavailable("the keys of these orders are too old to be used; try again")
+        if self._clock() - keys_fetched_at > KEY_TRUST_S:
+            raise StoreUnavailable("the cached encryption keys expired before the orders were stored; try again")
         reach("before_accept")
-        verdicts = self._store.append(units)
+        results = self._store.append(requests)
         reach("after_accept_before_announce")
         new = [
             pair
-            for pair, verdict in zip(zip(placed, units, strict=True), verdicts, strict=True)
-            if verdict.outcome == "appended"
+            for pair, result in zip(zip(placed, requests, strict=True), results, strict=True)
+            if result.outcome == "appended"
         ]
-        self._wake([(want.key.step, one.order_id) for one, unit in new for want in unit.wanted if want.due is None])
-        return {one.order_id: Order(placed=one, holds={}) for one, _ in new}
+        self._wake_workers(
+            [(run.key.step, event.order_id) for event, request in new for run in request.wanted if run.due is None]
+        )
+        return {event.order_id: Order(placed=event, holds={}) for event, _ in new}
 
-    def _unit(self, placed: OrderPlaced) -> AppendRequest:
+    def _append_request(self, placed: OrderPlaced) -> AppendRequest:
         stream = order_stream(placed.order_id)
         events = orders.decide(PlaceOrder(placed=placed), orders.DECIDER.initial)
         view = OrderView(
@@ -169,51 +179,53 @@ class Intake:
             wanted=tuple(react(view, self._policy)),
         )
 
-    def _stored(self, order_ids: Sequence[str]) -> dict[str, Order]:
-        """The orders that were accepted before."""
+    def _load_orders(self, order_ids: Sequence[str]) -> dict[str, Order]:
+        """Load previously accepted orders."""
         if not order_ids:
             return {}
-        found = dict.fromkeys(order_ids, orders.DECIDER.initial)
+        by_id = dict.fromkeys(order_ids, orders.DECIDER.initial)
         for recorded in self._store.read({order_stream(order_id): NO_STREAM for order_id in order_ids}):
             order_id = recorded.stream.removeprefix("order-")
-            found[order_id] = orders.DECIDER.evolve(found[order_id], recorded.event)
-        if any(order.placed is None for order in found.values()):
+            by_id[order_id] = orders.DECIDER.evolve(by_id[order_id], recorded.event)
+        if any(order.placed is None for order in by_id.values()):
             raise StoreUnavailable("an order was neither appended nor found; try again")
-        return found
+        return by_id
 
     def _outcome(
-        self, order: OrderSubmission, placed: OrderPlaced, known: Order, fresh: Mapping[str, Order]
+        self, order: OrderSubmission, placed: OrderPlaced, stored: Order, created: Mapping[str, Order]
     ) -> Outcome:
         order_id = keys.decode_id(placed.order_id)
-        if placed.order_id in fresh and known.placed is placed:
+        if placed.order_id in created and stored.placed is placed:
             return Accepted(order_id=order_id)
-        former = known.placed.person if known.placed else placed.person
-        if former.owner != placed.person.owner:
-            hashed = self._hashed_for(former.owner, order)
+        stored_person = stored.placed.person if stored.placed else placed.person
+        if stored_person.owner != placed.person.owner:
+            hashed = self._hash_with_key_of(stored_person.owner, order)
             if hashed is None:
                 return AlreadyKnown(order_id=order_id)
             placed = replace(placed, content_hash=hashed)
         try:
-            orders.decide(PlaceOrder(placed=placed), known)
+            orders.decide(PlaceOrder(placed=placed), stored)
         except CommandRefused as refusal:
             return _refused(order_id, refusal, is_known=True)
         return AlreadyKnown(order_id=order_id)
 
-    def _hashed_for(self, owner: str, order: OrderSubmission) -> str | None:
-        """What the stored hash would be if the order is the same. None: its key was destroyed, so nobody can say what it was, only that it was."""
-        if not owner or self._safe is None:
+    def _hash_with_key_of(self, owner: str, order: OrderSubmission) -> str | None:
+        """Return the content hash under the owner's key, or None if the key was erased."""
+        if not owner or self._key_store is None:
             return content_hash(order)
-        key = self._safe.key(owner)
+        key = self._key_store.key(owner)
         return None if key is None else key.digest(content_hash(order))
 
-    def _wake(self, steps: Sequence[tuple[Step, str]]) -> None:
-        if not steps or self._clock() < self._quiet_until:
+    def _wake_workers(self, steps: Sequence[tuple[Step, str]]) -> None:
+        if not steps or self._clock() < self._cooldown_until:
             return
         try:
-            self._announce(steps)
-        except Exception as error:  # noqa: BLE001 - the orders are accepted, whatever the broker says
-            self._quiet_until = self._clock() + QUIET_S
-            log.warning("orders accepted but not announced; the relay will", orders=len(steps), reason=str(error))
+            self._send_wake_ups(steps)
+        except Exception as error:  # noqa: BLE001 - the orders are already committed
+            self._cooldown_until = self._clock() + QUIET_S
+            log.warning(
+                "orders accepted, but wake-ups failed; the relay will retry", orders=len(steps), reason=str(error)
+            )
 
 
 def _refused(order_id: str, refusal: CommandRefused, *, is_known: bool = False) -> Refused:
@@ -221,10 +233,10 @@ def _refused(order_id: str, refusal: CommandRefused, *, is_known: bool = False) 
     return Refused(order_id=order_id, errors=(error,), is_known=is_known)
 
 
-def _refused_alone(order: OrderSubmission, error: CommandRefused | Poison) -> Refused:
-    """What the schema let through and the domain or the store did not."""
+def _rejection_from_error(order: OrderSubmission, error: CommandRefused | Poison) -> Refused:
+    """Build the outcome of an order that passed the schema but was rejected by the domain or the store."""
     if isinstance(error, CommandRefused):
         return _refused(order.order_id, error)
     log.warning("an order cannot be stored", order_id=keys.encode_id(order.order_id), reason=type(error).__name__)
-    reason = "cannot be stored, or not compared with what is stored under its key"
+    reason = "cannot be stored, or cannot be compared with the existing order with this ID"
     return Refused(order_id=order.order_id, errors=(FieldError(field="order", reason=reason),))

@@ -1,4 +1,4 @@
-"""The outcome of a submission as it travels: one JSON object."""
+"""Encode and decode the JSON reply to an order submission."""
 
 from typing import Annotated, Literal
 
@@ -15,8 +15,8 @@ class _Error(BaseModel):
     reason: str
 
 
-class _Answer(BaseModel):
-    """Fields that this version does not know are let be: an answer comes from our own side."""
+class _Reply(BaseModel):
+    """The reply format. Unknown fields are ignored, because a newer intake worker may add some."""
 
     model_config = ConfigDict(strict=True, frozen=True, hide_input_in_errors=True)
 
@@ -26,7 +26,7 @@ class _Answer(BaseModel):
 
 
 def encode_outcome(outcome: Outcome) -> bytes:
-    """`{"order_id":"A","status":"accepted","errors":[]}`."""
+    """Encode an outcome, for example as `{"order_id":"A","status":"accepted","errors":[]}`."""
     match outcome:
         case Accepted():
             status = "accepted"
@@ -38,13 +38,13 @@ def encode_outcome(outcome: Outcome) -> bytes:
 
 
 def decode_outcome(body: bytes) -> Outcome:
-    """Raises `UndecodableMessage`."""
+    """Decode a reply. Raise `UndecodableMessage` if it is malformed."""
     try:
-        answer = _Answer.model_validate_json(body)
+        reply = _Reply.model_validate_json(body)
     except ValidationError:
-        raise UndecodableMessage("not an answer of the intake") from None
-    if answer.status == "refused":
-        errors = tuple(FieldError(field=error.field, reason=error.reason) for error in answer.errors)
-        return Refused(order_id=answer.order_id, errors=errors)
-    kind = Accepted if answer.status == "accepted" else AlreadyKnown
-    return kind(order_id=answer.order_id or "")
+        raise UndecodableMessage("the message is not a valid reply to an order submission") from None
+    if reply.status == "refused":
+        errors = tuple(FieldError(field=error.field, reason=error.reason) for error in reply.errors)
+        return Refused(order_id=reply.order_id, errors=errors)
+    kind = Accepted if reply.status == "accepted" else AlreadyKnown
+    return kind(order_id=reply.order_id or "")

@@ -1,11 +1,11 @@
-"""Submits a large file with several processes: each judges and seals batches of its own beside the others, and they store them in turn.
+"""Submit a large order file using several processes that validate and encrypt in parallel but commit in file order.
 
-So orders are stored as they follow each other in the file, as by one process: who comes first gets the last goods.
+Commit order matters because earlier orders get scarce stock first.
 
-    this process    reads the file, hands out numbered batches, adds up what became of them
-    a helper        judges and seals batch 7, waits until 6 is stored, stores 7, lets 8 be stored
+    parent    reads the file, distributes numbered batches and adds up the results
+    child     validates and encrypts batch 7, waits for batch 6 to commit, commits 7 and unblocks 8
 
-The helpers are forked, so that they need no start of their own; each opens its own way to the database.
+Children are forked to avoid startup cost. Each opens its own database connection.
 """
 
 import os
@@ -31,88 +31,85 @@ from orderwright.application.support.json_documents import EndlessLineError, Num
 from orderwright.application.support.text_files import UnreadableTextError
 from orderwright.domain.errors import StoreUnavailable
 
-MOST = 4
-LOOK_S = 0.2
+MAX_PROCESSES = 4
+POLL_INTERVAL_S = 0.2
 
-Part = tuple[SubmitReport, bytes]
-"""What became of a batch, and its refused lines."""
+BatchResult = tuple[SubmitReport, bytes]
+"""A batch's report and its rejected lines."""
 OpenIntake = Callable[[Callable[[], None]], AbstractContextManager[Acceptor]]
-"""Opens an intake that calls this before it stores."""
+"""A factory for an intake that calls the given function before each append."""
 
 
 def how_many() -> int:
-    """So many helpers are worth having here; 0 where they cannot be forked safely."""
+    """Return the number of child processes to use, or 0 if forking is unsafe or there is only one CPU."""
     if sys.platform != "linux" or threading.active_count() > 1:
         return 0
     processors = len(os.sched_getaffinity(0))
-    return min(processors, MOST) if processors > 1 else 0
+    return min(processors, MAX_PROCESSES) if processors > 1 else 0
 
 
-class NotStored(Exception):
-    """The turn of this batch never comes."""
+class BatchAborted(Exception):
+    """The submission stopped before this batch could be committed."""
 
 
 class CommitSequencer:
-    """Which batch may be stored now; all processes share it, and none that dies holds up the others. To who submits it is what stops him.
+    """Make processes commit batches in order. Also serves as their stop event, which a dead process cannot block."""
 
-    `places`: so many batches are under way at most.
-    """
-
-    def __init__(self, context: ForkContext, places: int) -> None:
-        self._gates = [context.Semaphore(0) for _ in range(places)]
+    def __init__(self, context: ForkContext, max_in_flight: int) -> None:
+        self._semaphores = [context.Semaphore(0) for _ in range(max_in_flight)]
         self._next = context.Value("q", 0, lock=False)
-        self._over = context.Value("b", 0, lock=False)
-        self._mine = -1
-        self._gates[0].release()
+        self._stopped = context.Value("b", 0, lock=False)
+        self._acquired = -1
+        self._semaphores[0].release()
 
     def wait_for(self, number: int) -> None:
-        """Raises `NotStored`. May be called again."""
-        if self._mine != number:
-            self._gates[number % len(self._gates)].acquire()
-            self._mine = number
+        """Block until this batch may commit, or raise `BatchAborted`. Idempotent."""
+        if self._acquired != number:
+            self._semaphores[number % len(self._semaphores)].acquire()
+            self._acquired = number
         if self._next.value != number:
-            raise NotStored
+            raise BatchAborted
 
-    def pass_on(self, number: int) -> None:
-        """That one is stored."""
+    def mark_committed(self, number: int) -> None:
+        """Unblock the batch that follows `number`."""
         if not self.is_set():
             self._next.value = number + 1
-            self._gates[(number + 1) % len(self._gates)].release()
+            self._semaphores[(number + 1) % len(self._semaphores)].release()
 
     def end(self) -> None:
-        """The batch whose turn it is now is the last one."""
-        self._over.value = 1
-        for gate in self._gates:
-            gate.release()
+        """Abort all batches after the current one."""
+        self._stopped.value = 1
+        for semaphore in self._semaphores:
+            semaphore.release()
 
     def is_set(self) -> bool:
-        """Whether it has ended."""
-        return bool(self._over.value)
+        """Return whether the submission was stopped."""
+        return bool(self._stopped.value)
 
     def wait(self, timeout: float | None = None) -> bool:
-        """For the end, at most so long; looks again and again, because an event of all processes would wait for dead ones."""
-        until = time.monotonic() + (timeout or 0.0)
-        while not self.is_set() and time.monotonic() < until:
+        """Wait until stopped or timed out. Polls, because a multiprocessing event can hang on a dead process."""
+        deadline = time.monotonic() + (timeout or 0.0)
+        while not self.is_set() and time.monotonic() < deadline:
             time.sleep(0.05)
         return self.is_set()
 
 
 class ProcessPool:
-    """So many processes, from here on until the end of the block. To be made while this process has one thread.
+    """Context manager for the child processes. Create it while the parent is still single-threaded.
 
-    Raises `OSError` where the system has no semaphores or no more processes to give.
+    Raises `OSError` if the system cannot provide semaphores or processes.
     """
 
     def __init__(self, count: int, open_intake: OpenIntake, settings: SubmitSettings) -> None:
         context = get_context("fork")
         self.settings = settings
-        self._at_once = 2 * count
-        self._turns = CommitSequencer(context, self._at_once)
+        self._max_in_flight = 2 * count
+        self._sequencer = CommitSequencer(context, self._max_in_flight)
         self._pool = ProcessPoolExecutor(
-            count, mp_context=context, initializer=_begin, initargs=(self._turns, open_intake, settings)
+            count, mp_context=context, initializer=_init_child, initargs=(self._sequencer, open_intake, settings)
         )
         try:
-            self._pool.submit(int)  # with the first task all of them are forked
+            self._pool.submit(int)  # the first task forks all children
         except OSError:
             for started in active_children():
                 started.terminate()
@@ -124,48 +121,48 @@ class ProcessPool:
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        self._turns.end()
+        self._sequencer.end()
         self._pool.shutdown(cancel_futures=True)
 
-    def submit(self, batches: Iterator[Sequence[NumberedLine]], stop: threading.Event) -> Iterator[Part]:
-        """What became of the batches, in their order, up to the last one that was stored. An error of the source comes after that."""
+    def submit(self, batches: Iterator[Sequence[NumberedLine]], stop: threading.Event) -> Iterator[BatchResult]:
+        """Yield results in order, up to the last committed batch. Then raise any error from reading the source."""
         numbered, failure = enumerate(batches), None
-        waiting: deque[Future[Part | None]] = deque()
+        pending: deque[Future[BatchResult | None]] = deque()
         more = True
-        while more or waiting:
-            while more and len(waiting) < self._at_once:
+        while more or pending:
+            while more and len(pending) < self._max_in_flight:
                 try:
-                    waiting.append(self._pool.submit(_submit, *next(numbered)))
+                    pending.append(self._pool.submit(_submit, *next(numbered)))
                 except StopIteration:
                     more = False
                 except (EndlessLineError, UnreadableTextError) as error:
                     more, failure = False, error
-            if waiting and (part := self._result(waiting.popleft(), stop)) is not None:
+            if pending and (part := self._result(pending.popleft(), stop)) is not None:
                 yield part
-            more = more and not self._turns.is_set()
+            more = more and not self._sequencer.is_set()
         if failure is not None:
             raise failure
 
-    def _result(self, future: "Future[Part | None]", stop: threading.Event) -> Part | None:
+    def _result(self, future: "Future[BatchResult | None]", stop: threading.Event) -> BatchResult | None:
         while True:
             if stop.is_set():
-                self._turns.end()
+                self._sequencer.end()
             with suppress(TimeoutError):
-                return future.result(timeout=LOOK_S)
+                return future.result(timeout=POLL_INTERVAL_S)
 
 
 def submit_side_by_side(
     source: Source,
-    helpers: ProcessPool,
+    pool: ProcessPool,
     *,
     rejects: Writer | None = None,
     on_progress: Callable[[SubmitReport], None] | None = None,
     stop: threading.Event,
 ) -> SubmitReport:
-    """As `submit_lines`, with helpers."""
+    """Submit every line like `submit_lines`, using a process pool."""
     tally = Tally()
     try:
-        for part, refused in helpers.submit(batches_of(source, helpers.settings), stop):
+        for part, refused in pool.submit(batches_of(source, pool.settings), stop):
             tally.add(part)
             if rejects is not None:
                 rejects.write(refused)
@@ -176,60 +173,62 @@ def submit_side_by_side(
     except StoreUnavailable as error:
         tally.stopped, tally.unreachable = error.reason, True
     except BrokenProcessPool:
-        tally.stopped = "one of its processes was ended: submit the file again, what was accepted is known"
+        tally.stopped = "a child process was killed: submit the file again; accepted orders are not duplicated"
     tally.interrupted = stop.is_set()
     return tally.report()
 
 
-class _Helper:
-    """What a process works with. It connects with its first batch: what is wrong with the settings is told by who forked it."""
+class _ChildSubmitter:
+    """Submit batches in a child process. Connects lazily, so that the parent reports configuration errors."""
 
-    def __init__(self, turns: CommitSequencer, open_intake: OpenIntake, settings: SubmitSettings) -> None:
-        self._turns = turns
+    def __init__(self, sequencer: CommitSequencer, open_intake: OpenIntake, settings: SubmitSettings) -> None:
+        self._sequencer = sequencer
         self._open_intake = open_intake
         self._settings = settings
         self._intake: Acceptor | None = None
-        self._opened = ExitStack()
+        self._resources = ExitStack()
         self._number = 0
-        Finalize(None, self._opened.close, exitpriority=1)
+        Finalize(None, self._resources.close, exitpriority=1)
 
-    def submit(self, number: int, lines: Sequence[NumberedLine]) -> Part | None:
-        """None if its turn did not come."""
+    def submit(self, number: int, lines: Sequence[NumberedLine]) -> BatchResult | None:
+        """Submit a batch. Return None if it was aborted."""
         self._number = number
         refused = BytesIO()
         try:
             if self._intake is None:
-                self._intake = self._opened.enter_context(self._open_intake(lambda: self._turns.wait_for(self._number)))
-            report = submit_batch(lines, self._intake, self._settings, rejects=refused, stop=self._turns)
-            self._turns.wait_for(number)  # there may have been nothing to store
-        except NotStored:
+                self._intake = self._resources.enter_context(
+                    self._open_intake(lambda: self._sequencer.wait_for(self._number))
+                )
+            report = submit_batch(lines, self._intake, self._settings, rejects=refused, stop=self._sequencer)
+            self._sequencer.wait_for(number)  # there may have been nothing to store
+        except BatchAborted:
             return None
         except BaseException:
-            self._turns.end()
+            self._sequencer.end()
             raise
         if report.stopped:
-            self._turns.end()
+            self._sequencer.end()
         else:
-            self._turns.pass_on(number)
+            self._sequencer.mark_committed(number)
         return report, refused.getvalue()
 
 
-_here: _Helper
+_submitter: _ChildSubmitter
 
 
-def _begin(turns: CommitSequencer, open_intake: OpenIntake, settings: SubmitSettings) -> None:
-    """In each helper. The terminal's Ctrl-C is for who forked it, and so is its death."""
-    global _here  # noqa: PLW0603 - a process has one
+def _init_child(sequencer: CommitSequencer, open_intake: OpenIntake, settings: SubmitSettings) -> None:
+    """Set up a child process to ignore Ctrl-C, which the parent handles, and to exit when the parent dies."""
+    global _submitter  # noqa: PLW0603 - one per process
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    threading.Thread(target=_end_with_parent, name="parent", daemon=True).start()
-    _here = _Helper(turns, open_intake, settings)
+    threading.Thread(target=_exit_with_parent, name="parent", daemon=True).start()
+    _submitter = _ChildSubmitter(sequencer, open_intake, settings)
 
 
-def _submit(number: int, lines: Sequence[NumberedLine]) -> Part | None:
-    return _here.submit(number, lines)
+def _submit(number: int, lines: Sequence[NumberedLine]) -> BatchResult | None:
+    return _submitter.submit(number, lines)
 
 
-def _end_with_parent() -> None:
+def _exit_with_parent() -> None:
     parent = parent_process()
     if parent is not None:
         parent.join()

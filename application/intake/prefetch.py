@@ -1,4 +1,4 @@
-"""Works ahead in a thread of its own, a few items and no more."""
+"""Prefetch a bounded number of items from an iterable in a background thread."""
 
 import threading
 from collections.abc import Iterable, Iterator
@@ -7,33 +7,33 @@ from typing import Generic, TypeVar
 
 T = TypeVar("T")
 
-LOOK_S = 0.2
+POLL_INTERVAL_S = 0.2
 
 
 class _End:
-    """What the thread leaves as its last word."""
+    """End-of-input marker, with the producer's exception if it failed."""
 
     def __init__(self, error: BaseException | None) -> None:
         self.error = error
 
 
 class Prefetcher(Generic[T]):
-    """An iterator over the same items, made in another thread. `None` comes when there is nothing yet, so that its user can look around.
+    """Iterate over items produced in another thread. Yields None while waiting, so the caller can check for a stop.
 
-    The thread is a daemon: it may be blocked in a read that nothing but the other side can end.
+    The thread is a daemon because it may block indefinitely on a read from a pipe or terminal.
     """
 
     def __init__(self, items: Iterable[T], *, depth: int = 2) -> None:
         self._items = items
         self._queue: Queue[T | _End] = Queue(maxsize=depth)
         self._closed = threading.Event()
-        self._thread = threading.Thread(target=self._work, name="ahead", daemon=True)
+        self._thread = threading.Thread(target=self._produce, name="prefetch", daemon=True)
 
     def __iter__(self) -> Iterator[T | None]:
         self._thread.start()
         while True:
             try:
-                item = self._queue.get(timeout=LOOK_S)
+                item = self._queue.get(timeout=POLL_INTERVAL_S)
             except Empty:
                 yield None
                 continue
@@ -44,23 +44,23 @@ class Prefetcher(Generic[T]):
             yield item
 
     def close(self) -> None:
-        """Take no more; the thread ends with its current item."""
+        """Stop the thread after its current item."""
         self._closed.set()
 
-    def _work(self) -> None:
+    def _produce(self) -> None:
         error: BaseException | None = None
         try:
             for item in self._items:
                 if not self._put(item):
                     return
-        except BaseException as raised:  # noqa: BLE001 - it is raised again where the items are used
+        except BaseException as raised:  # noqa: BLE001 - re-raised in the consuming thread
             error = raised
         self._put(_End(error))
 
     def _put(self, item: T | _End) -> bool:
         while not self._closed.is_set():
             try:
-                self._queue.put(item, timeout=LOOK_S)
+                self._queue.put(item, timeout=POLL_INTERVAL_S)
             except Full:
                 continue
             return True

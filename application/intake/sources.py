@@ -1,6 +1,6 @@
-"""Opens what orders are read from: a file of any size, a pipe, or a terminal.
+"""Open a file, pipe or terminal to read orders from.
 
-Bytes are read unbuffered: a reader that is blocked in its thread then holds no lock that the end of the program would wait for.
+Reads are unbuffered, so a blocked reader thread holds no lock that would prevent the program from exiting.
 """
 
 import os
@@ -14,26 +14,28 @@ from orderwright.domain.errors import OrderwrightError
 
 
 class UnreadableSourceError(OrderwrightError):
-    """There is nothing to read lines from; the message says why."""
+    """The input cannot be opened for reading."""
 
 
 def open_source(name: str) -> FileIO:
-    """A file, a FIFO, or `-` for the standard input."""
-    place = "the standard input" if name == "-" else name.encode(errors="backslashreplace").decode()
+    """Open a file, a FIFO, or standard input for `-`. Raise `UnreadableSourceError` on failure."""
+    label = "the standard input" if name == "-" else name.encode(errors="backslashreplace").decode()
     try:
         file = FileIO(os.dup(0)) if name == "-" else FileIO(name)
     except (OSError, ValueError) as error:
-        why = error.strerror if isinstance(error, OSError) else "that is no name of a file"
-        raise UnreadableSourceError(f"{place} cannot be read: {why}") from error
+        reason = error.strerror if isinstance(error, OSError) else "invalid file name"
+        raise UnreadableSourceError(f"{label} cannot be read: {reason}") from error
     if stat.S_ISDIR(os.fstat(file.fileno()).st_mode):
         file.close()
-        raise UnreadableSourceError(f"{place} is a folder; give a file of JSON lines")
-    os.set_blocking(file.fileno(), True)  # or an empty pipe would look like the end
+        raise UnreadableSourceError(f"{label} is a directory; specify a JSON Lines file")
+    os.set_blocking(file.fileno(), True)  # otherwise an empty pipe looks like end of file
     return file
 
 
-def number_lines(lines: Iterable[bytes], *, limit: int, at_once: int) -> Iterator[list[NumberedLine]]:
-    """Lines that are at hand already, a few at once."""
-    numbered = (NumberedLine(place, raw if len(raw) <= limit + 1 else None) for place, raw in enumerate(lines, start=1))
-    while piece := list(islice(numbered, at_once)):
-        yield piece
+def number_lines(lines: Iterable[bytes], *, limit: int, batch_size: int) -> Iterator[list[NumberedLine]]:
+    """Number the lines and yield them in batches, dropping the content of lines over `limit` bytes."""
+    numbered = (
+        NumberedLine(number, raw if len(raw) <= limit + 1 else None) for number, raw in enumerate(lines, start=1)
+    )
+    while batch := list(islice(numbered, batch_size)):
+        yield batch

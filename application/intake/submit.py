@@ -1,7 +1,7 @@
-"""Submits a file of orders: streaming, bounded, repeatable.
+"""Stream a file of orders into the intake, using bounded memory.
 
-One thread reads and parses ahead while this one waits for the database. A refused line holds up nobody: it is reported with its number,
-field and reason, and the rest goes on. Since orders are known by their own keys, a run that was cut off is simply run again.
+A background thread reads and parses while the main thread waits for the database. A rejected line is reported with its
+number, field and reason, and does not stop the rest. Submission is idempotent, so an interrupted run can be repeated.
 """
 
 import threading
@@ -25,7 +25,7 @@ _TOO_LONG = (FieldError(field="order", reason=f"is longer than {MAX_BYTES} bytes
 
 
 class Acceptor(Protocol):
-    """What submitting needs of the intake."""
+    """The intake operation that stores a batch of orders."""
 
     def accept(self, batch: Sequence[OrderSubmission]) -> Sequence[Outcome]: ...
 
@@ -37,7 +37,7 @@ class Source(Protocol):
 
 
 class Stop(Protocol):
-    """An event of this process, or one that processes share."""
+    """A stop signal, shared between threads or processes."""
 
     def is_set(self) -> bool: ...
 
@@ -46,7 +46,7 @@ class Stop(Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SubmitSettings:
-    """`rate` in orders a second; `patience_s`: for how long a database that is away is asked again; `encoding` of a source in a code page."""
+    """Batch size, rate limit in orders per second, how long to retry an unavailable database, and file encoding."""
 
     batch: int = 500
     rate: float | None = None
@@ -56,7 +56,7 @@ class SubmitSettings:
 
 @dataclass(frozen=True, slots=True)
 class _Parsed:
-    """A batch of lines, judged."""
+    """The valid orders and rejected lines of one batch."""
 
     orders: list[tuple[int, OrderSubmission]]
     refused: list[RefusedLine]
@@ -72,16 +72,16 @@ def submit_lines(
     on_progress: Callable[[SubmitReport], None] | None = None,
     stop: threading.Event | None = None,
 ) -> SubmitReport:
-    """Submit every line. Ends early, with a report of what was done, when `stop` is set or on Ctrl-C."""
+    """Submit every line. If `stop` is set or on Ctrl-C, return early with a report of the progress so far."""
     tally = Tally(rejects=rejects)
-    run = _Submitting(intake, settings or SubmitSettings(), tally, stop or threading.Event())
+    submitter = _Submitter(intake, settings or SubmitSettings(), tally, stop or threading.Event())
     try:
-        with closing(Prefetcher(map(_judge, _batches(source, run.encoding, run.batch)))) as batches:
+        with closing(Prefetcher(map(_parse_batch, _batches(source, submitter.encoding, submitter.batch)))) as batches:
             for parsed in batches:
-                if run.is_stopped():
+                if submitter.is_stopped():
                     break
                 if parsed is not None:
-                    run.submit(parsed)
+                    submitter.submit(parsed)
                     if on_progress is not None:
                         on_progress(tally.report())
     except KeyboardInterrupt:
@@ -92,21 +92,21 @@ def submit_lines(
 
 
 def batches_of(source: Source, settings: SubmitSettings) -> Iterator[Sequence[NumberedLine]]:
-    """What `submit_batch` takes, one after the other."""
+    """Split the source into batches for `submit_batch`."""
     return _batches(source, settings.encoding, settings.batch)
 
 
 def submit_batch(
     lines: Sequence[NumberedLine], intake: Acceptor, settings: SubmitSettings, *, rejects: Writer, stop: Stop
 ) -> SubmitReport:
-    """Submit these lines, for whoever reads the source himself."""
+    """Validate and submit lines that the caller has already read."""
     tally = Tally(rejects=rejects)
-    _Submitting(intake, settings, tally, stop).submit(_judge(lines))
+    _Submitter(intake, settings, tally, stop).submit(_parse_batch(lines))
     return tally.report()
 
 
-class _Submitting:
-    """One run over one source."""
+class _Submitter:
+    """Submit parsed batches with rate limiting and retries, and count the outcomes."""
 
     def __init__(self, intake: Acceptor, settings: SubmitSettings, tally: Tally, stop: Stop) -> None:
         self._intake = intake
@@ -118,7 +118,7 @@ class _Submitting:
         self.batch = min(settings.batch, max(1, int(settings.rate))) if settings.rate else settings.batch
 
     def is_stopped(self) -> bool:
-        """Nothing more is to be done."""
+        """Return whether the submission was interrupted or the intake is unavailable."""
         self._tally.interrupted = self._stop.is_set()
         return self._tally.interrupted or self._tally.unreachable
 
@@ -129,11 +129,11 @@ class _Submitting:
         for refused in parsed.refused:
             tally.refuse(refused)
         if parsed.orders:
-            self._keep_the_rate(len(parsed.orders))
+            self._throttle(len(parsed.orders))
             self._count(parsed.orders, self._accept([order for _, order in parsed.orders]))
 
     def _accept(self, orders: Sequence[OrderSubmission]) -> Sequence[Outcome]:
-        """Nothing, with the reason in the tally, if the database stays away."""
+        """Store the orders. If the database stays unavailable, record the reason and return no outcomes."""
         self._tally.unknown += len(orders)
         backoff = Backoff(within_s=self._settings.patience_s)
         while True:
@@ -163,7 +163,7 @@ class _Submitting:
                     refused = RefusedLine(line=number, order_id=outcome.order_id, errors=outcome.errors)
                     self._tally.refuse(refused, is_known=outcome.is_known)
 
-    def _keep_the_rate(self, orders: int) -> None:
+    def _throttle(self, orders: int) -> None:
         if self._settings.rate is None:
             return
         now = time.monotonic()
@@ -172,7 +172,7 @@ class _Submitting:
 
 
 def _batches(source: Source | Iterable[bytes], encoding: str | None, size: int) -> Iterator[Sequence[NumberedLine]]:
-    """At most `size` lines; what a slow source has sent so far waits for nothing but the next piece of it."""
+    """Yield batches of at most `size` lines, without waiting for a slow source to fill a batch."""
     for lines in _lines(source, encoding, size):
         for start in range(0, len(lines), size):
             yield lines[start : start + size]
@@ -181,26 +181,26 @@ def _batches(source: Source | Iterable[bytes], encoding: str | None, size: int) 
 def _lines(source: Source | Iterable[bytes], encoding: str | None, size: int) -> Iterator[list[NumberedLine]]:
     read = getattr(source, "read", None)
     if read is not None:
-        return read_documents(as_utf8(_pieces(read), encoding), limit=MAX_BYTES)
-    return number_lines(cast("Iterable[bytes]", source), limit=MAX_BYTES, at_once=size)
+        return read_documents(as_utf8(_chunks(read), encoding), limit=MAX_BYTES)
+    return number_lines(cast("Iterable[bytes]", source), limit=MAX_BYTES, batch_size=size)
 
 
-def _pieces(read: Callable[[int], bytes | None]) -> Iterator[bytes]:
-    while piece := read(CHUNK):
-        yield piece
+def _chunks(read: Callable[[int], bytes | None]) -> Iterator[bytes]:
+    while chunk := read(CHUNK):
+        yield chunk
 
 
-def _judge(lines: Sequence[NumberedLine]) -> _Parsed:
+def _parse_batch(lines: Sequence[NumberedLine]) -> _Parsed:
     parsed = _Parsed([], [], sum(len(line.raw or b"") + 1 for line in lines))
     for line in lines:
         if line.raw is None:
             parsed.refused.append(RefusedLine(line=line.number, order_id=None, errors=_TOO_LONG))
         elif not line.raw.isspace() and line.raw:
-            _judge_one(parsed, line.number, line.raw)
+            _parse_line(parsed, line.number, line.raw)
     return parsed
 
 
-def _judge_one(parsed: _Parsed, number: int, raw: bytes) -> None:
+def _parse_line(parsed: _Parsed, number: int, raw: bytes) -> None:
     try:
         parsed.orders.append((number, parse_order(raw)))
     except Refusal as refusal:

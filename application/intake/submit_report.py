@@ -1,4 +1,4 @@
-"""What became of a submitted file: the counts, the refused lines, and the exit code that says it to a script."""
+"""The result of submitting an order file: counts, rejected lines and the exit code."""
 
 from dataclasses import dataclass, field
 from typing import Protocol
@@ -14,24 +14,24 @@ KEPT_REFUSALS = 10
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RefusedLine:
-    """A line that is no order we take. It repeats nothing of the line but its key."""
+    """A rejected input line. Contains none of the line's content except the order ID."""
 
     line: int
     order_id: str | None
     errors: tuple[FieldError, ...]
 
     def to_json(self) -> bytes:
-        """One JSON line: `{"line":3,"order_id":"A-1","errors":[{"field":"total","reason":"..."}]}`."""
-        named = {"order_id": self.order_id} if self.order_id else {}
-        return orjson.dumps({"line": self.line, **named, "errors": self.errors}, option=orjson.OPT_APPEND_NEWLINE)
+        """Encode as a JSON line: `{"line":3,"order_id":"A-1","errors":[{"field":"total","reason":"..."}]}`."""
+        id_field = {"order_id": self.order_id} if self.order_id else {}
+        return orjson.dumps({"line": self.line, **id_field, "errors": self.errors}, option=orjson.OPT_APPEND_NEWLINE)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SubmitReport:
-    """`read` counts lines that are not blank; `unknown` those whose answer did not come: submit them again.
+    """Outcome counts for a submitted file.
 
-    `differing` are refused as well, but for another reason: their keys belong to orders that were accepted with other content.
-    `stopped` says why the rest of the source was not read.
+    `read` counts non-blank lines. `unknown` counts orders that got no response and should be resubmitted. `differing`
+    counts orders rejected because their ID exists with different content. `stopped` is the reason for stopping early.
     """
 
     read: int = 0
@@ -49,14 +49,14 @@ class SubmitReport:
 
 
 class Writer(Protocol):
-    """Where refused lines go, as JSON lines."""
+    """A destination for rejected lines, written as JSON Lines."""
 
     def write(self, data: bytes, /) -> object: ...
 
 
 @dataclass(slots=True, kw_only=True)
 class Tally:
-    """The counts while they grow."""
+    """Mutable counters from which a `SubmitReport` is built."""
 
     rejects: Writer | None = None
     read: int = 0
@@ -84,7 +84,7 @@ class Tally:
             self.rejects.write(refused.to_json())
 
     def add(self, part: SubmitReport) -> None:
-        """What became of the next part of the file. Its refused lines have been written already."""
+        """Add the next batch's counts. Does not write its rejected lines."""
         self.read += part.read
         self.accepted += part.accepted
         self.already_known += part.already_known
@@ -114,7 +114,7 @@ class Tally:
 
 
 def exit_code(report: SubmitReport) -> int:
-    """0 all accepted, 1 none, 4 some, 5 the database could not be reached, 130 interrupted."""
+    """Return 0 if all orders were accepted, 1 if none, 4 if some, 5 if the database is down, 130 if interrupted."""
     if report.interrupted:
         return INTERRUPTED
     if report.unreachable:

@@ -1,6 +1,5 @@
-"""Read models as pure code: `(rows touched, facts) -> rows`.
+"""Projections: functions that apply events to read model rows.
 
-No SQL and no clock here, so the projector, a rebuild and the check against a fold all run the same code. Rows and facts are handed
-over: the fold changes the rows in place, as an accumulator, and gives back those that changed. What comes out depends only on the
-order of the facts, never on how they are cut into batches.
+They use no SQL and no clock, so the projector, rebuilds and verification all run the same code. A projection updates
+the given rows in place and returns those that changed. The result depends only on event order, never on batching.
 """

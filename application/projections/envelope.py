@@ -1,6 +1,6 @@
-"""A fact: a recorded event as a projection sees it, with its stream taken apart once for all projections.
+"""The event envelope passed to projections: a recorded event with its stream name already parsed.
 
-A struct of its own and not `RecordedEvent`, because a replay makes millions of them and no projection wants the metadata.
+It is lighter than `RecordedEvent`, because a replay creates millions of them and does not need the full metadata.
 """
 
 from datetime import datetime
@@ -15,9 +15,10 @@ ORDER_CATEGORIES = frozenset({"order", "payment", "fulfillment", "process"})
 
 
 class EventEnvelope(msgspec.Struct, frozen=True, gc=False):
-    """`subject` is the order id, or for stock the warehouse and SKU; `part` is the number of the fulfillment or 0.
+    """An event with its position and parsed stream name.
 
-    `kind` is the type of the event; `event` is None where no projection looks into those.
+    `subject` is the order ID, or the warehouse and SKU for stock. `part` is the fulfillment number or 0. `kind` is the
+    event type. `event` is None if no projection reads the payload of that type.
     """
 
     position: int
@@ -34,11 +35,11 @@ class EventEnvelope(msgspec.Struct, frozen=True, gc=False):
 
 
 class Undecodable(Poison):
-    """Stands in for an event that cannot be read, until a projection that needs it comes to it."""
+    """Placeholder for an undecodable event. Raised only when a projection needs that event."""
 
 
 class Streams(dict[str, tuple[str, str, int]]):
-    """Category, subject and part by the name of the stream: a page names each stream several times."""
+    """Cache of stream names parsed into (category, subject, part). Names repeat within a page of events."""
 
     def __missing__(self, stream: str) -> tuple[str, str, int]:
         category, _, subject = stream.partition("-")
@@ -46,17 +47,17 @@ class Streams(dict[str, tuple[str, str, int]]):
         if category == "fulfillment":
             subject, _, number = subject.rpartition("+")
             part = int(number) if number.isdecimal() else 0
-        self[stream] = found = (category, subject, part)
-        return found
+        self[stream] = parsed = (category, subject, part)
+        return parsed
 
 
 def fact(position: int, stream: str, version: int, event: object, at: datetime) -> EventEnvelope:
-    """Take the name of the stream apart."""
+    """Build an envelope, parsing the stream name."""
     return EventEnvelope(position, stream, version, type(event), event, at, *Streams()[stream])
 
 
 def of(recorded: RecordedEvent) -> EventEnvelope:
-    """A fact from what a `Reader` gives."""
+    """Build an envelope from a recorded event."""
     envelope = fact(recorded.position, recorded.stream, recorded.version, recorded.event, recorded.recorded_at)
     if not recorded.meta.audit:
         return envelope

@@ -1,14 +1,14 @@
-"""What is derived from an order's row: its fulfillment axis, and the one stage it is counted in.
+"""Derive an order's fulfillment status and pipeline stage from its summary row.
 
-A stage is where the *least* advanced work of the order stands, so an order with one parcel on the road and one without a label is
-`planned`. The first that fits counts:
+The stage reflects the least advanced part of the order: with one parcel in transit and one without a label, the order
+is `planned`. The first match applies, reading left to right:
 
-    cancelled    closed, nothing was delivered           closed       closed, delivered or partly
-    cancelling   asked for or carried out, not settled   held         a person has to release a hold
-    placed       waits for the risk check                approved     waits for the authorization
-    planned      a parcel has no label yet               labelled     a parcel waits to be sent
-    backordered  waits for stock                         authorized   waits for a plan
-    handed_over  a parcel is on its way                  delivered    only the closing is left
+    cancelled    closed with nothing delivered           closed       closed, fully or partly delivered
+    cancelling   cancellation is not yet complete        held         an operator must release a hold
+    placed       awaiting the risk check                 approved     awaiting payment authorization
+    planned      a parcel has no label yet               labelled     a parcel is waiting to be shipped
+    backordered  awaiting stock                          authorized   awaiting allocation
+    handed_over  a parcel is in transit                  delivered    waiting to be closed
 """
 
 from collections.abc import Sequence
@@ -44,8 +44,8 @@ PAYMENTS = (
 FULFILLMENTS = ("unfulfilled", "backordered", "partial", "fulfilled", "delivered", "cancelled")
 
 
-class Standing(Protocol):
-    """What of a row decides."""
+class OrderProgress(Protocol):
+    """The summary fields that determine status and stage."""
 
     payment: str
     holds: list[str]
@@ -60,20 +60,20 @@ class Standing(Protocol):
     parcel_details: list[dict[str, Any]]
 
 
-def fulfillment_axis(row: Standing) -> str:
-    """Unfulfilled, backordered, partial, fulfilled, delivered or cancelled."""
-    kept = row.units - row.units_cancelled
-    if not kept:
+def fulfillment_axis(row: OrderProgress) -> str:
+    """Return the fulfillment status, one of `FULFILLMENTS`."""
+    remaining = row.units - row.units_cancelled
+    if not remaining:
         return "cancelled"
-    if row.units_shipped == kept:
-        return "delivered" if row.units_delivered == kept else "fulfilled"
+    if row.units_shipped == remaining:
+        return "delivered" if row.units_delivered == remaining else "fulfilled"
     if row.units_shipped:
         return "partial"
     return "backordered" if row.units_backordered else "unfulfilled"
 
 
-def stage_of(row: Standing) -> str:
-    """The one stage that the order is counted in."""
+def stage_of(row: OrderProgress) -> str:
+    """Return the order's stage, one of `STAGES`."""
     if row.outcome is not None:
         return "cancelled" if row.outcome == "cancelled" else "closed"
     if row.cancelling or row.units_cancelled == row.units:
@@ -85,7 +85,7 @@ def stage_of(row: Standing) -> str:
     return _work_stage(row, [parcel["state"] for parcel in row.parcel_details])
 
 
-def _work_stage(row: Standing, states: Sequence[str]) -> str:
+def _work_stage(row: OrderProgress, states: Sequence[str]) -> str:
     if "planned" in states:
         return "planned"
     if "labelled" in states or "picking" in states:

@@ -1,7 +1,7 @@
-"""One row an order: where it stands on the three axes, its money, its units, its parcels and its stage.
+"""The order summary projection: one row per order with its statuses, amounts, unit counts, parcels and stage.
 
-Events move counters and facts; the axes and the stage are derived from those, once a batch. Two orders with the same history have
-the same row whatever the batches were.
+Events update the row's fields; fulfillment status and stage are derived from them once per batch. The same history
+always produces the same row, regardless of batching.
 """
 
 from collections.abc import Callable, Iterable, Mapping, MutableMapping
@@ -35,7 +35,7 @@ ParcelMove = (
 
 @dataclass(slots=True)
 class OrderSummary:
-    """The row. Fields are in the order of the table's columns; positional, because a replay makes millions of them."""
+    """A summary row. Fields are positional and in column order, because a replay creates millions of rows."""
 
     order_id: str
     customer_id: str
@@ -70,45 +70,45 @@ class OrderSummary:
     last_event: str
 
 
-def project(rows: MutableMapping[str, OrderSummary], facts: Iterable[EventEnvelope]) -> Mapping[str, OrderSummary]:
-    """`rows` holds what exists of the orders that the facts name; the result is what changed."""
+def project(rows: MutableMapping[str, OrderSummary], envelopes: Iterable[EventEnvelope]) -> Mapping[str, OrderSummary]:
+    """Apply events to `rows`, which must hold the existing rows of the affected orders. Return the changed rows."""
     changed: dict[str, OrderSummary] = {}
     last: dict[str, EventEnvelope] = {}
-    for fact in facts:
-        kind, subject = fact.kind, fact.subject
-        last[subject] = fact
+    for envelope in envelopes:
+        kind, subject = envelope.kind, envelope.subject
+        last[subject] = envelope
         if kind is orders.OrderPlaced:
-            rows[subject] = _placed(fact, fact.event)
+            rows[subject] = _placed(envelope, envelope.event)
         elif subject not in rows:
-            raise Poison(f"{fact.stream}: {kind.__name__} of an order that was never placed")
+            raise Poison(f"{envelope.stream}: {kind.__name__} of an order that was never placed")
         elif kind not in _ONLY_THE_LAST_EVENT:
-            _change(rows[subject], fact)
-    for subject, fact in last.items():
+            _apply(rows[subject], envelope)
+    for subject, envelope in last.items():
         row = changed[subject] = rows[subject]
-        row.position, row.updated_at, row.last_event = fact.position, fact.at, fact.kind.__name__
+        row.position, row.updated_at, row.last_event = envelope.position, envelope.at, envelope.kind.__name__
         row.fulfillment = fulfillment_axis(row)
         row.stage = stage_of(row)
     return changed
 
 
 def fold_order(events: Iterable[RecordedEvent]) -> OrderSummary:
-    """The row of one order from all its events."""
+    """Build one order's row from all its events."""
     (row,) = project({}, map(of, events)).values()
     return row
 
 
-def _change(row: OrderSummary, fact: EventEnvelope) -> None:
-    if change := _CHANGES.get(fact.kind):
-        change(row, fact.event)
-    elif parcel_change := _PARCEL_CHANGES.get(fact.kind):
-        parcel_change(row, fact.part, fact.event)
+def _apply(row: OrderSummary, envelope: EventEnvelope) -> None:
+    if change := _CHANGES.get(envelope.kind):
+        change(row, envelope.event)
+    elif parcel_change := _PARCEL_CHANGES.get(envelope.kind):
+        parcel_change(row, envelope.part, envelope.event)
     else:
-        raise Poison(f"{fact.stream}: {fact.kind.__name__} is no event of an order")
+        raise Poison(f"{envelope.stream}: {envelope.kind.__name__} is not an order event")
 
 
-def _placed(fact: EventEnvelope, placed: orders.OrderPlaced) -> OrderSummary:
+def _placed(envelope: EventEnvelope, placed: orders.OrderPlaced) -> OrderSummary:
     return OrderSummary(
-        order_id=fact.subject,
+        order_id=envelope.subject,
         customer_id=placed.customer,
         country=placed.country,
         currency=placed.total.currency,
@@ -135,14 +135,14 @@ def _placed(fact: EventEnvelope, placed: orders.OrderPlaced) -> OrderSummary:
         parcels=0,
         parcel_details=[],
         placed_at=placed.placed_at,
-        updated_at=fact.at,
-        placed_position=fact.position,
-        position=fact.position,
+        updated_at=envelope.at,
+        placed_position=envelope.position,
+        position=envelope.position,
         last_event="OrderPlaced",
     )
 
 
-# --- the order's own events ---
+# --- order events ---
 
 
 def _risk_assessed(row: OrderSummary, event: orders.RiskAssessed) -> None:
@@ -178,7 +178,7 @@ def _lines_cancelled(row: OrderSummary, event: orders.LinesCancelled) -> None:
     row.units_cancelled += sum(units.quantity for units in event.units)
 
 
-def _readdressed(row: OrderSummary, event: orders.ShippingAddressChanged) -> None:
+def _address_changed(row: OrderSummary, event: orders.ShippingAddressChanged) -> None:
     row.country, row.risk = event.country, None
 
 
@@ -186,73 +186,72 @@ def _closed(row: OrderSummary, event: orders.OrderClosed) -> None:
     row.outcome = event.outcome
 
 
-# --- money ---
+# --- payment events ---
 
 
 def _authorized(row: OrderSummary, event: payments.Authorized) -> None:
-    row.voided = row.authorized - row.captured  # what an earlier authorization still held has lapsed
+    row.voided = row.authorized - row.captured  # the remainder of any earlier authorization has expired
     row.authorized += event.amount.amount
-    row.payment = _paid(row) if row.captured or row.payment == "unpaid" else "authorized"
+    row.payment = _payment_status(row) if row.captured or row.payment == "unpaid" else "authorized"
 
 
 def _captured(row: OrderSummary, event: payments.Captured) -> None:
     row.captured += event.amount.amount
     if row.payment == "unpaid":
-        _paid_for(row, event.fulfillment_id).pop("money", None)
-    row.payment = _paid(row)
+        _parcel_by_fulfillment_id(row, event.fulfillment_id).pop("money", None)
+    row.payment = _payment_status(row)
 
 
 def _capture_failed(row: OrderSummary, event: payments.CaptureFailed) -> None:
-    _paid_for(row, event.fulfillment_id)["money"] = row.payment = "unpaid"
+    _parcel_by_fulfillment_id(row, event.fulfillment_id)["money"] = row.payment = "unpaid"
 
 
 def _settled(row: OrderSummary, event: payments.ParcelSettled) -> None:
-    _paid_for(row, event.fulfillment_id).update(money=event.how, settled=event.amount.amount)
-    row.payment = _paid(row)
+    _parcel_by_fulfillment_id(row, event.fulfillment_id).update(money=event.how, settled=event.amount.amount)
+    row.payment = _payment_status(row)
 
 
-def _paid_for(row: OrderSummary, fulfillment_id: str) -> Parcel:
-    """The parcel that a capture is about."""
+def _parcel_by_fulfillment_id(row: OrderSummary, fulfillment_id: str) -> Parcel:
     return _parcel(row, int(fulfillment_id.rpartition("+")[2]))
 
 
 def _voided(row: OrderSummary, event: payments.Voided) -> None:
     row.voided += event.amount.amount
-    row.payment = "voided" if row.payment == "authorized" else _paid(row)
+    row.payment = "voided" if row.payment == "authorized" else _payment_status(row)
 
 
 def _refunded(row: OrderSummary, event: payments.Refunded) -> None:
     row.refunded += event.amount.amount
-    row.payment = _paid(row)
+    row.payment = _payment_status(row)
 
 
 def _refund_settled(row: OrderSummary, event: payments.RefundSettled) -> None:
     if event.how == "elsewhere":
         row.refunded += event.amount.amount
-        row.payment = _paid(row)
+        row.payment = _payment_status(row)
 
 
-def _bounced(row: OrderSummary, event: payments.RefundBounced) -> None:
+def _refund_bounced(row: OrderSummary, event: payments.RefundBounced) -> None:
     row.refunded -= event.amount.amount
-    row.payment = _paid(row)
+    row.payment = _payment_status(row)
 
 
-def _paid(row: OrderSummary) -> str:
-    """Once something was sent. What the gateway would not collect is told apart."""
-    told = [parcel["money"] for parcel in row.parcel_details if "money" in parcel]
-    if told and (trouble := next((word for word in ("unpaid", "written_off") if word in told), None)):
-        return trouble
+def _payment_status(row: OrderSummary) -> str:
+    """Return the payment status after shipping. Unpaid and written-off parcels take precedence."""
+    statuses = [parcel["money"] for parcel in row.parcel_details if "money" in parcel]
+    if statuses and (uncollected := next((status for status in ("unpaid", "written_off") if status in statuses), None)):
+        return uncollected
     if row.refunded:
         return "refunded" if row.refunded >= row.captured else "partially_refunded"
-    elsewhere = sum(parcel["settled"] for parcel in row.parcel_details if "settled" in parcel) if told else 0
+    elsewhere = sum(parcel["settled"] for parcel in row.parcel_details if "settled" in parcel) if statuses else 0
     return "paid" if row.captured + elsewhere >= row.authorized - row.voided else "partially_paid"
 
 
-# --- parcels ---
+# --- fulfillment events ---
 
 
 def _parcel_created(row: OrderSummary, number: int, created: parcels.FulfillmentCreated) -> None:
-    units = sum(some.quantity for some in created.units)
+    units = sum(line.quantity for line in created.units)
     row.parcel_details.append({"number": number, "warehouse": created.warehouse, "units": units, "state": "planned"})
     row.parcels += bool(created.warehouse)
 
@@ -276,7 +275,7 @@ def _parcel_moved(row: OrderSummary, number: int, event: ParcelMove) -> None:
 
 
 def _count_parcel(row: OrderSummary, units: int, event: ParcelMove, before: str) -> None:
-    """What was sent anyway counts for nothing, wherever it arrives."""
+    """Update the counters. A parcel sent despite its cancellation counts as neither shipped nor delivered."""
     match event:
         case parcels.HandedOver():
             row.units_shipped += units
@@ -302,7 +301,7 @@ _STATES: Mapping[type[ParcelMove], str] = {
 def _units_moved(
     row: OrderSummary, number: int, event: parcels.UnitsTakenOut | parcels.ShortPicked | parcels.UnitsSplitOff
 ) -> None:
-    _parcel(row, number)["units"] -= sum(some.quantity for some in event.units)
+    _parcel(row, number)["units"] -= sum(line.quantity for line in event.units)
 
 
 def _parcel(row: OrderSummary, number: int) -> Parcel:
@@ -312,7 +311,7 @@ def _parcel(row: OrderSummary, number: int) -> Parcel:
     raise Poison(f"{row.order_id}: fulfillment {number} was never created")
 
 
-# --- the process ---
+# --- process events ---
 
 
 def _step_failed(row: OrderSummary, event: processes.StepFailed) -> None:
@@ -338,7 +337,7 @@ _CHANGES: Mapping[type[Any], Callable[[OrderSummary, Any], None]] = {
     orders.CancellationRequested: _cancellation_requested,
     orders.CancellationRefused: _cancellation_refused,
     orders.LinesCancelled: _lines_cancelled,
-    orders.ShippingAddressChanged: _readdressed,
+    orders.ShippingAddressChanged: _address_changed,
     orders.OrderClosed: _closed,
     payments.Authorized: _authorized,
     payments.Captured: _captured,
@@ -347,7 +346,7 @@ _CHANGES: Mapping[type[Any], Callable[[OrderSummary, Any], None]] = {
     payments.Voided: _voided,
     payments.Refunded: _refunded,
     payments.RefundSettled: _refund_settled,
-    payments.RefundBounced: _bounced,
+    payments.RefundBounced: _refund_bounced,
     processes.StepFailed: _step_failed,
     processes.StepRetried: _step_retried,
 }

@@ -10,16 +10,24 @@ from orderwright.domain.event import TimelineEvent
 TimelineRow = tuple[str, int, datetime, str, int, str, str]
 
 
-def project(facts: Iterable[EventEnvelope]) -> list[TimelineRow]:
-    """(order id, position, at, stream, version, type, summary) of each fact."""
+def project(envelopes: Iterable[EventEnvelope]) -> list[TimelineRow]:
+    """Return (order ID, position, time, stream, version, type, summary) for each event."""
     return [
-        (fact.subject, fact.position, fact.at, fact.stream, fact.version, type(fact.event).__name__, words(fact.event))
-        for fact in facts
+        (
+            envelope.subject,
+            envelope.position,
+            envelope.at,
+            envelope.stream,
+            envelope.version,
+            type(envelope.event).__name__,
+            words(envelope.event),
+        )
+        for envelope in envelopes
     ]
 
 
 def words(event: object) -> str:
-    """One line about an event."""
+    """Return the event's one-line summary."""
     if not isinstance(event, TimelineEvent):
-        raise Poison(f"{type(event).__name__} is no event of an order")
+        raise Poison(f"{type(event).__name__} is not an order event")
     return event.summary()

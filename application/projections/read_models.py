@@ -71,7 +71,7 @@ class Decision(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Total:
-    """Orders of one status on the payment and fulfillment axes, with one outcome ("" while open), in one currency."""
+    """Order totals grouped by payment status, fulfillment status, outcome ("" while open) and currency."""
 
     payment: str
     fulfillment: str
@@ -87,9 +87,11 @@ class Total:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ProjectionStatus:
-    """`position` is that of the last of its partitions; `lag_events` counts positions, holes of rollbacks included.
+    """The progress of a projection.
 
-    `lag_s` is the age of the oldest event not applied. While the number of partitions is to become `wanted`, none goes beyond `barrier`.
+    `position` is the checkpoint of the slowest partition. `lag_events` counts positions, including gaps left by
+    rollbacks. `lag_s` is the age of the oldest unapplied event. During repartitioning, `wanted` is the target number
+    of partitions and no partition advances past `barrier`.
     """
 
     name: str

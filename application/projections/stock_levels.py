@@ -1,6 +1,6 @@
-"""One row a SKU at a warehouse, and one for each order that waits in its queue.
+"""The stock projection: one row per SKU and warehouse, and one row per backorder.
 
-An order's place in the queue is replaced by a later one and left without a word about the quantity, so the quantity queued is kept.
+Backorder quantities are stored because the events that replace or withdraw a backorder omit its previous quantity.
 """
 
 from collections.abc import Iterable, MutableMapping
@@ -17,7 +17,7 @@ QueueKey = tuple[str, str, str]
 
 @dataclass(slots=True)
 class StockLevel:
-    """The row; fields are in the order of the table's columns, without the generated one."""
+    """A stock level row. Fields are in column order, without the generated column."""
 
     warehouse: str
     sku: str
@@ -33,51 +33,51 @@ class StockLevel:
 
 @dataclass(slots=True)
 class StockRows:
-    """Both tables' rows that a batch touches. `queued` 0 means that no such row exists or that it is to go."""
+    """The stock and backorder rows that a batch affects. A `queued` value of 0 means absent or to be deleted."""
 
     levels: MutableMapping[StockKey, StockLevel] = field(default_factory=dict)
     queued: MutableMapping[QueueKey, int] = field(default_factory=dict)
 
 
-def stock_key(fact: EventEnvelope) -> StockKey:
-    """Warehouse and SKU; a warehouse's id has no plus sign, a SKU may."""
-    warehouse, plus, sku = fact.subject.partition("+")
+def stock_key(envelope: EventEnvelope) -> StockKey:
+    """Return the warehouse and SKU. Only the SKU can contain a plus sign."""
+    warehouse, plus, sku = envelope.subject.partition("+")
     if not plus:
-        raise Poison(f"{fact.stream} names no warehouse and SKU")
+        raise Poison(f"stream name {envelope.stream} does not contain a warehouse and SKU")
     return warehouse, sku
 
 
-def queue_key(fact: EventEnvelope) -> QueueKey | None:
-    """The place in a queue that the fact is about."""
-    match fact.event:
+def queue_key(envelope: EventEnvelope) -> QueueKey | None:
+    """Return the key of the backorder that the event changes, if any."""
+    match envelope.event:
         case stock.StockBackordered(order_id=order_id) | stock.BackorderWithdrawn(order_id=order_id):
-            return (*stock_key(fact), order_id)
+            return (*stock_key(envelope), order_id)
         case _:
             return None
 
 
-def project(rows: StockRows, facts: Iterable[EventEnvelope]) -> StockRows:
-    """`rows` holds what exists of what the facts name; the result is what changed."""
+def project(rows: StockRows, envelopes: Iterable[EventEnvelope]) -> StockRows:
+    """Apply events to `rows`, which must hold the existing rows that they affect. Return the changed rows."""
     changed = StockRows()
-    for fact in facts:
-        key = stock_key(fact)
+    for envelope in envelopes:
+        key = stock_key(envelope)
         level = rows.levels.get(key)
         if level is None:
-            level = rows.levels[key] = StockLevel(*key, 0, 0, 0, 0, 0, 0, fact.position, fact.at)
-        place = queue_key(fact)
-        if place is None:
-            _move(level, fact)
+            level = rows.levels[key] = StockLevel(*key, 0, 0, 0, 0, 0, 0, envelope.position, envelope.at)
+        backorder_key = queue_key(envelope)
+        if backorder_key is None:
+            _apply_movement(level, envelope)
         else:
-            waiting = fact.event.quantity if isinstance(fact.event, stock.StockBackordered) else 0
-            level.backordered += waiting - rows.queued.get(place, 0)
-            rows.queued[place] = changed.queued[place] = waiting
-        level.position, level.updated_at = fact.position, fact.at
+            waiting = envelope.event.quantity if isinstance(envelope.event, stock.StockBackordered) else 0
+            level.backordered += waiting - rows.queued.get(backorder_key, 0)
+            rows.queued[backorder_key] = changed.queued[backorder_key] = waiting
+        level.position, level.updated_at = envelope.position, envelope.at
         changed.levels[key] = level
     return changed
 
 
-def _move(level: StockLevel, fact: EventEnvelope) -> None:
-    match fact.event:
+def _apply_movement(level: StockLevel, envelope: EventEnvelope) -> None:
+    match envelope.event:
         case stock.StockReceived(quantity=quantity):
             level.on_hand += quantity
             level.received += quantity
@@ -93,4 +93,4 @@ def _move(level: StockLevel, fact: EventEnvelope) -> None:
             level.on_hand -= quantity
             level.shipped += quantity
         case _:
-            raise Poison(f"{fact.stream}: {type(fact.event).__name__} is no event of stock")
+            raise Poison(f"{envelope.stream}: {type(envelope.event).__name__} is not a stock event")

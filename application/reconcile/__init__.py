@@ -1,1 +1,1 @@
-"""Compares our events with the books of others: the payment gateway's, and those of whoever counted the stock. Reads only, while everything runs."""
+"""Reconcile stored events with payment gateway records and stock counts. Read-only and safe on a running system."""

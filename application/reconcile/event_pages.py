@@ -1,4 +1,4 @@
-"""Walks through the global order of events, a page at a time."""
+"""Iterate over the global event log, reading one page at a time."""
 
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -13,7 +13,7 @@ Progress = Callable[[int, int], object]
 def walk(
     store: Reader, up_to: int, category: str | None, on_progress: Progress, *, after: int = 0
 ) -> Iterator[tuple[str, Any]]:
-    """Stream and event of everything after one position and up to another."""
+    """Yield (stream, event) for each position greater than `after` and at most `up_to`."""
     while page := store.read_all(after=after, up_to=up_to, limit=PAGE, category=category):
         yield from ((recorded.stream, recorded.event) for recorded in page)
         after = page[-1].position

@@ -1,7 +1,7 @@
-"""Compares our payments with an export of the gateway's dashboard.
+"""Reconcile recorded payments with a file exported from the payment gateway's dashboard.
 
-The export is kept in memory, a small record a payment; our events are read a page at a time. An export covers some days, so a payment of ours is
-missed only if others of its time are there.
+The export is held in memory, one small record per payment; events are read in pages. A recorded payment is reported as
+missing only if it falls within the period that the export covers.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -14,58 +14,68 @@ from orderwright.application.ports.store import Reader
 from orderwright.application.reconcile.event_pages import PAGE, Progress, walk
 from orderwright.domain.payment import Authorized
 from orderwright.domain.process import payment_stream
-from orderwright.domain.reconciliation import exported_payments as judging
+from orderwright.domain.reconciliation import exported_payments
 from orderwright.domain.reconciliation.exported_payments import ExportedPayment, Held
 from orderwright.domain.reconciliation.ledgers import Difference, order_of
 
 
 @dataclass(slots=True)
 class Export:
-    """`compared`: how many payments of the export were looked at, once `compare` is through."""
+    """One reconciliation against an export. After `compare` finishes, `compared` is the number of exported payments."""
 
     store: Reader
     export: Iterable[ExportedPayment]
     on_progress: Progress = lambda _done, _total: None
     compared: int = 0
-    _known: set[ExportedPayment] = field(default_factory=set)
+    _matched: set[ExportedPayment] = field(default_factory=set)
 
     def compare(self) -> Iterator[Difference]:
-        """Every difference, ours first."""
+        """Yield differences for recorded payments, then for payments that exist only in the export."""
         mark = self.store.low_water_mark()
-        theirs = {reference: exported for exported in self.export for reference in exported.references}
-        times = [exported.at for exported in theirs.values()]
+        by_reference = {reference: exported for exported in self.export for reference in exported.references}
+        times = [exported.at for exported in by_reference.values()]
         if not times:
             return
-        for keys in self._authorized(mark):
-            for held in self._held(keys):
-                yield from self._judge(held, theirs, min(times), max(times))
-        everything = dict.fromkeys(theirs.values())
-        self.compared = len(everything)
-        yield from (judging.unknown(one) for one in everything if one.has_money() and one not in self._known)
+        for keys in self._authorization_keys(mark):
+            for authorization in self._load_authorizations(keys):
+                yield from self._compare_payment(authorization, by_reference, min(times), max(times))
+        payments = dict.fromkeys(by_reference.values())
+        self.compared = len(payments)
+        yield from (
+            exported_payments.unknown(payment)
+            for payment in payments
+            if payment.has_money() and payment not in self._matched
+        )
 
-    def _judge(
-        self, held: Held, theirs: Mapping[str, ExportedPayment], oldest: datetime, newest: datetime
+    def _compare_payment(
+        self, authorization: Held, by_reference: Mapping[str, ExportedPayment], oldest: datetime, newest: datetime
     ) -> Iterator[Difference]:
-        exported = next((theirs[reference] for reference in held.references() if reference in theirs), None)
+        exported = next(
+            (by_reference[reference] for reference in authorization.references() if reference in by_reference), None
+        )
         if exported is None:
-            if oldest <= held.authorized.at <= newest:
-                yield judging.unheard(held)
+            if oldest <= authorization.authorized.at <= newest:
+                yield exported_payments.unheard(authorization)
             return
-        self._known.add(exported)
-        if difference := judging.judge(exported, held, newest=newest):
+        self._matched.add(exported)
+        if difference := exported_payments.judge(exported, authorization, newest=newest):
             yield difference
 
-    def _authorized(self, mark: int) -> Iterator[Sequence[str]]:
-        """The keys of our authorizations, a page at a time."""
+    def _authorization_keys(self, mark: int) -> Iterator[Sequence[str]]:
+        """Yield the idempotency keys of recorded authorizations in pages."""
         events = enumerate(walk(self.store, mark, "payment", self.on_progress))
         for _, page in groupby(events, lambda numbered: numbered[0] // PAGE):
             yield [event.key for _, (_, event) in page if isinstance(event, Authorized)]
 
-    def _held(self, keys: Sequence[str]) -> Iterator[Held]:
+    def _load_authorizations(self, keys: Sequence[str]) -> Iterator[Held]:
         streams = {payment_stream(order_of(key)): 0 for key in keys}
         by_stream: dict[str, list[Any]] = {}
         for recorded in self.store.read(streams) if streams else ():
             by_stream.setdefault(recorded.stream, []).append(recorded.event)
-        wanted = set(keys)
+        requested = set(keys)
         for events in by_stream.values():
-            yield from (held for held in judging.held_by(events) if held.authorized.key in wanted)
+            yield from (
+                authorization
+                for authorization in exported_payments.held_by(events)
+                if authorization.authorized.key in requested
+            )

@@ -1,4 +1,4 @@
-"""Compares what stock and orders say of each other, and the stock with what somebody counted."""
+"""Reconcile stock events with order events, and stock levels with a physical count."""
 
 from collections.abc import Iterator, Mapping
 
@@ -10,21 +10,21 @@ from orderwright.domain.reconciliation.ledgers import Difference, GoodsBook
 def compare_goods(
     store: Reader, counted: Mapping[str, int] | None = None, *, on_progress: Progress = lambda _done, _total: None
 ) -> Iterator[Difference]:
-    """Every difference at one position. `counted`: units on hand by stock stream.
+    """Yield all stock differences. `counted` maps stock streams to counted units on hand.
 
-    A transaction may lie across the position that a reading ends at, so only what still differs a little later is a difference.
+    A read can end in the middle of a transaction's events, so only differences that survive a second read are reported.
     """
-    book, first = GoodsBook(), store.low_water_mark()
-    _read_into(book, store, 0, first, on_progress)
-    found = {hash(difference) for difference in book.differences(counted)}
-    if found:
-        _read_into(book, store, first, store.low_water_mark(), on_progress)
-        yield from (difference for difference in book.differences(counted) if hash(difference) in found)
+    ledger, first = GoodsBook(), store.low_water_mark()
+    _read_into(ledger, store, 0, first, on_progress)
+    candidates = {hash(difference) for difference in ledger.differences(counted)}
+    if candidates:
+        _read_into(ledger, store, first, store.low_water_mark(), on_progress)
+        yield from (difference for difference in ledger.differences(counted) if hash(difference) in candidates)
 
 
-def _read_into(book: GoodsBook, store: Reader, after: int, up_to: int, on_progress: Progress) -> None:
+def _read_into(ledger: GoodsBook, store: Reader, after: int, up_to: int, on_progress: Progress) -> None:
     for number, (stream, event) in enumerate(walk(store, up_to, None, on_progress, after=after), 1):
-        book.read(stream, event)
+        ledger.read(stream, event)
         if number % PAGE == 0:
-            book.turn_page()
-    book.turn_page()
+            ledger.turn_page()
+    ledger.turn_page()

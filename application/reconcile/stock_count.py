@@ -1,6 +1,6 @@
-"""Reads stock that somebody counted, from a table with the columns `warehouse`, `sku` and `on_hand`.
+"""Read a physical stock count from a CSV file with the columns `warehouse`, `sku` and `on_hand`.
 
-One article may lie on several shelves: its rows are added up.
+Rows for the same warehouse and SKU are summed, because a SKU may be stored on several shelves.
 """
 
 from collections import Counter
@@ -13,14 +13,14 @@ from orderwright.domain.process import stock_stream
 
 @dataclass(slots=True)
 class Count:
-    """Units on hand by stock stream; `remarks` say what was passed over or guessed."""
+    """Units on hand by stock stream, with warnings about skipped rows or a guessed encoding."""
 
     units: Counter[str] = field(default_factory=Counter)
     remarks: list[str] = field(default_factory=list)
 
 
 def read_count(path: Path) -> Count:
-    """Raises `CommandRefused` with the line and what is wrong there."""
+    """Read the file. Raise `CommandRefused` with the line number for an invalid row."""
     table = StockTable(path, "on_hand")
     count = Count(remarks=table.remarks)
     for row in table:

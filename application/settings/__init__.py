@@ -1,1 +1,1 @@
-"""Settings that change while the program runs: who follows them, and how a person changes them."""
+"""Configuration: startup settings, and live settings that operators can change without a restart."""

@@ -1,7 +1,7 @@
-"""Changing the live settings as a person does: one name at a time, checked before it is stored, with who and why.
+"""Edit live settings, validating each change and recording its author and reason.
 
-Two people who change different names do not get in each other's way: whoever was second looks again and makes his change on top,
-unless he named the version that he had looked at. A change whose answer was lost is repeated under the same id, so it is made once.
+After a concurrent change, an edit is reapplied to the new version, unless the operator specified an expected version.
+A write whose response was lost is retried under the same request ID, so it is applied only once.
 """
 
 import json
@@ -14,7 +14,7 @@ from uuid import uuid4
 from orderwright.application.ports.settings_store import Change, Revision, SettingsStore, StaleVersion, Value
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 
-TRIES = 5
+MAX_ATTEMPTS = 5
 PAGE = 200
 
 Values = Mapping[str, Value]
@@ -23,7 +23,7 @@ Edit = Callable[[Values], Values]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Difference:
-    """One name, with dots where it lies inside another; None where it was or is not set."""
+    """A changed setting. Nested names use dots; None means unset."""
 
     name: str
     before: Value
@@ -31,37 +31,40 @@ class Difference:
 
 
 def assign(values: Values, name: str, text: str) -> Values:
-    """The values with `name=text` among them; `a.b` is `b` inside `a`. Text that is no JSON is taken as it is, `paused` as a list."""
-    value = _value(text)
+    """Return a copy with the dotted `name` set to `text`.
+
+    The text is parsed as JSON if possible. Otherwise it is a string or, for `paused`, a comma-separated list.
+    """
+    value = _parse_value(text)
     if name == "paused" and isinstance(value, str):
         value = [part.strip() for part in value.split(",") if part.strip()]
     changed: dict[str, Any] = deepcopy(dict(values))
     *path, last = name.split(".")
-    place = changed
+    parent = changed
     for part in path:
-        place = place.setdefault(part, {})
-        if not isinstance(place, dict):
-            raise CommandRefused(f"settings: {name}: {part} has nothing inside it")
-    place[last] = value
+        parent = parent.setdefault(part, {})
+        if not isinstance(parent, dict):
+            raise CommandRefused(f"settings: {name}: {part} has no nested settings")
+    parent[last] = value
     return changed
 
 
 def remove(values: Values, name: str) -> Values:
-    """The values without this name. Raises `CommandRefused` if it is not set."""
+    """Return a copy without the dotted `name`. Raise `CommandRefused` if it is not set."""
     changed: dict[str, Any] = deepcopy(dict(values))
     *path, last = name.split(".")
-    place: Any = changed
+    parent: Any = changed
     for part in path:
-        place = place.get(part) if isinstance(place, dict) else None
-    if not isinstance(place, dict) or last not in place:
+        parent = parent.get(part) if isinstance(parent, dict) else None
+    if not isinstance(parent, dict) or last not in parent:
         raise CommandRefused(f"settings: {name}: is not set")
-    del place[last]
+    del parent[last]
     return changed
 
 
 def differences(before: Values, after: Values) -> list[Difference]:
-    """What changed, name by name."""
-    old, new = dict(_flat(before)), dict(_flat(after))
+    """Return the changed settings, sorted by name."""
+    old, new = dict(_flatten(before)), dict(_flatten(after))
     return [
         Difference(name=name, before=old.get(name), after=new.get(name))
         for name in sorted({*old, *new})
@@ -70,33 +73,36 @@ def differences(before: Values, after: Values) -> list[Difference]:
 
 
 class SettingsEditor:
-    """`accepted` checks a whole document and gives it as it is to be stored; it raises `CommandRefused`."""
+    """Read and change live settings. `validate` returns the document to store or raises `CommandRefused`."""
 
-    def __init__(self, store: SettingsStore, accepted: Callable[[Values], Values]) -> None:
+    def __init__(self, store: SettingsStore, validate: Callable[[Values], Values]) -> None:
         self._store = store
-        self._accepted = accepted
+        self._validate = validate
 
     def now(self) -> Revision:
-        """What is in force."""
+        """Return the current revision."""
         return self._store.read()
 
     def at(self, version: int) -> Revision:
-        """An old version; 0 is the one before anything was set. Raises `CommandRefused` if there is none."""
+        """Return a revision; version 0 is the initial, empty one. Raise `CommandRefused` if it does not exist."""
         if version == 0:
             return Revision()
-        found = self._store.history(limit=1, before=version + 1)
-        if not found or found[0].version != version:
+        changes = self._store.history(limit=1, before=version + 1)
+        if not changes or changes[0].version != version:
             raise CommandRefused(f"there is no version {version} of the settings")
-        return Revision(version=version, values=found[0].values)
+        return Revision(version=version, values=changes[0].values)
 
     def foresee(self, edit: Edit) -> tuple[Revision, Values]:
-        """What is in force, and what would be."""
-        now = self._store.read()
-        return now, self._accepted(edit(now.values))
+        """Return the current revision and the values that the edit would store."""
+        current = self._store.read()
+        return current, self._validate(edit(current.values))
 
     def change(self, edit: Edit, *, who: str, why: str, expect: int | None = None) -> tuple[Revision, Revision]:
-        """Before and after. Raises `StaleVersion` if `expect` is not in force any more; nothing is stored that changes nothing."""
-        for _ in range(TRIES):
+        """Apply the edit and return the revisions before and after. An edit that changes nothing is not stored.
+
+        Raise `StaleVersion` if `expect` is not the current version.
+        """
+        for _ in range(MAX_ATTEMPTS):
             before, values = self.foresee(edit)
             if expect is not None and before.version != expect:
                 raise StaleVersion(expect, before.version)
@@ -107,31 +113,31 @@ class SettingsEditor:
             except StaleVersion:
                 if expect is not None:
                     raise
-        raise StoreUnavailable("the settings change all the time; try again")
+        raise StoreUnavailable("could not save the settings because of concurrent changes; try again")
 
     def history(self, limit: int, before: int | None = None) -> Iterator[tuple[Change, list[Difference]]]:
-        """Changes with what each of them changed, the newest first."""
-        left = limit
-        while left > 0:
-            most = min(PAGE, left)
-            page = self._store.history(limit=most + 1, before=before)
-            for change, earlier in zip(page[:most], [*page[1:], None], strict=False):
+        """Yield each change with its differences from the previous version, newest first."""
+        remaining = limit
+        while remaining > 0:
+            page_size = min(PAGE, remaining)
+            page = self._store.history(limit=page_size + 1, before=before)
+            for change, earlier in zip(page[:page_size], [*page[1:], None], strict=False):
                 yield change, differences(earlier.values if earlier else {}, change.values)
-                left -= 1
+                remaining -= 1
                 before = change.version
-            if len(page) <= most:
+            if len(page) <= page_size:
                 return
 
-    def origins(self, now: Revision) -> dict[str, Change]:
-        """For each name that is set (without dots) the change that last touched it."""
-        missing, found = set(now.values), dict[str, Change]()
-        for change, changed in self.history(now.version, now.version + 1):
-            for name in {one.name.partition(".")[0] for one in changed} & missing:
-                found[name] = change
-            missing -= set(found)
+    def origins(self, current: Revision) -> dict[str, Change]:
+        """Return the most recent change of each top-level setting that is set."""
+        missing, last_changes = set(current.values), dict[str, Change]()
+        for change, changed in self.history(current.version, current.version + 1):
+            for name in {diff.name.partition(".")[0] for diff in changed} & missing:
+                last_changes[name] = change
+            missing -= set(last_changes)
             if not missing:
                 break
-        return found
+        return last_changes
 
     def _write(self, expected: int, values: Values, who: str, why: str) -> Revision:
         request = uuid4().hex
@@ -144,7 +150,7 @@ class SettingsEditor:
         raise AssertionError("not reached")
 
 
-def _value(text: str) -> Value:
+def _parse_value(text: str) -> Value:
     try:
         value: Value = json.loads(text)
     except (ValueError, RecursionError):
@@ -152,18 +158,21 @@ def _value(text: str) -> Value:
     return value
 
 
-def _flat(values: Values, prefix: str = "") -> Iterator[tuple[str, Value]]:
+def _flatten(values: Values, prefix: str = "") -> Iterator[tuple[str, Value]]:
     for name, value in values.items():
         if isinstance(value, dict):
-            yield from _flat(value, f"{prefix}{name}.")
+            yield from _flatten(value, f"{prefix}{name}.")
         else:
             yield f"{prefix}{name}", value
 
 
-def told(found: Sequence[Difference]) -> str:
-    """Differences on one line."""
-    return "; ".join(f"{one.name}: {_shown(one.before)} -> {_shown(one.after)}" for one in found) or "nothing"
+def told(diffs: Sequence[Difference]) -> str:
+    """Format differences as one line."""
+    return (
+        "; ".join(f"{diff.name}: {_format_value(diff.before)} -> {_format_value(diff.after)}" for diff in diffs)
+        or "nothing"
+    )
 
 
-def _shown(value: Value) -> str:
-    return "as told at the start" if value is None else json.dumps(value, ensure_ascii=False)
+def _format_value(value: Value) -> str:
+    return "startup value" if value is None else json.dumps(value, ensure_ascii=False)

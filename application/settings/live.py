@@ -1,8 +1,8 @@
-"""What may change while the program runs, and what it comes to on top of what a process was told at its start.
+"""Validate live settings and merge them over a process's startup settings.
 
-`LiveSettings` has those fields of `Settings` that can be applied at any moment, with the very same bounds, each of them optional, and
-a few that only make sense live: which steps are paused, how fast dependencies may be asked, whether orders are taken in. What is not
-set is as each process was told. Types are strict: a document comes from a program, and `true` is no number.
+`LiveSettings` has an optional copy, with the same bounds, of each `Settings` field that can change at runtime. It adds
+paused steps, rate limits and the intake switch. An unset value falls back to each process's startup value. Types are
+strict: `true` is not a number.
 """
 
 import json
@@ -15,7 +15,7 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationErr
 from pydantic_core import PydanticCustomError
 
 from orderwright.application.ports.settings_store import Revision, Value
-from orderwright.application.settings.model import RetrySettings, Settings
+from orderwright.application.settings.model import ALIASES, RetrySettings, Settings
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.runs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
@@ -33,50 +33,52 @@ SHARED = (
     "in_flight",
     "sweep_s",
 )
-PAIRS = (("backoff_s", "backoff_cap_s"), ("breaker_open_s", "breaker_open_cap_s"))
+DELAYS_AND_CAPS = (("backoff_s", "backoff_cap_s"), ("breaker_open_s", "breaker_open_cap_s"))
 
 
-def _dependency(name: str) -> str:
-    known = sorted(set(DEPENDENCY.values()))
-    if name not in known:
+def _validate_service(name: str) -> str:
+    services = sorted(set(DEPENDENCY.values()))
+    if name not in services:
         raise PydanticCustomError(
-            "unknown", "there is no dependency of that name; there are {known}", {"known": ", ".join(known)}
+            "unknown", "unknown external service; use one of {services}", {"services": ", ".join(services)}
         )
     return name
 
 
-def _once(steps: tuple[Step, ...]) -> tuple[Step, ...]:
+def _unique_sorted(steps: tuple[Step, ...]) -> tuple[Step, ...]:
     return tuple(sorted(set(steps)))
 
 
-class _OnlyLive(BaseModel):
-    """What a process cannot be told at its start."""
+class _LiveOnlySettings(BaseModel):
+    """Settings that exist only as live settings."""
 
     model_config = ConfigDict(frozen=True, extra="forbid", hide_input_in_errors=True)
 
-    paused: Annotated[tuple[Step, ...], AfterValidator(_once)] | None = Field(
-        None, description="steps whose work nobody begins: it waits where it is, and loses no attempt"
+    paused: Annotated[tuple[Step, ...], AfterValidator(_unique_sorted)] | None = Field(
+        None, description="steps that workers do not start; their runs wait without using up attempts"
     )
-    rates: dict[Annotated[str, AfterValidator(_dependency)], Annotated[float, Field(ge=0.1, le=100_000)]] | None = (
-        Field(None, description="runs a second that all workers together begin for a dependency, e.g. rates.payment=20")
+    rates: (
+        dict[Annotated[str, AfterValidator(_validate_service)], Annotated[float, Field(ge=0.1, le=100_000)]] | None
+    ) = Field(None, description="rate limit per service, in runs per second across all workers, e.g. rates.payment=20")
+    intake_open: bool | None = Field(
+        None, description="set to false to stop accepting orders; accepted orders continue"
     )
-    intake_open: bool | None = Field(None, description="false: no new orders are taken in; those that are in go on")
 
 
 def _optional(name: str) -> tuple[Any, Any]:
-    """The same field with the same bounds, or nothing."""
+    """Return an optional copy of a `Settings` field, with the same bounds."""
     field = Settings.model_fields[name]
     annotation: Any = field.annotation
     bounded = Annotated[annotation, *field.metadata] if field.metadata else annotation
     return bounded | None, Field(None, description=field.description)
 
 
-LiveSettings = create_model("LiveSettings", __base__=_OnlyLive, **{name: _optional(name) for name in SHARED})  # type: ignore[call-overload]
+LiveSettings = create_model("LiveSettings", __base__=_LiveOnlySettings, **{name: _optional(name) for name in SHARED})  # type: ignore[call-overload]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Effective:
-    """What holds now: the settings of the process with one version of the live ones over them."""
+    """The settings in effect: startup settings overridden by one revision of the live settings."""
 
     version: int = 0
     settings: Settings
@@ -85,42 +87,42 @@ class Effective:
     intake_open: bool = True
 
     def shown(self) -> dict[str, Any]:
-        """Every setting that may change, as plain data."""
-        ours = {"paused": sorted(self.paused), "rates": dict(self.rates), "intake_open": self.intake_open}
-        return {**self.settings.model_dump(mode="json", include=set(SHARED), exclude_none=True), **ours}
+        """Return the effective value of every live setting as JSON-compatible data."""
+        live_only = {"paused": sorted(self.paused), "rates": dict(self.rates), "intake_open": self.intake_open}
+        return {**self.settings.model_dump(mode="json", include=set(SHARED), exclude_none=True), **live_only}
 
 
-def effective(process: Settings, revision: Revision) -> Effective:
-    """Raises `CommandRefused` where this version of the program does not understand a value."""
-    live = _checked(revision.values)
+def effective(startup: Settings, revision: Revision) -> Effective:
+    """Apply a revision to the startup settings. Raise `CommandRefused` if it is invalid for this release."""
+    live = _parse(revision.values)
     shared = {name: value for name in SHARED if (value := getattr(live, name)) is not None}
     if "retries" in shared:
-        shared["retries"] = _merged(process.retries, shared["retries"])
+        shared["retries"] = _merged(startup.retries, shared["retries"])
     return Effective(
         version=revision.version,
-        settings=process.model_copy(update=shared),
+        settings=startup.model_copy(update=shared),
         paused=frozenset(live.paused or ()),
         rates=dict(live.rates or {}),
         intake_open=live.intake_open is not False,
     )
 
 
-def _merged(process: Mapping[str, RetrySettings], live: Mapping[str, RetrySettings]) -> dict[str, RetrySettings]:
-    """A live rule takes the place of what it names, and of nothing else."""
+def _merged(startup: Mapping[str, RetrySettings], live: Mapping[str, RetrySettings]) -> dict[str, RetrySettings]:
+    """Merge retry rules. A live rule overrides only the fields that it sets."""
     changed = {
-        name: process.get(name, RetrySettings()).model_copy(update=rule.model_dump(exclude_none=True))
+        name: startup.get(name, RetrySettings()).model_copy(update=rule.model_dump(exclude_none=True))
         for name, rule in live.items()
     }
-    return {**process, **changed}
+    return {**startup, **changed}
 
 
-def accepted(process: Settings, values: Mapping[str, Value]) -> dict[str, Value]:
-    """The document as it is to be stored. Raises `CommandRefused` with every problem, field by field.
+def accepted(startup: Settings, values: Mapping[str, Value]) -> dict[str, Value]:
+    """Validate live settings and return the document to store. Raise `CommandRefused` listing every invalid field.
 
-    `process` is what whoever changes was told at its start: a value must make sense together with the rest of them as well.
+    The values must also be consistent with the startup settings of the process that makes the change.
     """
-    live = _checked(values)
-    problems = list(_contradictions(live, effective(process, Revision(values=values)).settings))
+    live = _parse(values)
+    problems = list(_cap_violations(live, effective(startup, Revision(values=values)).settings))
     if problems:
         raise CommandRefused(f"settings: {'; '.join(problems)}")
     stored: dict[str, Value] = live.model_dump(mode="json", exclude_none=True)
@@ -128,45 +130,45 @@ def accepted(process: Settings, values: Mapping[str, Value]) -> dict[str, Value]
 
 
 def _pruned(values: dict[str, Value]) -> dict[str, Value]:
-    """Without what is empty: a rule that says nothing is no rule."""
-    kept = {name: _pruned(value) if isinstance(value, dict) else value for name, value in values.items()}
-    return {name: value for name, value in kept.items() if value != {}}
+    """Remove empty objects recursively."""
+    pruned = {name: _pruned(value) if isinstance(value, dict) else value for name, value in values.items()}
+    return {name: value for name, value in pruned.items() if value != {}}
 
 
 def known_names() -> dict[str, str]:
-    """Every setting that may change, with what it is about."""
+    """Return the description of each live setting, by name."""
     return {name: field.description or "" for name, field in sorted(LiveSettings.model_fields.items())}
 
 
-def _checked(values: Mapping[str, Value]) -> Any:  # noqa: ANN401 - of a model whose fields are those of another
+def _parse(values: Mapping[str, Value]) -> Any:  # noqa: ANN401 - the model is created dynamically
     try:
         return LiveSettings.model_validate_json(json.dumps(values), strict=True)
     except ValidationError as error:
-        problems = "; ".join(_problem(one) for one in error.errors(include_input=False, include_url=False))
+        problems = "; ".join(_format_error(detail) for detail in error.errors(include_input=False, include_url=False))
         raise CommandRefused(f"settings: {problems}") from None
 
 
-def _problem(error: Mapping[str, Any]) -> str:
-    place = ".".join(str(part) for part in error["loc"] if part != "[key]")
+def _format_error(error: Mapping[str, Any]) -> str:
+    name = ".".join(str(part) for part in error["loc"] if part != "[key]")
     if error["type"] != "extra_forbidden":
-        return f"{place}: {error['msg'].removeprefix('Value error, ')}"
-    if place in Settings.model_fields:
-        return f"{place}: is told to a process at its start, and cannot change while it runs"
-    near = get_close_matches(place, LiveSettings.model_fields, n=1)
-    return f"{place}: there is no such setting{f'; did you mean {near[0]}?' if near else ''}"
+        return f"{name}: {error['msg'].removeprefix('Value error, ')}"
+    if ALIASES.get(name, name) in Settings.model_fields:
+        return f"{name}: cannot be changed at runtime; set it in the environment or orderwright.toml and restart"
+    suggestions = get_close_matches(name, LiveSettings.model_fields, n=1)
+    return f"{name}: there is no such setting{f'; did you mean {suggestions[0]}?' if suggestions else ''}"
 
 
-def _contradictions(live: Any, settings: Settings) -> Iterator[str]:  # noqa: ANN401 - see `_checked`
-    """Waits that would begin above their ceiling, as far as they are set here."""
-    for low, high in PAIRS:
+def _cap_violations(live: Any, settings: Settings) -> Iterator[str]:  # noqa: ANN401 - see `_parse`
+    """Yield an error for each initial delay that the live settings would put above its cap."""
+    for low, high in DELAYS_AND_CAPS:
         if getattr(live, low) is not None or getattr(live, high) is not None:
-            yield from _not_above(low, getattr(settings, low), getattr(settings, high), high)
+            yield from _check_cap(low, getattr(settings, low), getattr(settings, high), high)
     for name in live.retries or {}:
         rule = settings.retries[name]
-        first, most = rule.backoff_s or settings.backoff_s, rule.backoff_cap_s or settings.backoff_cap_s
-        yield from _not_above(f"retries.{name}.backoff_s", first, most, f"retries.{name}.backoff_cap_s")
+        delay, cap = rule.backoff_s or settings.backoff_s, rule.backoff_cap_s or settings.backoff_cap_s
+        yield from _check_cap(f"retries.{name}.backoff_s", delay, cap, f"retries.{name}.backoff_cap_s")
 
 
-def _not_above(name: str, low: float, high: float, ceiling: str) -> Iterator[str]:
+def _check_cap(name: str, low: float, high: float, cap_name: str) -> Iterator[str]:
     if low > high:
-        yield f"{name}: would be {low:g}, more than {ceiling}, which would be {high:g}"
+        yield f"{name}: {low:g} must not exceed {cap_name} ({high:g})"

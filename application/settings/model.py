@@ -1,8 +1,7 @@
-"""One frozen model of everything that a process is told at its start; nothing else reads the environment.
+"""Define the startup settings and load them. This is the only module that reads settings from the environment.
 
-Precedence: flags > environment > `orderwright.toml` > defaults. `load` also tells the origin of every value, for
-`orderwright config show --origin`. An unknown key is an error that names the nearest known one. A secret may lie in a file instead:
-`ORDERWRIGHT_<NAME>_FILE`, or `<name>_file` in `orderwright.toml`.
+Precedence: flags > environment > `orderwright.toml` > defaults. An unknown key is an error that suggests the closest
+valid name. A secret can be read from a file named by `ORDERWRIGHT_<NAME>_FILE`, or `<name>_file` in `orderwright.toml`.
 """
 
 import os
@@ -23,33 +22,59 @@ from orderwright.domain.process.steps.definitions import DEPENDENCY
 
 PREFIX = "ORDERWRIGHT_"
 FILE = "orderwright.toml"
-_ALIASES = {"DATABASE_URL": "database_url", "DATABASE_URL_FILE": "database_url_file"}
+_UNPREFIXED_VARIABLES = {"DATABASE_URL": "database_url", "DATABASE_URL_FILE": "database_url_file"}
+ALIASES = {
+    "letters": "optional_emails",
+    "forgotten_file": "erasure_log_file",
+    "former_master_key": "previous_master_key",
+    "former_master_key_file": "previous_master_key_file",
+    "unpaid_rest": "unpaid_remainder",
+    "payment_answer_s": "payment_update_timeout_s",
+    "unheard_of_s": "assume_delivered_after_s",
+    "parcel_silence_s": "parcel_overdue_after_s",
+}
+"""Names from earlier releases, mapped to the current names. Both are accepted."""
 
 Seconds = Annotated[float, Field(ge=1e-6, le=10_000_000)]
-"""Less than a microsecond would be counted as nothing."""
+"""A duration. Less than a microsecond would round to zero."""
 CallSeconds = Annotated[float, Field(ge=0.001, le=10_000_000)]
-"""No answer of a service comes sooner."""
-LifeSeconds = Annotated[float, Field(ge=0.05, le=10_000_000)]
-"""A process that has to show sooner that it is alive is taken for dead, however well it works."""
+"""A call timeout. No service responds in less than a millisecond."""
+LivenessSeconds = Annotated[float, Field(ge=0.05, le=10_000_000)]
+"""A liveness timeout. Below the minimum, even healthy processes would be presumed dead."""
 Count = Annotated[int, Field(ge=1, le=100_000)]
-Share = Annotated[float, Field(gt=0, le=1)]
+Fraction = Annotated[float, Field(gt=0, le=1)]
 Attempts = Annotated[int, Field(ge=1, le=100)]
 Country = Annotated[str, Field(pattern=r"^[A-Z]{2}$")]
 _URL = r"https?(\+insecure)?://\S+"
 _MAIL = r"smtps?(\+insecure)?://\S+"
 _FACTORY = r"[A-Za-z_][\w.]*:[A-Za-z_]\w*"
 Identifier = Annotated[str, Field(pattern=r"^[A-Za-z0-9][A-Za-z0-9_.]{0,31}$")]
+_EXPECTED_FORMATS = {
+    "countries": "a two-letter uppercase country code, such as DE",
+    "risk_countries": "a two-letter uppercase country code, such as DE",
+    "id": "1 to 32 letters, digits, underscores or dots, starting with a letter or digit",
+    "etcd_prefix": "1 to 64 letters, digits, underscores, dots or hyphens, starting with a letter or digit",
+    "payment_service": "stripe, an http(s):// URL or package.module:factory",
+    "carrier_service": "manual, an http(s):// URL or package.module:factory",
+    "warehouse_service": "manual, an http(s):// URL or package.module:factory",
+    "mail_service": "none, an smtp(s):// or http(s):// URL, or package.module:factory",
+    "risk_service": "none, rules, an http(s):// URL or package.module:factory",
+    "mail_language": "a language tag, such as en or pt-BR",
+    "web_user_header": "an HTTP header name, such as X-Remote-User",
+    "web_proxy": "an IP address or network, such as 10.0.0.0/8",
+}
+"""Descriptions that replace each field's regular expression in error messages."""
 
 
-def _retried(name: str) -> str:
-    known = sorted({*DEPENDENCY.values(), *Step})
-    if name not in known:
-        raise ValueError(f"there is nothing of that name to retry; there are {', '.join(known)}")
+def _validate_retry_target(name: str) -> str:
+    targets = sorted({*DEPENDENCY.values(), *Step})
+    if name not in targets:
+        raise ValueError(f"unknown service or step; use one of {', '.join(targets)}")
     return name
 
 
 class WarehouseSettings(BaseModel):
-    """A place that sends parcels; it is first choice for its countries."""
+    """A warehouse and the destination countries for which it is preferred."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
@@ -58,7 +83,7 @@ class WarehouseSettings(BaseModel):
 
 
 class RetrySettings(BaseModel):
-    """How a dependency or a step is retried, where that differs from the common rule."""
+    """Overrides of the default retry policy for one external service or step."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
@@ -75,214 +100,241 @@ RETRIES = {
 
 
 class Settings(BaseModel):
-    """Process settings. Secrets are masked wherever they are shown."""
+    """Immutable startup settings. Secrets are masked in all output."""
 
     model_config = ConfigDict(frozen=True, extra="forbid", hide_input_in_errors=True)
 
     database_url: SecretStr | None = Field(
-        None, description="PostgreSQL 14 or newer; none: an own server in data_dir (extra `embedded`)"
+        None,
+        description="URL of PostgreSQL 14 or newer; if unset, an embedded server runs in data_dir (requires the "
+        "`embedded` extra)",
     )
     accept_data_loss: bool = Field(
-        False,  # noqa: FBT003 - a default
-        description="write orders also to a server that may forget them in a crash (fsync, synchronous_commit or full_page_writes off)",
+        False,  # noqa: FBT003 - the default value
+        description="allow a server that can lose commits in a crash (fsync, synchronous_commit or "
+        "full_page_writes off)",
     )
     direct_url: SecretStr | None = Field(
-        None, description="the same database past a connection pooler; for migrations, beacons, rebuilds and queues"
+        None,
+        description="database URL that bypasses the connection pooler; used for migrations, liveness locks, "
+        "rebuilds and queues",
     )
     replica_url: SecretStr | None = Field(
-        None, description="a streaming replica, or several: lists and read models are read there while it keeps up"
+        None, description="one or more streaming replicas, used for lists and read model queries"
     )
-    replica_lag_s: Seconds = Field(10.0, description="a replica that is further behind is not asked")
-    replica_wait_s: Seconds = Field(5.0, description="how long to wait there for what is to be seen (--at-least)")
+    replica_lag_s: Seconds = Field(10.0, description="maximum replication lag at which a replica is still used")
+    replica_wait_s: Seconds = Field(5.0, description="how long to wait for a replica to reach the --at-least position")
     broker_url: SecretStr = Field(
         SecretStr("pgmq://"),
-        description="pgmq:// (the same database), amqp://, amqps:// (several nodes with `;`), memory:// (one process)",
+        description="message broker: pgmq:// (the same database), amqp:// or amqps:// (separate nodes with `;`), "
+        "or memory:// (single process)",
     )
-    broker_ca: Path | None = Field(
-        None, description="amqps://: who signs the brokers' certificates; none: the system's"
-    )
-    broker_cert: Path | None = Field(None, description="amqps://: our own certificate, where brokers ask for it")
-    broker_key: Path | None = Field(None, description="amqps://: the key of that certificate")
+    broker_ca: Path | None = Field(None, description="CA certificates for amqps://; defaults to the system trust store")
+    broker_cert: Path | None = Field(None, description="client certificate for amqps://")
+    broker_key: Path | None = Field(None, description="private key of broker_cert")
     message_keys_file: Path | None = Field(
-        None, description="keys that sign messages: id and secret a line, the first signs, all are taken"
+        None, description="file of message signing keys, one ID and secret per line; the first signs, all verify"
     )
     coordination_url: str | None = Field(
         None,
-        description="where leases and live settings are: etcd://host:port,host:port or etcds://...; none: Postgres",
+        description="store for leases and live settings: etcd://host:port,host:port or etcds://...; defaults to "
+        "PostgreSQL",
     )
     etcd_prefix: Annotated[str, Field(pattern=r"^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$")] = Field(
-        "orderwright", description="first part of all keys in etcd; one for each database"
+        "orderwright", description="prefix of all etcd keys; use a different one for each database"
     )
-    etcd_ca: Path | None = Field(None, description="certificates (PEM) that etcd's servers are verified by")
-    etcd_cert: Path | None = Field(None, description="our certificate (PEM) for etcd")
-    etcd_key: Path | None = Field(None, description="the key (PEM) of that certificate")
-    etcd_user: str | None = Field(None, description="etcd's user, where it asks for one")
-    etcd_password: SecretStr | None = Field(None, description="the password of that user")
+    etcd_ca: Path | None = Field(None, description="CA certificates (PEM) for verifying etcd servers")
+    etcd_cert: Path | None = Field(None, description="client certificate (PEM) for etcd")
+    etcd_key: Path | None = Field(None, description="private key (PEM) of etcd_cert")
+    etcd_user: str | None = Field(None, description="user name for etcd authentication")
+    etcd_password: SecretStr | None = Field(None, description="password of etcd_user")
     master_key: SecretStr | None = Field(
         None,
-        description="wraps the keys that seal personal data: 32 characters or more; none: a key that everybody knows",
+        description="key that wraps the encryption keys for personal data, at least 32 characters; if unset, an "
+        "insecure, publicly known key is used",
     )
-    former_master_key: SecretStr | None = Field(
-        None, description="the one before, until `orderwright customers rewrap` has wrapped all keys anew"
+    previous_master_key: SecretStr | None = Field(
+        None, description="the old master key during rotation, until `orderwright customers rewrap` has finished"
     )
     keys_url: SecretStr | None = Field(
-        None, description="the same database with a login of its own for the keys of people; none: database_url"
+        None, description="database URL with a separate login for customer encryption keys; defaults to database_url"
     )
-    forgotten_file: Path | None = Field(
-        None, description="the list of customers who were forgotten, to be kept with the master key; none: in data_dir"
+    erasure_log_file: Path | None = Field(
+        None, description="log of erased customers; keep it with the master key; defaults to a file in data_dir"
     )
-    gateway_url: str | None = Field(None, description="the outside world's base URL; see `orderwright simulator`")
+    gateway_url: str | None = Field(
+        None, description="default base URL of external services; see `orderwright simulator`"
+    )
     payment_service: Annotated[str, Field(pattern=rf"^(stripe|{_URL}|{_FACTORY})?$")] = Field(
-        "", description="who takes the money: stripe, https://... or package.module:factory; none: gateway_url"
+        "", description="payment provider: stripe, https://... or package.module:factory; defaults to gateway_url"
     )
-    stripe_secret_key: SecretStr | None = Field(None, description="payment_service=stripe: sk_... or rk_...")
+    stripe_secret_key: SecretStr | None = Field(None, description="Stripe API key (sk_... or rk_...)")
     stripe_webhook_secret: SecretStr | None = Field(
         None,
-        description="payment_service=stripe: signs its events, whsec_...; several with blanks between (docs/how-to/webhooks.md)",
+        description="Stripe webhook signing secrets (whsec_...), separated by spaces",
     )
-    stripe_url: str = Field("https://api.stripe.com", description="payment_service=stripe: where it is")
+    stripe_url: str = Field("https://api.stripe.com", description="base URL of the Stripe API")
     carrier_service: Annotated[str, Field(pattern=rf"^(manual|{_URL}|{_FACTORY})?$")] = Field(
-        "", description="who sells labels: manual (people), https://... or package.module:factory; none: gateway_url"
+        "",
+        description="shipping label provider: manual, https://... or package.module:factory; defaults to gateway_url",
     )
     mail_service: Annotated[str, Field(pattern=rf"^(none|{_MAIL}|{_URL}|{_FACTORY})?$")] = Field(
         "",
-        description="who writes to customers: smtps://user@host, none, https://... or package.module:factory; none set: gateway_url",
+        description="email provider: smtps://user@host, none, https://... or package.module:factory; defaults to "
+        "gateway_url",
     )
-    mail_password: SecretStr | None = Field(None, description="of the user in mail_service")
-    mail_from: str = Field("", description="name and address of the shop: Tea & Co. <orders@shop.example>")
+    mail_password: SecretStr | None = Field(None, description="SMTP password of the user in mail_service")
+    mail_from: str = Field("", description="sender of emails, e.g. Tea & Co. <orders@shop.example>")
     mail_language: Annotated[str, Field(pattern=r"^[a-z]{2,3}([_-][A-Za-z0-9]+)*$")] = Field(
-        "en", description="of letters to customers whose order names no language"
+        "en", description="language of customer emails if the order specifies none"
     )
-    letters: tuple[MoreLetters, ...] = Field(
-        (), description="to customers, beside those that go out anyway: placed, delayed"
+    optional_emails: tuple[MoreLetters, ...] = Field(
+        (), description="optional customer emails to send in addition to the standard ones: placed, delayed"
     )
-    mail_templates: Path | None = Field(None, description="a folder with letters of your own (docs/how-to/email.md)")
-    alert_mail: str = Field(
-        "", description="who of the staff is told by mail what a person must decide or mend (`orderwright watch`)"
-    )
+    mail_templates: Path | None = Field(None, description="directory of custom email templates")
+    alert_mail: str = Field("", description="staff recipients of alert emails from `orderwright watch`")
     alert_hour: Annotated[int, Field(ge=0, le=23)] = Field(
-        7, description="when the daily letter to alert_mail goes out: an hour of UTC"
+        7, description="hour (UTC) at which the daily summary is sent to alert_mail"
     )
     tracking_url: str = Field(
         "",
-        description="the page for all parcels, such as https://carrier.example/?id={tracking}; none: the carrier's own",
+        description="tracking URL template for all parcels, e.g. https://carrier.example/?id={tracking}; defaults "
+        "to the carrier's page",
     )
     tracking_urls: dict[str, str] = Field(
-        {}, description="pages of carriers by their names: acme=https://acme.example/{tracking}, with blanks between"
+        {},
+        description="tracking URL templates by carrier, separated by spaces, e.g. acme=https://acme.example/{tracking}",
     )
     risk_service: Annotated[str, Field(pattern=rf"^(none|rules|{_URL}|{_FACTORY})?$")] = Field(
         "",
-        description="who judges orders: none, rules (risk_...), https://... or package.module:factory; none set: gateway_url",
+        description="fraud check: none, rules (the risk_* settings), https://... or package.module:factory; "
+        "defaults to gateway_url",
     )
     risk_above: Annotated[int, Field(ge=0)] | None = Field(
-        None, description="risk_service=rules: a person looks at orders above this, in minor units"
+        None, description="with risk_service=rules, hold orders above this total (in minor units) for review"
     )
-    risk_countries: tuple[Country, ...] = Field((), description="risk_service=rules: and at orders to these countries")
+    risk_countries: tuple[Country, ...] = Field(
+        (), description="with risk_service=rules, hold orders to these countries for review"
+    )
     risk_other_country: bool = Field(
-        False,  # noqa: FBT003 - a default
-        description="risk_service=rules: and at those that are billed to another country than they go to",
+        False,  # noqa: FBT003 - the default value
+        description="with risk_service=rules, hold orders whose billing and shipping countries differ",
     )
     service_token: SecretStr | None = Field(
-        None, description="sent to services that speak our protocol, as `Authorization: Bearer ...`"
+        None, description="bearer token sent to services that implement the Orderwright HTTP protocol"
     )
     warehouse_service: Annotated[str, Field(pattern=rf"^(manual|{_URL}|{_FACTORY})?$")] = Field(
         "",
-        description="who sends parcels: https://... (a service, docs/how-to/warehouse.md), manual (people, `orderwright parcels`); none: the carrier is asked to take them",
+        description="warehouse integration: manual (`orderwright parcels`), https://... or package.module:factory;"
+        " if unset, parcels are handed directly to the carrier",
     )
-    data_dir: Path = Field(Path(".orderwright"), description="the embedded server and other files of this installation")
+    data_dir: Path = Field(
+        Path(".orderwright"), description="directory for the embedded database and other local state"
+    )
     runtime_dir: Path | None = Field(
         None,
-        description="a folder of this process alone, for the heartbeat that `orderwright health` reads; none: no heartbeat",
+        description="per-process directory for the heartbeat that `orderwright health` reads; if unset, no "
+        "heartbeat is written",
     )
     visibility_timeout_s: Annotated[int, Field(ge=1, le=3600)] = Field(
-        30, description="pgmq:// only: when a message that nobody acknowledged is given out again"
+        30, description="time before an unacknowledged message is redelivered (pgmq:// only)"
     )
-    log_format: Literal["auto", "pretty", "json"] = Field("auto", description="auto: pretty on a terminal, else JSON")
+    log_format: Literal["auto", "pretty", "json"] = Field(
+        "auto", description="log format; auto selects pretty on a terminal and json otherwise"
+    )
     log_level: Literal["debug", "info", "warning", "error"] = "info"
 
-    call_deadline_s: CallSeconds = Field(5.0, description="one call to the outside, from first to last byte")
+    call_deadline_s: CallSeconds = Field(5.0, description="total timeout of one call to an external service")
     call_threads: Annotated[int, Field(ge=0, le=1000)] = Field(
-        16, description="calls at once to each dependency; 0: one after the other, by the worker itself"
+        16, description="concurrent calls per external service; 0 makes calls sequentially in the worker thread"
     )
-    batch: Count = Field(200, description="orders in one append")
-    in_flight: Count = Field(1000, description="runs that a worker holds at once")
-    lease_s: LifeSeconds = Field(10.0, description="how long a silent worker keeps its runs")
-    sweep_s: Seconds = Field(2.0, description="how often a worker looks for due work that nobody announced")
-    grace_s: Seconds = Field(25.0, description="how long a stopping process may finish what it began")
-    stuck_s: LifeSeconds = Field(120.0, description="a worker that gets no further for so long ends its process")
+    batch: Count = Field(200, description="maximum number of orders per append")
+    in_flight: Count = Field(1000, description="maximum number of runs that a worker holds at once")
+    lease_s: LivenessSeconds = Field(10.0, description="time before an unresponsive worker loses its runs")
+    sweep_s: Seconds = Field(2.0, description="interval at which a worker polls for due runs that had no wake-up")
+    grace_s: Seconds = Field(25.0, description="graceful shutdown timeout")
+    stuck_s: LivenessSeconds = Field(120.0, description="a worker exits after making no progress for this long")
 
-    attempts: Attempts = Field(8, description="tries of a run before it is a dead letter")
-    backoff_s: Seconds = Field(0.5, description="ceiling of the first wait; it doubles, with full jitter")
-    backoff_cap_s: Seconds = Field(60.0, description="ceiling of every wait")
-    give_up_after_s: Seconds = Field(86_400.0, description="after that since its first failure a run is tried no more")
-    retries: dict[Annotated[str, AfterValidator(_retried)], RetrySettings] = Field(
+    attempts: Attempts = Field(8, description="maximum attempts before a run becomes a dead letter")
+    backoff_s: Seconds = Field(0.5, description="base retry delay; doubles with each attempt, with full jitter")
+    backoff_cap_s: Seconds = Field(60.0, description="maximum retry delay")
+    give_up_after_s: Seconds = Field(86_400.0, description="stop retrying a run this long after its first failure")
+    retries: dict[Annotated[str, AfterValidator(_validate_retry_target)], RetrySettings] = Field(
         RETRIES,
-        description="other rules for a dependency or a step, e.g. payment:attempts=20,backoff_cap_s=300;mail:attempts=5",
+        description="retry overrides by service or step, e.g. payment:attempts=20,backoff_cap_s=300;mail:attempts=5",
     )
     retry_share: Annotated[float, Field(ge=0, le=1)] = Field(
-        0.1, description="of the calls to a dependency so many may be retries; the rest waits longer, at no cost"
+        0.1,
+        description="retry budget: fraction of calls to a service that may be retries; further retries are delayed"
+        " without using up attempts",
     )
 
-    breaker_failure_rate: Share = Field(
-        0.5, description="part of the last calls that fails before nobody calls any more"
+    breaker_failure_rate: Fraction = Field(0.5, description="failure rate that opens the circuit breaker")
+    breaker_minimum_calls: Count = Field(
+        20, description="minimum calls in the window before the circuit breaker can open"
     )
-    breaker_minimum_calls: Count = Field(20, description="calls in the window before that part means anything")
-    breaker_window_s: Seconds = Field(30.0, description="how old a call may be that counts (the last 100 at most)")
-    breaker_slow_call_s: Seconds = Field(4.0, description="a call that takes so long is slow")
-    breaker_slow_rate: Share = Field(
-        0.8, description="part of the last calls that is slow before nobody calls any more"
+    breaker_window_s: Seconds = Field(
+        30.0, description="length of the circuit breaker's sliding window (at most the last 100 calls)"
     )
-    breaker_open_s: Seconds = Field(2.0, description="the first wait before probes; it grows with every failure")
-    breaker_open_cap_s: Seconds = Field(15.0, description="ceiling of that wait")
+    breaker_slow_call_s: Seconds = Field(4.0, description="duration at which a call counts as slow")
+    breaker_slow_rate: Fraction = Field(0.8, description="fraction of slow calls that opens the circuit breaker")
+    breaker_open_s: Seconds = Field(
+        2.0, description="initial delay before an open circuit breaker allows probes; grows with each failure"
+    )
+    breaker_open_cap_s: Seconds = Field(15.0, description="maximum delay before an open circuit breaker allows probes")
     breaker_probes: Annotated[int, Field(ge=1, le=100)] = Field(
-        3, description="probes at a time, of all workers together"
+        3, description="concurrent probe calls across all workers"
     )
     breaker_release_factor: Annotated[float, Field(ge=0.1, le=100)] = Field(
-        1.25, description="how fast waiting runs are released afterwards, in terms of the rate that was normal"
+        1.25, description="rate at which waiting runs are released after recovery, as a multiple of the normal rate"
     )
     breaker_release_floor: Annotated[float, Field(ge=0.1, le=100_000)] = Field(
-        2.0, description="runs a second that are released at least"
+        2.0, description="minimum runs per second released after recovery"
     )
 
     gateway_key_window_s: Seconds = Field(
         86_400.0,
-        description="how long the gateways remember idempotency keys; past 90 % of it nothing is asked for again",
+        description="how long external services retain idempotency keys; requests are not resent after 90% of this"
+        " time",
     )
     one_capture: bool = Field(
-        False,  # noqa: FBT003 - a default
-        description="the payment gateway frees the rest of an authorization with its first capture, so each parcel needs another",
+        False,  # noqa: FBT003 - the default value
+        description="set if the gateway allows only one capture per authorization; each parcel is then authorized "
+        "separately",
     )
-    unpaid_rest: Literal["ask", "cancel"] = Field(
+    unpaid_remainder: Literal["ask", "cancel"] = Field(
         "ask",
-        description="what could not be sent within the only authorization of a means of payment that cannot be charged again: "
-        "the customer is asked for another one, or it is cancelled",
+        description="how to handle unshipped items when the payment method cannot be authorized again: ask (the "
+        "customer for another method) or cancel",
     )
-    payment_answer_s: Seconds = Field(3 * 86_400.0, description="how long a customer may answer a declined payment")
+    payment_update_timeout_s: Seconds = Field(
+        3 * 86_400.0, description="how long a customer has to update a declined payment method"
+    )
     backorder_wait_s: Seconds = Field(30 * 86_400.0, description="how long a backorder waits for stock")
-    unheard_of_s: Seconds = Field(
+    assume_delivered_after_s: Seconds = Field(
         14 * 86_400.0,
-        description="a parcel that went by another carrier than yours is taken for delivered after that",
+        description="time after which a parcel sent with an untracked carrier is assumed delivered",
     )
-    pick_within_s: Seconds = Field(2 * 86_400.0, description="how long a warehouse may take to send a parcel")
-    parcel_silence_s: Seconds = Field(
-        14 * 86_400.0, description="how long a parcel may be under way before `doctor` lists it"
+    pick_within_s: Seconds = Field(2 * 86_400.0, description="how long a warehouse may take to ship a parcel")
+    parcel_overdue_after_s: Seconds = Field(
+        14 * 86_400.0, description="how long a parcel may be in transit before `doctor` reports it"
     )
     backorder_recheck_s: Seconds = Field(
-        3_600.0, description="how often a waiting order is planned anew without new stock"
+        3_600.0, description="interval at which backorders are replanned even if no stock arrives"
     )
     web_user_header: Annotated[str, Field(pattern=r"^([A-Za-z][A-Za-z0-9-]{0,63})?$")] = Field(
-        "", description="pages: the header in which a proxy names who is signed in, such as X-Remote-User"
+        "", description="header in which an authenticating proxy passes the dashboard user, e.g. X-Remote-User"
     )
     web_proxy: Annotated[str, Field(pattern=r"^[0-9a-fA-F.:/]+$")] = Field(
-        "127.0.0.1", description="pages: the address or network from which that header is taken"
+        "127.0.0.1", description="proxy address or network that is trusted to set web_user_header"
     )
     warehouses: tuple[WarehouseSettings, ...] = Field(
-        (WarehouseSettings(id="MAIN"),), min_length=1, description="where goods are sent from, most preferred first"
+        (WarehouseSettings(id="MAIN"),), min_length=1, description="warehouses to ship from, in order of preference"
     )
 
 
-LOOKS_LIKE = 0.85
-_LISTS = ("risk_countries", "letters")
+TYPO_SIMILARITY = 0.85
+_LISTS = ("risk_countries", "optional_emails")
 
 
 def load(
@@ -291,34 +343,55 @@ def load(
     environment: Mapping[str, str] | None = None,
     file: Path | None = None,
 ) -> tuple[Settings, dict[str, str]]:
-    """The settings and where each value is from. Raises `Misconfigured` with every problem, field by field."""
+    """Return the settings and the origin of each value. Raise `Misconfigured` listing every invalid field."""
     environment = os.environ if environment is None else environment
     values: dict[str, Any] = {}
     origins = dict.fromkeys(Settings.model_fields, "default")
     path = file or Path(environment.get(f"{PREFIX}CONFIG", FILE))
-    for origin, found in (
+    for origin, layer in (
         (str(path), _from_file(path, must_exist=file is not None)),
         ("environment", _from_environment(environment)),
         ("flag", {name: value for name, value in (flags or {}).items() if value is not None}),
     ):
-        secrets = _from_secret_files(found, origin)
-        _refuse_unknown(found, origin)
-        if isinstance(places := found.get("warehouses"), str):
-            found["warehouses"] = _warehouses(origin, places)
+        _resolve_aliases(layer, origin)
+        secrets = _from_secret_files(layer, origin)
+        _reject_unknown(layer, origin)
+        if isinstance(warehouses := layer.get("warehouses"), str):
+            layer["warehouses"] = _parse_warehouses(origin, warehouses)
         for name in _LISTS:
-            if isinstance(items := found.get(name), str):
-                found[name] = tuple(filter(None, items.replace(" ", "").split(",")))
-        if isinstance(rules := found.get("retries"), str):
-            found["retries"] = _retries(rules)
-        if isinstance(pages := found.get("tracking_urls"), str):
-            found["tracking_urls"] = dict(page.partition("=")[::2] for page in pages.split())
-        values |= found | secrets
-        origins |= dict.fromkeys(found, origin) | {name: str(text.path) for name, text in secrets.items()}
+            if isinstance(items := layer.get(name), str):
+                layer[name] = tuple(filter(None, items.replace(" ", "").split(",")))
+        if isinstance(rules := layer.get("retries"), str):
+            layer["retries"] = _parse_retries(rules)
+        if isinstance(urls := layer.get("tracking_urls"), str):
+            layer["tracking_urls"] = dict(entry.partition("=")[::2] for entry in urls.split())
+        values |= layer | secrets
+        origins |= dict.fromkeys(layer, origin) | {name: str(text.path) for name, text in secrets.items()}
     try:
-        return Settings.model_validate({name: _hidden(value) for name, value in values.items()}), origins
+        return Settings.model_validate({name: _wrap_secret(value) for name, value in values.items()}), origins
     except ValidationError as error:
-        problems = "; ".join(_problem(one, origins) for one in error.errors(include_input=False, include_url=False))
+        problems = "; ".join(
+            _format_error(detail, origins) for detail in error.errors(include_input=False, include_url=False)
+        )
         raise Misconfigured(f"settings: {problems}") from None
+
+
+def with_aliases(values: Mapping[str, Any]) -> dict[str, Any]:
+    """Repeat renamed settings under their old names, for programs that read machine-readable output."""
+    return {**values, **{alias: values[name] for alias, name in ALIASES.items() if name in values}}
+
+
+def _resolve_aliases(layer: dict[str, Any], origin: str) -> None:
+    """Replace old names in place. One source may set both names only if their values are equal."""
+    for alias, name in ALIASES.items():
+        if alias in layer:
+            value = layer.pop(alias)
+            if layer.setdefault(name, value) != value:
+                raise Misconfigured(f"{origin}: {name} and its alias {alias} have different values; remove {alias}")
+
+
+def _accepted_names() -> set[str]:
+    return {*Settings.model_fields, *_secret_files(), *ALIASES}
 
 
 def _from_file(path: Path, *, must_exist: bool) -> dict[str, Any]:
@@ -328,69 +401,75 @@ def _from_file(path: Path, *, must_exist: bool) -> dict[str, Any]:
         if must_exist:
             raise Misconfigured(f"settings file {path}: there is no such file") from None
         return {}
-    # `ValueError`, because a number of thousands of digits is no `TOMLDecodeError`.
+    # A number with thousands of digits raises a plain `ValueError`, not a `TOMLDecodeError`.
     except (OSError, UnreadableTextError, ValueError) as error:
         raise Misconfigured(f"settings file {path}: {error}") from None
 
 
 def _from_environment(environment: Mapping[str, str]) -> dict[str, Any]:
-    found: dict[str, Any] = {field: environment[name] for name, field in _ALIASES.items() if environment.get(name)}
+    layer: dict[str, Any] = {
+        field: environment[name] for name, field in _UNPREFIXED_VARIABLES.items() if environment.get(name)
+    }
     for name, text in environment.items():
         field = name.removeprefix(PREFIX).lower()
-        if name.startswith(PREFIX) and (field in Settings.model_fields or field in _secret_files()):
+        if name.startswith(PREFIX) and field in _accepted_names():
             if "\n" in text or "\0" in text:
-                raise Misconfigured(f"environment {name}: has a line break or NUL in it")
-            found[field] = text
-    return found
+                raise Misconfigured(f"environment {name}: must not contain a line break or NUL character")
+            layer[field] = text
+    return layer
 
 
 def misspelt(environment: Mapping[str, str] | None = None) -> dict[str, str]:
-    """Variables that nobody reads and that look like one of ours, each with that one.
+    """Map environment variables that look like misspelled settings to the closest valid name.
 
-    Others may begin like ours as well: Kubernetes sets some for every service.
+    Other unknown variables are ignored, because Kubernetes sets some with the same prefix for each service.
     """
-    fields = {*Settings.model_fields, *_secret_files()}
-    unread = [name.removeprefix(PREFIX).lower() for name in environment or os.environ if name.startswith(PREFIX)]
-    near = {field: get_close_matches(field, fields, n=1, cutoff=LOOKS_LIKE) for field in unread if field not in fields}
-    return {f"{PREFIX}{field.upper()}": f"{PREFIX}{found[0].upper()}" for field, found in near.items() if found}
+    fields = _accepted_names()
+    names = [name.removeprefix(PREFIX).lower() for name in environment or os.environ if name.startswith(PREFIX)]
+    suggestions = {
+        field: get_close_matches(field, fields, n=1, cutoff=TYPO_SIMILARITY) for field in names if field not in fields
+    }
+    return {
+        f"{PREFIX}{field.upper()}": f"{PREFIX}{matches[0].upper()}" for field, matches in suggestions.items() if matches
+    }
 
 
 def _secret_files() -> dict[str, str]:
-    """What names the file of a secret, and which one: whatever is a `SecretStr` may come from a file."""
+    """Map `<name>_file` to `<name>` for each `SecretStr` setting."""
     fields = Settings.model_fields.items()
     secret = [name for name, field in fields if SecretStr in {field.annotation, *get_args(field.annotation)}]
     return {f"{name}_file": name for name in secret if f"{name}_file" not in Settings.model_fields}
 
 
-def _from_secret_files(found: dict[str, Any], origin: str) -> dict[str, FileText]:
-    """Take the names of files out and give what they say."""
+def _from_secret_files(layer: dict[str, Any], origin: str) -> dict[str, FileText]:
+    """Remove the secrets' `<name>_file` entries from `layer` and return the file contents by setting name."""
     secrets = {}
     for name, field in _secret_files().items():
-        if path := found.pop(name, None):
-            if field in found:
-                raise Misconfigured(f"{origin}: {field} and {name} are both set: which one?")
+        if path := layer.pop(name, None):
+            if field in layer:
+                raise Misconfigured(f"{origin}: {field} and {name} are both set; remove one")
             secrets[field] = FileText.read(Path(str(path)))
     return secrets
 
 
-def _hidden(value: object) -> object:
-    """What is from a file goes through the validation as it is: it knows its file."""
+def _wrap_secret(value: object) -> object:
+    """Wrap a secret read from a file, so that validation preserves the `FileText` and its path."""
     return SecretStr(value) if isinstance(value, FileText) else value
 
 
-def _warehouses(origin: str, text: str) -> list[dict[str, Any]]:
-    """`BERLIN:DE,AT;LEEDS:GB`: ids with the countries that they are first choice for."""
-    places = []
+def _parse_warehouses(origin: str, text: str) -> list[dict[str, Any]]:
+    """Parse warehouse IDs and their preferred countries from text such as `BERLIN:DE,AT;LEEDS:GB`."""
+    warehouses = []
     for part in filter(None, text.split(";")):
-        place, _, countries = part.partition(":")
-        places.append({"id": place.strip(), "countries": tuple(filter(None, countries.split(",")))})
-    if not places:
-        raise Misconfigured(f"warehouses ({origin}): names no warehouse; write ID:COUNTRY,COUNTRY;ID")
-    return places
+        warehouse_id, _, countries = part.partition(":")
+        warehouses.append({"id": warehouse_id.strip(), "countries": tuple(filter(None, countries.split(",")))})
+    if not warehouses:
+        raise Misconfigured(f"warehouses ({origin}): at least one is required; use the format ID:COUNTRY,COUNTRY;ID")
+    return warehouses
 
 
-def _retries(text: str) -> dict[str, dict[str, str]]:
-    """`payment:attempts=20,backoff_cap_s=300;mail:attempts=5`."""
+def _parse_retries(text: str) -> dict[str, dict[str, str]]:
+    """Parse retry rules from text such as `payment:attempts=20,backoff_cap_s=300;mail:attempts=5`."""
     rules = {}
     for part in filter(None, text.split(";")):
         name, _, values = part.partition(":")
@@ -399,15 +478,18 @@ def _retries(text: str) -> dict[str, dict[str, str]]:
     return rules
 
 
-def _refuse_unknown(found: Mapping[str, Any], origin: str) -> None:
-    for name in found:
+def _reject_unknown(layer: Mapping[str, Any], origin: str) -> None:
+    for name in layer:
         if name not in Settings.model_fields:
-            near = get_close_matches(name, Settings.model_fields, n=1)
-            hint = f"; did you mean {near[0]}?" if near else ""
+            suggestions = get_close_matches(name, Settings.model_fields, n=1)
+            hint = f"; did you mean {suggestions[0]}?" if suggestions else ""
             raise Misconfigured(f"{origin}: unknown setting {name!r}{hint}")
 
 
-def _problem(error: Mapping[str, Any], origins: Mapping[str, str]) -> str:
-    place = ".".join(str(part) for part in error["loc"])
+def _format_error(error: Mapping[str, Any], origins: Mapping[str, str]) -> str:
+    name = ".".join(str(part) for part in error["loc"])
     origin = origins.get(str(error["loc"][0]), "?") if error["loc"] else "?"
-    return f"{place} ({origin}): {error['msg']}"
+    if error["type"] == "string_pattern_mismatch":
+        field = next(part for part in reversed(error["loc"]) if isinstance(part, str))
+        return f"{name} ({origin}): must be {_EXPECTED_FORMATS.get(field, 'in the documented format')}"
+    return f"{name} ({origin}): {error['msg']}"

@@ -1,9 +1,9 @@
-"""Follows the settings that change while the program runs, and tells the parts of a role.
+"""Watch the live settings store and notify listeners of changes.
 
-A process begins with what it kept on disk or, if that is newer, with what the store says. Then a thread waits on the store. A newer
-version that this program understands is kept and applied; one that it does not understand is refused, and the last good one stays
-until another comes. While the store is away nothing changes, and that is said once. A store that has an older version than was seen
-here has lost something (a backup was restored): it is not followed back.
+A process starts from its disk cache or the store, whichever is newer, and then watches the store in a thread. A valid
+new version is cached and applied. If a version is invalid for this release or the store is unavailable, the last valid
+settings stay in effect; an outage is logged once. If the store reverts to an older version, as after a restore from
+backup, the watcher keeps the newer settings.
 """
 
 import threading
@@ -32,131 +32,133 @@ class SettingsCache(Protocol):
 
 
 class SettingsWatcher:
-    """`now` is what holds. `on_change` tells of every change, in the thread that follows, and first of what holds already.
+    """Keep the effective settings of a process up to date.
 
-    `read` makes a revision out to be what holds; it raises `CommandRefused` for one that it does not understand.
+    `resolve` converts a revision to effective settings and raises `CommandRefused` if it is invalid.
     """
 
-    def __init__(self, store: SettingsStore, read: Callable[[Revision], Effective], kept: SettingsCache) -> None:
+    def __init__(self, store: SettingsStore, resolve: Callable[[Revision], Effective], cache: SettingsCache) -> None:
         self._store = store
-        self._read = read
-        self._kept = kept
-        self._now = read(Revision())
-        self._seen = 0
-        self._is_away = False
-        self._is_behind = False
+        self._resolve = resolve
+        self._cache = cache
+        self._current = resolve(Revision())
+        self._latest_version = 0
+        self._store_unavailable = False
+        self._store_behind = False
         self._listeners: list[Callable[[Effective], object]] = []
-        self._telling = threading.Lock()
+        self._listeners_lock = threading.Lock()
         self._stop = threading.Event()
-        self._thread = threading.Thread(target=self._follow, name="settings", daemon=True)
+        self._thread = threading.Thread(target=self._watch, name="settings", daemon=True)
 
     def now(self) -> Effective:
-        """What holds."""
-        return self._now
+        """Return the settings in effect."""
+        return self._current
 
     def on_change(self, listener: Callable[[Effective], object]) -> None:
-        """Tell it of what holds, and of everything that will."""
-        with self._telling:
+        """Call the listener now with the current settings, and from the watcher thread after each change."""
+        with self._listeners_lock:
             self._listeners.append(listener)
-            listener(self._now)
+            listener(self._current)
 
     def start(self) -> None:
-        """Take up what was kept and what the store says, then follow."""
-        if (kept := self._kept.load()) is not None:
-            self._take(kept)
+        """Load the cached and stored settings, then start watching."""
+        if (cached := self._cache.load()) is not None:
+            self._try_apply(cached)
         try:
-            self._look()
-            if self._now.version < self._seen:
-                self._go_by_an_older_one()
+            self._poll()
+            if self._current.version < self._latest_version:
+                self._apply_last_valid()
         except StoreUnavailable as error:
-            self._note_away(error)
+            self._log_outage(error)
         self._thread.start()
 
     def stop(self) -> None:
-        """Follow no more."""
+        """Stop watching and close the store."""
         self._stop.set()
         self._store.close()
         if self._thread.is_alive():
             self._thread.join(WAIT_S)
 
-    def _follow(self) -> None:
+    def _watch(self) -> None:
         backoff = Backoff(longest_s=0.8)
         while not self._stop.is_set():
             try:
                 self._await_change()
                 backoff.reset()
             except StoreUnavailable as error:
-                self._note_away(error)
+                self._log_outage(error)
                 self._stop.wait(backoff.next_pause())
-            except Exception:  # whatever it was, the last good settings hold and the next change must be heard of
-                log.exception("the settings could not be followed")
+            except Exception:  # keep the last valid settings and continue watching
+                log.exception("could not watch the live settings; retrying")
                 self._stop.wait(backoff.next_pause())
 
     def _await_change(self) -> None:
-        revision = self._store.wait(self._seen, WAIT_S)
+        revision = self._store.wait(self._latest_version, WAIT_S)
         if revision is not None:
-            self._note_back()
-            self._take(revision)
+            self._log_recovery()
+            self._try_apply(revision)
         elif not self._stop.is_set():
-            self._look()
+            self._poll()
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         revision = self._store.read()
-        self._note_back()
-        if revision.version > self._seen:
-            self._take(revision)
-        elif revision.version < self._seen and not self._is_behind:
-            self._is_behind = True
+        self._log_recovery()
+        if revision.version > self._latest_version:
+            self._try_apply(revision)
+        elif revision.version < self._latest_version and not self._store_behind:
+            self._store_behind = True
             log.error(
-                "the settings store has lost versions: it is not followed back", seen=self._seen, found=revision.version
+                "the settings store has lost versions; keeping the newer settings",
+                seen=self._latest_version,
+                found=revision.version,
             )
 
-    def _take(self, revision: Revision) -> None:
-        """A version newer than any that was seen."""
-        self._seen, self._is_behind = revision.version, False
+    def _try_apply(self, revision: Revision) -> None:
+        """Apply a new revision, or log an error if it is invalid."""
+        self._latest_version, self._store_behind = revision.version, False
         try:
-            now = self._read(revision)
-        except CommandRefused as refused:
-            log.error(  # noqa: TRY400 - the reason is all that there is to say
-                "new settings refused, the last good ones stay",
+            settings = self._resolve(revision)
+        except CommandRefused as error:
+            log.error(  # noqa: TRY400 - a traceback would add nothing
+                "rejected new settings; keeping the last valid version",
                 version=revision.version,
-                kept=self._now.version,
-                reason=refused.reason,
+                kept=self._current.version,
+                reason=error.reason,
             )
             return
-        self._put_in_force(revision, now)
+        self._apply(revision, settings)
 
-    def _go_by_an_older_one(self) -> None:
-        """The newest version was refused: take the last one that is understood, as whoever was running before it came has done."""
-        before = self._seen
+    def _apply_last_valid(self) -> None:
+        """Fall back to the newest valid revision, which processes that were already running still use."""
+        before = self._latest_version
         while page := self._store.history(before=before):
             for change in page:
-                if change.version <= self._now.version:
+                if change.version <= self._current.version:
                     return
                 revision = Revision(version=change.version, values=change.values)
                 with suppress(CommandRefused):
-                    self._put_in_force(revision, self._read(revision))
+                    self._apply(revision, self._resolve(revision))
                     return
             before = page[-1].version
 
-    def _put_in_force(self, revision: Revision, now: Effective) -> None:
-        self._kept.save(revision)
-        with self._telling:
-            self._now = now
+    def _apply(self, revision: Revision, settings: Effective) -> None:
+        self._cache.save(revision)
+        with self._listeners_lock:
+            self._current = settings
             for listener in self._listeners:
-                listener(now)
-        log.info("settings in force", version=now.version, changed=sorted(revision.values))
+                listener(settings)
+        log.info("settings in force", version=settings.version, changed=sorted(revision.values))
 
-    def _note_away(self, error: StoreUnavailable) -> None:
-        if not self._is_away and not self._stop.is_set():
-            self._is_away = True
+    def _log_outage(self, error: StoreUnavailable) -> None:
+        if not self._store_unavailable and not self._stop.is_set():
+            self._store_unavailable = True
             log.warning(
-                "the settings store is away, the last good settings hold",
-                version=self._now.version,
+                "the settings store is unavailable; keeping the last valid version",
+                version=self._current.version,
                 reason=error.reason,
             )
 
-    def _note_back(self) -> None:
-        if self._is_away:
-            self._is_away = False
-            log.info("the settings store is back")
+    def _log_recovery(self) -> None:
+        if self._store_unavailable:
+            self._store_unavailable = False
+            log.info("the settings store is available again")

@@ -1,4 +1,4 @@
-"""The gate of intake: what an order submission may be, and how it becomes the first event of an order."""
+"""Parse and validate order submissions, and convert them to `OrderPlaced` events."""
 
 from orderwright.application.submission.card_detection import holds_card_data, holds_card_number, without_digits
 from orderwright.application.submission.changes import parse_amount, parse_ship_to, parse_token

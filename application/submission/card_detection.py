@@ -1,9 +1,9 @@
-"""Finds card data where people type freely, and only what is surely a card: one of ten long numbers has a card's check digit by chance.
+"""Detect payment card numbers and security codes in free-text fields.
 
-A number counts if it is written as cards are, in one piece or in their groups with the same sign between them, and if it has the range, the
-length and the check digit of an issuer. So two telephone numbers, two dates, or the ends of two fields never make a card together. Ranges
-are those of ISO/IEC 7812 that are in use, without lengths that exist on paper only: numbers of marketplaces, articles and people have
-these. Digits of any script count.
+One in ten long numbers passes the Luhn check by chance. A match must therefore also have an issuer's prefix and length,
+and be formatted like a card: ungrouped, or in the usual groups with a consistent separator. Adjacent phone numbers,
+dates or fields never combine into a match. Only ISO/IEC 7812 ranges and lengths in actual use are included, because the
+others collide with marketplace, product and personal IDs. Digits of any script are recognized.
 """
 
 import re
@@ -12,16 +12,16 @@ from collections.abc import Iterator
 
 from orderwright.application.submission.schema import OrderSubmission
 
-Place = tuple[str | int, ...]
+FieldPath = tuple[str | int, ...]
 
-_OF_ORDERS = ("note", "email", "phone", "gift_message", "channel")
-_SELDOM = frozenset({*_OF_ORDERS, "bill_to", "fees", "settled", "tags", "fields"})
-_KEY = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*")
+_ORDER_TEXT_FIELDS = ("note", "email", "phone", "gift_message", "channel")
+_OPTIONAL_FIELDS = frozenset({*_ORDER_TEXT_FIELDS, "bill_to", "fees", "settled", "tags", "fields"})
+_PLAIN_ID = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*")
 
-_ISSUED = re.compile(
+_ISSUER_RANGES = re.compile(
     r"""
       4\d{15} | 4917\d{15}                                                          # Visa
-    | 4007000000027 | 4012888818888 | 4222222222222                                 # its 13 digits live on in tests only
+    | 4007000000027 | 4012888818888 | 4222222222222                                 # 13-digit Visa test numbers
     | (?:5[1-5]\d\d | 222[1-9] | 22[3-9]\d | 2[3-6]\d\d | 27[01]\d | 2720)\d{12}    # Mastercard
     | 3[47]\d{13}                                                                   # American Express
     | (?:6011 | 64[4-9]\d | 65\d\d)\d{12}(?:\d{3})?                                 # Discover
@@ -38,49 +38,49 @@ _VALUE = bytes.maketrans(b"0123456789", bytes(range(10)))
 _DOUBLED = bytes.maketrans(b"0123456789", bytes([0, 2, 4, 6, 8, 1, 3, 5, 7, 9]))
 
 _GAP = r"[\W_]{1,3}"
-_PIECE = re.compile(r"(?<!\d)\d{13,19}(?!\d)")
-_IN_FOURS = re.compile(rf"(?<!\d)\d{{4}}({_GAP})\d{{4}}(?:\1\d{{4}})+(?:\1\d{{1,3}})?(?!\d)")
-_WITH_END_AND_CODE = 6
-"""So many groups if the end date and the security code follow a number in fours. More are the number of a parcel."""
-_AROUND_SIX = re.compile(rf"(?<!\d)\d{{4}}({_GAP})\d{{6}}\1\d{{4,5}}(?!\d)")
-_ONE_BY_ONE = re.compile(rf"(?<!\d)\d({_GAP})\d(?:\1\d){{11,17}}(?!\d)")
+_UNGROUPED = re.compile(r"(?<!\d)\d{13,19}(?!\d)")
+_GROUPS_OF_FOUR = re.compile(rf"(?<!\d)\d{{4}}({_GAP})\d{{4}}(?:\1\d{{4}})+(?:\1\d{{1,3}})?(?!\d)")
+_MAX_GROUPS = 6
+"""Four groups for the number, plus expiry date and security code. More groups indicate a tracking number."""
+_AMEX_GROUPS = re.compile(rf"(?<!\d)\d{{4}}({_GAP})\d{{6}}\1\d{{4,5}}(?!\d)")
+_SPACED_DIGITS = re.compile(rf"(?<!\d)\d({_GAP})\d(?:\1\d){{11,17}}(?!\d)")
 
 _MANY_DIGITS = re.compile(r"[0-9](?:[\W_]{0,3}[0-9]){12}", re.ASCII)
-_APART = "\n" * 4
-"""More than may stand between the digits of a number."""
+_FIELD_SEPARATOR = "\n" * 4
+"""Longer than any gap allowed within a number, so that no match spans two fields."""
 _SECURITY_CODE = re.compile(r"\b(?:cv[vc]2?|card.{0,3}security.?code)[\W_]{0,5}\d{3,4}(?!\d)", re.IGNORECASE)
-_ACCOUNT = re.compile(r"\b[A-Z]{2}\d\d(?: ?[A-Z0-9]{4}){2,7}(?: ?[A-Z0-9]{1,3})?\b")
+_IBAN = re.compile(r"\b[A-Z]{2}\d\d(?: ?[A-Z0-9]{4}){2,7}(?: ?[A-Z0-9]{1,3})?\b")
 
 
-def find_card(order: OrderSubmission) -> Place | None:
-    """The place of the first field that holds card data, or None. Keys of orders, customers and articles are never cards."""
-    typed = dict(_typed(order))
-    if not _is_worth_a_look(_APART.join(typed.values())):
+def find_card(order: OrderSubmission) -> FieldPath | None:
+    """Return the path of the first field with card data, or None. Order IDs, SKUs and plain customer IDs are exempt."""
+    texts = dict(_free_text(order))
+    if not _may_contain_card(_FIELD_SEPARATOR.join(texts.values())):
         return None
-    return next((field for field, text in typed.items() if holds_card_data(text)), None)
+    return next((field for field, text in texts.items() if holds_card_data(text)), None)
 
 
 def holds_card_data(text: str) -> bool:
-    """The text has a card's number or its security code."""
-    if not _is_worth_a_look(text):
+    """Return whether the text contains a card number or security code."""
+    if not _may_contain_card(text):
         return False
-    plain = _plain(text)
-    return _SECURITY_CODE.search(plain) is not None or _has_number(plain)
+    normalized = _normalize(text)
+    return _SECURITY_CODE.search(normalized) is not None or _has_number(normalized)
 
 
 def holds_card_number(text: str) -> bool:
-    """Some number in the text is a card's."""
-    return _has_number(_plain(text))
+    """Return whether the text contains a card number."""
+    return _has_number(_normalize(text))
 
 
 def without_digits(body: bytes) -> bytes:
-    """What may be kept of a document that was refused for its card data: everything but its digits, of any script."""
+    """Mask all digits, in any script, so that a document rejected for card data can be stored."""
     text = body.decode(errors="replace")
-    return "".join(["*" if sign.isnumeric() else sign for sign in text]).encode()
+    return "".join(["*" if char.isnumeric() else char for char in text]).encode()
 
 
-def _typed(order: OrderSubmission) -> Iterator[tuple[Place, str]]:
-    """What people type, and the gateway's token, for which a shop may have taken the card's number itself."""
+def _free_text(order: OrderSubmission) -> Iterator[tuple[FieldPath, str]]:
+    """Yield the free-text fields and the payment token, where a shop may have put a card number by mistake."""
     if order.payment:
         yield ("payment", "token"), order.payment.token
     if order.ship_to:
@@ -90,15 +90,15 @@ def _typed(order: OrderSubmission) -> Iterator[tuple[Place, str]]:
             yield ("lines", number, "name"), line.name
         if line.text:
             yield ("lines", number, "text"), line.text
-    if order.customer_id and not _KEY.fullmatch(order.customer_id):
+    if order.customer_id and not _PLAIN_ID.fullmatch(order.customer_id):
         yield ("customer_id",), order.customer_id
-    if not order.model_fields_set.isdisjoint(_SELDOM):
-        yield from _seldom_typed(order)
+    if not order.model_fields_set.isdisjoint(_OPTIONAL_FIELDS):
+        yield from _optional_free_text(order)
 
 
-def _seldom_typed(order: OrderSubmission) -> Iterator[tuple[Place, str]]:
-    """Apart, because an order that has nothing of it should not take longer."""
-    yield from [((name,), text) for name in _OF_ORDERS if (text := getattr(order, name))]
+def _optional_free_text(order: OrderSubmission) -> Iterator[tuple[FieldPath, str]]:
+    """Yield rarely used text fields. Kept separate so that orders without them skip this work."""
+    yield from [((name,), text) for name in _ORDER_TEXT_FIELDS if (text := getattr(order, name))]
     if order.bill_to:
         yield from [(("bill_to", name), text) for name, text in vars(order.bill_to).items() if text]
     yield from [(("fees", number, "name"), fee.name) for number, fee in enumerate(order.fees)]
@@ -107,8 +107,8 @@ def _seldom_typed(order: OrderSubmission) -> Iterator[tuple[Place, str]]:
     yield from [(("fields", name), f"{name}: {text}") for name, text in order.fields.items()]
 
 
-def _is_worth_a_look(text: str) -> bool:
-    """Nearly no text is, and to see that is much cheaper than the look."""
+def _may_contain_card(text: str) -> bool:
+    """Rule out most text cheaply before the full scan."""
     if not text.isascii() or _MANY_DIGITS.search(text):
         return True
     lower = text.lower()
@@ -116,18 +116,18 @@ def _is_worth_a_look(text: str) -> bool:
 
 
 def _has_number(text: str) -> bool:
-    numbers = _written_as_cards(_ACCOUNT.sub(_without_account, text))
-    return any(_ISSUED.fullmatch(number) and _passes_luhn(number) for number in numbers)
+    numbers = _candidate_numbers(_IBAN.sub(_strip_iban, text))
+    return any(_ISSUER_RANGES.fullmatch(number) and _passes_luhn(number) for number in numbers)
 
 
-def _written_as_cards(text: str) -> Iterator[str]:
-    yield from _PIECE.findall(text)
-    for form in (_AROUND_SIX, _ONE_BY_ONE):
-        for match in form.finditer(text):
+def _candidate_numbers(text: str) -> Iterator[str]:
+    yield from _UNGROUPED.findall(text)
+    for pattern in (_AMEX_GROUPS, _SPACED_DIGITS):
+        for match in pattern.finditer(text):
             yield _digits(match.group())
-    for match in _IN_FOURS.finditer(text):
+    for match in _GROUPS_OF_FOUR.finditer(text):
         groups = match.group().split(match.group(1))
-        if len(groups) <= _WITH_END_AND_CODE:
+        if len(groups) <= _MAX_GROUPS:
             yield "".join(groups[:4])
             yield "".join(groups[:5])
 
@@ -141,15 +141,15 @@ def _passes_luhn(number: str) -> bool:
     return (sum(digits[::-2].translate(_VALUE)) + sum(digits[-2::-2].translate(_DOUBLED))) % 10 == 0
 
 
-def _without_account(match: re.Match[str]) -> str:
-    """Nothing instead of the number of a bank account (IBAN), which its check digits prove to be one."""
+def _strip_iban(match: re.Match[str]) -> str:
+    """Remove the match if its check digits prove that it is an IBAN."""
     account = match.group().replace(" ", "")
-    return "" if int("".join([str(int(sign, 36)) for sign in account[4:] + account[:4]])) % 97 == 1 else match.group()
+    return "" if int("".join([str(int(char, 36)) for char in account[4:] + account[:4]])) % 97 == 1 else match.group()
 
 
-def _plain(text: str) -> str:
-    """Digits of any script, width or decoration as 0-9, and one blank for blanks of any kind."""
+def _normalize(text: str) -> str:
+    """Convert all digit variants to ASCII and collapse whitespace."""
     if not text.isascii():
         folded = unicodedata.normalize("NFKC", text)
-        text = "".join([str(unicodedata.digit(sign)) if sign.isdecimal() else sign for sign in folded])
+        text = "".join([str(unicodedata.digit(char)) if char.isdecimal() else char for char in folded])
     return re.sub(r"\s+", " ", text)

@@ -1,7 +1,7 @@
-"""Finds JSON keys that occur twice in one object, which every parser reads differently.
+"""Detect duplicate keys in a JSON object, which different parsers resolve differently.
 
-Nearly always a count decides: a document without doubled keys has exactly one structural colon a field, so if there are no more
-colons than fields, no field was given twice. More colons may stand in texts; then the document is parsed again, keeping pairs.
+Each key needs one colon, so a document with no more colons than parsed fields has no duplicates. Extra colons may be
+inside strings, so in that case the document is parsed again with its key-value pairs preserved.
 """
 
 import json
@@ -12,27 +12,27 @@ from orderwright.application.submission.schema import OrderSubmission
 
 
 def has_duplicate_keys(raw: bytes, order: OrderSubmission) -> bool:
-    """`order` is what was parsed from `raw`, so depth and size are bounded already."""
-    return raw.count(b":") > _fields(order) and _has_duplicates(raw)
+    """Return whether `raw` repeats a key. `order` was parsed from it, so its size and depth are already bounded."""
+    return raw.count(b":") > _field_count(order) and _has_duplicates(raw)
 
 
-def _fields(order: OrderSubmission) -> int:
+def _field_count(order: OrderSubmission) -> int:
     parts = [order, *order.lines, *order.fees, *order.settled, order.ship_to, order.bill_to, order.payment]
     return len(order.fields) + sum([len(part.model_fields_set) for part in parts if part])
 
 
 class _DuplicateKeyError(Exception):
-    """Ends the second parse at once."""
+    """Aborts parsing at the first duplicate."""
 
 
-def _unique(pairs: Sequence[tuple[str, Any]]) -> None:
+def _require_unique(pairs: Sequence[tuple[str, Any]]) -> None:
     if len({key for key, _ in pairs}) < len(pairs):
         raise _DuplicateKeyError
 
 
 def _has_duplicates(raw: bytes) -> bool:
     try:
-        json.loads(raw, object_pairs_hook=_unique)
-    except (_DuplicateKeyError, RecursionError):  # only what a later field of the same name hid can be nested so deeply
+        json.loads(raw, object_pairs_hook=_require_unique)
+    except (_DuplicateKeyError, RecursionError):  # only a value shadowed by a duplicate key can be nested this deeply
         return True
     return False

@@ -1,8 +1,7 @@
-"""Why an order was refused: which field, and what is wrong, in plain words.
+"""Order validation errors: translate pydantic's errors into a field path and a readable reason.
 
-No value is ever repeated: a refusal is logged, stored and mailed around, and the input may hold what must not be (a card number pasted into
-the wrong field). There are two exceptions: `order_id`, which is no part of the text, and the name of an unknown field, if it looks
-like a name.
+Errors never quote input values, because they are logged, stored and emailed, and any field may contain a pasted card
+number. The exceptions are `order_id`, a separate attribute, and an unknown field's name if it looks like an identifier.
 """
 
 import re
@@ -32,8 +31,8 @@ from orderwright.domain.errors import CommandRefused
 
 ROOT = "order"
 MAX_ERRORS = 20
-MAX_LOOKED_AT = 1_000
-CARD_DATA = "card data is not accepted: send the payment gateway's token as payment.token and nothing else of the card"
+MAX_INSPECTED = 1_000
+CARD_DATA = "card data is not accepted: remove it and send only the payment gateway's token as payment.token"
 
 _KNOWN_FIELDS = {
     (): tuple(OrderSubmission.model_fields),
@@ -47,8 +46,8 @@ _KNOWN_FIELDS = {
 _CARD_FIELDS = ("card", "cvv", "cvc", "csc", "pan", "expir", "exp_", "securitycode", "security_code")
 _PRICE_FIELDS = re.compile(r"price")
 _MONEY_FIELDS = frozenset({"amount", "shipping", "total", "tax", "discount"})
-_NAME = re.compile(r"(?!(?:\D*\d){5})[A-Za-z][A-Za-z0-9_ -]{0,39}")  # with four digits at most
-_OTHERS_SAY = {  # names that other programs have for our fields
+_NAME = re.compile(r"(?!(?:\D*\d){5})[A-Za-z][A-Za-z0-9_ -]{0,39}")  # at most four digits
+_SYNONYMS = {  # field names used by other systems, for suggestions
     "order_id": ("id", "order", "number", "order_number", "order_no", "reference"),
     "customer_id": ("customer", "client", "user_id"),
     "email": ("e-mail", "mail", "email_address", "contact_email"),
@@ -84,14 +83,14 @@ _OTHERS_SAY = {  # names that other programs have for our fields
     "country": ("country_code",),
 }
 
-_PATTERNS = {
+_PATTERN_MESSAGES = {
     TOKEN_PATTERN: "must be a gateway token: letters, digits and . _ : / + = - only, beginning with a letter or digit",
     TEXT_PATTERN: "must have a visible character and no control, invisible or text-direction characters",
     LABEL_PATTERN: "must have a visible character and no @, control, invisible or text-direction characters",
-    EMAIL_PATTERN: "must be an e-mail address, such as ada@example.com",
-    LANGUAGE_PATTERN: "must be a language, such as de or pt-BR",
+    EMAIL_PATTERN: "must be an email address, such as ada@example.com",
+    LANGUAGE_PATTERN: "must be a language tag, such as de or pt-BR",
 }
-_WORDS = {
+_MESSAGES = {
     "key": keys.RULE,
     "missing": "is missing",
     "string_type": "must be text",
@@ -108,21 +107,32 @@ _WORDS = {
     "too_short": "must have at least {min_length} entry",
     "too_long": "must have at most {max_length} entries",
     "enum": "must be one of {expected}",
-    "unknown_currency": "must be an ISO 4217 currency code in capitals, such as EUR",
-    "unknown_country": "must be an ISO 3166 country code of two capitals, such as DE",
+    "unknown_currency": "must be an ISO 4217 currency code in uppercase, such as EUR",
+    "unknown_country": "must be an ISO 3166 country code of two uppercase letters, such as DE",
 }
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class FieldError:
-    """`field` is a pointer like `lines[0].quantity`, or `order` for the document as a whole."""
+    """One validation error.
+
+    Attributes:
+        field: A path such as `lines[0].quantity`, or `order` for the whole document.
+        reason: A human-readable description of the problem.
+    """
 
     field: str
     reason: str
 
 
 class Refusal(CommandRefused):
-    """The document is not an order that this program takes. `undecodable`: it is not even a JSON document."""
+    """The submitted document failed validation.
+
+    Attributes:
+        errors: The invalid fields and the reasons.
+        order_id: The submitted ID, or None if it could not be read.
+        undecodable: True if the input could not be read as JSON.
+    """
 
     def __init__(self, errors: Sequence[FieldError], *, order_id: str | None = None, undecodable: bool = False) -> None:
         self.errors = tuple(errors)
@@ -132,72 +142,74 @@ class Refusal(CommandRefused):
 
 
 def unreadable(reason: str, *, order_id: str | None = None) -> Refusal:
-    """The refusal of something that is not a JSON document at all."""
+    """Build the error for input that cannot be read as JSON."""
     return Refusal([FieldError(field=ROOT, reason=reason)], order_id=order_id, undecodable=True)
 
 
 def refusal_of(invalid: ValidationError, *, order_id: str | None = None) -> Refusal:
-    """In our own words what pydantic found, at most `MAX_ERRORS` of it."""
-    found = invalid.errors(include_url=False, include_input=False)
-    if found[0]["type"] == "json_invalid":
-        return unreadable(f"is not a JSON document: {_where(found[0]['ctx']['error'])}", order_id=order_id)
-    errors = list(islice(_distinct(found), MAX_ERRORS + 1))
+    """Convert a pydantic error to a `Refusal` that lists up to `MAX_ERRORS` problems."""
+    details = invalid.errors(include_url=False, include_input=False)
+    if details[0]["type"] == "json_invalid":
+        return unreadable(f"is not a JSON document: {_syntax_error(details[0]['ctx']['error'])}", order_id=order_id)
+    errors = list(islice(_distinct(details), MAX_ERRORS + 1))
     if len(errors) > MAX_ERRORS:
-        errors[MAX_ERRORS:] = [FieldError(field=ROOT, reason="and more; the rest is not listed")]
+        errors[MAX_ERRORS:] = [FieldError(field=ROOT, reason="has more errors, which are not listed")]
     return Refusal(errors, order_id=order_id)
 
 
-def _distinct(found: Sequence[Any]) -> Iterator[FieldError]:
-    seen = set()
-    looked_at = found[:MAX_LOOKED_AT]
-    deeper = {error["loc"][:1] for error in looked_at if len(error["loc"]) > 1}
-    for error in looked_at:
-        if error["type"] == "too_short" and error["loc"] in deeper:
-            continue  # pydantic counts only the good entries of a list
+def _distinct(details: Sequence[Any]) -> Iterator[FieldError]:
+    reported = set()
+    inspected = details[:MAX_INSPECTED]
+    with_nested_errors = {error["loc"][:1] for error in inspected if len(error["loc"]) > 1}
+    for error in inspected:
+        if error["type"] == "too_short" and error["loc"] in with_nested_errors:
+            continue  # pydantic counts only valid list entries
         translated = _translate(error)
-        if translated not in seen:
-            seen.add(translated)
+        if translated not in reported:
+            reported.add(translated)
             yield translated
 
 
 def _translate(error: Mapping[str, Any]) -> FieldError:
-    kind, place = error["type"], error["loc"]
+    kind, path = error["type"], error["loc"]
     if kind == "extra_forbidden":
-        return FieldError(field=pointer(place[:-1]), reason=_unknown_field(place))
-    if kind == "int_type" and place[-1] in _MONEY_FIELDS:
-        return FieldError(field=pointer(place), reason="must be an integer in cents: 1990, not 19.90")
+        return FieldError(field=pointer(path[:-1]), reason=_unknown_field(path))
+    if kind == "int_type" and path[-1] in _MONEY_FIELDS:
+        return FieldError(field=pointer(path), reason="must be an integer in cents: 1990, not 19.90")
+    if kind == "timestamp":
+        return FieldError(field=pointer(path), reason=error["msg"])
     context = error.get("ctx", {})
     if kind == "string_pattern_mismatch":
-        return FieldError(field=pointer(place), reason=_PATTERNS[context["pattern"]])
-    return FieldError(field=pointer(place), reason=_WORDS.get(kind, "is not valid").format(**context))
+        return FieldError(field=pointer(path), reason=_PATTERN_MESSAGES[context["pattern"]])
+    return FieldError(field=pointer(path), reason=_MESSAGES.get(kind, "is not valid").format(**context))
 
 
-def pointer(place: Sequence[int | str]) -> str:
-    """`("lines", 0, "quantity")` as `lines[0].quantity`. Of the shop's own fields only those are named that look like names."""
-    if place[:1] == ("fields",):
-        place = place[:2] if _NAME.fullmatch(str(place[-1])) else place[:1]
-    text = "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in place)
+def pointer(path: Sequence[int | str]) -> str:
+    """Format `("lines", 0, "quantity")` as `lines[0].quantity`. Omit custom field names that are unsafe to show."""
+    if path[:1] == ("fields",):
+        path = path[:2] if _NAME.fullmatch(str(path[-1])) else path[:1]
+    text = "".join(f"[{part}]" if isinstance(part, int) else f".{part}" for part in path)
     return text.removeprefix(".") or ROOT
 
 
-def _unknown_field(place: Sequence[int | str]) -> str:
-    """Name the field and the one that was probably meant."""
-    known = _KNOWN_FIELDS[tuple(part for part in place[:-1] if isinstance(part, str))]
-    name = str(place[-1])
-    asked = name.lower()[:64]
-    if any(asked.startswith(start) for start in _CARD_FIELDS):
+def _unknown_field(path: Sequence[int | str]) -> str:
+    """Describe an unknown field and suggest the closest valid one."""
+    valid_fields = _KNOWN_FIELDS[tuple(part for part in path[:-1] if isinstance(part, str))]
+    name = str(path[-1])
+    lowercase = name.lower()[:64]
+    if any(lowercase.startswith(start) for start in _CARD_FIELDS):
         return CARD_DATA
-    shown = f"has an unknown field {name}" if _NAME.fullmatch(name) else "has an unknown field"
-    if _PRICE_FIELDS.search(asked):
-        return f"{shown}: amount is the final price of all units of a line"
-    meanings = {other: field for field in known for other in _OTHERS_SAY.get(field, ())} | {
-        field: field for field in known
+    message = f"has an unknown field {name}" if _NAME.fullmatch(name) else "has an unknown field"
+    if _PRICE_FIELDS.search(lowercase):
+        return f"{message}: amount is the final price of all units of a line"
+    candidates = {synonym: field for field in valid_fields for synonym in _SYNONYMS.get(field, ())} | {
+        field: field for field in valid_fields
     }
-    close = get_close_matches(asked, meanings, n=1)
-    hint = f"did you mean {meanings[close[0]]}?" if close else f"known are {', '.join(known)}"
-    return f"{shown}; {hint}"
+    close = get_close_matches(lowercase, candidates, n=1)
+    hint = f"did you mean {candidates[close[0]]}?" if close else f"valid fields are {', '.join(valid_fields)}"
+    return f"{message}; {hint}"
 
 
-def _where(problem: str) -> str:
-    """The parser's message names a place and what it wanted there, never what it found; bounded all the same."""
-    return problem.replace("EOF", "the end came")[:120]
+def _syntax_error(problem: str) -> str:
+    """Reword and truncate the JSON parser's message, which gives a position but never quotes the input."""
+    return problem.replace("EOF", "unexpected end of input")[:120]

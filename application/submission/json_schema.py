@@ -1,7 +1,6 @@
-"""The schema of an order submission as a JSON Schema document, for people and programs in other languages.
+"""Generate the JSON Schema of an order submission.
 
-It says everything that one field must fulfill. What a schema can not say (the sum of the amounts, doubled keys, card numbers) is said
-in its description.
+Rules that JSON Schema cannot express (totals, duplicate keys, card data) are stated in its description.
 """
 
 from pathlib import Path
@@ -15,9 +14,10 @@ from orderwright.application.submission.schema import OrderSubmission
 FILE_NAME = "order.schema.json"
 
 _DESCRIPTION = (
-    f"An order as a shop submits it: one JSON object in UTF-8 of at most {MAX_BYTES} bytes. Beyond this schema: no field may be given "
-    "twice, total must be the sum of the amounts of all lines and the shipping, and no name, address, note or token may hold a card's number "
-    "or security code. Line breaks in texts are read as blanks, and an optional field that is empty as absent."
+    f"An order submitted by a shop: one UTF-8 JSON object of at most {MAX_BYTES} bytes. Additional rules: keys must be "
+    "unique; total must equal the sum of the line amounts, shipping, fees and tax, minus the discount; and no name, "
+    "address, note or token may contain a card number or security code. Line breaks in text are converted to spaces, "
+    "and empty optional fields are treated as absent."
 )
 _EXAMPLE: dict[str, Any] = {
     "order_id": "SHOP-2026-000123",
@@ -38,7 +38,7 @@ _EXAMPLE: dict[str, Any] = {
 
 
 def order_schema() -> dict[str, Any]:
-    """JSON Schema 2020-12, with an example that passes."""
+    """Return the schema (draft 2020-12), including a valid example."""
     return {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         **OrderSubmission.model_json_schema(),
@@ -48,9 +48,9 @@ def order_schema() -> dict[str, Any]:
     }
 
 
-def export_order_schema(folder: Path) -> Path:
-    """Write `order.schema.json` into the folder, which is made if need be; returns the file's path."""
-    folder.mkdir(parents=True, exist_ok=True)
-    path = folder / FILE_NAME
+def export_order_schema(directory: Path) -> Path:
+    """Write `order.schema.json` to the directory, creating it if necessary. Return the file's path."""
+    directory.mkdir(parents=True, exist_ok=True)
+    path = directory / FILE_NAME
     path.write_bytes(orjson.dumps(order_schema(), option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE))
     return path

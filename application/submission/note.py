@@ -1,4 +1,4 @@
-"""What a person writes beside a decision is kept as long as an order's note, and keeps to the same rules."""
+"""Validate operator notes. They are retained as long as order notes, so the same rules apply."""
 
 from pydantic import TypeAdapter, ValidationError
 
@@ -11,7 +11,7 @@ _NOTE = TypeAdapter(Note)
 
 
 def parse_note(text: str, field: str = "note") -> str:
-    """The note, which may be empty, on one line. Raise `Refusal`, which calls it `field`."""
+    """Return the note, which may be empty, as one line. Raise `Refusal` for `field` if it is invalid."""
     if not text:
         return text
     try:

@@ -1,8 +1,7 @@
-"""The door: bytes in, an order submission or a refusal out.
+"""Parse raw bytes into a validated order submission.
 
-Bytes are parsed once, straight into the strict models; nobody else reads them before. Only what they refuse is looked at again: it may be a
-good order with a line break in its address (`tidying`). What concerns the document as a whole is checked afterwards: doubled keys, the sum,
-card data. The time is bounded by the length of the document, which is bounded itself.
+The bytes are parsed directly into the strict models. If that fails, they are normalized and parsed again. Checks on the
+whole document follow: duplicate keys, totals and card data. The size limit also bounds the parsing time.
 """
 
 import re
@@ -25,80 +24,83 @@ from orderwright.application.submission.errors import (
     refusal_of,
     unreadable,
 )
-from orderwright.application.submission.normalization import as_utf8, tidied
+from orderwright.application.submission.normalization import as_utf8, normalize_order
 from orderwright.application.submission.schema import MAX_LINES, OrderSubmission
-from orderwright.application.submission.totals import problems_of_money
+from orderwright.application.submission.totals import amount_errors
 
 MAX_BYTES = LONGEST_BODY
-MAX_VALUES = 100_000  # 10,000 lines of 9 fields and the rest
-_MOST = ((b",", MAX_VALUES, "values"), (b"{", MAX_LINES + 100, "objects"))
-"""It bounds what the refusal of a hostile document costs."""
+MAX_VALUES = 100_000  # 10,000 lines of 9 fields, plus the order's other fields
+_STRUCTURE_LIMITS = ((b",", MAX_VALUES, "values"), (b"{", MAX_LINES + 100, "objects"))
+"""Limits that bound the cost of rejecting a malicious document."""
 
-LONGEST_SHOWN = 200
+MAX_DISPLAYED_ID = 200
 
-_TEXT = re.compile(rb'"(?:[^"\\]|\\.)*+"', re.DOTALL)
+_JSON_STRING = re.compile(rb'"(?:[^"\\]|\\.)*+"', re.DOTALL)
 _ORDER_ID = re.compile(rb'"order_id"\s{0,9}:\s{0,9}"([^"\\]{1,200})"')
 _COMPRESSED = (b"\x1f\x8b", b"PK\x03\x04")
-NOT_UTF8 = "is not UTF-8, so letters beyond ASCII cannot be told for sure; save or send it as UTF-8"
+NOT_UTF8 = "is not UTF-8, so non-ASCII characters cannot be decoded reliably; save or send it as UTF-8"
 
 
 def parse_order(raw: bytes) -> OrderSubmission:
-    """Raise `Refusal`, which says of every field what is wrong with it."""
+    """Parse and validate one order. Raise `Refusal` listing the invalid fields."""
     if len(raw) > MAX_BYTES:
         raise unreadable(f"is longer than {MAX_BYTES} bytes", order_id=_order_id_in(raw))
-    for sign, most, of_what in _MOST:
-        if raw.count(sign) > most and _TEXT.sub(b"", raw).count(sign) > most:
+    for delimiter, limit, noun in _STRUCTURE_LIMITS:
+        if raw.count(delimiter) > limit and _JSON_STRING.sub(b"", raw).count(delimiter) > limit:
             raise unreadable(
-                f"has more than {most} {of_what}, more than any order can have", order_id=_order_id_in(raw)
+                f"has more than {limit} {noun}, which is the limit for an order", order_id=_order_id_in(raw)
             )
     try:
         order = OrderSubmission.model_validate_json(raw)
     except ValidationError as invalid:
         raw = as_utf8(raw)
-        order = _looked_at_again(raw, invalid)
-    if errors := list(_problems(order, raw)):
-        raise Refusal(errors, order_id=_shown(order.order_id))
+        order = _parse_normalized(raw, invalid)
+    if errors := list(_document_errors(order, raw)):
+        raise Refusal(errors, order_id=_displayable_id(order.order_id))
     return order
 
 
 def encode_order(order: Mapping[str, Any]) -> bytes:
-    """The document of an order that is at hand as a dictionary; it then takes the same way as everybody's."""
+    """Encode an order dictionary as JSON for `parse_order`. Raise `Refusal` if it is not serializable."""
     try:
         return orjson.dumps(order)
     except orjson.JSONEncodeError:
-        raise unreadable("holds a value that JSON has no form for, or an integer of more than 64 bits") from None
+        raise unreadable(
+            "contains a value that is not JSON serializable, such as a Decimal or an integer of more than 64 bits; "
+            "use integer cents for amounts"
+        ) from None
 
 
-def _problems(order: OrderSubmission, raw: bytes) -> Iterator[FieldError]:
+def _document_errors(order: OrderSubmission, raw: bytes) -> Iterator[FieldError]:
     if has_duplicate_keys(raw, order):
-        yield FieldError(field=ROOT, reason="has a field twice in the same object")
-    yield from problems_of_money(order)
+        yield FieldError(field=ROOT, reason="has a field twice in the same object; remove the duplicate")
+    yield from amount_errors(order)
     if order.ship_to is None and not (order.bill_to and all(line.digital for line in order.lines)):
         yield FieldError(field="ship_to", reason="is missing")
-    if place := find_card(order):
-        yield FieldError(field=pointer(place), reason=CARD_DATA)
+    if path := find_card(order):
+        yield FieldError(field=pointer(path), reason=CARD_DATA)
 
 
-def _looked_at_again(raw: bytes, invalid: ValidationError) -> OrderSubmission:
-    """The order that was meant. Raises `Refusal`."""
+def _parse_normalized(raw: bytes, invalid: ValidationError) -> OrderSubmission:
+    """Normalize the document and validate it again. Raise `Refusal` if it is still invalid."""
     try:
         document = orjson.loads(raw)
-        tidy = orjson.dumps(tidied(document))
-    except (orjson.JSONDecodeError, orjson.JSONEncodeError):  # what is nested too deeply can be read and not written
+        normalized = orjson.dumps(normalize_order(document))
+    except (orjson.JSONDecodeError, orjson.JSONEncodeError):  # orjson decodes deeper nesting than it can encode
         raise _unreadable(raw, invalid) from None
     try:
-        return OrderSubmission.model_validate_json(tidy)
-    except ValidationError as still:
+        return OrderSubmission.model_validate_json(normalized)
+    except ValidationError as error:
         order_id = document.get("order_id") if isinstance(document, dict) else None
-        raise refusal_of(still, order_id=_shown(order_id)) from None
+        raise refusal_of(error, order_id=_displayable_id(order_id)) from None
 
 
 def _unreadable(raw: bytes, invalid: ValidationError) -> Refusal:
-    """Why this is no JSON document."""
+    """Build an error that explains why the input is not JSON."""
     if not raw.strip():
         return unreadable("is empty")
     if raw.startswith(_COMPRESSED):
-        return unreadable("is compressed; send it unpacked")
+        return unreadable("is compressed; send it uncompressed")
     try:
         raw.decode()
     except UnicodeDecodeError:
@@ -107,14 +109,14 @@ def _unreadable(raw: bytes, invalid: ValidationError) -> Refusal:
 
 
 def _order_id_in(raw: bytes) -> str | None:
-    """The order's key as far as a broken document shows one, so that its sender knows which order is meant."""
-    found = _ORDER_ID.search(raw)
-    return _shown(found[1].decode(errors="replace")) if found else None
+    """Extract the order ID from a malformed document if possible, so that the sender can identify the order."""
+    match = _ORDER_ID.search(raw)
+    return _displayable_id(match[1].decode(errors="replace")) if match else None
 
 
-def _shown(order_id: object) -> str | None:
-    """The key as its shop wrote it, also if it is refused; nothing that a terminal or a log must not see."""
+def _displayable_id(order_id: object) -> str | None:
+    """Return the submitted order ID, even an invalid one, or None if it is unsafe to print or log."""
     text = str(order_id) if isinstance(order_id, int) and not isinstance(order_id, bool) else order_id
-    if not isinstance(text, str) or not text.strip() or not text.isprintable() or len(text) > LONGEST_SHOWN:
+    if not isinstance(text, str) or not text.strip() or not text.isprintable() or len(text) > MAX_DISPLAYED_ID:
         return None
     return normalize("NFC", text)

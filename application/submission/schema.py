@@ -1,10 +1,10 @@
-"""What a shop sends: the schema of an order submission.
+"""Pydantic models that define an order submission.
 
-It is strict on purpose. Whatever passes here is kept for ever as an event, so every string is bounded and free of characters that a
-terminal, a database or a spreadsheet takes for a command; every number is a bounded integer; every unknown field is refused. Money
-is integer minor units of the order's one currency. What is kept in plain text for ever (`Label`) has no room for an e-mail address.
+The models are strict because accepted data is stored permanently. Strings and integers are bounded, characters that a
+terminal, database or spreadsheet could interpret are forbidden, and unknown fields are rejected. Amounts are integer
+minor units of the order's currency. A `Label` is stored unencrypted, so it cannot contain an email address.
 
-These models only describe one field at a time; `parse_order` is the door, and adds what concerns the document as a whole.
+The models validate individual fields. Use `parse_order`, which also checks the document as a whole.
 """
 
 from datetime import datetime
@@ -14,18 +14,21 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field, PlainValidato
 from pydantic_core import PydanticCustomError
 
 from orderwright.application.submission.countries import COUNTRIES
-from orderwright.application.submission.timestamps import MOMENT_PATTERN, read_moment
+from orderwright.application.submission.timestamps import TIMESTAMP_PATTERN, parse_timestamp
 from orderwright.domain import keys
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import Service, ShippingPolicy
 
-TOKEN_PATTERN = r"^[A-Za-z0-9][A-Za-z0-9._:/+=-]{0,255}$"  # noqa: S105 - a pattern, no token
+TOKEN_PATTERN = r"^[A-Za-z0-9][A-Za-z0-9._:/+=-]{0,255}$"  # noqa: S105 - not a secret
 # C0, DEL and C1, bidirectional controls, invisible characters, line and paragraph separators, non-characters
-_REFUSED = r"\u0000-\u001f\u007f-\u009f\u00ad\u061c\u200b\u200e\u200f\u2028-\u202e\u2060-\u206f\ufdd0-\ufdef\ufeff\ufff9-\uffff"
-TEXT_PATTERN = rf"^[^{_REFUSED}]*[^\s{_REFUSED}][^{_REFUSED}]*$"
-LABEL_PATTERN = rf"^[^@{_REFUSED}]*[^@\s{_REFUSED}][^@{_REFUSED}]*$"
-EMAIL_PATTERN = rf"^[^@\s{_REFUSED}]+@[^@\s{_REFUSED}]+$"
+_FORBIDDEN = (
+    r"\u0000-\u001f\u007f-\u009f\u00ad\u061c\u200b\u200e\u200f"
+    r"\u2028-\u202e\u2060-\u206f\ufdd0-\ufdef\ufeff\ufff9-\uffff"
+)
+TEXT_PATTERN = rf"^[^{_FORBIDDEN}]*[^\s{_FORBIDDEN}][^{_FORBIDDEN}]*$"
+LABEL_PATTERN = rf"^[^@{_FORBIDDEN}]*[^@\s{_FORBIDDEN}][^@{_FORBIDDEN}]*$"
+EMAIL_PATTERN = rf"^[^@\s{_FORBIDDEN}]+@[^@\s{_FORBIDDEN}]+$"
 LANGUAGE_PATTERN = r"^[A-Za-z]{2,3}([-_][A-Za-z0-9]{1,8}){0,4}$"
 
 MAX_LINES = 10_000
@@ -37,47 +40,51 @@ MAX_AMOUNT = 10**12
 MAX_TOTAL = 10**15
 
 
-def _known_currency(code: str) -> str:
+def _validate_currency(code: str) -> str:
     if code not in EXPONENTS:
-        raise PydanticCustomError("unknown_currency", "must be an ISO 4217 currency code in capitals, such as EUR")
+        raise PydanticCustomError("unknown_currency", "must be an ISO 4217 currency code in uppercase, such as EUR")
     return code
 
 
-def _checked_key(text: str) -> str:
+def _validate_id(text: str) -> str:
     try:
         return keys.checked(text)
-    except CommandRefused as refused:
-        raise PydanticCustomError("key", refused.reason) from None
+    except CommandRefused as error:
+        raise PydanticCustomError("key", error.reason) from None
 
 
-def _known_country(code: str) -> str:
+def _validate_country(code: str) -> str:
     if code not in COUNTRIES:
-        raise PydanticCustomError("unknown_country", "must be an ISO 3166 country code of two capitals, such as DE")
+        raise PydanticCustomError(
+            "unknown_country", "must be an ISO 3166 country code of two uppercase letters, such as DE"
+        )
     return code
 
 
 Key = Annotated[
     str,
     Field(json_schema_extra={"minLength": 1, "maxLength": keys.LONGEST, "pattern": r"^\S(.*\S)?$"}),
-    AfterValidator(_checked_key),
+    AfterValidator(_validate_id),
 ]
-CustomerKey = Annotated[str, Field(pattern=TEXT_PATTERN, max_length=254)]
+CustomerId = Annotated[str, Field(pattern=TEXT_PATTERN, max_length=254)]
 Email = Annotated[str, Field(pattern=EMAIL_PATTERN, max_length=254)]
 Language = Annotated[str, Field(pattern=LANGUAGE_PATTERN), AfterValidator(lambda tag: tag.replace("_", "-"))]
 Label = Annotated[str, Field(pattern=LABEL_PATTERN, max_length=100)]
 Text = Annotated[str, Field(pattern=TEXT_PATTERN, max_length=200)]
 Note = Annotated[str, Field(pattern=TEXT_PATTERN, max_length=1_000)]
-Moment = Annotated[datetime, PlainValidator(read_moment), WithJsonSchema({"type": "string", "pattern": MOMENT_PATTERN})]
+Timestamp = Annotated[
+    datetime, PlainValidator(parse_timestamp), WithJsonSchema({"type": "string", "pattern": TIMESTAMP_PATTERN})
+]
 Amount = Annotated[int, Field(ge=0, le=MAX_AMOUNT)]
 Currency = Annotated[
     str,
     Field(min_length=3, max_length=3, json_schema_extra={"enum": sorted(EXPONENTS)}),
-    AfterValidator(_known_currency),
+    AfterValidator(_validate_currency),
 ]
 Country = Annotated[
     str,
     Field(min_length=2, max_length=2, json_schema_extra={"enum": sorted(COUNTRIES)}),
-    AfterValidator(_known_country),
+    AfterValidator(_validate_country),
 ]
 
 
@@ -86,75 +93,82 @@ class Part(BaseModel):
 
 
 class Line(Part):
-    """So many units of one article. The same article may stand in several lines."""
+    """An order line: a quantity of one SKU. A SKU may appear in several lines."""
 
-    sku: Annotated[Key, Field(description="The article's key.", examples=["TEA-500"])]
-    quantity: Annotated[int, Field(ge=1, le=MAX_QUANTITY, description="Whole units.", examples=[2])]
-    amount: Annotated[Amount, Field(description="What all its units cost.", examples=[2590])]
-    name: Annotated[Text | None, Field(description="What people call the article.", examples=["Tea, 500 g"])] = None
-    tax: Annotated[Amount, Field(description="The tax that `amount` contains.")] = 0
-    discount: Annotated[Amount, Field(description="What was taken off before; `amount` is the price after it.")] = 0
-    weight_g: Annotated[int, Field(ge=0, le=MAX_WEIGHT, description="The weight of all its units, in grams.")] = 0
-    digital: Annotated[bool, Field(description="A download, a licence, a voucher: nothing is shipped.")] = False
+    sku: Annotated[Key, Field(description="The product's SKU.", examples=["TEA-500"])]
+    quantity: Annotated[int, Field(ge=1, le=MAX_QUANTITY, description="Number of units.", examples=[2])]
+    amount: Annotated[Amount, Field(description="Total price of the line, in minor units.", examples=[2590])]
+    name: Annotated[Text | None, Field(description="Product name.", examples=["Tea, 500 g"])] = None
+    tax: Annotated[Amount, Field(description="Tax included in `amount`.")] = 0
+    discount: Annotated[Amount, Field(description="Discount already deducted from `amount`.")] = 0
+    weight_g: Annotated[int, Field(ge=0, le=MAX_WEIGHT, description="Total weight of the line, in grams.")] = 0
+    digital: Annotated[
+        bool, Field(description="True for items that are not shipped, such as downloads or vouchers.")
+    ] = False
     text: Annotated[
-        Note | None, Field(description="Made for the person, such as an engraving.", examples=["For Charles"])
+        Note | None, Field(description="Personalization text, such as an engraving.", examples=["For Charles"])
     ] = None
 
 
 class ShipTo(Part):
-    """Where the parcels go, or the bill."""
+    """A shipping or billing address."""
 
-    name: Annotated[Text, Field(description="The person or company.", examples=["Ada Byron"])]
+    name: Annotated[Text, Field(description="Name of the person or company.", examples=["Ada Byron"])]
     street: Annotated[Text, Field(description="Street and number.", examples=["12 St James's Square"])]
     city: Annotated[Text, Field(examples=["London"])]
     country: Annotated[Country, Field(description="ISO 3166 alpha-2 code.", examples=["GB"])]
     region: Annotated[Text | None, Field(description="State, province or county.")] = None
     postal_code: Annotated[Text | None, Field(max_length=32, examples=["SW1Y 4JH"])] = None
-    company: Annotated[Text | None, Field(description="If `name` is a person there.")] = None
-    street2: Annotated[Text | None, Field(description="A second line: flat, floor, building, care of.")] = None
+    company: Annotated[Text | None, Field(description="Company name, if `name` is a person.")] = None
+    street2: Annotated[Text | None, Field(description="Second address line: apartment, floor, building or c/o.")] = None
 
 
 class Payment(Part):
-    """How it is paid: only ever a token of the payment gateway, never card data."""
+    """The payment method, as a payment gateway token. Card data is never accepted."""
 
     token: Annotated[
         str,
-        Field(pattern=TOKEN_PATTERN, max_length=256, description="The gateway's token.", examples=["tok_1NvX"]),
+        Field(pattern=TOKEN_PATTERN, max_length=256, description="Payment gateway token.", examples=["tok_1NvX"]),
     ]
 
 
 class Fee(Part):
-    """Something that is paid beside the goods and the shipping."""
+    """A charge in addition to the goods and shipping."""
 
     name: Annotated[Label, Field(examples=["Gift wrapping"])]
     amount: Amount
 
 
 class Settled(Part):
-    """A part of the total that somebody else collects."""
+    """A part of the total that is paid outside the payment gateway."""
 
-    by: Annotated[Label, Field(description="Who or what collects it.", examples=["Marketplace", "Gift card"])]
+    by: Annotated[
+        Label,
+        Field(
+            description="The party or payment method that covers this amount.", examples=["Marketplace", "Gift card"]
+        ),
+    ]
     amount: Amount
 
 
 class OrderSubmission(Part):
-    """An order as a shop submits it."""
+    """An order submitted by a shop."""
 
     order_id: Annotated[
         Key,
         Field(
-            description="Your own key of the order. Submitting the same order again under it is safe and changes nothing.",
+            description="Your unique order ID. Resubmitting the same order with this ID is safe and has no effect.",
             examples=["SHOP-2026-000123"],
         ),
     ]
     customer_id: Annotated[
-        CustomerKey | None,
+        CustomerId | None,
         Field(
-            description="Your own key of the customer, which may be an e-mail address. A guest has none.",
+            description="Your customer ID, which may be an email address. Omit it for guest orders.",
             examples=["C-4711"],
         ),
     ] = None
-    currency: Annotated[Currency, Field(description="ISO 4217 code of all amounts.", examples=["EUR"])]
+    currency: Annotated[Currency, Field(description="ISO 4217 currency code for all amounts.", examples=["EUR"])]
     lines: Annotated[tuple[Line, ...], Field(min_length=1, max_length=MAX_LINES)]
     shipping: Annotated[Amount, Field(description="The shipping fee; 0 if free.", examples=[490])]
     total: Annotated[
@@ -162,57 +176,60 @@ class OrderSubmission(Part):
         Field(
             ge=0,
             le=MAX_TOTAL,
-            description="What the customer pays: all lines, `shipping`, `fees` and `tax`, less `discount`.",
+            description="Sum of all lines, `shipping`, `fees` and `tax`, minus `discount`, in minor units.",
             examples=[3080],
         ),
     ]
     ship_to: Annotated[
         ShipTo | None,
-        Field(description="Where the parcels go. Needed unless all lines are digital and there is a `bill_to`."),
+        Field(description="Shipping address. Required unless all lines are digital and `bill_to` is set."),
     ] = None
     payment: Annotated[
-        Payment | None, Field(description="Needed unless everything is free or `settled` elsewhere.")
+        Payment | None,
+        Field(description="Payment method. Required unless the order is free or fully covered by `settled`."),
     ] = None
     shipping_policy: Annotated[
         ShippingPolicy,
         Field(
-            description="What to do with what is not in stock: send what is there, wait for all, or give the rest up.",
+            description="How to handle out-of-stock items: ship them later, wait for all items, or cancel them.",
         ),
     ] = ShippingPolicy.PARTIAL
-    note: Annotated[Note | None, Field(description="For people; one line of text.", examples=["Leave at the door"])] = (
-        None
-    )
+    note: Annotated[Note | None, Field(description="Single-line order note.", examples=["Leave at the door"])] = None
     email: Annotated[Email | None, Field(examples=["ada@example.com"])] = None
     phone: Annotated[Text | None, Field(max_length=50, examples=["+44 20 7946 0018"])] = None
-    bill_to: Annotated[ShipTo | None, Field(description="Where the bill goes, if not to `ship_to`.")] = None
+    bill_to: Annotated[ShipTo | None, Field(description="Billing address, if different from `ship_to`.")] = None
     language: Annotated[
-        Language | None, Field(description="BCP 47: the language of letters to the customer.", examples=["pt-BR"])
+        Language | None, Field(description="BCP 47 language tag for customer emails.", examples=["pt-BR"])
     ] = None
-    tax: Annotated[Amount, Field(description="Tax that comes on top of all amounts; none that they contain.")] = 0
+    tax: Annotated[Amount, Field(description="Order-level tax that is not already included in the other amounts.")] = 0
     discount: Annotated[
-        Amount, Field(description="What is taken off the whole order; nothing that is off already.")
+        Amount, Field(description="Order-level discount that is not already deducted from the other amounts.")
     ] = 0
     fees: Annotated[tuple[Fee, ...], Field(max_length=MAX_PARTS)] = ()
     settled: Annotated[
         tuple[Settled, ...],
         Field(max_length=MAX_PARTS, description="Parts of `total` that the payment gateway does not collect."),
     ] = ()
-    service: Annotated[Service, Field(description="How the customer wants the goods to come.")] = Service.STANDARD
+    service: Annotated[Service, Field(description="Shipping service level.")] = Service.STANDARD
     not_before: Annotated[
-        Moment | None, Field(description="Nothing is paid or sent before: a preorder.", examples=["2026-12-24"])
+        Timestamp | None,
+        Field(description="For preorders, the earliest time to charge or ship.", examples=["2026-12-24"]),
     ] = None
-    gift_message: Annotated[Note | None, Field(description="Goes with the goods.", examples=["Happy birthday!"])] = None
+    gift_message: Annotated[
+        Note | None, Field(description="Gift message to include in the parcel.", examples=["Happy birthday!"])
+    ] = None
     ordered_at: Annotated[
-        Moment | None, Field(description="When the customer ordered.", examples=["2026-12-06T10:37:31-05:00"])
+        Timestamp | None,
+        Field(description="Time at which the customer placed the order.", examples=["2026-12-06T10:37:31-05:00"]),
     ] = None
-    channel: Annotated[Label | None, Field(description="Where it was sold.", examples=["web", "Amazon.de"])] = None
-    tags: Annotated[tuple[Label, ...], Field(max_length=MAX_PARTS, description="Words of your own.")] = ()
+    channel: Annotated[Label | None, Field(description="Sales channel.", examples=["web", "Amazon.de"])] = None
+    tags: Annotated[tuple[Label, ...], Field(max_length=MAX_PARTS, description="Custom tags.")] = ()
     fields: Annotated[
         dict[Label, Text],
         Field(
-            default_factory=dict,  # a default value would be copied for every order, which takes longer than the rest
+            default_factory=dict,  # much faster than copying a default value for every order
             max_length=MAX_FIELDS,
-            description="Short texts of your own.",
+            description="Custom key-value metadata.",
             examples=[{"PO number": "4500-17"}],
         ),
     ]

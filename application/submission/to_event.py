@@ -1,9 +1,9 @@
-"""From a submission to the order's first event, with everything about people sealed.
+"""Convert a submission to an `OrderPlaced` event with its personal data encrypted.
 
-The content hash says whether two submissions under one key are the same order, for as long as orders are kept. So it is made of
-what the document means, not of its bytes: keys in a fixed order, and nothing of a field that has its default value, be it written
-out or left out. A field that is added to the schema later therefore leaves the hashes of old orders as they are. What the shop's programs may
-say of an order in different ways is no part of it. The event holds what the customer's key makes of it, which tells nobody else anything.
+The content hash determines whether two submissions with the same ID are the same order, so it must stay stable. It
+covers a canonical form with sorted keys and no default values; adding a schema field therefore leaves old hashes
+unchanged. Metadata that may vary between submissions is excluded. The event stores a digest of the hash under the
+customer's key, which reveals nothing without that key.
 """
 
 from datetime import datetime
@@ -14,7 +14,7 @@ import orjson
 
 from orderwright.application.ports.encryption import CustomerKey, unsealed
 from orderwright.application.submission.schema import Line, OrderSubmission, ShipTo
-from orderwright.application.submission.totals import shared_out
+from orderwright.application.submission.totals import prorate_tax_and_discount
 from orderwright.domain import keys
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import Fee, OrderPlaced, SettledElsewhere
@@ -22,27 +22,27 @@ from orderwright.domain.order.events import MoreLetters
 from orderwright.domain.personal import CustomerIdentity, Person
 from orderwright.domain.values import Address, Money, OrderLine
 
-_SAID_IN_PASSING = {"channel", "language", "tags", "fields"}
+_UNHASHED_FIELDS = {"channel", "language", "tags", "fields"}
 
 
 def content_hash(order: OrderSubmission) -> str:
-    """SHA-256 of the canonical form."""
-    content = order.model_dump(exclude=_SAID_IN_PASSING, exclude_defaults=True)
+    """Return the SHA-256 hash of the order's canonical form."""
+    content = order.model_dump(exclude=_UNHASHED_FIELDS, exclude_defaults=True)
     return sha256(orjson.dumps(content, option=orjson.OPT_SORT_KEYS)).hexdigest()
 
 
 def who(order: OrderSubmission) -> CustomerIdentity:
-    """Whose key the order needs."""
+    """Return the identity that selects the order's encryption key."""
     return CustomerIdentity(
         customer_id=order.customer_id or "", order_id=keys.encode_id(order.order_id), email=order.email or ""
     )
 
 
 def to_placed(
-    order: OrderSubmission, now: datetime, key: CustomerKey | None = None, letters: tuple[MoreLetters, ...] = ()
+    order: OrderSubmission, now: datetime, key: CustomerKey | None = None, optional_emails: tuple[MoreLetters, ...] = ()
 ) -> OrderPlaced:
-    """The event, placed `now`, with the inner forms of its keys; sealed by `key`, or by nobody."""
-    person, digest, shares = _person(order), content_hash(order), shared_out(order)
+    """Build the event with encoded IDs. Encrypt personal data if a `key` is given."""
+    person, digest, shares = _person(order), content_hash(order), prorate_tax_and_discount(order)
     return OrderPlaced(
         order_id=keys.encode_id(order.order_id),
         customer=key.owner if key else person.customer_id,
@@ -67,7 +67,7 @@ def to_placed(
         channel=order.channel or "",
         language=order.language or "",
         tags=order.tags,
-        letters=letters,
+        letters=optional_emails,
     )
 
 
@@ -103,15 +103,15 @@ def _person(order: OrderSubmission) -> Person:
     )
 
 
-def to_address(place: ShipTo) -> Address:
-    """As events have it."""
+def to_address(address: ShipTo) -> Address:
+    """Convert a submitted address to the domain type."""
     return Address(
-        name=place.name,
-        street=place.street,
-        city=place.city,
-        country=place.country,
-        region=place.region,
-        postal_code=place.postal_code,
-        company=place.company,
-        street2=place.street2,
+        name=address.name,
+        street=address.street,
+        city=address.city,
+        country=address.country,
+        region=address.region,
+        postal_code=address.postal_code,
+        company=address.company,
+        street2=address.street2,
     )

@@ -1,6 +1,7 @@
-"""The money of a submission: whether its parts make the total, and what each of them bears of the order's own tax and discount.
+"""Validate an order's total and prorate its order-level tax and discount.
 
-An event has neither: there the lines, the shipping and the fees make the total, so whatever is captured or cancelled by the line is right to the cent.
+In the stored event, the prorated lines, shipping and fees add up to the total, so partial captures and cancellations
+are exact to the cent.
 """
 
 from collections.abc import Iterator, Sequence
@@ -9,63 +10,67 @@ from typing import NamedTuple
 from orderwright.application.submission.errors import FieldError
 from orderwright.application.submission.schema import OrderSubmission
 
-_SHOWN = 10**12
-"""A number of more digits may be a card's, and a refusal repeats none."""
+_MAX_DISPLAYED_AMOUNT = 10**12
+"""Larger amounts are omitted from errors, because they could be card numbers."""
 
 
 class Shares(NamedTuple):
-    """What is added to the lines, to the shipping and to the fees; negative where the discount is larger."""
+    """Adjustments to the lines, shipping and fees. Negative if the discount exceeds the tax."""
 
     lines: list[int]
     shipping: int
     fees: list[int]
 
 
-def problems_of_money(order: OrderSubmission) -> Iterator[FieldError]:
-    """What does not add up, and a payment that is missing."""
+def amount_errors(order: OrderSubmission) -> Iterator[FieldError]:
+    """Yield errors for amounts that do not add up and for a missing payment method."""
     fees = sum([fee.amount for fee in order.fees]) if order.fees else 0
-    parts = sum([line.amount for line in order.lines]) + order.shipping + fees + order.tax - order.discount
-    if parts != order.total:
-        yield FieldError(field="total", reason=_difference(order, parts))
+    expected = sum([line.amount for line in order.lines]) + order.shipping + fees + order.tax - order.discount
+    if expected != order.total:
+        yield FieldError(field="total", reason=_describe_mismatch(order, expected))
     settled = sum([part.amount for part in order.settled]) if order.settled else 0
     if settled > order.total:
         yield FieldError(field="settled", reason="is more than the total")
     if order.payment is None and settled < order.total:
-        yield FieldError(field="payment", reason="is missing, and there is something to pay")
+        yield FieldError(field="payment", reason="is missing; it is required unless the order is free or fully settled")
 
 
-def _difference(order: OrderSubmission, parts: int) -> str:
-    off = order.total - parts
-    if max(parts, order.total, -parts) >= _SHOWN:
-        return "must be the sum of its parts: all lines, shipping, fees and tax, less the discount"
-    reason = f"the parts make {parts}, total says {order.total}: {abs(off)} {'more' if off > 0 else 'less'}"
-    if order.tax == -off:
-        return f"{reason}, as much as tax; if the amounts contain it already, leave it out or give it with the lines"
-    if order.discount == off:
-        return (
-            f"{reason}, as much as discount; if it is off the amounts already, leave it out or give it with the lines"
-        )
+def _describe_mismatch(order: OrderSubmission, expected: int) -> str:
+    difference = order.total - expected
+    if max(expected, order.total, -expected) >= _MAX_DISPLAYED_AMOUNT:
+        return "must be the sum of all lines, shipping, fees and tax, minus the discount"
+    reason = (
+        f"is {order.total}, but the amounts add up to {expected} ({order.currency} minor units): "
+        f"{abs(difference)} too {'high' if difference > 0 else 'low'}"
+    )
+    if order.tax == -difference:
+        return f"{reason}, which equals tax; if the amounts already include it, omit it or set it per line"
+    if order.discount == difference:
+        return f"{reason}, which equals discount; if it is already deducted, omit it or set it per line"
     return reason
 
 
-def shared_out(order: OrderSubmission) -> Shares:
-    """By the amounts of the lines. What a discount exceeds them by comes off the shipping, then off the fees; goods for nothing bear no tax."""
+def prorate_tax_and_discount(order: OrderSubmission) -> Shares:
+    """Distribute tax and discount in proportion to the line amounts. Free lines get no share.
+
+    A discount that exceeds the lines reduces shipping and then fees.
+    """
     amounts = [line.amount for line in order.lines]
     fees = [fee.amount for fee in order.fees]
     extra = order.tax - order.discount
     if extra == 0:
         return Shares([0] * len(amounts), 0, [0] * len(fees))
-    of_lines = max(extra, -sum(amounts)) if any(amounts) else 0
-    of_shipping = max(extra - of_lines, -order.shipping)
-    return Shares(spread(of_lines, amounts), of_shipping, spread(extra - of_lines - of_shipping, fees))
+    lines_share = max(extra, -sum(amounts)) if any(amounts) else 0
+    shipping_share = max(extra - lines_share, -order.shipping)
+    return Shares(spread(lines_share, amounts), shipping_share, spread(extra - lines_share - shipping_share, fees))
 
 
-def spread(amount: int, over: Sequence[int]) -> list[int]:
-    """The amount in proportion to these, to the cent: the largest remainders get what is left. Nothing loses more than it has."""
-    whole, sign = sum(over), -1 if amount < 0 else 1
+def spread(amount: int, weights: Sequence[int]) -> list[int]:
+    """Split the amount by weight using the largest remainder method. No deduction exceeds its weight."""
+    total_weight, sign = sum(weights), -1 if amount < 0 else 1
     if not amount:
-        return [0] * len(over)
-    parts = [divmod(abs(amount) * one, whole) for one in over]
-    left = abs(amount) - sum([part for part, _ in parts])
-    first = set(sorted(range(len(parts)), key=lambda place: -parts[place][1])[:left])
-    return [sign * (part + (place in first)) for place, (part, _) in enumerate(parts)]
+        return [0] * len(weights)
+    parts = [divmod(abs(amount) * weight, total_weight) for weight in weights]
+    remainder = abs(amount) - sum([part for part, _ in parts])
+    rounded_up = set(sorted(range(len(parts)), key=lambda index: -parts[index][1])[:remainder])
+    return [sign * (part + (index in rounded_up)) for index, (part, _) in enumerate(parts)]

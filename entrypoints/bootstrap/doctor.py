@@ -55,7 +55,7 @@ def health_checks(
             storage.store(),
             storage.diagnosis(),
             runtime.policy(),
-            silence_s=settings.parcel_silence_s,
+            silence_s=settings.parcel_overdue_after_s,
             verify_all=verify_all,
         ),
         audit=lambda: orders.audit_all(storage.store(), storage.diagnosis(), runtime.policy(), on_progress),

@@ -40,7 +40,7 @@ class Customers:
         """Open the erasure log, which is stored outside the database."""
         from orderwright.application.privacy.erasure_log import ErasureLog
 
-        path = self._settings.forgotten_file or self._settings.data_dir / ERASURE_LOG_FILE
+        path = self._settings.erasure_log_file or self._settings.data_dir / ERASURE_LOG_FILE
         return ErasureLog(path, self._storage.safe().masters, self._storage.store().now)
 
     def forget(self, dead_letters: "DeadLetterManager", operator: "Operator") -> "Eraser":

@@ -99,13 +99,13 @@ def policy(settings: Settings) -> Policy:
         key_window=timedelta(seconds=_key_window_s(settings)),
         backorder_recheck=timedelta(seconds=settings.backorder_recheck_s),
         backorder_wait=timedelta(seconds=settings.backorder_wait_s),
-        payment_answer=timedelta(seconds=settings.payment_answer_s),
+        payment_answer=timedelta(seconds=settings.payment_update_timeout_s),
         one_capture=settings.one_capture,
-        cancel_unpaid=settings.unpaid_rest == "cancel",
-        letters=settings.letters,
+        cancel_unpaid=settings.unpaid_remainder == "cancel",
+        letters=settings.optional_emails,
         sender=_SENDERS.get(settings.warehouse_service, "service"),
         pick_within=timedelta(seconds=settings.pick_within_s),
-        unheard_of=timedelta(seconds=settings.unheard_of_s),
+        unheard_of=timedelta(seconds=settings.assume_delivered_after_s),
         paid_before=PREPAID_TOKEN_PREFIXES if settings.payment_service == "stripe" else (),
     )
 

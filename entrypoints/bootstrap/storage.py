@@ -127,7 +127,7 @@ class Storage:
     def unchecked_safe(self) -> EnvelopeKeyStore:
         """Return the key store without verifying the master key, for callers that may not need or have key access."""
         if self._key_store is None:
-            secrets = (self._settings.master_key, self._settings.former_master_key)
+            secrets = (self._settings.master_key, self._settings.previous_master_key)
             masters = MasterKeys([secret.get_secret_value() for secret in secrets if secret])
             self._key_store = EnvelopeKeyStore(self.person_keys(), masters)
         return self._key_store

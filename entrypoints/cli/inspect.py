@@ -17,8 +17,12 @@ def show(
     cli: Cli, *, origin: Annotated[bool, typer.Option("--origin", help="say where each value comes from")] = False
 ) -> None:
     """Show every setting; secrets are masked."""
+    from orderwright.application.settings.model import with_aliases
+
     settings, origins = cli.loaded
     values = settings.model_dump(mode="json")
+    if cli.form != "table":
+        values, origins = with_aliases(values), with_aliases(origins)
     if cli.form != "table" and not origin:
         cli.object(values)
         return

@@ -21,7 +21,7 @@ REFUND_EVERY = 41
 
 # Short timers, so that what takes days takes seconds here.
 SETTINGS: Mapping[str, Any] = {
-    "payment_answer_s": 6.0,
+    "payment_update_timeout_s": 6.0,
     "backorder_recheck_s": 2.0,
     "call_deadline_s": 3.0,
     "backoff_s": 0.2,

@@ -1,4 +1,4 @@
-"""JSON Schema files of everything that goes in or is stored, for people and programs in other languages."""
+"""Export JSON Schema files for order submissions and stored events."""
 
 from pathlib import Path
 
@@ -8,12 +8,12 @@ from orderwright.application.submission import export_order_schema
 from orderwright.infrastructure.serialization.codec import event_schemas
 
 
-def export_schemas(folder: Path) -> list[Path]:
-    """Write the order's schema, and below `events` that of every event; returns the files."""
-    written = [export_order_schema(folder)]
-    (folder / "events").mkdir(exist_ok=True)
+def export_schemas(directory: Path) -> list[Path]:
+    """Write the order schema to `directory` and the event schemas to `directory/events`. Return the paths."""
+    written = [export_order_schema(directory)]
+    (directory / "events").mkdir(exist_ok=True)
     for name, schema in event_schemas().items():
-        path = folder / "events" / f"{name}.schema.json"
+        path = directory / "events" / f"{name}.schema.json"
         path.write_bytes(orjson.dumps(schema, option=orjson.OPT_INDENT_2 | orjson.OPT_APPEND_NEWLINE))
         written.append(path)
     return written

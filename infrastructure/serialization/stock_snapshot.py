@@ -1,7 +1,7 @@
-"""The state of a stock as text, for snapshots.
+"""Encode and decode stock snapshots as JSON.
 
-A change of this form, or of what `domain.stock.fold` makes of the same events, is a new `FORMAT`: snapshots of another one are passed
-by and made anew. So nothing here has to read what a former release wrote.
+Increment `FORMAT` when the encoding or the result of `domain.stock.fold` changes. Snapshots in another format are
+ignored and rebuilt, so this module never has to read an older one.
 """
 
 import orjson
@@ -12,7 +12,7 @@ FORMAT = 1
 
 
 def encode(stock: Stock) -> bytes:
-    """JSON whose objects keep their order, which is that of the queue."""
+    """Encode the stock, preserving key order because it is the order of the backorder queue."""
     state = {
         "on_hand": stock.on_hand,
         "allocated": stock.allocated,
@@ -24,5 +24,5 @@ def encode(stock: Stock) -> bytes:
 
 
 def decode(state: bytes | str) -> Stock:
-    """What `encode` wrote."""
+    """Decode a snapshot written by `encode`."""
     return Stock(**orjson.loads(state))

@@ -1,6 +1,6 @@
-"""Events as earlier formats had them, and what they are today: an upcaster for each, by stored name and schema number.
+"""Upcasters that convert events stored under older schema versions to the current types.
 
-What is not here reads its earlier form as it is.
+An older version without an upcaster is decoded directly as the current type.
 """
 
 from collections.abc import Callable, Mapping
@@ -17,7 +17,7 @@ _WRITE = msgspec.json.Encoder().encode
 
 
 class _OrderPlaced1(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """With everything about the person in plain text."""
+    """Version 1 of `OrderPlaced`, which stored personal data unencrypted."""
 
     order_id: str
     customer_id: str
@@ -36,20 +36,20 @@ _read_1 = msgspec.json.Decoder(_OrderPlaced1).decode
 
 
 def _order_placed_1(data: bytes | str) -> OrderPlaced:
-    former = _read_1(data)
-    person = Person(customer_id=former.customer_id, ship_to=former.ship_to, note=former.note)
+    old = _read_1(data)
+    person = Person(customer_id=old.customer_id, ship_to=old.ship_to, note=old.note)
     return OrderPlaced(
-        order_id=former.order_id,
-        customer=former.customer_id,
+        order_id=old.order_id,
+        customer=old.customer_id,
         person=Sealed(owner="", text=_WRITE(person).decode()),
-        country=former.ship_to.country,
-        lines=former.lines,
-        shipping=former.shipping,
-        total=former.total,
-        payment_token=former.payment_token,
-        policy=former.policy,
-        content_hash=former.content_hash,
-        placed_at=former.placed_at,
+        country=old.ship_to.country,
+        lines=old.lines,
+        shipping=old.shipping,
+        total=old.total,
+        payment_token=old.payment_token,
+        policy=old.policy,
+        content_hash=old.content_hash,
+        placed_at=old.placed_at,
     )
 
 

@@ -36,7 +36,7 @@ COMMANDS = (
 )
 SECRETS: Mapping[str, str] = {
     "master_key": MASTER_KEY,
-    "former_master_key": "canary-of-the-former-key, 32 characters and more",
+    "previous_master_key": "canary-of-the-former-key, 32 characters and more",
     "service_token": "canary-of-the-gateway",
     "etcd_password": "canary-of-etcd",
     "direct_url": f"postgresql://somebody:canary-of-direct@{NOWHERE}/shop",
@@ -45,7 +45,7 @@ SECRETS: Mapping[str, str] = {
     "broker_url": f"amqp://somebody:canary-of-broker@{NOWHERE}",
     "database_url": f"postgresql://somebody:canary-of-database@{NOWHERE}/shop",
 }
-ALWAYS = ("master_key", "former_master_key", "service_token")
+ALWAYS = ("master_key", "previous_master_key", "service_token")
 OF_SERVICES = ("stripe_secret_key", "stripe_webhook_secret", "mail_password")
 
 
@@ -99,7 +99,9 @@ def test_no_secret_is_told_by_anything_that_an_order_or_a_fault_leaves_behind(tm
             for number, lie in enumerate(lies):
                 _carry(shop, services, number, lie)
             nobody = environment(stripe_url=f"http://{NOWHERE}", mail_service=f"smtp://{quote(USER)}@{NOWHERE}")
-            wrong_key = environment(master_key=SECRETS["former_master_key"], former_master_key=SECRETS["master_key"])
+            wrong_key = environment(
+                master_key=SECRETS["previous_master_key"], previous_master_key=SECRETS["master_key"]
+            )
             _ask(shop, {}, *COMMANDS)
             _ask(shop, wrong_key, "orders show S-0-00000", "doctor")
             for fault in (

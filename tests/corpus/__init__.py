@@ -1,4 +1,4 @@
-"""Hostile and odd submissions with their verdicts, to be put to every door. Grouped like section 4 of the list of hostile input."""
+"""A corpus of invalid and unusual order submissions with their expected outcomes, shared by all intake tests."""
 
 from tests.corpus.business import BUSINESS
 from tests.corpus.case import GOOD, Case, document, encoded, place

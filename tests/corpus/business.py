@@ -1,12 +1,12 @@
-"""Class 4e: business logic that a single submission shows. Stock, cancellation and refunds are the pipeline's."""
+"""Test cases for business rules that apply to a single submission, such as card data and addresses."""
 
-# ruff: noqa: RUF001 - letters that look like others are the point
+# ruff: noqa: RUF001 - lookalike characters are intentional
 
 from tests.corpus.case import GOOD, Case, accepted, document, encoded, place, refused
 
 _PAN = "4111111111111111"
 _LINE = GOOD["lines"][0]
-_WRITTEN = {
+_CARD_FORMATS = {
     "plain": _PAN,
     "blanks": "4111 1111 1111 1111",
     "dashes": "4111-1111-1111-1111",
@@ -14,11 +14,11 @@ _WRITTEN = {
     "one by one": " ".join(_PAN),
     "in a sentence": "my card is 4111111111111111, thanks",
     "after a word": "card4111111111111111",
-    "with its end date": "4111111111111111 12/27",
+    "with its expiry date": "4111111111111111 12/27",
     "with its code": "4111 1111 1111 1111 123",
     "full width": "４１１１１１１１１１１１１１１１",
     "Arabic digits": "٤١١١١١١١١١١١١١١١",
-    "no-break blanks": "4111\u00a01111\u00a01111\u00a01111",
+    "no-break spaces": "4111\u00a01111\u00a01111\u00a01111",
     "American Express": "3782 822463 10005",
     "Mastercard": "5555555555554444",
     "Mastercard, 2 series": "2223003122003222",
@@ -46,9 +46,9 @@ _HARMLESS = {
     "a marketplace's number in three groups": "Ref. 402-5550143-2049588",
     "a marketplace's number in one piece": "577000000000000124",
     "a parcel's number": "9400 1000 0000 0000 0000 00",
-    "an article's number": "EAN 4012345678901",
+    "a product code": "EAN 4012345678901",
 }
-_FOREIGN_FIELDS = ("cvv", "CVV2", "cvc", "card_number", "pan", "expiry", "exp_month")
+_CARD_FIELDS = ("cvv", "CVV2", "cvc", "card_number", "pan", "expiry", "exp_month")
 
 _EMAIL = "ada@example.com"
 
@@ -60,7 +60,7 @@ def _download(**changes: object) -> dict[str, object]:
 BUSINESS: list[Case] = [
     *(
         refused(f"card in {field}: {name}", encoded(place(field, text)), field)
-        for name, text in _WRITTEN.items()
+        for name, text in _CARD_FORMATS.items()
         for field in ("note", "ship_to.name", "ship_to.street", "lines[0].name", "lines[0].text", "gift_message")
     ),
     *(accepted(f"no card in the note: {name}", encoded(place("note", text))) for name, text in _HARMLESS.items()),
@@ -93,7 +93,7 @@ BUSINESS: list[Case] = [
         encoded(document(lines=[{**_LINE, "name": "4111 1111"}, {**_LINE, "name": "1111 1111"}], total=5_670)),
     ),
     accepted("a bar code as SKU", encoded(place("lines[0].sku", "4006381333931"))),
-    *(refused(f"field {name}", encoded(document(**{name: "1"}))) for name in _FOREIGN_FIELDS),
+    *(refused(f"field {name}", encoded(document(**{name: "1"}))) for name in _CARD_FIELDS),
     refused("field cvv in payment", encoded(place("payment.cvv", "123")), "payment"),
     *(
         refused(f"country {code!a}", encoded(place("ship_to.country", code)), "ship_to.country")
@@ -103,12 +103,12 @@ BUSINESS: list[Case] = [
     accepted("the same SKU in two lines", encoded(document(lines=[_LINE, _LINE], total=5_670))),
     accepted("a download needs no parcel", encoded(_download(bill_to=GOOD["ship_to"]))),
     accepted(
-        "an empty address is none", encoded(_download(bill_to=GOOD["ship_to"], ship_to={"name": "", "city": None}))
+        "an empty address is ignored", encoded(_download(bill_to=GOOD["ship_to"], ship_to={"name": "", "city": None}))
     ),
-    refused("a download for nobody", encoded(_download()), "ship_to"),
-    refused("a parcel to nowhere", encoded(document(bill_to=GOOD["ship_to"], ship_to=None)), "ship_to"),
+    refused("a download without an address", encoded(_download()), "ship_to"),
+    refused("a parcel without a shipping address", encoded(document(bill_to=GOOD["ship_to"], ship_to=None)), "ship_to"),
     *(
-        refused(f"an e-mail address in {field}, which is not sealed", encoded(document(**{name: value})), field)
+        refused(f"an email address in {field}, which is not encrypted", encoded(document(**{name: value})), field)
         for field, name, value in (
             ("tags[0]", "tags", [_EMAIL]),
             ("channel", "channel", _EMAIL),
@@ -117,10 +117,7 @@ BUSINESS: list[Case] = [
             ("fields", "fields", {_EMAIL: "x"}),
         )
     ),
-    *(
-        refused(f"{text!r} as an e-mail", encoded(document(email=text)), "email")
-        for text in ("ada", "a b@c.de", "@", 1)
-    ),
+    *(refused(f"{text!r} as an email", encoded(document(email=text)), "email") for text in ("ada", "a b@c.de", "@", 1)),
     *(
         accepted(f"language {tag}", encoded(document(language=tag)))
         for tag in ("de", "pt-BR", "pt_BR", "zh-Hant-TW", "")
@@ -130,15 +127,15 @@ BUSINESS: list[Case] = [
         accepted(f"service {word!r}", encoded(document(service=word)))
         for word in ("standard", "express", "pick-up", "")
     ),
-    refused("a service of its own", encoded(document(service="drone")), "service"),
+    refused("an unknown service", encoded(document(service="drone")), "service"),
     refused("21 tags", encoded(document(tags=["x"] * 21)), "tags"),
     refused("51 fields", encoded(document(fields={f"f{number}": "x" for number in range(51)})), "fields"),
     refused("a number in a field", encoded(document(fields={"PO": 4711})), "fields.PO"),
-    accepted("an empty field is none", encoded(document(fields={"PO": "", "cost centre": "17\n4"}))),
+    accepted("an empty field is ignored", encoded(document(fields={"PO": "", "cost centre": "17\n4"}))),
     refused("a field twice", encoded(document(fields={"a": "x", "b": "y"})).replace(b'"b"', b'"a"')),
     accepted("colons in fields", encoded(document(fields={"a:b": "c:d"}, ordered_at="2026-01-01T10:00:00Z"))),
     refused("no lines", encoded(document(lines=[], total=490)), "lines"),
-    refused("a policy of its own", encoded(document(shipping_policy="ship-never")), "shipping_policy"),
+    refused("an unknown policy", encoded(document(shipping_policy="ship-never")), "shipping_policy"),
     *(
         accepted(f"policy {policy}", encoded(document(shipping_policy=policy)))
         for policy in ("ship-partial", "ship-complete", "cancel-remainder")

@@ -1,4 +1,4 @@
-"""One hostile or odd document, and what must become of it at every door."""
+"""The corpus test case type, and helpers that build order documents."""
 
 import copy
 import json
@@ -28,7 +28,7 @@ GOOD: dict[str, Any] = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Case:
-    """`field`: where the refusal must point; None means that the document is accepted."""
+    """A submission and the field that its error must name. `field` is None if the submission is valid."""
 
     id: str
     raw: bytes
@@ -39,7 +39,7 @@ class Case:
 
 
 def document(**changes: Any) -> dict[str, Any]:
-    """A good order with some top-level fields changed."""
+    """Return a valid order with the given top-level fields replaced."""
     return {**copy.deepcopy(GOOD), **changes}
 
 
@@ -48,7 +48,7 @@ def encoded(order: dict[str, Any]) -> bytes:
 
 
 def place(path: str, value: Any) -> dict[str, Any]:
-    """A good order with one field, named by its pointer, set to a value."""
+    """Return a valid order with the field at `path` set to `value`."""
     order = document()
     parts = path.replace("[", ".").replace("]", "").split(".")
     target: Any = order
@@ -60,13 +60,13 @@ def place(path: str, value: Any) -> dict[str, Any]:
 
 
 def literally(path: str, json_text: str) -> bytes:
-    """The same with a piece of JSON that the encoder would not write."""
+    """Return an encoded order with raw JSON text at `path`, for values that the encoder cannot produce."""
     return encoded(place(path, "@@")).replace(b'"@@"', json_text.encode("utf-8", "surrogatepass"))
 
 
-def refused(identity: str, raw: bytes, field: str = "order") -> Case:
-    return Case(id=identity, raw=raw, field=field)
+def refused(case_id: str, raw: bytes, field: str = "order") -> Case:
+    return Case(id=case_id, raw=raw, field=field)
 
 
-def accepted(identity: str, raw: bytes) -> Case:
-    return Case(id=identity, raw=raw, field=None)
+def accepted(case_id: str, raw: bytes) -> Case:
+    return Case(id=case_id, raw=raw, field=None)

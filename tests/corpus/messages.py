@@ -1,7 +1,7 @@
-"""Hostile and odd messages: what a stranger may put into a queue, and what must become of each.
+"""Malformed and unusual broker messages with their expected outcomes.
 
-A message is a body with labels. `letter`: nobody can read it, so it is kept as a dead letter. `taken`: the oddity is a label that
-decides nothing, so the order in it is placed. `refused`: the broker itself may refuse it; if it does not, it is a letter or taken.
+`letter`: the message is unreadable and becomes a dead letter. `taken`: its unusual properties are ignored and the order
+is accepted. `either`: the broker may reject the message; otherwise both outcomes are allowed.
 """
 
 import bz2
@@ -21,7 +21,7 @@ BIG = 300_000_000
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Odd:
-    """One message. `labels` are AMQP properties beside the content type; `headers` its table."""
+    """A test message. `labels` holds the AMQP properties other than content type, encoding and headers."""
 
     id: str
     verdict: Verdict
@@ -36,7 +36,7 @@ class Odd:
         return self.id
 
 
-def _bombs() -> Iterator[tuple[str, str, bytes]]:
+def _compression_bombs() -> Iterator[tuple[str, str, bytes]]:
     yield "zlib", "application/x-gzip", zlib.compress(bytes(BIG), 9)
     yield "bzip2", "application/x-bz2", bz2.compress(bytes(BIG))
     yield "xz", "application/x-lzma", lzma.compress(bytes(BIG), preset=1)
@@ -51,8 +51,8 @@ def _nested(depth: int) -> dict[str, Any]:
     return table
 
 
-def _letter(identity: str, body: bytes, **changes: Any) -> Odd:
-    return Odd(id=identity, verdict="letter", body=body, **changes)
+def _dead_letter(case_id: str, body: bytes, **changes: Any) -> Odd:
+    return Odd(id=case_id, verdict="letter", body=body, **changes)
 
 
 def _bodies() -> Iterator[Odd]:
@@ -71,57 +71,57 @@ def _bodies() -> Iterator[Odd]:
         "a hook for decimal": b'{"__type__": "decimal", "__value__": "1E+1000000000"}',
         "a hook for uuid": b'{"__type__": "uuid", "__value__": {"hex": "zz"}}',
         "a hook for base64": b'{"__type__": "base64", "__value__": "%%%"}',
-        "a hook that nobody knows": b'{"__type__": "os.system", "__value__": "id"}',
+        "an unknown hook": b'{"__type__": "os.system", "__value__": "id"}',
         "a hook that is a list": b'{"__type__": [1], "__value__": []}',
-        "a frame in the queue for orders": b'{"v":1,"step":"risk","orders":["A-1"]}',
+        "a wake-up in the queue for orders": b'{"v":1,"step":"risk","orders":["A-1"]}',
         "32 megabytes": b" " * 32_000_000,
     }
     for name, body in bodies.items():
-        yield _letter(name, body)
+        yield _dead_letter(name, body)
 
 
-def _labels() -> Iterator[Odd]:
+def _content_types() -> Iterator[Odd]:
     for kind in ("application/x-python-serialize", "application/x-yaml", "application/x-msgpack", "text/plain", None):
-        yield _letter(f"content type {kind}", b"\x80\x04K\x01.", content_type=kind)
+        yield _dead_letter(f"content type {kind}", b"\x80\x04K\x01.", content_type=kind)
     for code in ("zlib", "bz2", "hex", "rot13", "idna", "punycode", "nobody_knows"):
         body = zlib.compress(bytes(BIG)) if code == "zlib" else b"a" * 200_000
-        yield _letter(f"kombu's trusted type as {code}", body, content_type="application/data", encoding=code)
-    for name, label, body in _bombs():
-        yield _letter(f"compressed by {name}", body, headers={"compression": label})
+        yield _dead_letter(f"kombu's trusted type as {code}", body, content_type="application/data", encoding=code)
+    for name, label, body in _compression_bombs():
+        yield _dead_letter(f"compressed by {name}", body, headers={"compression": label})
 
 
-def _frames() -> Iterator[Odd]:
+def _wake_ups() -> Iterator[Odd]:
     for version in ("0", "-1", "999", '"1"', "null", "1.0", "true"):
         body = b'{"v":%s,"step":"risk","orders":["A-1"]}' % version.encode()
-        yield _letter(f"version {version}", body, queue=RISK)
-    yield _letter("a step that nobody knows", b'{"v":1,"step":"teleport","orders":["A-1"]}', queue=RISK)
-    yield _letter("an order in the queue of a step", order_line(2), queue=RISK)
+        yield _dead_letter(f"version {version}", body, queue=RISK)
+    yield _dead_letter("an unknown step", b'{"v":1,"step":"teleport","orders":["A-1"]}', queue=RISK)
+    yield _dead_letter("an order in the queue of a step", order_line(2), queue=RISK)
 
 
-def _oddities() -> Iterator[Odd]:
+def _unusual_properties() -> Iterator[Odd]:
     death = [{"count": 999, "queue": "ow_dead", "reason": "rejected", "time": 1}]
-    odd: dict[str, dict[str, Any]] = {
+    cases: dict[str, dict[str, Any]] = {
         "no message id": {},
         "an empty message id": {"labels": {"message_id": ""}},
         "a message id": {"labels": {"message_id": "same"}},
         "the same message id with another body": {"labels": {"message_id": "same"}},
-        "a type that nobody knows": {"labels": {"type": "os.system"}},
+        "an unknown type": {"labels": {"type": "os.system"}},
         "another order id in a header": {"headers": {"order_id": "B-99"}},
         "a forged history": {
             "headers": {"x-delivery-count": 10_000, "x-first-death-queue": "ow_dead", "ow-reason": "x"}
         },
         "a forged death": {"headers": {"x-death": death}},
-        "an answer into a queue of the pipeline": {"labels": {"reply_to": ORDERS, "correlation_id": "1"}},
+        "reply_to names a pipeline queue": {"labels": {"reply_to": ORDERS, "correlation_id": "1"}},
         "priority 255": {"labels": {"priority": 255}},
         "the year 9999": {"labels": {"timestamp": 253_402_300_799}},
         "headers 100 tables deep": {"headers": _nested(100)},
     }
-    for number, (name, how) in enumerate(odd.items(), start=100):
-        yield Odd(id=name, verdict="taken", body=order_line(number), **how)
+    for number, (name, options) in enumerate(cases.items(), start=100):
+        yield Odd(id=name, verdict="taken", body=order_line(number), **options)
     yield Odd(id="expires after abc", verdict="either", body=order_line(201), labels={"expiration": "abc"})
     yield Odd(id="a megabyte of headers", verdict="either", body=order_line(202), headers={"h": "x" * 1_000_000})
 
 
 def messages() -> list[Odd]:
-    """All of them. The bombs take a moment to make."""
-    return [*_bodies(), *_labels(), *_frames(), *_oddities()]
+    """Build all test messages. Generating the compression bombs is slow."""
+    return [*_bodies(), *_content_types(), *_wake_ups(), *_unusual_properties()]

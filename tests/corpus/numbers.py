@@ -1,11 +1,11 @@
-"""Class 4b: numbers and money."""
+"""Test cases for quantities, amounts, currencies and timestamps."""
 
-# ruff: noqa: RUF001 - letters that look like others are the point
+# ruff: noqa: RUF001 - lookalike characters are intentional
 
 from tests.corpus.case import Case, accepted, document, encoded, literally, place, refused
 
 _LINE = {"sku": "A", "quantity": 1, "amount": 10**12}
-_NO_QUANTITY = {
+_INVALID_QUANTITIES = {
     "0": "0",
     "-1": "-1",
     "1.0": "1.0",
@@ -22,21 +22,21 @@ _NO_QUANTITY = {
     "4,300 digits": "1" * 4_300,
     "underscore": '"1_000"',
     "Arabic digits": '"١٢"',
-    "leading blank": '" 1"',
+    "leading space": '" 1"',
     "hexadecimal": '"0x10"',
     "thousands separator": '"1,000"',
     "a million and one": "1000001",
     "NaN": "NaN",
     "Infinity": "Infinity",
 }
-_NO_JSON = {
+_INVALID_JSON = {
     "4,301 digits": "1" * 4_301,
     "200,000 digits": "1" * 200_000,
     "leading zero": "01",
     "plus": "+1",
     "0x10": "0x10",
 }
-_NO_AMOUNT = {
+_INVALID_AMOUNTS = {
     "float": "0.1",
     "long float": "12345678901234567.89",
     "quoted": '"1e999999"',
@@ -46,9 +46,9 @@ _NO_AMOUNT = {
     "too much": str(10**12 + 1),
     "object": '{"amount": 1}',
 }
-_CURRENCIES = ("eur", "XXX", "XTS", "XAU", "€", "EUR\u202e", "EURO", "EU", "", "DEM", "Eur", "ＥＵＲ", " EUR")
+_INVALID_CURRENCIES = ("eur", "XXX", "XTS", "XAU", "€", "EUR\u202e", "EURO", "EU", "", "DEM", "Eur", "ＥＵＲ", " EUR")
 
-_NO_MOMENTS = (
+_INVALID_TIMESTAMPS = (
     *(
         "2026-13-01",
         "2026-02-30",
@@ -60,7 +60,7 @@ _NO_MOMENTS = (
     ),
     *(1_766_000_000, "1766000000", "9999-12-31", "0001-01-01T00:00:00+14:00", "２０２６-01-01", True, {}),
 )
-_MOMENTS = (
+_VALID_TIMESTAMPS = (
     *("2026-01-01", "2026-01-01T10:00:00Z", "2026-01-01T10:00:00.123456789+05:30", "2026-01-01t10:00z", ""),
     *("2025-12-06 10:37:33 -0500", "2026-01-01 10:00:00,5+0100"),
 )
@@ -68,14 +68,14 @@ _MOMENTS = (
 NUMBERS: list[Case] = [
     *(
         refused(f"quantity {name}", literally("lines[0].quantity", text), "lines[0].quantity")
-        for name, text in _NO_QUANTITY.items()
+        for name, text in _INVALID_QUANTITIES.items()
     ),
-    *(refused(f"quantity {name}", literally("lines[0].quantity", text)) for name, text in _NO_JSON.items()),
+    *(refused(f"quantity {name}", literally("lines[0].quantity", text)) for name, text in _INVALID_JSON.items()),
     *(
         refused(f"amount {name}", literally("lines[0].amount", text), "lines[0].amount")
-        for name, text in _NO_AMOUNT.items()
+        for name, text in _INVALID_AMOUNTS.items()
     ),
-    *(refused(f"shipping {name}", literally("shipping", text), "shipping") for name, text in _NO_AMOUNT.items()),
+    *(refused(f"shipping {name}", literally("shipping", text), "shipping") for name, text in _INVALID_AMOUNTS.items()),
     accepted("amount -0 is 0", encoded(document(total=490)).replace(b"2590", b"-0")),
     accepted("a million units", encoded(place("lines[0].quantity", 1_000_000))),
     accepted("the largest amount", encoded(document(lines=[_LINE], total=10**12 + 490))),
@@ -87,7 +87,7 @@ NUMBERS: list[Case] = [
         "sum beyond the largest total", encoded(document(lines=[_LINE] * 1_000, shipping=1, total=10**15 + 1)), "total"
     ),
     accepted("sum at the largest total", encoded(document(lines=[_LINE] * 1_000, shipping=0, total=10**15))),
-    *(refused(f"currency {code!a}", encoded(document(currency=code)), "currency") for code in _CURRENCIES),
+    *(refused(f"currency {code!a}", encoded(document(currency=code)), "currency") for code in _INVALID_CURRENCIES),
     *(accepted(f"currency {code}", encoded(document(currency=code))) for code in ("JPY", "KWD", "EUR", "ZWG")),
     refused("a currency of its own for a line", encoded(place("lines[0].currency", "USD")), "lines[0]"),
     refused("a discount in a text", encoded(place("lines[0].discount", "1.5")), "lines[0].discount"),
@@ -98,12 +98,15 @@ NUMBERS: list[Case] = [
     accepted("a discount of all and the shipping", encoded(document(discount=3_080, total=0))),
     refused("a discount of more than there is", encoded(document(discount=3_081, total=0)), "total"),
     accepted("a fee", encoded(document(fees=[{"name": "Wrapping", "amount": 300}], total=3_380))),
-    refused("a fee that nobody pays", encoded(document(fees=[{"name": "Wrapping", "amount": 300}])), "total"),
+    refused("a fee missing from the total", encoded(document(fees=[{"name": "Wrapping", "amount": 300}])), "total"),
     refused("21 fees", encoded(document(fees=[{"name": "Wrapping", "amount": 0}] * 21)), "fees"),
     accepted("settled elsewhere", encoded(document(settled=[{"by": "Marketplace", "amount": 3_080}], payment=None))),
     refused("settled in part", encoded(document(settled=[{"by": "Voucher", "amount": 80}], payment=None)), "payment"),
     refused("settled twice", encoded(document(settled=[{"by": "Voucher", "amount": 3_080}] * 2)), "settled"),
     refused("a weight in kilograms", encoded(place("lines[0].weight_g", 0.5)), "lines[0].weight_g"),
-    *(refused(f"{moment!a} as a time", encoded(document(not_before=moment)), "not_before") for moment in _NO_MOMENTS),
-    *(accepted(f"{moment!r} as a time", encoded(document(ordered_at=moment))) for moment in _MOMENTS),
+    *(
+        refused(f"{value!a} as a time", encoded(document(not_before=value)), "not_before")
+        for value in _INVALID_TIMESTAMPS
+    ),
+    *(accepted(f"{value!r} as a time", encoded(document(ordered_at=value))) for value in _VALID_TIMESTAMPS),
 ]

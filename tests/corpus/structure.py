@@ -1,4 +1,4 @@
-"""Class 4a: the structure of a submission. Cases of a transport (chunked, slow, announced sizes) belong to the doors that have one."""
+"""Test cases for the encoding, JSON structure and size of a submission. Transport errors are tested elsewhere."""
 
 import gzip
 
@@ -25,7 +25,7 @@ _ENTRY_FIELDS = ("ship_to", "payment", "lines[0]")
 
 
 def _sized(size: int) -> bytes:
-    """A good order, padded with blanks to so many bytes."""
+    """Return a valid order padded with spaces to `size` bytes."""
     return _GOOD + b" " * (size - len(_GOOD))
 
 

@@ -1,10 +1,10 @@
-"""Class 4c: text. What is odd but harmless is kept as it came, a line break as a blank; what a terminal, a database or a person is fooled by is refused."""
+"""Test cases for text fields: harmless text is accepted; control and invisible characters are rejected."""
 
-# ruff: noqa: RUF001 - letters that look like others are the point
+# ruff: noqa: RUF001 - lookalike characters are intentional
 
 from tests.corpus.case import Case, accepted, encoded, place, refused
 
-_KEPT = {
+_VALID = {
     "script": "<script>alert(1)</script>",
     "event handler": '"><img src=x onerror=alert(1)>',
     "javascript URL": "javascript:alert(1)",
@@ -27,15 +27,15 @@ _KEPT = {
     "long word": "x" * 200,
     "Zalgo within bounds": "Z" + "\u0335" * 150,
 }
-_BROKEN = {
+_MULTILINE = {
     "two lines": "Rear building\n3rd floor",
     "two lines, as Windows ends them": "x\r\n2026-01-01 INFO paid",
     "line separator": "a\u2028b",
     "tab": "\ta",
     "a break at the end": "12 Mill Lane\n",
 }
-_EMPTY = {"empty": "", "blanks": "   ", "no-break blanks": "\u00a0\u2003", "line breaks": "\r\n\n"}
-_REFUSED = {
+_EMPTY = {"empty": "", "blanks": "   ", "no-break spaces": "\u00a0\u2003", "line breaks": "\r\n\n"}
+_INVALID = {
     "clear the screen": "\x1b[2J\x1b]0;pwn\x07",
     "alternate screen": "\x1b[?1049h",
     "link": "\x1b]8;;http://evil\x07x\x1b]8;;\x07",
@@ -61,7 +61,7 @@ _FIELDS = ("ship_to.name", "ship_to.street", "ship_to.city", *_OPTIONAL)
 TEXTS: list[Case] = [
     *(
         accepted(f"{name} in {field}", encoded(place(field, text)))
-        for name, text in (_KEPT | _BROKEN).items()
+        for name, text in (_VALID | _MULTILINE).items()
         for field in _FIELDS
     ),
     *(
@@ -73,7 +73,7 @@ TEXTS: list[Case] = [
     ),
     *(
         refused(f"{name} in {field}", encoded(place(field, text)), field)
-        for name, text in _REFUSED.items()
+        for name, text in _INVALID.items()
         for field in _FIELDS
     ),
     accepted("a note of 1,000 characters", encoded(place("note", "x" * 1_000))),

@@ -150,9 +150,9 @@ def test_a_worker_goes_on_with_the_last_good_settings_while_the_store_is_away(
     with program.running("worker", "--gateway-url", simulator.url) as worker:
         worker.await_word("registered")
         server.stop()
-        worker.await_word("the settings store is away")
+        worker.await_word("the settings store is unavailable")
         server.start()
-        worker.await_word("the settings store is back")
+        worker.await_word("the settings store is available again")
         assert worker.says(IN_FORCE)
         assert worker.end().code == 0
 
@@ -165,7 +165,7 @@ def test_a_worker_that_starts_without_the_store_goes_by_the_last_good_settings(
         worker.await_word(IN_FORCE)
     rename(database, "settings_changes", "nowhere")
     with program.running("worker", "--gateway-url", simulator.url) as worker:
-        worker.await_word("the settings store is away")
+        worker.await_word("the settings store is unavailable")
         worker.await_word("registered")
         order_file(tmp_path / "o.jsonl", 3)
         program.call("submit", "o.jsonl")

@@ -118,8 +118,8 @@ MUTANTS: tuple[Mutant, ...] = (
         *("M13", "stock is checked outside the lock", "scarce_stock", "K13"),
         Edit(
             "application/engine/stock_cache.py",
-            "if old := [stream for stream in set(streams)",
-            "if old := [stream for stream in set()",
+            "set(streams).difference(uncached)",
+            "set().difference(uncached)",
         ),
         Edit(
             "application/engine/stock_cache.py",

@@ -1,9 +1,9 @@
-"""Intake from the broker: any language submits by publishing to `ow_orders`.
+"""Consume orders published to the `ow_orders` queue, so that clients in any language can submit them.
 
-A message is one order as JSON, or up to a hundred as JSON lines, whatever its content type. It is acknowledged after the commit and the answer,
-so a crash brings it again, and then its orders are known already. With `reply_to` the sender hears of every order: accepted, known or
-refused. What cannot be read becomes a dead letter, and so does each order that was refused without anybody to be told: nothing vanishes but
-the digits of what held card data.
+A message holds one JSON order or up to 100 as JSON Lines; its content type is ignored. It is acknowledged after the
+commit and the reply, so a crash causes a redelivery whose orders are recognized as duplicates. With `reply_to`, the
+sender receives each order's outcome. Unreadable messages become dead letters, as do rejected orders without a reply
+queue. Nothing is dropped except the digits of documents that contain card data.
 """
 
 import json
@@ -42,38 +42,38 @@ log = structlog.get_logger()
 MAX_ORDERS = 100
 BATCH = 500
 BATCH_BYTES = 4_000_000
-LOOK_S = 0.2
+POLL_INTERVAL_S = 0.2
 PAUSE_S = 0.5
-PART_S = 3.0
+STOP_TIMEOUT_S = 3.0
 HELD_S = 1_500.0
-"""RabbitMQ takes back what is not settled within half an hour, and up to 4.2 counts that as a failure of the message."""
+"""Maximum time to hold a message. RabbitMQ requeues it after 30 minutes and, up to 4.2, counts a failed delivery."""
 
 _DECODER = json.JSONDecoder()
-_SIGN = re.compile(r"[^\s,]")
+_DOCUMENT_START = re.compile(r"[^\s,]")
 
 
 class DeadLetters(Protocol):
-    """Keeps copies and then settles the message. Raises `BrokerUnavailable`."""
+    """Publish copies of a message, then acknowledge the original. Methods raise `BrokerUnavailable`."""
 
     def __call__(self, inbound: Inbound, reason: str) -> None:
-        """Of a message that cannot be read."""
+        """Dead-letter an unreadable message."""
 
     def refused(self, inbound: Inbound, parts: Mapping[bytes, str]) -> None:
-        """Of these parts of a message, each with the reason why it was refused."""
+        """Dead-letter the given documents of a message, each with its rejection reason."""
 
     def afresh(self, inbound: Inbound) -> None:
-        """Back into its queue, as a new message."""
+        """Republish the message to its queue, resetting its delivery count."""
 
 
 class Acceptor(Protocol):
-    """What this role needs of the intake."""
+    """The intake operation that stores a batch of orders."""
 
     def accept(self, batch: Sequence[OrderSubmission]) -> Sequence[Outcome]: ...
 
 
 @dataclass(frozen=True, slots=True)
-class Opened:
-    """A message and the documents in it, each part an order or the reason why it is none."""
+class ParsedMessage:
+    """A message, its raw documents, and the parsed order or validation error for each."""
 
     inbound: Inbound
     documents: Sequence[bytes]
@@ -83,12 +83,12 @@ class Opened:
         return [part for part in self.parts if isinstance(part, OrderSubmission)]
 
     def is_unreadable(self) -> bool:
-        """There is no JSON document in it at all."""
+        """Return whether the message contains no valid JSON document."""
         return all(isinstance(part, Refusal) and part.undecodable for part in self.parts)
 
 
 class IntakeConsumer:
-    """`run` returns when it was stopped."""
+    """The worker loop that stores orders from the queue and replies to their senders."""
 
     def __init__(
         self,
@@ -108,170 +108,175 @@ class IntakeConsumer:
         self._is_open = is_open
         self._is_paused = False
         self._stop = threading.Event()
-        self._pulse = pulse or NullHeartbeat()
+        self._heartbeat = pulse or NullHeartbeat()
 
     def stop(self) -> None:
-        """Ask for the end; safe in a signal handler."""
+        """Request shutdown. Safe to call from a signal handler."""
         self._stop.set()
 
     def run(self) -> bool:
-        """Accept until stopped; True if everything ended in time."""
+        """Accept orders until stopped. Return whether shutdown completed within its timeouts."""
         self._consumer.start(self._inbox.put)
         self._replies.start()
         while not self._stop.is_set():
-            self._heed()
-            self._serve([open_message(inbound) for inbound in self._take()])
+            self._sync_pause_state()
+            self._process([open_message(inbound) for inbound in self._next_batch()])
             self._beat(reached=True)
-        answered = self._replies.stop(PART_S)
-        for inbound in self._rest():
+        replies_flushed = self._replies.stop(STOP_TIMEOUT_S)
+        for inbound in self._drain_inbox():
             inbound.release()
-        return self._consumer.stop(PART_S) and answered
+        return self._consumer.stop(STOP_TIMEOUT_S) and replies_flushed
 
     def refuse(self, inbound: Inbound, reason: str) -> None:
-        """Nobody looks into this message. It is kept as a dead letter, and its sender is told."""
-        closed = _closed(inbound, reason)
-        self._finish(closed, [_refused(part) for part in closed.parts if isinstance(part, Refusal)])
+        """Dead-letter a message without parsing it, and send the rejection to its sender."""
+        message = _unreadable_message(inbound, reason)
+        self._reply(message, [_refused(part) for part in message.parts if isinstance(part, Refusal)])
 
     def _beat(self, *, reached: bool) -> None:
-        """What brings the orders is a part of this role: while it hangs, nothing comes, and that looks like quiet."""
-        self._pulse.beat(reached=reached and self._consumer.connected, at=self._consumer.turned_at)
+        """Record a heartbeat with the consumer thread's last activity, so that a hung consumer does not appear idle."""
+        self._heartbeat.beat(reached=reached and self._consumer.connected, at=self._consumer.turned_at)
 
-    def _heed(self) -> None:
-        """While no orders are taken in they stay in the queue, where they cost nothing and belong to nobody."""
+    def _sync_pause_state(self) -> None:
+        """Pause consumption while the intake is closed, leaving orders in the queue, and resume when it reopens."""
         if self._is_open() == self._is_paused:
             self._is_paused = not self._is_paused
             log.warning("the intake is closed" if self._is_paused else "the intake is open again")
             (self._consumer.pause if self._is_paused else self._consumer.resume)([INTAKE_QUEUE])
 
-    def _take(self) -> list[Inbound]:
-        """What is there; waits for the first one only. Its number is bounded by the consumer's prefetch, what is parsed at once by `BATCH_BYTES`."""
+    def _next_batch(self) -> list[Inbound]:
+        """Wait briefly for one message, then add those already received, up to `BATCH` and `BATCH_BYTES`."""
         try:
-            first = self._inbox.get(timeout=LOOK_S)
+            first = self._inbox.get(timeout=POLL_INTERVAL_S)
         except Empty:
             return []
-        taken, size = [first], len(first.body)
+        batch, size = [first], len(first.body)
         with suppress(Empty):
-            while len(taken) < BATCH and size < BATCH_BYTES:
-                taken.append(self._inbox.get_nowait())
-                size += len(taken[-1].body)
-        return taken
+            while len(batch) < BATCH and size < BATCH_BYTES:
+                batch.append(self._inbox.get_nowait())
+                size += len(batch[-1].body)
+        return batch
 
-    def _rest(self) -> Iterator[Inbound]:
+    def _drain_inbox(self) -> Iterator[Inbound]:
         with suppress(Empty):
             while True:
                 yield self._inbox.get_nowait()
 
-    def _serve(self, messages: Sequence[Opened]) -> None:
+    def _process(self, messages: Sequence[ParsedMessage]) -> None:
         backoff = Backoff(within_s=HELD_S)
         outcomes = self._accept([order for message in messages for order in message.orders()], backoff)
         if outcomes is None:
             held = [message.inbound for message in messages]
             if backoff.is_over():
-                held += self._rest()
-                self._renew(held)
+                held += self._drain_inbox()
+                self._republish(held)
             for inbound in held:
                 inbound.release()
             return
         reach("after_accept_before_reply")
-        answers = iter(outcomes)
+        remaining_outcomes = iter(outcomes)
         for message in messages:
-            self._finish(
-                message, [_refused(part) if isinstance(part, Refusal) else next(answers) for part in message.parts]
+            self._reply(
+                message,
+                [_refused(part) if isinstance(part, Refusal) else next(remaining_outcomes) for part in message.parts],
             )
 
     def _accept(self, orders: Sequence[OrderSubmission], backoff: Backoff) -> Sequence[Outcome] | None:
-        """None if the intake is closed, or the database was away for long: the broker keeps the messages for whoever comes next."""
+        """Store the orders. Return None if they must be requeued because the intake is closed or retries ended."""
         if not orders:
             return []
         while True:
             try:
                 return self._intake.accept(orders)
             except IntakeClosed:
-                self._heed()
-                self._stop.wait(LOOK_S)
+                self._sync_pause_state()
+                self._stop.wait(POLL_INTERVAL_S)
                 return None
             except StoreUnavailable as error:
-                log.warning("orders wait for the database", orders=len(orders), reason=error.reason)
+                log.warning("database unavailable; retrying order intake", orders=len(orders), reason=error.reason)
                 self._beat(reached=False)
             if backoff.is_over() or self._stop.wait(backoff.next_pause()):
                 return None
 
-    def _renew(self, held: Iterable[Inbound]) -> None:
-        """Make new messages of them: those that were given out often, because we waited for the database, would be taken for killers."""
+    def _republish(self, held: Iterable[Inbound]) -> None:
+        """Republish messages, so that redeliveries during a database outage do not mark them as poison messages."""
         try:
             for inbound in held:
                 self._dead_letters.afresh(inbound)
         except BrokerUnavailable as error:
-            log.warning("orders that wait for the database go back as they are", reason=error.reason)
+            log.warning("could not republish waiting orders; requeuing the original messages", reason=error.reason)
 
-    def _finish(self, message: Opened, outcomes: Sequence[Outcome]) -> None:
-        self._replies.answer(message.inbound, outcomes, partial(self._conclude, message, outcomes))
+    def _reply(self, message: ParsedMessage, outcomes: Sequence[Outcome]) -> None:
+        self._replies.answer(message.inbound, outcomes, partial(self._acknowledge, message, outcomes))
 
-    def _conclude(self, message: Opened, outcomes: Sequence[Outcome]) -> None:
-        """Whoever is to be told has been: let go of the message."""
+    def _acknowledge(self, message: ParsedMessage, outcomes: Sequence[Outcome]) -> None:
+        """Acknowledge or dead-letter the message after any reply has been sent."""
         inbound = message.inbound
-        told = zip(message.documents, outcomes, strict=True)
-        refused = [(document, outcome) for document, outcome in told if isinstance(outcome, Refused)]
+        results = zip(message.documents, outcomes, strict=True)
+        refused = [(document, outcome) for document, outcome in results if isinstance(outcome, Refused)]
         if message.is_unreadable():
             reason = "; ".join(_reason(outcome) for _, outcome in refused)
-            self._bury(inbound, partial(self._dead_letters, inbound, reason))
+            self._dead_letter(inbound, partial(self._dead_letters, inbound, reason))
         elif refused and not can_answer(inbound):
-            self._bury(inbound, partial(self._dead_letters.refused, inbound, _fit_to_keep(refused)))
+            self._dead_letter(inbound, partial(self._dead_letters.refused, inbound, _redact_card_data(refused)))
         else:
             inbound.settle()
 
-    def _bury(self, inbound: Inbound, keep: Callable[[], None]) -> None:
+    def _dead_letter(self, inbound: Inbound, publish: Callable[[], None]) -> None:
         try:
-            keep()
+            publish()
         except BrokerUnavailable as error:
-            log.warning("a dead letter stays in the queue", reason=error.reason)
-            self._stop.wait(PAUSE_S)  # never longer: the orders behind it wait as well
+            log.warning("could not dead-letter a message; requeuing it", reason=error.reason)
+            self._stop.wait(PAUSE_S)  # no backoff, because later orders are waiting too
             inbound.release()
 
 
-def open_message(inbound: Inbound) -> Opened:
-    """Read a message; one line that is no order does not sink the others."""
+def open_message(inbound: Inbound) -> ParsedMessage:
+    """Parse a message. An invalid order does not affect the others."""
     if len(inbound.body) > MAX_BYTES:
-        return _closed(inbound, f"is longer than {MAX_BYTES} bytes")
-    documents = _documents(inbound.body)
+        return _unreadable_message(inbound, f"is longer than {MAX_BYTES} bytes")
+    documents = _split_documents(inbound.body)
     if len(documents) > MAX_ORDERS:
-        return _closed(inbound, f"holds more than {MAX_ORDERS} orders")
-    return Opened(inbound, documents, list(_parsed(documents))) if documents else _closed(inbound, "is empty")
+        return _unreadable_message(inbound, f"holds more than {MAX_ORDERS} orders")
+    return (
+        ParsedMessage(inbound, documents, list(_parse_documents(documents)))
+        if documents
+        else _unreadable_message(inbound, "is empty")
+    )
 
 
-def _closed(inbound: Inbound, reason: str) -> Opened:
-    """Nobody looks into this one."""
-    return Opened(inbound, [inbound.body], [unreadable(reason)])
+def _unreadable_message(inbound: Inbound, reason: str) -> ParsedMessage:
+    """Reject a whole message without parsing it."""
+    return ParsedMessage(inbound, [inbound.body], [unreadable(reason)])
 
 
-def _documents(body: bytes) -> Sequence[bytes]:
-    """JSON lines if the first line is a whole object; otherwise documents over many lines, one after another or in an array."""
+def _split_documents(body: bytes) -> Sequence[bytes]:
+    """Split the body as JSON Lines if its first line is a whole object, otherwise as an array or concatenated JSON."""
     if not body.strip():
         return []
     try:
         text = decoded(body).strip()
     except UnreadableTextError:
-        text = ""  # perhaps one line of many
+        text = ""  # only one of the lines may be undecodable
     first, _, rest = (text.encode() or body.strip()).partition(b"\n")
     if rest and first.rstrip().endswith(b"}") and not first.startswith(b"["):
         return [line for line in (first, *rest.split(b"\n")) if line and not line.isspace()]
-    return _in_a_row(text[1:-1] if text.startswith("[") and text.endswith("]") else text) or [body]
+    return _split_concatenated(text[1:-1] if text.startswith("[") and text.endswith("]") else text) or [body]
 
 
-def _in_a_row(text: str) -> Sequence[bytes]:
-    """The documents as they are written, one more than are taken at most; none if something else is between them."""
+def _split_concatenated(text: str) -> Sequence[bytes]:
+    """Return up to `MAX_ORDERS + 1` consecutive JSON documents verbatim, or none if the text is malformed."""
     documents: list[bytes] = []
-    place = 0
+    offset = 0
     try:
-        while len(documents) <= MAX_ORDERS and (rest := _SIGN.search(text, place)):
-            _, place = _DECODER.raw_decode(text, rest.start())
-            documents.append(text[rest.start() : place].encode())
+        while len(documents) <= MAX_ORDERS and (rest := _DOCUMENT_START.search(text, offset)):
+            _, offset = _DECODER.raw_decode(text, rest.start())
+            documents.append(text[rest.start() : offset].encode())
     except (ValueError, RecursionError):
         return []
     return documents
 
 
-def _parsed(documents: Iterable[bytes]) -> Iterator[OrderSubmission | Refusal]:
+def _parse_documents(documents: Iterable[bytes]) -> Iterator[OrderSubmission | Refusal]:
     for document in documents:
         try:
             yield parse_order(document)
@@ -279,8 +284,11 @@ def _parsed(documents: Iterable[bytes]) -> Iterator[OrderSubmission | Refusal]:
             yield refusal
 
 
-def _fit_to_keep(refused: Sequence[tuple[bytes, Refused]]) -> dict[bytes, str]:
-    """Documents with their reasons, without the digits of card data. Who sends a card once may have done so in a line that nobody could read."""
+def _redact_card_data(refused: Sequence[tuple[bytes, Refused]]) -> dict[bytes, str]:
+    """Map rejected documents to their reasons, masking the digits of those that contain card data.
+
+    If one document contains card data, scan the others too, because an unparsable line may also contain some.
+    """
     with_card = {document for document, outcome in refused if _has_card(outcome)}
     if with_card:
         with_card |= {document for document, _ in refused if holds_card_number(document.decode(errors="replace"))}

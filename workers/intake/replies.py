@@ -1,10 +1,10 @@
-"""Answers to those who submitted orders through the broker. A message is done with only when its answer is on its way.
+"""Send replies to clients that submit orders through the broker.
 
-So whoever is killed in between leaves the message to the next one, and the sender may hear twice. An answer that cannot be sent is given up
-when nobody waits for it any more: the order is stored, and who submits it again is told so.
+A message is acknowledged only after its reply, so a crash in between can cause a duplicate reply. A reply that cannot
+be sent is dropped once the client has timed out. The order is stored, and resubmitting it reports that.
 
-`reply_to` comes from a stranger. It may have any name but one of the pipeline's own queues, and must exist: otherwise any message could
-create queues or put noise into ours.
+`reply_to` is untrusted. It must name an existing queue that is not one of the pipeline's own; otherwise a sender could
+create queues or inject messages into the pipeline.
 """
 
 import threading
@@ -23,99 +23,100 @@ from orderwright.application.support.failpoints import reach
 log = structlog.get_logger()
 
 WAITING = 10_000
-AT_ONCE = 100
-LOOK_S = 0.2
+BATCH_SIZE = 100
+POLL_INTERVAL_S = 0.2
 PATIENCE_S = 10.0
-"""As long as `OrderProducer` waits for its answer."""
+"""How long to retry a reply. Matches the timeout of `OrderProducer`."""
 
 
-class Answer(NamedTuple):
-    """A message on its way out, and what is to be done after it."""
+class PendingReply(NamedTuple):
+    """An outgoing reply and its completion callback."""
 
     message: Outbound
-    then: Callable[[], None]
+    on_done: Callable[[], None]
 
 
 def can_answer(inbound: Inbound) -> bool:
-    """The message says where to, in a way that we accept."""
+    """Return whether the message names a permitted reply queue."""
     name = inbound.reply_to or ""
     return bool(name) and (name.startswith(REPLIES) or not name.startswith(OURS))
 
 
 class Replies:
-    """Sends from a thread of its own."""
+    """Send replies from a background thread."""
 
     def __init__(self, publisher: Publisher) -> None:
         self._publisher = publisher
-        self._waiting: Queue[Answer] = Queue(maxsize=WAITING)
+        self._pending: Queue[PendingReply] = Queue(maxsize=WAITING)
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._run, name="replies", daemon=True)
-        self._is_away = False
+        self._broker_unavailable = False
         self.dropped = 0
 
     def start(self) -> None:
         self._thread.start()
 
     def stop(self, timeout_s: float) -> bool:
-        """Send what waits, as far as the time allows; True if all was tried."""
+        """Flush pending replies and stop. Return whether that finished within the timeout."""
         self._stop.set()
         self._thread.join(timeout_s)
         return not self._thread.is_alive()
 
-    def answer(self, inbound: Inbound, outcomes: Sequence[Outcome], then: Callable[[], None] | None = None) -> None:
-        """One JSON line an order, in the order of the message. Never blocks.
+    def answer(self, inbound: Inbound, outcomes: Sequence[Outcome], on_done: Callable[[], None] | None = None) -> None:
+        """Queue a reply with one JSON line per order, in message order. Never blocks.
 
-        `then` (by default the message is settled) is called when the answer has been taken or given up; at once if nobody is to be told.
+        `on_done` runs after the reply is sent or dropped, or immediately if there is no reply queue. By default it
+        acknowledges the message.
         """
-        then = then or inbound.settle
+        on_done = on_done or inbound.settle
         if not can_answer(inbound) or inbound.reply_to is None:
-            then()
+            on_done()
             return
         body = b"\n".join(map(encode_outcome, outcomes))
         message = Outbound(queue=inbound.reply_to, body=body, correlation_id=inbound.correlation_id or None)
         try:
-            self._waiting.put_nowait(Answer(message, then))
+            self._pending.put_nowait(PendingReply(message, on_done))
         except Full:
             self.dropped += 1
-            then()
+            on_done()
 
     def _run(self) -> None:
-        while answers := self._take():
+        while replies := self._next_batch():
             reach("before_reply")
-            self._send([answer.message for answer in answers])
-            for answer in answers:
+            self._send([reply.message for reply in replies])
+            for reply in replies:
                 reach("after_reply_before_ack")
-                answer.then()
+                reply.on_done()
 
-    def _take(self) -> list[Answer]:
-        """At least one; none at the end."""
-        answers: list[Answer] = []
-        while not answers and not (self._stop.is_set() and self._waiting.empty()):
+    def _next_batch(self) -> list[PendingReply]:
+        """Wait for replies and return a batch. Return an empty list once stopped."""
+        replies: list[PendingReply] = []
+        while not replies and not (self._stop.is_set() and self._pending.empty()):
             try:
-                answers.append(self._waiting.get(timeout=LOOK_S))
-                while len(answers) < AT_ONCE:
-                    answers.append(self._waiting.get_nowait())
+                replies.append(self._pending.get(timeout=POLL_INTERVAL_S))
+                while len(replies) < BATCH_SIZE:
+                    replies.append(self._pending.get_nowait())
             except Empty:
                 continue
-        return answers
+        return replies
 
-    def _send(self, answers: Sequence[Outbound]) -> None:
-        """Try for as long as somebody may wait; once only while the broker stays away."""
-        backoff = Backoff(within_s=0.0 if self._is_away else PATIENCE_S)
+    def _send(self, replies: Sequence[Outbound]) -> None:
+        """Publish replies, retrying until the client's timeout. Try only once during a known broker outage."""
+        backoff = Backoff(within_s=0.0 if self._broker_unavailable else PATIENCE_S)
         while True:
             try:
-                homeless = self._publisher.answer(answers)
-            except Exception as error:  # noqa: BLE001 - orders wait behind these: this thread must not end
+                undeliverable = self._publisher.answer(replies)
+            except Exception as error:  # noqa: BLE001 - later messages depend on this thread staying alive
                 if backoff.is_over() or self._stop.wait(backoff.next_pause()):
-                    self._is_away = True
-                    self._drop(answers, str(error))
+                    self._broker_unavailable = True
+                    self._drop(replies, str(error))
                     return
             else:
-                self._is_away = False
-                self._drop(homeless, "nobody takes them: there is no such queue, or it is full")
+                self._broker_unavailable = False
+                self._drop(undeliverable, "the reply queue does not exist or is full")
                 return
 
-    def _drop(self, answers: Sequence[Outbound], reason: str) -> None:
-        if answers:
-            self.dropped += len(answers)
-            log.warning("answers to submitters were not sent", count=len(answers), reason=reason)
+    def _drop(self, replies: Sequence[Outbound], reason: str) -> None:
+        if replies:
+            self.dropped += len(replies)
+            log.warning("could not send replies to order submissions", count=len(replies), reason=reason)

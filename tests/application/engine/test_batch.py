@@ -1,4 +1,4 @@
-"""Batches: what is broken or stale stays alone, and stock is conserved whatever happens around it."""
+"""Test that batch processing isolates corrupt or stale orders and always conserves stock."""
 
 from collections.abc import Sequence
 from datetime import timedelta
@@ -17,7 +17,7 @@ from tests.domain.examples import CUPS, POT
 from tests.support.faulty_stores import BEFORE
 from tests.support.shop import PostgresShop, drive, round_of, rounds_until
 
-UNHEARD = (
+INSERT_UNKNOWN_EVENT = (
     "INSERT INTO events (stream, version, type, schema, data, meta)"
     " VALUES (%s, %s, 'Unheard', 1, '{}', '{\"command_id\": \"x\"}')"
 )
@@ -33,52 +33,52 @@ def orders(shop: PostgresShop) -> list[str]:
 
 
 @pytest.fixture
-def no_look_ahead(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Payments are answered before their stock is read, so that orders wait to be planned."""
+def no_stock_prefetch(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Disable stock prefetching, so that allocation happens in a later batch than authorization."""
     monkeypatch.setattr(Batch, "look_ahead", lambda *_: None)
 
 
-def test_a_broken_order_becomes_a_dead_letter_alone(shop: PostgresShop, orders: list[str]) -> None:
-    shop.store.sql(UNHEARD, "order-o3", 2)
+def test_corrupt_order_is_dead_lettered_without_affecting_its_batch(shop: PostgresShop, orders: list[str]) -> None:
+    shop.store.sql(INSERT_UNKNOWN_EVENT, "order-o3", 2)
     worker = shop.worker()
     shop.wake(worker, *orders)
     drive(shop, lambda: shop.closed(*[order_id for order_id in orders if order_id != "o3"]))
-    assert [letter.order_id for letter in shop.store.dead_letters()] == ["o3"]
+    assert [dead_letter.order_id for dead_letter in shop.store.dead_letters()] == ["o3"]
     assert [(row.key.order_id, row.state) for row in shop.store.runs()] == [("o3", "dead")]
-    told = [type(recorded.event).__name__ for recorded in shop.store.read({"process-o3": 0})]
-    assert told == ["StepFailed"], "the order knows, though nobody could look at it"
-    assert len(shop.world.requests(outside.AssessRisk)) == 5, "no batch mate lost an attempt"
+    event_names = [type(recorded.event).__name__ for recorded in shop.store.read({"process-o3": 0})]
+    assert event_names == ["StepFailed"], "the failure is recorded even though the order cannot be loaded"
+    assert len(shop.world.requests(outside.AssessRisk)) == 5, "no other order in the batch lost an attempt"
     assert (worker.counters.fenced, shop.unknown_runs(worker)) == (0, [])
 
 
-def test_an_order_that_breaks_while_it_is_worked_on_stays_alone_too(shop: PostgresShop, orders: list[str]) -> None:
+def test_order_corrupted_during_processing_does_not_affect_its_batch(shop: PostgresShop, orders: list[str]) -> None:
     worker = shop.worker()
-    shop.world.meanwhile[outside.AuthorizePayment] = lambda: shop.store.sql(UNHEARD, "process-o0", 1)
+    shop.world.meanwhile[outside.AuthorizePayment] = lambda: shop.store.sql(INSERT_UNKNOWN_EVENT, "process-o0", 1)
     shop.wake(worker, *orders)
     drive(shop, lambda: shop.closed(*orders[1:]) and len(shop.store.runs()) == 1)
-    assert [letter.order_id for letter in shop.store.dead_letters()] == ["o0"]
+    assert [dead_letter.order_id for dead_letter in shop.store.dead_letters()] == ["o0"]
     assert shop.world.captures() == {f"{order_id}+1": 1 for order_id in orders[1:]}
 
 
-def test_a_broken_stock_stops_only_the_orders_that_need_it(shop: PostgresShop, orders: list[str]) -> None:
+def test_corrupt_stock_blocks_only_orders_that_need_it(shop: PostgresShop, orders: list[str]) -> None:
     shop.place("b1", "b2")
     bad = replace(CUPS, sku="bad")
     shop.place_lines("b3", bad, POT)
-    shop.store.sql(UNHEARD, "stock-north+bad", 1)
+    shop.store.sql(INSERT_UNKNOWN_EVENT, "stock-north+bad", 1)
     worker = shop.worker()
     shop.wake(worker, "b3", *orders, "b1", "b2")
     drive(shop, lambda: shop.closed(*orders, "b1", "b2"))
-    assert [(letter.order_id, letter.step) for letter in shop.store.dead_letters()] == [("b3", "allocate")]
+    assert [(dead_letter.order_id, dead_letter.step) for dead_letter in shop.store.dead_letters()] == [
+        ("b3", "allocate")
+    ]
     assert (worker.counters.fenced, shop.unknown_runs(worker)) == (0, [])
 
 
-def test_what_a_batch_committed_is_not_repeated_when_its_second_part_fails(
-    shop: PostgresShop, orders: list[str]
-) -> None:
+def test_committed_part_is_not_repeated_when_the_next_part_fails(shop: PostgresShop, orders: list[str]) -> None:
     worker = shop.worker()
     shop.wake(worker, *orders)
-    more = rounds_until(lambda: any("Authorized" in shop.names(order_id) for order_id in orders))
-    while more():
+    keep_running = rounds_until(lambda: any("Authorized" in shop.names(order_id) for order_id in orders))
+    while keep_running():
         round_of(worker)
     shop.place("late")
     shop.wake(worker, "late")
@@ -88,15 +88,13 @@ def test_what_a_batch_committed_is_not_repeated_when_its_second_part_fails(
     assert not any(inquired for _, inquired in shop.world.calls)
 
 
-@pytest.mark.usefixtures("no_look_ahead")
-def test_stock_is_conserved_when_an_order_in_the_middle_of_a_batch_is_refused(
-    shop: PostgresShop, orders: list[str]
-) -> None:
+@pytest.mark.usefixtures("no_stock_prefetch")
+def test_stock_is_conserved_when_one_append_of_a_batch_conflicts(shop: PostgresShop, orders: list[str]) -> None:
     shop.receive("pot")
     worker = shop.worker()
     shop.wake(worker, *orders)
-    more = rounds_until(lambda: any(run.key.step == "allocate" for run in worker.conductor.desk.held.values()))
-    while more():
+    keep_running = rounds_until(lambda: any(run.key.step == "allocate" for run in worker.conductor.desk.held.values()))
+    while keep_running():
         round_of(worker)
     shop.handler.execute(HoldOrder("o2"), key="h", actor="ada")
     others = [order_id for order_id in orders if order_id != "o2"]
@@ -122,7 +120,7 @@ def test_two_parcels_of_one_order_that_share_a_stock_are_handed_over(shop: Postg
     assert (shop.stock().on_hand, shop.stock().backordered, shop.stock("pot").on_hand) == (0, 0, 999)
 
 
-def test_what_is_remembered_of_stock_is_bounded(shop: PostgresShop, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_stock_cache_is_bounded(shop: PostgresShop, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("orderwright.application.engine.stock_cache.STOCKS", 1)
     shop.receive("cup")
     shop.receive("pot")
@@ -133,8 +131,8 @@ def test_what_is_remembered_of_stock_is_bounded(shop: PostgresShop, monkeypatch:
     assert len(worker.conductor.batch.stock) == 1
 
 
-def carried(shop: PostgresShop, order_id: str) -> bool:
-    """Carry an order to its end; whether the payment's answer and the plan after it were one unit."""
+def authorized_and_planned_together(shop: PostgresShop, order_id: str) -> bool:
+    """Process an order until it closes. Return whether authorization and allocation shared one append."""
     shop.place(order_id)
     shop.wake(shop.worker(), order_id)
     drive(shop, lambda: shop.closed(order_id))
@@ -143,40 +141,40 @@ def carried(shop: PostgresShop, order_id: str) -> bool:
     return len({event.meta.command_id for event in events if type(event.event).__name__ in names}) == 1
 
 
-def test_a_payment_s_answer_and_the_plan_after_it_are_one_unit(shop: PostgresShop) -> None:
+def test_authorization_and_allocation_share_one_append(shop: PostgresShop) -> None:
     shop.receive("cup")
     shop.receive("pot")
-    assert carried(shop, "o1")
+    assert authorized_and_planned_together(shop, "o1")
 
 
-@pytest.mark.usefixtures("no_look_ahead")
-def test_a_payment_s_answer_does_not_wait_for_stock_that_is_not_known(shop: PostgresShop) -> None:
+@pytest.mark.usefixtures("no_stock_prefetch")
+def test_authorization_does_not_wait_for_uncached_stock(shop: PostgresShop) -> None:
     shop.receive("cup")
     shop.receive("pot")
-    assert not carried(shop, "o1")
+    assert not authorized_and_planned_together(shop, "o1")
 
 
-def test_a_payment_s_answer_is_kept_though_the_stock_cannot_be_read(shop: PostgresShop) -> None:
+def test_authorization_is_recorded_when_stock_is_unreadable(shop: PostgresShop) -> None:
     shop.place_lines("o1", replace(CUPS, sku="bad"))
-    shop.store.sql(UNHEARD, "stock-north+bad", 1)
+    shop.store.sql(INSERT_UNKNOWN_EVENT, "stock-north+bad", 1)
     shop.wake(shop.worker(), "o1")
     drive(shop, lambda: bool(shop.store.dead_letters()))
-    assert [letter.step for letter in shop.store.dead_letters()] == ["allocate"]
+    assert [dead_letter.step for dead_letter in shop.store.dead_letters()] == ["allocate"]
     assert "Authorized" in shop.names("o1")
 
 
-def test_a_call_that_changes_nothing_yet_costs_no_unit(shop: PostgresShop) -> None:
+def test_call_without_events_needs_no_append(shop: PostgresShop) -> None:
     shop.place("o1")
     worker = shop.worker()
     shop.wake(worker, "o1")
     before = shop.store.faults.calls["append"]
-    more = rounds_until(lambda: bool(shop.world.requests(outside.AssessRisk)))
-    while more():
+    keep_running = rounds_until(lambda: bool(shop.world.requests(outside.AssessRisk)))
+    while keep_running():
         round_of(worker)
     assert shop.store.faults.calls["append"] == before
 
 
-def test_looking_at_an_order_reads_it_anew(shop: PostgresShop) -> None:
+def test_reloading_an_order_bypasses_the_cache(shop: PostgresShop) -> None:
     shop.place("o1")
     batch = Batch(shop.store, shop.policy, ())
     assert batch.look("o1").view.order.holds == {}
@@ -184,12 +182,12 @@ def test_looking_at_an_order_reads_it_anew(shop: PostgresShop) -> None:
     assert HoldReason.OTHER in batch.look("o1").view.order.holds
 
 
-def test_a_broken_order_that_is_partly_another_s_is_given_back_whole(
+def test_all_runs_of_a_corrupt_order_are_released_when_one_is_fenced(
     shop: PostgresShop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shop.place("o1")
     shop.store.want([DesiredRun(RunKey("o1", Step.LABEL, 1))])
-    shop.store.sql(UNHEARD, "order-o1", 2)
+    shop.store.sql(INSERT_UNKNOWN_EVENT, "order-o1", 2)
     worker = shop.worker(sweep=timedelta(hours=1))
     read = shop.store.read_orders
 
@@ -199,50 +197,50 @@ def test_a_broken_order_that_is_partly_another_s_is_given_back_whole(
 
     monkeypatch.setattr(shop.store, "read_orders", steal_and_read)
     shop.wake(worker, "o1")
-    more = rounds_until(lambda: worker.counters.fenced > 0)
-    while more():
+    keep_running = rounds_until(lambda: worker.counters.fenced > 0)
+    while keep_running():
         round_of(worker)
     assert len(worker.conductor.desk) == 0
     round_of(worker)
     assert [row.key.step for row in shop.store.runs() if row.state == "running"] == []
 
 
-@pytest.mark.usefixtures("no_look_ahead")
-def test_a_conflict_costs_only_the_stock_that_it_is_about(shop: PostgresShop, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.usefixtures("no_stock_prefetch")
+def test_conflict_evicts_only_the_affected_stock(shop: PostgresShop, monkeypatch: pytest.MonkeyPatch) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place_lines("o1", CUPS)
     shop.place_lines("o2", POT)
     worker = shop.worker()
     shop.wake(worker, "o1", "o2")
-    more = rounds_until(lambda: len(allocating(worker)) == 2)
-    while more():
+    keep_running = rounds_until(lambda: len(allocating(worker)) == 2)
+    while keep_running():
         round_of(worker)
     shop.handler.execute(HoldOrder("o2"), key="h", actor="ada")
     round_of(worker)
-    memory = worker.conductor.batch.stock
+    cache = worker.conductor.batch.stock
     assert "FulfillmentPlanned" in shop.names("o1")
-    assert ("stock-north+cup" in memory, "stock-north+pot" in memory) == (True, False)
+    assert ("stock-north+cup" in cache, "stock-north+pot" in cache) == (True, False)
 
 
-@pytest.mark.usefixtures("no_look_ahead")
-def test_after_a_lost_transaction_fewer_orders_are_planned_at_once(shop: PostgresShop, orders: list[str]) -> None:
+@pytest.mark.usefixtures("no_stock_prefetch")
+def test_failed_transaction_halves_the_part_size(shop: PostgresShop, orders: list[str]) -> None:
     worker = shop.worker()
     shop.wake(worker, *orders)
-    more = rounds_until(lambda: len(allocating(worker)) == 6)
-    while more():
+    keep_running = rounds_until(lambda: len(allocating(worker)) == 6)
+    while keep_running():
         round_of(worker)
     shop.store.faults.of["transaction"] = [BEFORE]
     round_of(worker)
     before = shop.store.faults.calls["transaction"]
-    more = rounds_until(lambda: all("FulfillmentPlanned" in shop.names(order_id) for order_id in orders))
-    while more():
+    keep_running = rounds_until(lambda: all("FulfillmentPlanned" in shop.names(order_id) for order_id in orders))
+    while keep_running():
         round_of(worker)
     assert shop.store.faults.calls["transaction"] - before == 2, "three orders, then the others"
 
 
-@pytest.mark.usefixtures("no_look_ahead")
-def test_orders_whose_stock_is_known_soon_do_not_wait_for_the_others(
+@pytest.mark.usefixtures("no_stock_prefetch")
+def test_batch_is_split_when_too_much_stock_is_uncached(
     shop: PostgresShop, orders: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("orderwright.application.engine.batch.UNKNOWN_STOCKS", 1)
@@ -250,17 +248,17 @@ def test_orders_whose_stock_is_known_soon_do_not_wait_for_the_others(
     shop.place_lines("big", replace(CUPS, sku="jug"))
     worker = shop.worker()
     shop.wake(worker, *orders, "big")
-    more = rounds_until(lambda: len(allocating(worker)) == 7)
-    while more():
+    keep_running = rounds_until(lambda: len(allocating(worker)) == 7)
+    while keep_running():
         round_of(worker)
     before = shop.store.faults.calls["transaction"]
     round_of(worker)
     assert all("FulfillmentPlanned" in shop.names(order_id) for order_id in (*orders, "big"))
     assert shop.store.faults.calls["transaction"] - before == 2, (
-        "the first order, then all that its stock or one more suffices for"
+        "the first order, then all orders that need at most one more stock stream"
     )
 
 
 def allocating(worker: StepWorker) -> list[str]:
-    """The orders that the worker is about to plan."""
+    """Return the orders that the worker is about to allocate."""
     return [run.key.order_id for run in worker.conductor.desk.held.values() if run.key.step is Step.ALLOCATE]

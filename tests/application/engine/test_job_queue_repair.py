@@ -1,4 +1,4 @@
-"""Deriving the work list while others append."""
+"""Test rebuilding the job queue during concurrent appends."""
 
 import pytest
 
@@ -8,21 +8,17 @@ from orderwright.domain.errors import StoreUnavailable
 from tests.support.shop import PostgresShop
 
 
-def test_appends_that_are_under_way_hide_no_order_when_the_list_is_derived(
-    shop: PostgresShop, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_rebuild_waits_for_appends_in_progress(shop: PostgresShop, monkeypatch: pytest.MonkeyPatch) -> None:
     shop.place("o1", "o2")
     shop.store.sql("DELETE FROM step_runs")
-    not_yet, mark = [0, 0], shop.store.low_water_mark
-    monkeypatch.setattr(shop.store, "low_water_mark", lambda: not_yet.pop() if not_yet else mark())
+    lagging_marks, mark = [0, 0], shop.store.low_water_mark
+    monkeypatch.setattr(shop.store, "low_water_mark", lambda: lagging_marks.pop() if lagging_marks else mark())
     assert job_queue_repair.derive(shop.store, shop.policy) == Derived(orders=2, wanted=2, missing=2)
 
 
-def test_deriving_the_list_says_so_when_an_append_never_ends(
-    shop: PostgresShop, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_rebuild_times_out_when_an_append_never_finishes(shop: PostgresShop, monkeypatch: pytest.MonkeyPatch) -> None:
     shop.place("o1")
     monkeypatch.setattr(shop.store, "low_water_mark", lambda: 0)
-    monkeypatch.setattr(job_queue_repair, "PATIENCE_S", 0.1)
+    monkeypatch.setattr(job_queue_repair, "TIMEOUT_S", 0.1)
     with pytest.raises(StoreUnavailable):
         job_queue_repair.derive(shop.store, shop.policy)

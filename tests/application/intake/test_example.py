@@ -1,4 +1,4 @@
-"""The example in the documentation does what it shows."""
+"""Test the documented example `examples/submit_orders.py`."""
 
 import runpy
 from pathlib import Path

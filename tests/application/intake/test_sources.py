@@ -1,4 +1,4 @@
-"""Whatever orders may be read from is opened, or named with what is wrong."""
+"""Test opening order sources and numbering their lines."""
 
 from pathlib import Path
 
@@ -8,12 +8,14 @@ from orderwright.application.intake.sources import UnreadableSourceError, number
 from orderwright.application.support.json_documents import NumberedLine
 
 
-def test_lines_at_hand_come_in_handfuls() -> None:
-    handfuls = list(number_lines([b"a", b"b", b"x" * 50], limit=10, at_once=2))
-    assert handfuls == [[NumberedLine(1, b"a"), NumberedLine(2, b"b")], [NumberedLine(3, None)]]
+def test_lines_are_numbered_and_batched() -> None:
+    batches = list(number_lines([b"a", b"b", b"x" * 50], limit=10, batch_size=2))
+    assert batches == [[NumberedLine(1, b"a"), NumberedLine(2, b"b")], [NumberedLine(3, None)]]
 
 
-@pytest.mark.parametrize(("name", "why"), [("none.jsonl", "No such file"), ("", "directory"), ("a\0b", "no name")])
-def test_a_source_that_cannot_be_read_is_named(tmp_path: Path, name: str, why: str) -> None:
-    with pytest.raises(UnreadableSourceError, match=why):
+@pytest.mark.parametrize(
+    ("name", "reason"), [("none.jsonl", "No such file"), ("", "directory"), ("a\0b", "invalid file name")]
+)
+def test_unreadable_source_reports_the_reason(tmp_path: Path, name: str, reason: str) -> None:
+    with pytest.raises(UnreadableSourceError, match=reason):
         open_source(f"{tmp_path}/{name}")

@@ -1,4 +1,4 @@
-"""Submitting files: what is refused holds up nobody, what is cut off can be run again, and memory stays flat."""
+"""Test file submission: rejected lines, interruption, resubmission and bounded memory."""
 
 import gzip
 import io
@@ -24,15 +24,15 @@ def line(order_id: str, **changes: object) -> bytes:
     return encoded(document(order_id=order_id, **changes))
 
 
-class Counting:
-    """Accepts everything and remembers how it came; `on_batch` may do mischief."""
+class CountingIntake:
+    """Accept every order and record the batch sizes."""
 
     def __init__(self) -> None:
         self.batches: list[int] = []
 
     def accept(self, batch: Sequence[OrderSubmission]) -> list[Outcome]:
         self.batches.append(len(batch))
-        return [Accepted(order_id=one.order_id) for one in batch]
+        return [Accepted(order_id=submission.order_id) for submission in batch]
 
 
 def test_good_lines_are_accepted_and_the_others_reported_with_line_field_and_reason() -> None:
@@ -45,7 +45,9 @@ def test_good_lines_are_accepted_and_the_others_reported_with_line_field_and_rea
     assert first == {
         "line": 3,
         "order_id": "B",
-        "errors": [{"field": "total", "reason": "the parts make 3080, total says 1: 3079 less"}],
+        "errors": [
+            {"field": "total", "reason": "is 1, but the amounts add up to 3080 (EUR minor units): 3079 too low"}
+        ],
     }
     assert (second["line"], "order_id" in second, second["errors"][0]["field"]) == (4, False, "order")
     assert [refused.line for refused in report.first_refused] == [3, 4]
@@ -54,7 +56,7 @@ def test_good_lines_are_accepted_and_the_others_reported_with_line_field_and_rea
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-32"])
 @pytest.mark.parametrize("indent", [None, 2])
-def test_a_file_is_read_as_it_was_saved(encoding: str, indent: int | None) -> None:
+def test_unicode_encoding_and_indentation_are_detected(encoding: str, indent: int | None) -> None:
     store = FaultyStore()
     orders = [document(order_id=f"A{number}", note="Grüße, Łukasz") for number in range(3)]
     data = json.dumps(orders, indent=indent, ensure_ascii=False).encode(encoding)
@@ -62,7 +64,7 @@ def test_a_file_is_read_as_it_was_saved(encoding: str, indent: int | None) -> No
     assert [person.note for person in store.people()] == ["Grüße, Łukasz"] * 3
 
 
-def test_a_file_in_a_code_page_is_read_with_its_name_and_refused_without() -> None:
+def test_legacy_encoding_must_be_specified() -> None:
     data = json.dumps(document(note="Łukasz"), ensure_ascii=False).encode("cp1250")
     store = FaultyStore()
     refused = submit_lines(io.BytesIO(data), new_intake(store)).first_refused[0]
@@ -71,7 +73,7 @@ def test_a_file_in_a_code_page_is_read_with_its_name_and_refused_without() -> No
     assert store.people()[0].note == "Łukasz"
 
 
-def test_a_compressed_file_is_told_in_one_sentence() -> None:
+def test_compressed_file_stops_with_one_error() -> None:
     report = submit_lines(io.BytesIO(gzip.compress(line("A") * 100)), new_intake())
     assert (report.read, exit_code(report)) == (0, 1)
     assert "compressed" in (report.stopped or "")
@@ -84,8 +86,8 @@ def test_line_ends_do_not_matter(end: bytes, last: bytes) -> None:
     assert (report.read, report.accepted, exit_code(report)) == (2, 2, 0)
 
 
-def test_the_whole_corpus_goes_through_a_file() -> None:
-    """Cases that are no single line, or more than one document, are left out. Most share a key, so the good ones may be known or in conflict."""
+def test_corpus_cases_have_the_expected_outcomes_in_a_file() -> None:
+    """Only single-line, single-document cases apply. Most share an ID, so valid ones may be duplicates or conflict."""
     cases = [case for case in CASES if case.raw.strip() and not re.search(rb"\n|^\[|\}(x|\0| {300000,})$", case.raw)]
     rejects = io.BytesIO()
     report = submit_lines(io.BytesIO(b"\n".join(case.raw for case in cases)), new_intake(), rejects=rejects)
@@ -109,7 +111,7 @@ def test_running_a_file_again_changes_nothing() -> None:
     assert exit_code(again) == 0
 
 
-def test_another_order_under_a_known_key_is_counted_apart_from_refusals() -> None:
+def test_conflicting_duplicates_are_counted_separately() -> None:
     rejects = io.BytesIO()
     report = submit_lines([line("A"), line("A", note="other"), b"{}"], new_intake(), rejects=rejects)
     assert (report.accepted, report.differing, report.refused) == (1, 1, 1)
@@ -117,32 +119,32 @@ def test_another_order_under_a_known_key_is_counted_apart_from_refusals() -> Non
     assert len(rejects.getvalue().splitlines()) == 2
 
 
-def test_a_known_order_with_other_content_is_no_success() -> None:
+def test_conflicting_duplicate_gives_a_failure_exit_code() -> None:
     store = FaultyStore()
     submit_lines([line("A")], new_intake(store))
     assert exit_code(submit_lines([line("A", note="other")], new_intake(store))) == 1
 
 
-def test_a_database_that_comes_back_is_waited_for() -> None:
+def test_brief_database_outage_is_retried() -> None:
     store = FaultyStore()
     store.before = once(StoreUnavailable("restarting"))
     report = submit_lines([line("A")], new_intake(store))
     assert (report.accepted, report.unknown, exit_code(report)) == (1, 0, 0)
 
 
-def test_a_database_that_stays_away_ends_the_run_with_what_is_unknown() -> None:
+def test_long_database_outage_reports_unknown_outcomes() -> None:
     store = FaultyStore()
 
-    def away(_: object) -> None:
+    def unavailable(_: object) -> None:
         raise StoreUnavailable("no answer")
 
-    store.before = away
+    store.before = unavailable
     report = submit_lines([line("A"), line("B")], new_intake(store), SubmitSettings(batch=1, patience_s=0.0))
     assert (report.accepted, report.unknown, report.stopped, exit_code(report)) == (0, 1, "no answer", 5)
 
 
 def test_ctrl_c_ends_the_run_with_a_report() -> None:
-    class Interrupted(Counting):
+    class Interrupted(CountingIntake):
         def accept(self, batch: Sequence[OrderSubmission]) -> list[Outcome]:
             if self.batches:
                 raise KeyboardInterrupt
@@ -152,11 +154,11 @@ def test_ctrl_c_ends_the_run_with_a_report() -> None:
     assert (report.accepted, report.unknown, report.interrupted, exit_code(report)) == (10, 10, True, 130)
 
 
-def test_a_stop_is_heard_between_batches_and_nothing_is_unknown() -> None:
+def test_stop_between_batches_leaves_no_unknown_outcomes() -> None:
     stop = threading.Event()
     report = submit_lines(
         (line(f"A{n}") for n in range(1_000)),
-        Counting(),
+        CountingIntake(),
         SubmitSettings(batch=10),
         on_progress=lambda so_far: stop.set() if so_far.accepted >= 20 else None,
         stop=stop,
@@ -164,25 +166,25 @@ def test_a_stop_is_heard_between_batches_and_nothing_is_unknown() -> None:
     assert (report.accepted, report.unknown, exit_code(report)) == (20, 0, 130)
 
 
-def test_a_stop_is_heard_while_the_source_is_silent() -> None:
-    stop, silent = threading.Event(), threading.Event()
+def test_stop_works_while_the_source_blocks() -> None:
+    stop, unblock = threading.Event(), threading.Event()
 
     def slow() -> Iterator[bytes]:
         yield line("A")
         stop.set()
-        silent.wait(30)
+        unblock.wait(30)
 
-    report = submit_lines(slow(), Counting(), SubmitSettings(batch=1), stop=stop)
-    silent.set()
+    report = submit_lines(slow(), CountingIntake(), SubmitSettings(batch=1), stop=stop)
+    unblock.set()
     assert report.interrupted
 
 
-def test_a_line_that_is_too_long_is_refused_and_the_rest_goes_on() -> None:
+def test_overlong_line_is_rejected_and_submission_continues() -> None:
     report = submit_lines(io.BytesIO(line("A") + b"\n" + b"x" * 1_000_000 + b"\n" + line("B")), new_intake())
     assert (report.accepted, report.refused, report.first_refused[0].line) == (2, 1, 2)
 
 
-def test_a_source_that_never_ends_is_given_up_with_a_sentence() -> None:
+def test_endless_line_stops_with_an_error() -> None:
     with open_source("/dev/zero") as zeros:
         report = submit_lines(zeros, new_intake())
     assert report.stopped is not None
@@ -190,7 +192,7 @@ def test_a_source_that_never_ends_is_given_up_with_a_sentence() -> None:
     assert exit_code(report) == 1
 
 
-def test_a_failing_source_is_not_taken_for_the_end() -> None:
+def test_read_error_is_not_treated_as_end_of_file() -> None:
     def broken() -> Iterator[bytes]:
         yield line("A")
         raise OSError("disk")
@@ -199,25 +201,25 @@ def test_a_failing_source_is_not_taken_for_the_end() -> None:
         submit_lines(broken(), new_intake())
 
 
-class Long:
-    """Six megabytes of refusals, made while they are read."""
+class LargeInvalidFile:
+    """Six megabytes of invalid orders, generated on demand."""
 
     def __init__(self) -> None:
-        self._left = 6_000_000
-        self._piece = (b'{"order_id":"A","' + b"x" * 980 + b'":1}\n') * 8
+        self._remaining = 6_000_000
+        self._chunk = (b'{"order_id":"A","' + b"x" * 980 + b'":1}\n') * 8
 
     def read(self, _size: int) -> bytes:
-        self._left -= len(self._piece)
-        return self._piece if self._left > 0 else b""
+        self._remaining -= len(self._chunk)
+        return self._chunk if self._remaining > 0 else b""
 
 
 @pytest.mark.integration
 def test_memory_does_not_grow_with_the_file_nor_with_its_refusals() -> None:
-    """What is held at any time is a few pieces. A peak holds what other threads of this process allocate, so it is taken up to three times."""
+    """The peak includes allocations by other threads, so it is measured up to three times."""
 
     def peak() -> int:
         tracemalloc.start()
-        report = submit_lines(Long(), Counting(), SubmitSettings(batch=100))
+        report = submit_lines(LargeInvalidFile(), CountingIntake(), SubmitSettings(batch=100))
         highest = tracemalloc.get_traced_memory()[1]
         tracemalloc.stop()
         assert report.refused == report.read > 5_000
@@ -227,11 +229,11 @@ def test_memory_does_not_grow_with_the_file_nor_with_its_refusals() -> None:
     assert any(peak() < 1_500_000 for _ in range(3))
 
 
-def test_the_rate_bounds_the_batches() -> None:
-    intake = Counting()
+def test_rate_limit_caps_the_batch_size() -> None:
+    intake = CountingIntake()
     submit_lines((line(f"A{n}") for n in range(30)), intake, SubmitSettings(batch=500, rate=1_000_000))
     assert intake.batches == [30]
-    intake = Counting()
+    intake = CountingIntake()
     submit_lines((line(f"A{n}") for n in range(4)), intake, SubmitSettings(batch=500, rate=2.5))
     assert intake.batches == [2, 2]
 
@@ -242,11 +244,11 @@ def test_nothing_accepted_is_a_failure_and_an_empty_file_is_not() -> None:
 
 
 def test_progress_counts_lines_and_bytes() -> None:
-    seen: list[SubmitReport] = []
+    reports: list[SubmitReport] = []
     data = b"\n".join(line(f"A{n}") for n in range(30)) + b"\n"
-    submit_lines(io.BytesIO(data), Counting(), SubmitSettings(batch=10), on_progress=seen.append)
-    assert [report.read for report in seen] == [10, 20, 30]
-    assert seen[-1].bytes_read == len(data)
+    submit_lines(io.BytesIO(data), CountingIntake(), SubmitSettings(batch=10), on_progress=reports.append)
+    assert [report.read for report in reports] == [10, 20, 30]
+    assert reports[-1].bytes_read == len(data)
 
 
 def test_orders_keep_their_content_through_a_file() -> None:

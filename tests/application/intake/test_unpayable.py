@@ -1,4 +1,4 @@
-"""Orders that the payment service can never take the money for are refused at the door, each alone."""
+"""Test that intake rejects orders that the payment service can never charge."""
 
 from pydantic import SecretStr
 
@@ -8,18 +8,18 @@ from orderwright.application.submission import FieldError, OrderSubmission
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.values import Money
 from orderwright.entrypoints.bootstrap import Runtime, roles
-from tests.application.intake.world import FaultyStore, Heard, new_intake, order
+from tests.application.intake.world import FakeWakeUps, FaultyStore, new_intake, order
 from tests.servers.stripe import SECRET_KEY
 
 
-class Dear:
-    """A payment service for large amounts."""
+class MinimumAmountCheck:
+    """A payment check that rejects amounts below 10,000 minor units."""
 
     def __init__(self) -> None:
-        self.asked: list[tuple[Money, str]] = []
+        self.calls: list[tuple[Money, str]] = []
 
     def __call__(self, amount: Money, token: str) -> None:
-        self.asked.append((amount, token))
+        self.calls.append((amount, token))
         if amount.amount < 10_000:
             raise CommandRefused("is too little", field="total")
 
@@ -29,32 +29,32 @@ def priced(order_id: str, amount: int, **changes: object) -> OrderSubmission:
     return order(order_id, lines=[line], shipping=0, total=amount, **changes)
 
 
-def test_only_the_order_that_cannot_be_paid_is_refused_and_its_field_is_named() -> None:
+def test_only_the_unpayable_order_is_rejected() -> None:
     store = FaultyStore()
-    intake = Intake(store, Heard(), safe=store.safe, insist_on_payable=Dear())
+    intake = Intake(store, FakeWakeUps(), safe=store.safe, insist_on_payable=MinimumAmountCheck())
     error = FieldError(field="total", reason="is too little")
     outcomes = intake.accept([priced("A", 10_000), priced("B", 9_999)])
     assert outcomes == [Accepted(order_id="A"), Refused(order_id="B", errors=(error,))]
     assert store.orders() == ["A"]
 
 
-def test_what_was_accepted_before_is_known_whatever_the_service_takes_by_now() -> None:
+def test_resubmitted_order_is_exempt_from_the_payment_check() -> None:
     store = FaultyStore()
     new_intake(store).accept([priced("A", 1)])
-    intake = Intake(store, Heard(), safe=store.safe, insist_on_payable=Dear())
+    intake = Intake(store, FakeWakeUps(), safe=store.safe, insist_on_payable=MinimumAmountCheck())
     assert intake.accept([priced("A", 1)]) == [AlreadyKnown(order_id="A")]
 
 
-def test_what_somebody_else_collects_is_not_asked_of_the_payment_service() -> None:
-    dear, store = Dear(), FaultyStore()
-    intake = Intake(store, Heard(), safe=store.safe, insist_on_payable=dear)
+def test_payment_check_excludes_amounts_settled_elsewhere() -> None:
+    check, store = MinimumAmountCheck(), FaultyStore()
+    intake = Intake(store, FakeWakeUps(), safe=store.safe, insist_on_payable=check)
     intake.accept([priced("A", 30_000, settled=[{"by": "Gift card", "amount": 20_000}])])
     intake.accept([priced("B", 500, settled=[{"by": "Gift card", "amount": 500}])])
-    assert [amount.amount for amount, _ in dear.asked] == [10_000]
+    assert [amount.amount for amount, _ in check.calls] == [10_000]
     assert store.orders() == ["A", "B"]
 
 
-def test_where_stripe_is_paid_by_its_limits_hold(database: str) -> None:
+def test_stripe_amount_limits_apply_at_intake(database: str) -> None:
     settings = Settings(
         database_url=SecretStr(database),
         broker_url=SecretStr("memory://"),

@@ -1,4 +1,4 @@
-"""What the tests of the intake share: a store in memory that can be made to fail, and orders."""
+"""Fakes and order builders for the intake tests."""
 
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
@@ -19,11 +19,11 @@ NOW = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
 
 
 def ignore(*_: object) -> None:
-    """Nothing goes wrong."""
+    """Do nothing; the default fault hook."""
 
 
 class FaultyStore(MemoryStore):
-    """`before` and `after` run around every append and may raise; `appends` counts them. `safe` seals the orders."""
+    """An in-memory store that counts appends and calls the `before` and `after` fault hooks around each."""
 
     def __init__(self) -> None:
         super().__init__(clock=lambda: NOW)
@@ -35,20 +35,20 @@ class FaultyStore(MemoryStore):
     def append(self, units: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
         self.appends += 1
         self.before(units)
-        verdicts = super().append(units, holder=holder)
+        results = super().append(units, holder=holder)
         self.after()
-        return verdicts
+        return results
 
     def people(self) -> list[Any]:
-        """What the orders say of them."""
+        """Return the decrypted personal data of each order."""
         return [self.safe.person(recorded.event.person) for recorded in self.read_all(after=0, limit=1_000_000)]
 
     def orders(self) -> list[str]:
         return [recorded.stream.removeprefix("order-") for recorded in self.read_all(after=0, limit=1_000_000)]
 
 
-class Heard:
-    """What was announced; `broken` makes it fail."""
+class FakeWakeUps:
+    """Record wake-ups, or raise `broken` if it is set."""
 
     def __init__(self) -> None:
         self.steps: list[tuple[Step, str]] = []
@@ -63,7 +63,7 @@ class Heard:
 
 
 class Graveyard:
-    """Keeps dead letters; `before` runs first and may fail."""
+    """Record dead letters and republished messages, calling the `before` fault hook first."""
 
     def __init__(self) -> None:
         self.letters: list[tuple[bytes, str]] = []
@@ -89,16 +89,16 @@ def order(order_id: str, **changes: Any) -> OrderSubmission:
 
 
 def once(error: Exception) -> Callable[..., None]:
-    """Raise the first time only."""
-    left = [error]
+    """Return a hook that raises the error on its first call only."""
+    pending = [error]
 
     def fail(*_: object) -> None:
-        if left:
-            raise left.pop()
+        if pending:
+            raise pending.pop()
 
     return fail
 
 
-def new_intake(store: FaultyStore | None = None, heard: Heard | None = None) -> Intake:
+def new_intake(store: FaultyStore | None = None, wake_ups: FakeWakeUps | None = None) -> Intake:
     store = store or FaultyStore()
-    return Intake(store, heard or Heard(), safe=store.safe)
+    return Intake(store, wake_ups or FakeWakeUps(), safe=store.safe)

@@ -1,7 +1,6 @@
-"""Histories that can happen: the real domain code driven by a random generator, a whole little company in memory.
+"""Generate realistic event histories by driving the domain code with random actions in memory.
 
-Every event comes out of `begin`, `conclude` or a command, so a history has the order of events, the declines, holds, splits,
-backorders and cancellations that the pipeline would write.
+The histories contain the event sequences, declines, holds, splits, backorders and cancellations of a real pipeline.
 """
 
 from collections.abc import Iterator, Sequence
@@ -32,7 +31,7 @@ SKUS = ("mug", "lamp+shade", "desk")
 
 @dataclass
 class Company:
-    """Grows a history, one happening at a time. `appended` holds (stream, event) in the global order."""
+    """Generate a history one random action at a time. `appended` holds (stream, event) in global order."""
 
     random: Random
     appended: list[tuple[str, Any]] = field(default_factory=list)
@@ -41,23 +40,23 @@ class Company:
     now: datetime = START
     prefix: str = "order."
 
-    def live(self, happenings: int) -> "Company":
-        """Let so many things happen."""
-        for _ in range(happenings):
+    def live(self, actions: int) -> "Company":
+        """Perform the given number of random actions."""
+        for _ in range(actions):
             self.now += timedelta(seconds=self.random.randint(1, 5000))
-            chance = self.random.random()
-            if chance < 0.12 or not self.views:
+            roll = self.random.random()
+            if roll < 0.12 or not self.views:
                 self.place()
-            elif chance < 0.18:
+            elif roll < 0.18:
                 self.receive()
-            elif chance < 0.23:
+            elif roll < 0.23:
                 self.interfere(self.random.choice(list(self.views)))
             else:
                 self.work(self.random.choice(list(self.views)))
         return self
 
     def finish(self) -> "Company":
-        """Work until nothing is wanted any more; timers fire at once."""
+        """Process runs until none remain, advancing the clock to each timer."""
         while sum(self.work(order_id) for order_id in self.views):
             self.now += timedelta(hours=1)
         return self
@@ -91,8 +90,8 @@ class Company:
         return order_id
 
     def receive(self, *, warehouse: str | None = None, sku: str | None = None, quantity: int = 5) -> None:
-        where, what = warehouse or self.random.choice(WAREHOUSES).id, sku or self.random.choice(SKUS)
-        stream = processes.stock_stream(where, what)
+        warehouse_id, chosen_sku = warehouse or self.random.choice(WAREHOUSES).id, sku or self.random.choice(SKUS)
+        stream = processes.stock_stream(warehouse_id, chosen_sku)
         commands: list[stocks.StockCommand] = [stocks.Receive(quantity=quantity, delivery="d", at=self.now)]
         if self.random.random() < 0.2:
             commands.append(stocks.Adjust(quantity=self.random.randint(-2, 2), reason="count", by="x", at=self.now))
@@ -104,14 +103,14 @@ class Company:
                 continue
 
     def interfere(self, order_id: str) -> None:
-        """A person holds, releases or cancels; or a step is given up and tried again."""
+        """Apply a random hold, release or cancellation, or record a step failure or retry."""
         view = self.views[order_id]
         failed = processes.StepFailed(
             step=Step.NOTIFY, part=0, ordinal=9, attempts=3, reason="Ada Private moved", at=self.now
         )
-        again = processes.StepRetried(step=failed.step, part=0, ordinal=9, by="eve", note="n", at=self.now)
+        retried = processes.StepRetried(step=failed.step, part=0, ordinal=9, by="eve", note="n", at=self.now)
         if self.random.random() < 0.2:
-            self.append(processes.process_stream(order_id), (self.random.choice([failed, again]),))
+            self.append(processes.process_stream(order_id), (self.random.choice([failed, retried]),))
             return
         by = {"note": "Ada Private called", "by": "eve", "at": self.now}
         commands: list[orders.OrderCommand] = [
@@ -126,35 +125,35 @@ class Company:
         self.append(processes.order_stream(order_id), tuple(events))
 
     def work(self, order_id: str) -> bool:
-        """Do one of the things that the order wants; False: it wants none."""
-        wants = sorted(processes.react(self.views[order_id], Policy()), key=lambda want: str(want.key))
-        if not wants:
+        """Process one of the order's runs. Return False if it has none."""
+        runs = sorted(processes.react(self.views[order_id], Policy()), key=lambda desired: str(desired.key))
+        if not runs:
             return False
-        want = self.random.choice(wants)
-        if want.due is not None:
-            self.now = max(self.now, want.due)
-        self._run(want.key)
+        desired = self.random.choice(runs)
+        if desired.due is not None:
+            self.now = max(self.now, desired.due)
+        self._run(desired.key)
         return True
 
     def _run(self, key: RunKey) -> None:
         run = Run(key=key, attempts=1, epoch=1)
         needed = steps.stock_to_begin(self.views[key.order_id], key, WAREHOUSES)
-        turn = steps.begin(self.views[key.order_id], run, self._context(needed))
-        self._apply(turn)
-        if turn.request is None:
+        result = steps.begin(self.views[key.order_id], run, self._context(needed))
+        self._apply(result)
+        if result.request is None:
             return
         if self.random.random() < 0.1:
             self._apply(steps.unknown(self.views[key.order_id], run, "silence", self.now))
-        answer = self._answer(turn.request)
+        response = self._respond(result.request)
         needed = steps.stock_to_conclude(self.views[key.order_id], key)
-        self._apply(steps.conclude(self.views[key.order_id], run, answer, self._context(needed)))
+        self._apply(steps.conclude(self.views[key.order_id], run, response, self._context(needed)))
 
     def _context(self, needed: set[str]) -> steps.Context:
         book = steps.StockBook({stream: self.stock.get(stream, (stocks.Stock(), 0)) for stream in needed})
         return steps.Context(now=self.now, warehouses=WAREHOUSES, stock=book)
 
-    def _apply(self, turn: steps.StepResult) -> None:
-        for stream, events in turn.changes:
+    def _apply(self, result: steps.StepResult) -> None:
+        for stream, events in result.changes:
             self.append(stream, events)
 
     def append(self, stream: str, events: Sequence[Any]) -> None:
@@ -167,7 +166,7 @@ class Company:
         order_id = subject.rpartition("+")[0] if category == "fulfillment" else subject
         self.views[order_id] = processes.extend(self.views[order_id], stream, events)
 
-    def _answer(self, request: outside.Request) -> outside.Answer:
+    def _respond(self, request: outside.Request) -> outside.Answer:
         match request:
             case outside.AssessRisk():
                 decision = self.random.choices(("approve", "review", "reject"), (85, 8, 7))[0]
@@ -180,16 +179,16 @@ class Company:
             case outside.TrackParcel():
                 return outside.ParcelStatus(status="delivered", at=self.now)
             case _:
-                return self._perhaps(request)
+                return self._succeed_or_reject(request)
 
-    def _perhaps(self, request: outside.Request) -> outside.Answer:
+    def _succeed_or_reject(self, request: outside.Request) -> outside.Answer:
         if self.random.random() < 0.15 and not isinstance(request, outside.NotifyCustomer):
             return outside.Refused(code="no")
         return agree(request, self.now)
 
 
 def agree(request: outside.Request, now: datetime) -> outside.Answer:
-    """The outside does what it is asked for."""
+    """Return a successful response to the request."""
     match request:
         case outside.CapturePayment(amount=amount):
             return outside.PaymentCaptured(reference="cap", amount=amount)
@@ -205,16 +204,16 @@ def agree(request: outside.Request, now: datetime) -> outside.Answer:
             return outside.CustomerNotified(message_id="m1")
 
 
-def company(seed: int, happenings: int) -> Company:
-    """A company with some stock and a history of so many happenings."""
-    grown = Company(random=Random(seed))
+def company(seed: int, actions: int) -> Company:
+    """Return a generator with initial stock, after the given number of random actions."""
+    generator = Company(random=Random(seed))
     for sku in SKUS:
-        grown.receive(warehouse="berlin", sku=sku, quantity=3)
-    return grown.live(happenings)
+        generator.receive(warehouse="berlin", sku=sku, quantity=3)
+    return generator.live(actions)
 
 
 def facts(appended: Sequence[tuple[str, Any]]) -> Iterator[EventEnvelope]:
-    """The history as a projection sees it."""
+    """Yield the history as event envelopes."""
     versions: dict[str, int] = {}
     for position, (stream, event) in enumerate(appended, start=1):
         versions[stream] = versions.get(stream, 0) + 1
@@ -222,20 +221,20 @@ def facts(appended: Sequence[tuple[str, Any]]) -> Iterator[EventEnvelope]:
 
 
 def store_events(dsn: str, appended: Sequence[tuple[str, Any]]) -> None:
-    """Append a history, or the rest of one whose beginning is stored."""
+    """Append a history to the database, continuing any streams that already exist."""
     store = PostgresStore(dsn, size=1)
     try:
         versions = {stream: 0 for stream, _ in appended}
         for event in store.read(versions):
             versions[event.stream] = max(versions[event.stream], event.version)
         for start in range(0, len(appended), 500):
-            verdicts = store.append([_unit(versions, *change) for change in appended[start : start + 500]])
-            assert set(verdicts) == {AppendResult(outcome="appended")}
+            results = store.append([_append_request(versions, *change) for change in appended[start : start + 500]])
+            assert set(results) == {AppendResult(outcome="appended")}
     finally:
         store.close()
 
 
-def _unit(versions: dict[str, int], stream: str, event: Any) -> AppendRequest:
+def _append_request(versions: dict[str, int], stream: str, event: Any) -> AppendRequest:
     expected = {stream: versions[stream]}
     versions[stream] += 1
     command = f"{stream} {versions[stream]}"

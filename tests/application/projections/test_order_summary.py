@@ -1,4 +1,4 @@
-"""The order's row: what happened to it, on three axes, in units and in money."""
+"""Test the statuses, unit counts and amounts of the order summary projection."""
 
 from random import Random
 from typing import Any
@@ -22,40 +22,40 @@ from tests.application.projections.histories import START, Company, company, fac
 HISTORIES = st.builds(company, st.integers(0, 2**32), st.integers(1, 250))
 
 
-def order_facts(grown: Company) -> list[EventEnvelope]:
-    return [fact for fact in facts(grown.appended) if fact.category in ORDER_CATEGORIES]
+def order_envelopes(generator: Company) -> list[EventEnvelope]:
+    return [envelope for envelope in facts(generator.appended) if envelope.category in ORDER_CATEGORIES]
 
 
-def fold(grown: Company) -> dict[str, OrderSummary]:
-    return dict(order_summary.project({}, order_facts(grown)))
+def fold(generator: Company) -> dict[str, OrderSummary]:
+    return dict(order_summary.project({}, order_envelopes(generator)))
 
 
-def only_order(quantities: list[int]) -> Company:
-    grown = Company(random=Random(1))
-    grown.place(quantities=quantities)
-    return grown
+def single_order(quantities: list[int]) -> Company:
+    generator = Company(random=Random(1))
+    generator.place(quantities=quantities)
+    return generator
 
 
-def row_after(grown: Company, *changes: tuple[str, Any]) -> OrderSummary:
+def row_after(generator: Company, *changes: tuple[str, Any]) -> OrderSummary:
     for stream, event in changes:
-        grown.append(stream, (event,))
-    return fold(grown)["order.1"]
+        generator.append(stream, (event,))
+    return fold(generator)["order.1"]
 
 
 @given(HISTORIES, st.randoms(use_true_random=False))
-def test_batches_of_any_size_give_the_rows_of_one_fold(grown: Company, cuts: Random) -> None:
-    history, rows = order_facts(grown), dict[str, OrderSummary]()
+def test_rows_do_not_depend_on_batch_size(generator: Company, random: Random) -> None:
+    history, rows = order_envelopes(generator), dict[str, OrderSummary]()
     while history:
-        size = cuts.randint(1, 40)
+        size = random.randint(1, 40)
         rows.update(order_summary.project(rows, history[:size]))
         history = history[size:]
-    assert rows == fold(grown)
+    assert rows == fold(generator)
 
 
 @given(HISTORIES)
-def test_units_money_and_outcome_are_those_of_the_order_itself(grown: Company) -> None:
-    rows = fold(grown)
-    for order_id, view in grown.views.items():
+def test_units_amounts_and_outcome_match_the_aggregates(generator: Company) -> None:
+    rows = fold(generator)
+    for order_id, view in generator.views.items():
         row = rows[order_id]
         assert row.units_cancelled == sum(units.quantity for units in view.order.cancelled)
         assert row.units_backordered == sum(backorder.units.quantity for backorder in view.order.backorders)
@@ -73,15 +73,15 @@ def units_of(parcel: parcels.Fulfillment) -> int:
 
 
 @given(HISTORIES)
-def test_every_order_is_in_a_known_stage_and_a_closed_one_in_a_last_one(grown: Company) -> None:
-    for row in fold(grown).values():
+def test_stage_is_valid_and_terminal_only_for_closed_orders(generator: Company) -> None:
+    for row in fold(generator).values():
         assert row.stage in STAGES
         assert (row.stage in {"closed", "cancelled"}) == (row.outcome is not None)
 
 
 @given(HISTORIES)
-def test_the_axes_never_contradict_the_outcome(grown: Company) -> None:
-    for row in fold(grown).values():
+def test_statuses_are_consistent_with_the_outcome(generator: Company) -> None:
+    for row in fold(generator).values():
         if row.outcome == "delivered":
             assert row.fulfillment == "delivered"
         if row.outcome == "cancelled":
@@ -89,66 +89,66 @@ def test_the_axes_never_contradict_the_outcome(grown: Company) -> None:
             assert row.captured == 0
 
 
-def test_a_placed_order_owes_everything() -> None:
-    row = row_after(only_order([2, 1]))
+def test_new_order_is_unpaid_and_unfulfilled() -> None:
+    row = row_after(single_order([2, 1]))
     assert (row.payment, row.fulfillment, row.stage) == ("none", "unfulfilled", "placed")
     assert (row.lines, row.units, row.total, row.country) == (2, 3, 3 * 999 + 490, "GB")
 
 
 def test_money_captured_in_part_makes_the_order_partially_paid() -> None:
-    row = row_after(only_order([2]), authorized(1000), captured(400, part=1))
+    row = row_after(single_order([2]), authorized(1000), captured(400, part=1))
     assert row.payment == "partially_paid"
 
 
 def test_capturing_all_that_was_authorized_pays_the_order() -> None:
-    row = row_after(only_order([2]), authorized(1000), captured(400, part=1), captured(600, part=2))
+    row = row_after(single_order([2]), authorized(1000), captured(400, part=1), captured(600, part=2))
     assert row.payment == "paid"
 
 
 def test_voiding_what_was_not_captured_leaves_the_order_paid() -> None:
-    row = row_after(only_order([2]), authorized(1000), captured(400, part=1), voided(600))
+    row = row_after(single_order([2]), authorized(1000), captured(400, part=1), voided(600))
     assert row.payment == "paid"
 
 
 def test_voiding_everything_leaves_the_order_voided() -> None:
-    assert row_after(only_order([2]), authorized(1000), voided(1000)).payment == "voided"
+    assert row_after(single_order([2]), authorized(1000), voided(1000)).payment == "voided"
 
 
-def test_a_second_authorization_replaces_what_the_first_one_still_held() -> None:
-    waited = row_after(only_order([2]), authorized(1000), authorized(1000))
+def test_reauthorization_voids_the_previous_remainder() -> None:
+    waited = row_after(single_order([2]), authorized(1000), authorized(1000))
     assert (waited.payment, waited.voided) == ("authorized", 1000)
-    sent = row_after(only_order([2]), authorized(1000), captured(400, part=1), authorized(600), captured(600, part=2))
+    sent = row_after(single_order([2]), authorized(1000), captured(400, part=1), authorized(600), captured(600, part=2))
     assert (sent.payment, sent.captured, sent.voided) == ("paid", 1000, 600)
 
 
-def test_an_order_with_one_of_two_parcels_on_the_road_is_partial_and_counted_at_the_other_ones_stage() -> None:
+def test_stage_follows_the_least_advanced_parcel() -> None:
     first, second = parcel(1, 1), parcel(2, 1)
-    row = row_after(only_order([2]), authorized(1000), *first, *second, label(1), label(2), hand_over(1))
+    row = row_after(single_order([2]), authorized(1000), *first, *second, label(1), label(2), hand_over(1))
     assert (row.fulfillment, row.stage) == ("partial", "labelled")
 
 
-def test_a_delivered_rest_after_a_cancelled_line_counts_as_delivered() -> None:
+def test_order_is_delivered_when_all_uncancelled_units_are() -> None:
     row = row_after(
-        only_order([2]), authorized(1000), *parcel(1, 1), cancelled(1), label(1), hand_over(1), delivered(1)
+        single_order([2]), authorized(1000), *parcel(1, 1), cancelled(1), label(1), hand_over(1), delivered(1)
     )
     assert (row.fulfillment, row.stage) == ("delivered", "delivered")
 
 
-def test_a_step_that_was_given_up_shows_until_it_is_tried_again() -> None:
+def test_failed_step_is_listed_until_retried() -> None:
     failed = processes.StepFailed(step=Step.LABEL, part=1, ordinal=2, attempts=5, reason="r", at=START)
     retried = processes.StepRetried(step=Step.LABEL, part=1, ordinal=2, by="b", note="n", at=START)
-    grown = only_order([1])
-    assert row_after(grown, ("process-order.1", failed)).failed_steps == ["label/1/2"]
-    assert row_after(grown, ("process-order.1", retried)).failed_steps == []
+    generator = single_order([1])
+    assert row_after(generator, ("process-order.1", failed)).failed_steps == ["label/1/2"]
+    assert row_after(generator, ("process-order.1", retried)).failed_steps == []
 
 
 @given(HISTORIES)
-def test_no_line_of_a_timeline_shows_anything_personal(grown: Company) -> None:
-    lines = "\n".join(row[-1] for row in order_timeline.project(order_facts(grown)))
+def test_timeline_contains_no_personal_data(generator: Company) -> None:
+    lines = "\n".join(row[-1] for row in order_timeline.project(order_envelopes(generator)))
     assert not [word for word in ("Ada", "Secret", "tok_", "ring", "customer-", "eve", "called") if word in lines]
 
 
-def test_money_is_written_with_the_digits_of_its_currency() -> None:
+def test_amounts_use_the_decimal_places_of_their_currency() -> None:
     amounts = [Money(amount=1250, currency=currency) for currency in ("EUR", "JPY", "KWD")]
     assert [money(amount) for amount in amounts] == ["EUR 12.50", "JPY 1250", "KWD 1.250"]
 

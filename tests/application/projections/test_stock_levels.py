@@ -1,4 +1,4 @@
-"""Stock levels say what the stock streams say."""
+"""Test the stock projection against the stock aggregates."""
 
 from collections.abc import Sequence
 from random import Random
@@ -14,8 +14,8 @@ from tests.application.projections.histories import Company, company, facts
 HISTORIES = st.builds(company, st.integers(0, 2**32), st.integers(1, 250))
 
 
-def stock_facts(grown: Company) -> list[EventEnvelope]:
-    return [fact for fact in facts(grown.appended) if fact.category == "stock"]
+def stock_envelopes(generator: Company) -> list[EventEnvelope]:
+    return [envelope for envelope in facts(generator.appended) if envelope.category == "stock"]
 
 
 def fold(history: Sequence[EventEnvelope]) -> StockRows:
@@ -23,9 +23,9 @@ def fold(history: Sequence[EventEnvelope]) -> StockRows:
 
 
 @given(HISTORIES)
-def test_levels_and_queues_are_those_of_the_stock_streams(grown: Company) -> None:
-    rows = fold(stock_facts(grown))
-    for stream, (stock, _) in grown.stock.items():
+def test_levels_and_backorders_match_the_aggregates(generator: Company) -> None:
+    rows = fold(stock_envelopes(generator))
+    for stream, (stock, _) in generator.stock.items():
         warehouse, _, sku = stream.removeprefix("stock-").partition("+")
         if level := rows.levels.get((warehouse, sku)):
             assert (level.on_hand, level.allocated, level.backordered) == (
@@ -39,10 +39,10 @@ def test_levels_and_queues_are_those_of_the_stock_streams(grown: Company) -> Non
 
 
 @given(HISTORIES, st.randoms(use_true_random=False))
-def test_batches_of_any_size_give_the_rows_of_one_fold(grown: Company, cuts: Random) -> None:
-    history, rows = stock_facts(grown), StockRows()
+def test_rows_do_not_depend_on_batch_size(generator: Company, random: Random) -> None:
+    history, rows = stock_envelopes(generator), StockRows()
     while history:
-        size = cuts.randint(1, 15)
+        size = random.randint(1, 15)
         stock_levels.project(rows, history[:size])
         history = history[size:]
-    assert rows == fold(stock_facts(grown))
+    assert rows == fold(stock_envelopes(generator))

@@ -1,4 +1,4 @@
-"""Payments of an export against ours: what agrees says nothing, whatever was given back, and money that one side lacks is named."""
+"""Test reconciling recorded payments with a gateway export."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -20,7 +20,7 @@ DAY = timedelta(days=1)
 
 
 def paid(order: str, authorized: int, *captures: int, at: int = 0) -> AppendRequest:
-    """A payment of some day: authorized, and captured parcel by parcel a day later each."""
+    """Build a payment authorized on day `at`, followed by one capture per day."""
     now = NOON + at * DAY
     auth = f"{order}:auth:1"
     events: list[payments.PaymentEvent] = [
@@ -31,10 +31,10 @@ def paid(order: str, authorized: int, *captures: int, at: int = 0) -> AppendRequ
     ]
     for number, amount in enumerate(captures, 1):
         parcel = f"{order}+{number}"
-        done = payments.Captured(
+        capture = payments.Captured(
             key=f"{parcel}:capture:1", fulfillment_id=parcel, reference="", amount=eur(amount), at=now + number * DAY
         )
-        events.append(done)
+        events.append(capture)
     stream = payment_stream(order)
     return AppendRequest(
         lock=order,
@@ -44,20 +44,20 @@ def paid(order: str, authorized: int, *captures: int, at: int = 0) -> AppendRequ
     )
 
 
-def exported(order: str, amount: int, *, back: int = 0, took: bool = True, at: int = 0) -> ExportedPayment:
+def exported(order: str, amount: int, *, returned: int = 0, took: bool = True, at: int = 0) -> ExportedPayment:
     return ExportedPayment(
         references=(f"ch_{order}", f"pi_{order}"),
         amount=eur(amount),
-        returned=back,
+        returned=returned,
         took=took,
         holds=not took,
         at=NOON + at * DAY,
     )
 
 
-def compared(ours: Sequence[AppendRequest], export: Sequence[ExportedPayment]) -> list[Difference]:
+def reconcile(recorded: Sequence[AppendRequest], export: Sequence[ExportedPayment]) -> list[Difference]:
     store = MemoryStore(clock=lambda: NOON)
-    store.append(ours)
+    store.append(recorded)
     return list(Export(store, export).compare())
 
 
@@ -65,21 +65,21 @@ LAST = exported("last", 1, took=False, at=9)
 
 
 @pytest.mark.parametrize(
-    ("ours", "theirs"),
+    ("recorded", "payment"),
     [
         (paid("A", 500, 500), exported("A", 500)),
-        (paid("A", 500, 200), exported("A", 500, back=300)),
-        (paid("A", 500, 200, 300), exported("A", 500, back=100)),
+        (paid("A", 500, 200), exported("A", 500, returned=300)),
+        (paid("A", 500, 200, 300), exported("A", 500, returned=100)),
         (paid("A", 500), exported("A", 500, took=False)),
     ],
     ids=["whole", "the rest was never captured", "refunded by hand", "still held"],
 )
-def test_payments_that_agree_say_nothing(ours: AppendRequest, theirs: ExportedPayment) -> None:
-    assert compared([ours, paid("last", 1, at=9)], [theirs, LAST]) == []
+def test_matching_payments_have_no_differences(recorded: AppendRequest, payment: ExportedPayment) -> None:
+    assert reconcile([recorded, paid("last", 1, at=9)], [payment, LAST]) == []
 
 
 @pytest.mark.parametrize(
-    ("ours", "theirs", "kind"),
+    ("recorded", "payment", "kind"),
     [
         (paid("A", 500, 500), exported("A", 400), "another amount"),
         (paid("A", 500, 500), exported("A", 500, took=False), "another amount"),
@@ -88,18 +88,18 @@ def test_payments_that_agree_say_nothing(ours: AppendRequest, theirs: ExportedPa
         (paid("last", 1, at=9), exported("A", 500), "unknown here"),
     ],
 )
-def test_money_that_one_side_does_not_know_is_a_difference(
-    ours: AppendRequest, theirs: ExportedPayment, kind: str
+def test_mismatched_or_missing_payment_is_reported(
+    recorded: AppendRequest, payment: ExportedPayment, kind: str
 ) -> None:
-    others = [] if ours.lock == "last" else [paid("last", 1, at=9)]
-    assert [one.kind for one in compared([ours, *others], [theirs, LAST])] == [kind]
+    others = [] if recorded.lock == "last" else [paid("last", 1, at=9)]
+    assert [difference.kind for difference in reconcile([recorded, *others], [payment, LAST])] == [kind]
 
 
-def test_what_happened_outside_the_days_of_the_export_is_not_missed() -> None:
-    ours = [paid("early", 500, 500, at=-1), paid("A", 500, 500), paid("late", 500, at=2)]
-    assert compared(ours, [exported("A", 500, took=False)]) == []
+def test_activity_outside_the_export_period_is_ignored() -> None:
+    recorded = [paid("early", 500, 500, at=-1), paid("A", 500, 500), paid("late", 500, at=2)]
+    assert reconcile(recorded, [exported("A", 500, took=False)]) == []
 
 
-def test_orders_are_named_as_the_shop_names_them() -> None:
-    [found] = compared([paid(keys.encode_id("#1001"), 500, 500)], [exported("%231001", 400)])
-    assert found.order_id == "#1001"
+def test_differences_use_decoded_order_ids() -> None:
+    [difference] = reconcile([paid(keys.encode_id("#1001"), 500, 500)], [exported("%231001", 400)])
+    assert difference.order_id == "#1001"

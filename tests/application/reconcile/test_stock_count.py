@@ -1,4 +1,4 @@
-"""A count means the same however the spreadsheet saved it, and what it cannot mean is named with its line."""
+"""Test reading stock counts from CSV files in the formats that spreadsheets produce."""
 
 from pathlib import Path
 
@@ -15,7 +15,7 @@ TABLE = [
 COUNTED = {"stock-NORD+KB-40": 12, "stock-NORD+TENT": 3}
 
 
-def saved(
+def write_csv(
     path: Path, rows: list[list[str]], *, separator: str = ",", encoding: str = "utf-8", end: str = "\r\n"
 ) -> Path:
     cells = [[f'"{cell}"' if separator in cell or '"' in cell else cell for cell in row] for row in rows]
@@ -26,8 +26,10 @@ def saved(
 @pytest.mark.parametrize("separator", [",", ";", "\t", "|"])
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "cp1252"])
 @pytest.mark.parametrize("end", ["\n", "\r\n", "\r"])
-def test_a_count_is_the_same_from_every_spreadsheet(tmp_path: Path, separator: str, encoding: str, end: str) -> None:
-    count = read_count(saved(tmp_path / "c.csv", TABLE, separator=separator, encoding=encoding, end=end))
+def test_separator_encoding_and_line_ending_are_detected(
+    tmp_path: Path, separator: str, encoding: str, end: str
+) -> None:
+    count = read_count(write_csv(tmp_path / "c.csv", TABLE, separator=separator, encoding=encoding, end=end))
     assert count.units == COUNTED
     assert ["Windows-1252" in remark for remark in count.remarks] == [True] * (encoding == "cp1252")
 
@@ -42,14 +44,14 @@ def test_titles_blank_rows_other_columns_and_the_order_of_columns_do_not_matter(
         ["", "2", "TENT", "B", "NORD"],
         ["", "1", "TENT", "C", "NORD"],
     ]
-    assert read_count(saved(tmp_path / "c.csv", rows)).units == COUNTED
+    assert read_count(write_csv(tmp_path / "c.csv", rows)).units == COUNTED
 
 
-def test_a_row_of_totals_is_passed_over_with_a_word(tmp_path: Path) -> None:
-    count = read_count(saved(tmp_path / "c.csv", [*TABLE, ["Total", "", "15", ""], *[["", "X", "1", ""]] * 20]))
+def test_totals_row_is_skipped_with_a_warning(tmp_path: Path) -> None:
+    count = read_count(write_csv(tmp_path / "c.csv", [*TABLE, ["Total", "", "15", ""], *[["", "X", "1", ""]] * 20]))
     assert count.units == COUNTED
-    assert "c.csv line 4 names no sku and is not counted" in count.remarks[0]
-    assert count.remarks[-1] == "... nor are 11 lines more"
+    assert "c.csv line 4 has no sku and was skipped" in count.remarks[0]
+    assert count.remarks[-1] == "... and 11 more lines were skipped"
 
 
 @pytest.mark.parametrize(
@@ -63,13 +65,13 @@ def test_a_row_of_totals_is_passed_over_with_a_word(tmp_path: Path) -> None:
         (["NORD", "x" * 2_000_000, "1", ""], "line 4 does not end"),
     ],
 )
-def test_what_cannot_be_meant_is_named_with_its_line(tmp_path: Path, row: list[str], reason: str) -> None:
+def test_invalid_row_is_reported_with_its_line_number(tmp_path: Path, row: list[str], reason: str) -> None:
     with pytest.raises(CommandRefused, match=reason):
-        read_count(saved(tmp_path / "c.csv", [*TABLE, row]))
+        read_count(write_csv(tmp_path / "c.csv", [*TABLE, row]))
 
 
 @pytest.mark.parametrize("content", [b"", b"sku,on_hand\nTENT,1\n", b"x\n" * 100, b"PK\x03\x04...."])
-def test_what_is_no_count_is_told(tmp_path: Path, content: bytes) -> None:
+def test_file_without_the_required_header_is_rejected(tmp_path: Path, content: bytes) -> None:
     (tmp_path / "c.csv").write_bytes(content)
     with pytest.raises(CommandRefused, match="no header row with the columns warehouse, sku, on_hand|compressed"):
         read_count(tmp_path / "c.csv")

@@ -1,4 +1,4 @@
-"""Changing the live settings as a person does."""
+"""Test editing live settings and reading their history."""
 
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -12,39 +12,39 @@ from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from tests.memory.settings_store import MemorySettings
 
 
-class Store(MemorySettings):
-    """Somebody else may be faster, and answers may be lost."""
+class FaultyStore(MemorySettings):
+    """A settings store that simulates concurrent writes and lost responses."""
 
     def __init__(self) -> None:
         super().__init__(lambda: datetime.now(UTC))
-        self.rivals = 0
-        self.lost_answers = 0
+        self.concurrent_writes = 0
+        self.lost_responses = 0
 
     def change(self, expected: int, values: Any, *, who: str, why: str, request: str) -> Revision:
-        if self.rivals:
-            self.rivals -= 1
+        if self.concurrent_writes:
+            self.concurrent_writes -= 1
             now = self.read()
-            rival = {**now.values, "rival": self.rivals}
-            super().change(now.version, rival, who="rival", why="why", request=f"{request}-{self.rivals}")
-        made = super().change(expected, values, who=who, why=why, request=request)
-        if self.lost_answers:
-            self.lost_answers -= 1
+            rival = {**now.values, "rival": self.concurrent_writes}
+            super().change(now.version, rival, who="rival", why="why", request=f"{request}-{self.concurrent_writes}")
+        revision = super().change(expected, values, who=who, why=why, request=request)
+        if self.lost_responses:
+            self.lost_responses -= 1
             raise StoreUnavailable("no answer")
-        return made
+        return revision
 
 
 @pytest.fixture
-def store() -> Store:
-    return Store()
+def store() -> FaultyStore:
+    return FaultyStore()
 
 
 @pytest.fixture
-def changes(store: Store) -> SettingsEditor:
+def editor(store: FaultyStore) -> SettingsEditor:
     return SettingsEditor(store, lambda values: values)
 
 
-def put(changes: SettingsEditor, **values: Any) -> Revision:
-    return changes.change(lambda _: values, who="cli:ada", why="why")[1]
+def put(editor: SettingsEditor, **values: Any) -> Revision:
+    return editor.change(lambda _: values, who="cli:ada", why="why")[1]
 
 
 @pytest.mark.parametrize(
@@ -60,12 +60,12 @@ def put(changes: SettingsEditor, **values: Any) -> Revision:
         ("batch", "many", {"batch": "many"}),
     ],
 )
-def test_a_value_is_put_where_its_name_says(name: str, text: str, after: Any) -> None:
+def test_assign_parses_values_and_dotted_names(name: str, text: str, after: Any) -> None:
     assert assign({}, name, text) == after
     assert remove(after, name) == {} or "." in name
 
 
-def test_what_lies_beside_a_name_stays() -> None:
+def test_edits_preserve_sibling_settings() -> None:
     before: Any = {"rates": {"mail": 1, "payment": 2}, "batch": 3}
     assert assign(before, "rates.payment", "9") == {"rates": {"mail": 1, "payment": 9}, "batch": 3}
     assert remove(before, "rates.payment") == {"rates": {"mail": 1}, "batch": 3}
@@ -73,17 +73,17 @@ def test_what_lies_beside_a_name_stays() -> None:
 
 
 @pytest.mark.parametrize("name", ["batch", "rates.mail", "retries.payment.attempts", "paused.label"])
-def test_what_is_not_set_cannot_be_unset(name: str) -> None:
+def test_removing_an_unset_setting_fails(name: str) -> None:
     with pytest.raises(CommandRefused, match="is not set"):
         remove({"rates": {"payment": 1}, "paused": ["label"]}, name)
 
 
-def test_nothing_is_put_inside_a_number() -> None:
-    with pytest.raises(CommandRefused, match="batch has nothing inside it"):
+def test_scalar_setting_cannot_have_nested_values() -> None:
+    with pytest.raises(CommandRefused, match="batch has no nested settings"):
         assign({"batch": 5}, "batch.size", "6")
 
 
-def test_differences_are_told_name_by_name() -> None:
+def test_differences_are_listed_by_dotted_name() -> None:
     before: Any = {"batch": 1, "rates": {"mail": 1, "risk": 1}}
     after: Any = {"batch": 2, "rates": {"mail": 1, "payment": 1}}
     assert differences(before, after) == [
@@ -93,70 +93,68 @@ def test_differences_are_told_name_by_name() -> None:
     ]
 
 
-def test_who_comes_second_changes_on_top(store: Store, changes: SettingsEditor) -> None:
-    store.rivals = 2
-    before, after = changes.change(lambda values: assign(values, "batch", "5"), who="cli:ada", why="why")
+def test_edit_is_reapplied_after_a_concurrent_change(store: FaultyStore, editor: SettingsEditor) -> None:
+    store.concurrent_writes = 2
+    before, after = editor.change(lambda values: assign(values, "batch", "5"), who="cli:ada", why="why")
     assert (before.version, after.version, after.values) == (2, 3, {"rival": 0, "batch": 5})
 
 
-def test_who_names_a_version_changes_that_one_or_none(store: Store, changes: SettingsEditor) -> None:
-    put(changes, batch=1)
-    store.rivals = 1
+def test_edit_with_a_stale_expected_version_fails(store: FaultyStore, editor: SettingsEditor) -> None:
+    put(editor, batch=1)
+    store.concurrent_writes = 1
     with pytest.raises(StaleVersion):
-        changes.change(lambda values: assign(values, "batch", "5"), who="cli:ada", why="why", expect=1)
+        editor.change(lambda values: assign(values, "batch", "5"), who="cli:ada", why="why", expect=1)
     with pytest.raises(StaleVersion):
-        changes.change(lambda values: assign(values, "batch", "5"), who="cli:ada", why="why", expect=1)
+        editor.change(lambda values: assign(values, "batch", "5"), who="cli:ada", why="why", expect=1)
     assert store.read().values == {"batch": 1, "rival": 0}
 
 
-def test_a_change_whose_answer_was_lost_is_made_once(store: Store, changes: SettingsEditor) -> None:
-    store.lost_answers = 2
-    assert put(changes, batch=1).version == 1
+def test_change_is_applied_once_despite_lost_responses(store: FaultyStore, editor: SettingsEditor) -> None:
+    store.lost_responses = 2
+    assert put(editor, batch=1).version == 1
     assert store.read().version == 1
 
 
-def test_a_change_of_nothing_is_no_version(store: Store, changes: SettingsEditor) -> None:
-    put(changes, batch=1)
-    assert put(changes, batch=1).version == 1
+def test_unchanged_values_create_no_version(store: FaultyStore, editor: SettingsEditor) -> None:
+    put(editor, batch=1)
+    assert put(editor, batch=1).version == 1
 
 
-def test_what_is_refused_is_not_stored(store: Store) -> None:
-    def refuse(_: Any) -> Any:
+def test_invalid_settings_are_not_stored(store: FaultyStore) -> None:
+    def reject(_: Any) -> Any:
         raise CommandRefused("no")
 
     with pytest.raises(CommandRefused):
-        put(SettingsEditor(store, refuse), batch=1)
+        put(SettingsEditor(store, reject), batch=1)
     assert store.read() == Revision()
 
 
-def test_every_change_is_told_with_what_it_changed_whatever_the_pages(
-    changes: SettingsEditor, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_history_does_not_depend_on_page_size(editor: SettingsEditor, monkeypatch: pytest.MonkeyPatch) -> None:
     for number in range(7):
-        put(changes, batch=number)
+        put(editor, batch=number)
     for size in (1, 2, 3, 7, 200):
         monkeypatch.setattr("orderwright.application.settings.editor.PAGE", size)
-        found = list(changes.history(5))
-        assert [change.version for change, _ in found] == [7, 6, 5, 4, 3]
-        assert [one[0].before for _, one in found] == [5, 4, 3, 2, 1]
-        assert [change.version for change, _ in changes.history(50, 3)] == [2, 1]
+        history = list(editor.history(5))
+        assert [change.version for change, _ in history] == [7, 6, 5, 4, 3]
+        assert [diff[0].before for _, diff in history] == [5, 4, 3, 2, 1]
+        assert [change.version for change, _ in editor.history(50, 3)] == [2, 1]
 
 
-def test_a_history_that_begins_late_or_leaps_is_told_whole(store: Store, changes: SettingsEditor) -> None:
+def test_history_handles_gaps_in_version_numbers(store: FaultyStore, editor: SettingsEditor) -> None:
     for number in (1, 2):
-        put(changes, batch=number)
+        put(editor, batch=number)
     first, second = store._changes
     store._changes = [replace(first, version=1_000_000), replace(second, version=1_000_002)]
-    told = [(change.version, [one.before for one in changed]) for change, changed in changes.history(50)]
-    assert told == [(1_000_002, [1]), (1_000_000, [None])]
+    history = [(change.version, [diff.before for diff in changed]) for change, changed in editor.history(50)]
+    assert history == [(1_000_002, [1]), (1_000_000, [None])]
 
 
-def test_each_name_knows_the_change_that_last_touched_it(changes: SettingsEditor) -> None:
-    put(changes, batch=1, rates={"mail": 1})
-    put(changes, batch=2, rates={"mail": 1})
-    last = put(changes, batch=2, rates={"mail": 2})
-    put(changes, batch=2, rates={"mail": 2}, attempts=3)
-    origins = changes.origins(changes.now())
+def test_origins_give_the_last_change_of_each_setting(editor: SettingsEditor) -> None:
+    put(editor, batch=1, rates={"mail": 1})
+    put(editor, batch=2, rates={"mail": 1})
+    last = put(editor, batch=2, rates={"mail": 2})
+    put(editor, batch=2, rates={"mail": 2}, attempts=3)
+    origins = editor.origins(editor.now())
     assert {name: change.version for name, change in origins.items()} == {
         "batch": 2,
         "rates": last.version,
@@ -164,10 +162,10 @@ def test_each_name_knows_the_change_that_last_touched_it(changes: SettingsEditor
     }
 
 
-def test_an_old_version_can_be_had_again(changes: SettingsEditor) -> None:
-    put(changes, batch=1)
-    put(changes, batch=2)
-    assert changes.at(1).values == {"batch": 1}
-    assert changes.at(0) == Revision()
+def test_earlier_revision_can_be_read(editor: SettingsEditor) -> None:
+    put(editor, batch=1)
+    put(editor, batch=2)
+    assert editor.at(1).values == {"batch": 1}
+    assert editor.at(0) == Revision()
     with pytest.raises(CommandRefused, match="no version 3"):
-        changes.at(3)
+        editor.at(3)

@@ -1,4 +1,4 @@
-"""What may change while the program runs, what is refused, and what it comes to."""
+"""Test validating live settings and merging them over the startup settings."""
 
 from typing import Any
 
@@ -12,43 +12,48 @@ from orderwright.application.settings.model import RetrySettings, Settings
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.runs import Step
 
-TOLD = Settings.model_validate({})
+STARTUP = Settings.model_validate({})
 
 
 @pytest.mark.parametrize("name", SHARED)
-def test_a_live_setting_has_the_bounds_of_the_one_at_the_start(name: str) -> None:
-    ours, theirs = (
+def test_live_setting_has_the_same_bounds_as_its_startup_setting(name: str) -> None:
+    live_field, startup_field = (
         LiveSettings.model_json_schema()["properties"][name],
         Settings.model_json_schema()["properties"][name],
     )
-    [bounds] = [one for one in ours["anyOf"] if one != {"type": "null"}]
+    [bounds] = [variant for variant in live_field["anyOf"] if variant != {"type": "null"}]
     meta = {"default", "title", "description"}
-    assert {key: value for key, value in theirs.items() if key not in meta} == bounds
-    assert ours["description"] == theirs["description"]
+    assert {key: value for key, value in startup_field.items() if key not in meta} == bounds
+    assert live_field["description"] == startup_field["description"]
 
 
-def test_without_anything_set_everything_is_as_the_process_was_told() -> None:
-    told = Settings.model_validate({"attempts": 3, "batch": 7})
-    now = effective(told, Revision())
-    assert now == Effective(settings=told, rates={})
+def test_empty_revision_keeps_the_startup_settings() -> None:
+    startup = Settings.model_validate({"attempts": 3, "batch": 7})
+    current = effective(startup, Revision())
+    assert current == Effective(settings=startup, rates={})
 
 
-def test_what_is_set_takes_the_place_of_what_was_told_and_nothing_else() -> None:
-    told = Settings.model_validate({"attempts": 3, "batch": 7})
+def test_revision_overrides_only_its_own_settings() -> None:
+    startup = Settings.model_validate({"attempts": 3, "batch": 7})
     values: Any = {"attempts": 5, "paused": ["label"], "rates": {"payment": 20}, "intake_open": False}
-    now = effective(told, Revision(version=4, values=values))
-    assert now.settings == told.model_copy(update={"attempts": 5})
-    assert (now.version, set(now.paused), now.rates, now.intake_open) == (4, {Step.LABEL}, {"payment": 20.0}, False)
+    current = effective(startup, Revision(version=4, values=values))
+    assert current.settings == startup.model_copy(update={"attempts": 5})
+    assert (current.version, set(current.paused), current.rates, current.intake_open) == (
+        4,
+        {Step.LABEL},
+        {"payment": 20.0},
+        False,
+    )
 
 
-def test_a_rule_for_retries_changes_only_what_it_names() -> None:
-    told = Settings.model_validate(
+def test_retry_rule_overrides_only_its_own_fields() -> None:
+    startup = Settings.model_validate(
         {"retries": {"payment": RetrySettings(attempts=20, backoff_cap_s=300.0), "mail": RetrySettings(attempts=2)}}
     )
-    now = effective(
-        told, Revision(version=1, values={"retries": {"payment": {"attempts": 3}, "risk": {"attempts": 4}}})
+    current = effective(
+        startup, Revision(version=1, values={"retries": {"payment": {"attempts": 3}, "risk": {"attempts": 4}}})
     )
-    assert now.settings.retries == {
+    assert current.settings.retries == {
         "payment": RetrySettings(attempts=3, backoff_cap_s=300.0),
         "mail": RetrySettings(attempts=2),
         "risk": RetrySettings(attempts=4),
@@ -63,37 +68,38 @@ def test_a_rule_for_retries_changes_only_what_it_names() -> None:
         ({"attempts": True}, "attempts: Input should be a valid integer"),
         ({"intake_open": 0}, "intake_open: Input should be a valid boolean"),
         ({"paused": ["lable"]}, "paused.0: Input should be 'risk'"),
-        ({"rates": {"bank": 5}}, "rates.bank: there is no dependency of that name"),
+        ({"rates": {"bank": 5}}, "rates.bank: unknown external service"),
         ({"rates": {"payment": 0}}, "rates.payment: Input should be greater than or equal to 0.1"),
-        ({"retries": {"bank": {}}}, "retries.bank: there is nothing of that name to retry"),
+        ({"retries": {"bank": {}}}, "retries.bank: unknown service or step"),
         ({"retries": {"payment": {"attempts": 0}}}, "retries.payment.attempts: Input should be greater"),
         ({"backof_s": 1}, "backof_s: there is no such setting; did you mean backoff_s?"),
-        ({"database_url": "x"}, "database_url: is told to a process at its start"),
+        ({"database_url": "x"}, "database_url: cannot be changed at runtime"),
+        ({"letters": "placed"}, "letters: cannot be changed at runtime"),
         ({"attempts": 0, "batch": 0}, "attempts: .*; batch: "),
-        ({"backoff_s": 10, "backoff_cap_s": 5}, "backoff_s: would be 10, more than backoff_cap_s, which would be 5"),
-        ({"backoff_s": 61}, "backoff_s: would be 61, more than backoff_cap_s, which would be 60"),
-        ({"breaker_open_cap_s": 1}, "breaker_open_s: would be 2, more than breaker_open_cap_s, which would be 1"),
-        ({"retries": {"payment": {"backoff_s": 301}}}, "retries.payment.backoff_s: would be 301, more than"),
+        ({"backoff_s": 10, "backoff_cap_s": 5}, r"backoff_s: 10 must not exceed backoff_cap_s \(5\)"),
+        ({"backoff_s": 61}, r"backoff_s: 61 must not exceed backoff_cap_s \(60\)"),
+        ({"breaker_open_cap_s": 1}, r"breaker_open_s: 2 must not exceed breaker_open_cap_s \(1\)"),
+        ({"retries": {"payment": {"backoff_s": 301}}}, "retries.payment.backoff_s: 301 must not exceed"),
     ],
 )
-def test_what_makes_no_sense_is_refused_with_the_field_and_the_reason(values: Any, problem: str) -> None:
+def test_invalid_value_is_rejected_with_field_and_reason(values: Any, problem: str) -> None:
     with pytest.raises(CommandRefused, match=problem):
-        accepted(TOLD, values)
+        accepted(STARTUP, values)
 
 
-def test_a_secret_in_a_wrong_place_is_not_repeated() -> None:
-    with pytest.raises(CommandRefused) as refused:
-        accepted(TOLD, {"attempts": "hunter2", "database_url": "postgresql://u:hunter2@h/d"})
-    assert "hunter2" not in str(refused.value)
+def test_errors_do_not_reveal_secrets() -> None:
+    with pytest.raises(CommandRefused) as raised:
+        accepted(STARTUP, {"attempts": "hunter2", "database_url": "postgresql://u:hunter2@h/d"})
+    assert "hunter2" not in str(raised.value)
 
 
-def test_what_a_process_was_told_is_its_own_affair() -> None:
-    odd = Settings.model_validate({"backoff_s": 100, "backoff_cap_s": 50})
-    assert accepted(odd, {"batch": 5}) == {"batch": 5}
+def test_inconsistent_startup_settings_do_not_block_unrelated_changes() -> None:
+    inconsistent = Settings.model_validate({"backoff_s": 100, "backoff_cap_s": 50})
+    assert accepted(inconsistent, {"batch": 5}) == {"batch": 5}
 
 
-def test_what_is_stored_says_nothing_about_what_is_not_set() -> None:
-    assert accepted(TOLD, {"attempts": None, "rates": {}, "retries": {"mail": {}}, "paused": ["label"]}) == {
+def test_empty_values_are_not_stored() -> None:
+    assert accepted(STARTUP, {"attempts": None, "rates": {}, "retries": {"mail": {}}, "paused": ["label"]}) == {
         "paused": ["label"]
     }
 
@@ -110,7 +116,9 @@ def test_what_is_stored_says_nothing_about_what_is_not_set() -> None:
         },
     )
 )
-def test_what_is_accepted_is_accepted_again_as_it_is(values: dict[str, Any]) -> None:
-    stored = accepted(TOLD, values)
-    assert accepted(TOLD, stored) == stored
-    assert effective(TOLD, Revision(version=1, values=stored)) == effective(TOLD, Revision(version=1, values=values))
+def test_validation_is_idempotent(values: dict[str, Any]) -> None:
+    stored = accepted(STARTUP, values)
+    assert accepted(STARTUP, stored) == stored
+    assert effective(STARTUP, Revision(version=1, values=stored)) == effective(
+        STARTUP, Revision(version=1, values=values)
+    )

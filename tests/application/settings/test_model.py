@@ -1,4 +1,4 @@
-"""Settings: where they come from, and what is said about those that are wrong."""
+"""Test loading startup settings: sources, precedence and error messages."""
 
 from pathlib import Path
 
@@ -17,13 +17,13 @@ def file(tmp_path: Path) -> Path:
     return path
 
 
-def test_without_anything_the_defaults_hold() -> None:
+def test_defaults_apply_without_configuration() -> None:
     settings, origins = load(environment={}, file=None)
     assert settings == DEFAULTS
     assert set(origins.values()) == {"default"}
 
 
-def test_flags_come_before_the_environment_before_the_file(file: Path) -> None:
+def test_flags_override_environment_which_overrides_file(file: Path) -> None:
     environment = {"ORDERWRIGHT_BATCH": "20", "ORDERWRIGHT_IN_FLIGHT": "21"}
     settings, origins = load({"batch": 30, "lease_s": None}, environment=environment, file=file)
     assert (settings.batch, settings.in_flight, settings.lease_s) == (30, 21, 12.5)
@@ -35,21 +35,21 @@ def test_flags_come_before_the_environment_before_the_file(file: Path) -> None:
     ]
 
 
-def test_the_environment_names_the_file(file: Path) -> None:
+def test_environment_selects_the_settings_file(file: Path) -> None:
     settings, _ = load(environment={"ORDERWRIGHT_CONFIG": str(file)})
     assert settings.warehouses == (WarehouseSettings(id="BERLIN", countries=("DE",)),)
 
 
 def test_warehouses_are_written_in_one_line_in_the_environment() -> None:
     settings, _ = load(environment={"ORDERWRIGHT_WAREHOUSES": "BERLIN:DE,AT;LEEDS:GB;OSLO"})
-    assert [(place.id, place.countries) for place in settings.warehouses] == [
+    assert [(warehouse.id, warehouse.countries) for warehouse in settings.warehouses] == [
         ("BERLIN", ("DE", "AT")),
         ("LEEDS", ("GB",)),
         ("OSLO", ()),
     ]
 
 
-def test_the_usual_name_of_the_database_is_known_and_ours_comes_first() -> None:
+def test_prefixed_database_url_overrides_the_unprefixed_one() -> None:
     settings, _ = load(environment={"DATABASE_URL": "postgresql://a", "ORDERWRIGHT_DATABASE_URL": "postgresql://b"})
     assert settings.database_url is not None
     assert settings.database_url.get_secret_value() == "postgresql://b"
@@ -64,7 +64,7 @@ def test_secrets_are_not_shown(file: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("flags", "says"),
+    ("flags", "message"),
     [
         ({"batch": 0}, "batch (flag)"),
         ({"batch": "many"}, "batch (flag)"),
@@ -77,41 +77,43 @@ def test_secrets_are_not_shown(file: Path) -> None:
         ({"backoff_s": 1e-7}, "backoff_s (flag)"),
         ({"log_level": "loud"}, "log_level (flag)"),
         ({"warehouses": ()}, "warehouses (flag)"),
-        ({"warehouses": [{"id": "A+B"}]}, "warehouses.0.id (flag)"),
+        ({"warehouses": [{"id": "A+B"}]}, "warehouses.0.id (flag): must be 1 to 32 letters"),
+        ({"payment_service": "paypal"}, "payment_service (flag): must be stripe, an http(s):// URL or"),
+        ({"risk_countries": "de"}, "risk_countries.0 (flag): must be a two-letter uppercase country code"),
     ],
 )
-def test_a_value_that_cannot_be_is_named_with_its_origin(flags: dict[str, object], says: str) -> None:
-    with pytest.raises(Misconfigured) as refusal:
+def test_invalid_value_is_reported_with_its_origin(flags: dict[str, object], message: str) -> None:
+    with pytest.raises(Misconfigured) as raised:
         load(flags, environment={})
-    assert says in str(refusal.value)
+    assert message in str(raised.value)
 
 
-def test_every_problem_is_said_at_once() -> None:
-    with pytest.raises(Misconfigured) as refusal:
+def test_all_invalid_values_are_reported_together() -> None:
+    with pytest.raises(Misconfigured) as raised:
         load({"batch": 0, "attempts": 0}, environment={})
-    assert "batch" in str(refusal.value)
-    assert "attempts" in str(refusal.value)
+    assert "batch" in str(raised.value)
+    assert "attempts" in str(raised.value)
 
 
-def test_a_refusal_does_not_repeat_a_secret() -> None:
-    with pytest.raises(Misconfigured) as refusal:
+def test_errors_do_not_reveal_secrets() -> None:
+    with pytest.raises(Misconfigured) as raised:
         load({"database_url": ["hunter2"]}, environment={})
-    assert "hunter2" not in str(refusal.value)
+    assert "hunter2" not in str(raised.value)
 
 
-def test_an_unknown_setting_is_refused_with_the_nearest_known_one(tmp_path: Path) -> None:
+def test_unknown_setting_suggests_the_closest_name(tmp_path: Path) -> None:
     path = tmp_path / "o.toml"
     path.write_text("bach = 3\n")
     with pytest.raises(Misconfigured, match="unknown setting 'bach'; did you mean batch?"):
         load(environment={}, file=path)
 
 
-def test_variables_of_others_are_left_alone_even_if_a_cluster_puts_our_name_before_them() -> None:
+def test_unrelated_prefixed_variables_are_ignored() -> None:
     environment = {"PATH": "/bin", "ORDERWRIGHT_SERVICE_HOST": "10.0.0.1", "ORDERWRIGHT_REQUIRE_RABBITMQ": "1"}
     assert load(environment=environment)[0] == DEFAULTS
 
 
-def test_a_variable_that_nobody_reads_is_told_if_it_looks_like_ours() -> None:
+def test_misspelled_variable_is_detected() -> None:
     others = {"ORDERWRIGHT_SERVICE_HOST": "10.0.0.1", "ORDERWRIGHT_TEST_MODE": "1", "ORDERWRIGHT_CONFIG": "x"}
     right = {"ORDERWRIGHT_BATCH": "1", "ORDERWRIGHT_DATABASE_URL_FILE": "x", "HOME": "/"}
     wrong = {"ORDERWRIGHT_BROKER_UR": "pgmq://"}
@@ -119,7 +121,7 @@ def test_a_variable_that_nobody_reads_is_told_if_it_looks_like_ours() -> None:
 
 
 @pytest.mark.parametrize("text", ["batch = 1\nbatch = 2\n", "batch = \n", "\xff"])
-def test_a_file_that_cannot_be_read_is_refused_by_name(tmp_path: Path, text: str) -> None:
+def test_malformed_file_is_reported_by_name(tmp_path: Path, text: str) -> None:
     path = tmp_path / "o.toml"
     path.write_bytes(text.encode("latin-1"))
     with pytest.raises(Misconfigured, match="o.toml"):
@@ -127,13 +129,13 @@ def test_a_file_that_cannot_be_read_is_refused_by_name(tmp_path: Path, text: str
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
-def test_a_file_from_notepad_is_read(tmp_path: Path, encoding: str) -> None:
+def test_file_with_a_byte_order_mark_is_read(tmp_path: Path, encoding: str) -> None:
     path = tmp_path / "orderwright.toml"
     path.write_bytes("# für später\r\nbatch = 150\r\n".encode(encoding))
     assert load(environment={}, file=path)[0].batch == 150
 
 
-def test_a_file_that_was_asked_for_must_be_there(tmp_path: Path) -> None:
+def test_explicit_settings_file_must_exist(tmp_path: Path) -> None:
     with pytest.raises(Misconfigured, match="no such file"):
         load(environment={}, file=tmp_path / "none.toml")
 
@@ -145,11 +147,11 @@ def test_a_line_break_in_a_variable_is_refused(value: str) -> None:
 
 
 def test_an_empty_list_of_warehouses_is_refused() -> None:
-    with pytest.raises(Misconfigured, match="names no warehouse"):
+    with pytest.raises(Misconfigured, match="at least one is required"):
         load(environment={"ORDERWRIGHT_WAREHOUSES": ";"})
 
 
-def test_settings_do_not_change() -> None:
+def test_settings_are_immutable() -> None:
     with pytest.raises(ValueError, match="frozen"):
         DEFAULTS.batch = 3
 
@@ -158,15 +160,15 @@ def test_warehouses_are_written_in_one_line_in_the_file_too(tmp_path: Path) -> N
     path = tmp_path / "orderwright.toml"
     path.write_text('warehouses = "BERLIN:DE,AT;LEEDS:GB"\n')
     settings, _ = load(environment={}, file=path)
-    assert [place.id for place in settings.warehouses] == ["BERLIN", "LEEDS"]
+    assert [warehouse.id for warehouse in settings.warehouses] == ["BERLIN", "LEEDS"]
 
 
-def test_a_country_of_a_warehouse_is_a_code() -> None:
+def test_warehouse_country_must_be_a_code() -> None:
     with pytest.raises(Misconfigured, match=r"warehouses\.0\.countries\.0"):
         load({"warehouses": "BERLIN:GERMANY"}, environment={})
 
 
-def test_retries_of_a_dependency_or_a_step_have_rules_of_their_own() -> None:
+def test_retry_rules_are_parsed_per_service_or_step() -> None:
     text = "payment:attempts=3,backoff_cap_s=7;label:give_up_after_s=60"
     settings, _ = load(environment={"ORDERWRIGHT_RETRIES": text})
     assert settings.retries == {
@@ -176,6 +178,6 @@ def test_retries_of_a_dependency_or_a_step_have_rules_of_their_own() -> None:
 
 
 @pytest.mark.parametrize("text", ["paymint:attempts=3", "payment:tries=3", "payment:attempts", "payment:attempts=0"])
-def test_a_rule_for_retries_that_means_nothing_is_refused(text: str) -> None:
+def test_invalid_retry_rule_is_rejected(text: str) -> None:
     with pytest.raises(Misconfigured, match="retries"):
         load(environment={"ORDERWRIGHT_RETRIES": text})

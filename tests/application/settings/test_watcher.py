@@ -1,4 +1,4 @@
-"""Following the settings: always forward, and on with the last good ones when the store or a value fails."""
+"""Test that the settings watcher never reverts and keeps the last valid settings on failure."""
 
 from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC, datetime
@@ -16,41 +16,41 @@ from orderwright.domain.errors import StoreUnavailable
 from tests.memory.settings_store import MemorySettings
 from tests.waiting import await_that
 
-TOLD = Settings.model_validate({"batch": 9})
+STARTUP = Settings.model_validate({"batch": 9})
 
 
-class Disk:
-    """Keeps one revision."""
+class FakeCache:
+    """An in-memory settings cache."""
 
     def __init__(self) -> None:
-        self.kept: Revision | None = None
+        self.revision: Revision | None = None
 
     def load(self) -> Revision | None:
-        return self.kept
+        return self.revision
 
     def save(self, revision: Revision) -> None:
-        self.kept = revision
+        self.revision = revision
 
 
-class Store(MemorySettings):
-    """A store that can be away, and can lose its history."""
+class FaultyStore(MemorySettings):
+    """A settings store that can become unavailable or lose its history."""
 
     def __init__(self) -> None:
         super().__init__(lambda: datetime.now(UTC))
-        self.away = False
+        self.unavailable = False
 
     def read(self) -> Revision:
-        self._answer()
+        self._check_available()
         return super().read()
 
     def wait(self, after: int, timeout_s: float) -> Revision | None:
-        self._answer()
-        found = super().wait(after, min(timeout_s, 0.02))
-        self._answer()
-        return found
+        self._check_available()
+        revision = super().wait(after, min(timeout_s, 0.02))
+        self._check_available()
+        return revision
 
-    def lose(self) -> None:
-        """As a backup that is restored."""
+    def lose_history(self) -> None:
+        """Simulate a restore from an empty backup."""
         with self._changed:
             self._changes.clear()
             self._requests.clear()
@@ -59,170 +59,179 @@ class Store(MemorySettings):
         version = super().read().version
         return self.change(version, values, who="cli:ada", why="a test", request=uuid4().hex).version
 
-    def _answer(self) -> None:
-        if self.away:
-            raise StoreUnavailable("nobody is there")
+    def _check_available(self) -> None:
+        if self.unavailable:
+            raise StoreUnavailable("connection refused")
 
 
 @pytest.fixture
-def store() -> Store:
-    return Store()
+def store() -> FaultyStore:
+    return FaultyStore()
 
 
 @pytest.fixture
-def disk() -> Disk:
-    return Disk()
+def cache() -> FakeCache:
+    return FakeCache()
 
 
-Follow = Callable[[], SettingsWatcher]
+StartWatcher = Callable[[], SettingsWatcher]
 
 
 @pytest.fixture
-def follow(store: Store, disk: Disk) -> Iterator[Follow]:
-    followers: list[SettingsWatcher] = []
+def start_watcher(store: FaultyStore, cache: FakeCache) -> Iterator[StartWatcher]:
+    watchers: list[SettingsWatcher] = []
 
-    def follow() -> SettingsWatcher:
-        live = SettingsWatcher(store, lambda revision: effective(TOLD, revision), disk)
-        followers.append(live)
-        live.start()
-        return live
+    def start_watcher() -> SettingsWatcher:
+        watcher = SettingsWatcher(store, lambda revision: effective(STARTUP, revision), cache)
+        watchers.append(watcher)
+        watcher.start()
+        return watcher
 
-    yield follow
-    for live in followers:
-        live.stop()
-
-
-def comes_to(live: SettingsWatcher, version: int) -> Effective:
-    await_that(lambda: live.now().version == version)
-    return live.now()
+    yield start_watcher
+    for watcher in watchers:
+        watcher.stop()
 
 
-def test_a_process_begins_with_what_is_in_force(store: Store, follow: Follow) -> None:
+def await_version(watcher: SettingsWatcher, version: int) -> Effective:
+    await_that(lambda: watcher.now().version == version)
+    return watcher.now()
+
+
+def test_watcher_starts_with_the_current_revision(store: FaultyStore, start_watcher: StartWatcher) -> None:
     store.put({"batch": 5})
-    assert follow().now().settings.batch == 5
+    assert start_watcher().now().settings.batch == 5
 
 
-def test_what_is_unset_is_as_the_process_was_told(store: Store, follow: Follow) -> None:
+def test_unset_value_reverts_to_the_startup_value(store: FaultyStore, start_watcher: StartWatcher) -> None:
     store.put({"batch": 5})
-    live = follow()
-    assert comes_to(live, store.put({})).settings == TOLD
+    watcher = start_watcher()
+    assert await_version(watcher, store.put({})).settings == STARTUP
 
 
-def test_a_change_is_told_to_whoever_listens(store: Store, follow: Follow) -> None:
+def test_listeners_are_notified_of_changes(store: FaultyStore, start_watcher: StartWatcher) -> None:
     store.put({"batch": 5})
-    live, told = follow(), list[Effective]()
-    live.on_change(told.append)
+    watcher, updates = start_watcher(), list[Effective]()
+    watcher.on_change(updates.append)
     version = store.put({"batch": 6})
-    await_that(lambda: len(told) == 2)
-    assert [(one.version, one.settings.batch) for one in told] == [(version - 1, 5), (version, 6)]
+    await_that(lambda: len(updates) == 2)
+    assert [(update.version, update.settings.batch) for update in updates] == [(version - 1, 5), (version, 6)]
 
 
-def test_while_the_store_is_away_the_last_settings_hold_and_it_is_said_once(store: Store, follow: Follow) -> None:
+def test_outage_keeps_the_settings_and_is_logged_once(store: FaultyStore, start_watcher: StartWatcher) -> None:
     version = store.put({"batch": 5})
-    live = follow()
+    watcher = start_watcher()
     with capture_logs() as logs:
-        store.away = True
-        await_that(lambda: any("away" in log["event"] for log in logs))
-        assert comes_to(live, version).settings.batch == 5
-        store.away = False
-        comes_to(live, store.put({"batch": 6}))
-        store.away = True
-        await_that(lambda: sum("away" in log["event"] for log in logs) == 2)
+        store.unavailable = True
+        await_that(lambda: any("unavailable" in log["event"] for log in logs))
+        assert await_version(watcher, version).settings.batch == 5
+        store.unavailable = False
+        await_version(watcher, store.put({"batch": 6}))
+        store.unavailable = True
+        await_that(lambda: sum("unavailable" in log["event"] for log in logs) == 2)
     events = [log["event"] for log in logs if "store" in log["event"]]
-    away, back = "the settings store is away, the last good settings hold", "the settings store is back"
-    assert events == [away, back, away]
+    unavailable, back = (
+        "the settings store is unavailable; keeping the last valid version",
+        "the settings store is available again",
+    )
+    assert events == [unavailable, back, unavailable]
 
 
-def test_a_process_that_starts_without_the_store_goes_by_what_it_kept(store: Store, disk: Disk, follow: Follow) -> None:
+def test_start_during_an_outage_uses_the_cache(
+    store: FaultyStore, cache: FakeCache, start_watcher: StartWatcher
+) -> None:
     version = store.put({"batch": 5})
-    follow().stop()
-    store.away = True
-    assert disk.kept is not None
-    assert follow().now().settings.batch == 5
-    assert follow().now().version == version
+    start_watcher().stop()
+    store.unavailable = True
+    assert cache.revision is not None
+    assert start_watcher().now().settings.batch == 5
+    assert start_watcher().now().version == version
 
 
-def test_a_process_that_never_saw_the_store_goes_by_what_it_was_told(store: Store, follow: Follow) -> None:
-    store.away = True
-    live = follow()
-    assert live.now().settings == TOLD
-    store.away = False
-    assert comes_to(live, store.put({"batch": 5})).settings.batch == 5
+def test_start_during_an_outage_without_a_cache_uses_startup_settings(
+    store: FaultyStore, start_watcher: StartWatcher
+) -> None:
+    store.unavailable = True
+    watcher = start_watcher()
+    assert watcher.now().settings == STARTUP
+    store.unavailable = False
+    assert await_version(watcher, store.put({"batch": 5})).settings.batch == 5
 
 
-def test_a_store_that_lost_its_last_changes_is_not_followed_back(store: Store, disk: Disk, follow: Follow) -> None:
-    disk.kept = Revision(version=7, values={"batch": 7})
+def test_newer_cache_wins_over_a_restored_store(
+    store: FaultyStore, cache: FakeCache, start_watcher: StartWatcher
+) -> None:
+    cache.revision = Revision(version=7, values={"batch": 7})
     store.put({"batch": 1})
     with capture_logs() as logs:
-        live = follow()
+        watcher = start_watcher()
         store.put({"batch": 2})
         await_that(lambda: any("lost versions" in log["event"] for log in logs))
-    assert (live.now().version, live.now().settings.batch) == (7, 7)
-    assert disk.kept == Revision(version=7, values={"batch": 7})
+    assert (watcher.now().version, watcher.now().settings.batch) == (7, 7)
+    assert cache.revision == Revision(version=7, values={"batch": 7})
 
 
-def test_a_running_process_is_not_taken_back_either_until_the_store_is_ahead_again(
-    store: Store, follow: Follow
+def test_running_watcher_ignores_a_restored_store_until_it_catches_up(
+    store: FaultyStore, start_watcher: StartWatcher
 ) -> None:
     for number in range(3):
         store.put({"batch": number + 1})
-    live, told = follow(), list[int]()
-    live.on_change(lambda now: told.append(now.version))
+    watcher, updates = start_watcher(), list[int]()
+    watcher.on_change(lambda now: updates.append(now.version))
     with capture_logs() as logs:
-        store.lose()
+        store.lose_history()
         await_that(lambda: any("lost versions" in log["event"] for log in logs))
     for number in range(4):
         store.put({"batch": 10 + number})
-    assert comes_to(live, 4).settings.batch == 13
-    assert told == [3, 4]
+    assert await_version(watcher, 4).settings.batch == 13
+    assert updates == [3, 4]
 
 
 @pytest.mark.parametrize("values", [{"batch": 0}, {"from_the_future": 1}])
-def test_what_this_version_does_not_understand_is_refused_and_the_last_good_one_stays(
-    store: Store, disk: Disk, follow: Follow, values: Any
+def test_invalid_revision_keeps_the_last_valid_one(
+    store: FaultyStore, cache: FakeCache, start_watcher: StartWatcher, values: Any
 ) -> None:
     store.put({"batch": 5})
-    live = follow()
+    watcher = start_watcher()
     with capture_logs() as logs:
         store.put(values)
-        await_that(lambda: any("refused" in log["event"] for log in logs))
-    assert (live.now().version, live.now().settings.batch) == (1, 5)
-    assert disk.kept == Revision(version=1, values={"batch": 5})
-    assert next(iter(values)) in next(log["reason"] for log in logs if "refused" in log["event"])
-    assert comes_to(live, store.put({"batch": 6})).settings.batch == 6
+        await_that(lambda: any("rejected" in log["event"] for log in logs))
+    assert (watcher.now().version, watcher.now().settings.batch) == (1, 5)
+    assert cache.revision == Revision(version=1, values={"batch": 5})
+    assert next(iter(values)) in next(log["reason"] for log in logs if "rejected" in log["event"])
+    assert await_version(watcher, store.put({"batch": 6})).settings.batch == 6
 
 
-def test_who_starts_with_a_version_that_is_refused_goes_by_the_last_good_one(store: Store, follow: Follow) -> None:
+def test_start_with_an_invalid_revision_uses_the_cache(store: FaultyStore, start_watcher: StartWatcher) -> None:
     store.put({"batch": 5})
-    follow().stop()
+    start_watcher().stop()
     store.put({"from_the_future": 1})
-    assert follow().now().settings.batch == 5
+    assert start_watcher().now().settings.batch == 5
 
 
-def test_who_is_new_and_does_not_understand_the_newest_version_goes_by_the_last_one_that_it_does(
-    store: Store, disk: Disk, follow: Follow
+def test_start_without_a_valid_cache_uses_the_newest_valid_revision(
+    store: FaultyStore, cache: FakeCache, start_watcher: StartWatcher
 ) -> None:
-    """In a rolling upgrade an old release is started on a host that has kept nothing, or what a newer release kept."""
+    """In a rolling upgrade, an old release can start with no cache or with one written by a newer release."""
     store.put({"batch": 5})
     store.put({"batch": 6})
     for future in range(60):
         store.put({"from_the_future": future})
-    for disk.kept in (None, store.read()):
-        live = follow()
-        assert (live.now().version, live.now().settings.batch) == (2, 6)
-        live.stop()
+    for cache.revision in (None, store.read()):
+        watcher = start_watcher()
+        assert (watcher.now().version, watcher.now().settings.batch) == (2, 6)
+        watcher.stop()
 
 
-def test_an_error_of_ours_does_not_end_the_following(store: Store, follow: Follow) -> None:
-    live = follow()
+def test_listener_error_does_not_stop_the_watcher(store: FaultyStore, start_watcher: StartWatcher) -> None:
+    watcher = start_watcher()
     failing = [True]
 
     def listener(now: Effective) -> None:
         if now.version and failing.pop():
             raise ValueError("a defect")
 
-    live.on_change(listener)
+    watcher.on_change(listener)
     store.put({"batch": 5})
     await_that(lambda: not failing)
     failing.append(False)
-    assert comes_to(live, store.put({"batch": 6})).settings.batch == 6
+    assert await_version(watcher, store.put({"batch": 6})).settings.batch == 6

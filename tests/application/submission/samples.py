@@ -1,4 +1,4 @@
-"""What the tests of intake share."""
+"""A fixed timestamp for the submission tests."""
 
 from datetime import UTC, datetime
 

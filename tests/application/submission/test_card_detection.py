@@ -1,4 +1,4 @@
-"""What is surely a card is found however it is written, and what shops and people write all day is not taken for one."""
+"""Test that card data is detected in any common format, with few false positives."""
 
 import random
 from collections.abc import Callable
@@ -11,9 +11,10 @@ from orderwright.application.submission.card_detection import holds_card_data, h
 
 # Numbers that gateways publish for tests.
 TEST_NUMBERS = {
-    "Visa": "4111111111111111 4242424242424242 4012888888881881 4000056655665556 4009348888881881 4222222222222 4007000000027 "
-    "4917610000000000003",
-    "Mastercard": "5555555555554444 5105105105105100 5200828282828210 2223003122003222 2223000048400011 2720992593319364",
+    "Visa": "4111111111111111 4242424242424242 4012888888881881 4000056655665556 4009348888881881 4222222222222 "
+    "4007000000027 4917610000000000003",
+    "Mastercard": "5555555555554444 5105105105105100 5200828282828210 2223003122003222 2223000048400011 "
+    "2720992593319364",
     "American Express": "378282246310005 371449635398431 378734493671000 370000000000002",
     "Discover": "6011111111111117 6011000990139424 6011000991300009 6445644564456445",
     "Diners Club": "3056930009020004 36227206271667 30569309025904 38520000023237",
@@ -34,17 +35,17 @@ def in_groups(number: str, gap: str, *sizes: int) -> str:
 
 @pytest.mark.parametrize("number", NUMBERS)
 @pytest.mark.parametrize(
-    "words", ["{}", "Please take my card {}.", "card{}", "{} 12/29 123", "({})", "+1 541 555 0107, {}"]
+    "template", ["{}", "Please take my card {}.", "card{}", "{} 12/29 123", "({})", "+1 541 555 0107, {}"]
 )
-def test_every_test_number_is_found_in_one_piece_and_in_groups(number: str, words: str) -> None:
-    assert holds_card_data(words.format(number))
+def test_gateway_test_cards_are_detected_grouped_and_ungrouped(number: str, template: str) -> None:
+    assert holds_card_data(template.format(number))
     for gap in (" ", "-", ".", "\u00a0", "  ", " - "):
-        assert holds_card_data(words.format(in_groups(number, gap)))
+        assert holds_card_data(template.format(in_groups(number, gap)))
     if len(number) in (14, 15):
-        assert holds_card_data(words.format(in_groups(number, " ", 4, 6, 5)))
+        assert holds_card_data(template.format(in_groups(number, " ", 4, 6, 5)))
 
 
-def _luhn_by_the_book(number: str) -> bool:
+def _reference_luhn(number: str) -> bool:
     total = 0
     for place_from_right, digit in enumerate(map(int, reversed(number))):
         value = digit * 2 if place_from_right % 2 else digit
@@ -53,7 +54,7 @@ def _luhn_by_the_book(number: str) -> bool:
 
 
 def _with_check_digit(number: str) -> str:
-    return next(f"{number}{digit}" for digit in range(10) if _luhn_by_the_book(f"{number}{digit}"))
+    return next(f"{number}{digit}" for digit in range(10) if _reference_luhn(f"{number}{digit}"))
 
 
 @given(
@@ -70,64 +71,64 @@ def test_every_card_number_is_found_however_it_is_grouped(number: str, gap: str,
 @given(st.text())
 @example("\u00b2\u2460" * 20)
 @example("AT48" + "\u0663" * 16)
-def test_any_text_has_an_answer(text: str) -> None:
+def test_detection_never_raises(text: str) -> None:
     assert holds_card_data(text) in (True, False)
 
 
 @given(st.lists(st.from_regex(r"[0-9]{1,3}", fullmatch=True), max_size=30), st.sampled_from([" ", "-", "/", "."]))
-def test_groups_that_no_card_has_are_no_card(groups: list[str], gap: str) -> None:
+def test_short_digit_groups_are_not_cards(groups: list[str], gap: str) -> None:
     if any(len(group) > 1 for group in groups[:13]):
         assert not holds_card_number(gap.join(groups[:13]))
 
 
-Draw = random.Random
+Random = random.Random
 
 
-def _digits(draw: Draw, count: int) -> str:
-    return "".join(draw.choices("0123456789", k=count))
+def _digits(rng: Random, count: int) -> str:
+    return "".join(rng.choices("0123456789", k=count))
 
 
-def _date(draw: Draw) -> str:
-    return f"{draw.randint(1, 28):02}.{draw.randint(1, 12):02}.{draw.randint(2026, 2028)}"
+def _date(rng: Random) -> str:
+    return f"{rng.randint(1, 28):02}.{rng.randint(1, 12):02}.{rng.randint(2026, 2028)}"
 
 
-def _bank_account(draw: Draw) -> str:
+def _bank_account(rng: Random) -> str:
     """An Austrian IBAN; its check digits are those of ISO 13616."""
-    account = _digits(draw, 16)
+    account = _digits(rng, 16)
     return in_groups(f"AT{98 - int(f'{account}102900') % 97:02}{account}", " ")
 
 
-REALISTIC: dict[str, Callable[[Draw], str]] = {
-    "Amazon": lambda draw: (
-        f"Amazon {draw.choice(['028', '114', '302', '305', '404'])}-{_digits(draw, 7)}-{_digits(draw, 7)}"
+REALISTIC: dict[str, Callable[[Random], str]] = {
+    "Amazon": lambda rng: (
+        f"Amazon {rng.choice(['028', '114', '302', '305', '404'])}-{_digits(rng, 7)}-{_digits(rng, 7)}"
     ),
-    "TikTok Shop": lambda draw: f"{draw.choice(['576', '577', '579'])}{_digits(draw, 15)}",
-    "Shopify's ids": lambda draw: f"{draw.choice('4567')}{_digits(draw, 12)}",
-    "Mercado Libre": lambda draw: f"20000{_digits(draw, 11)}",
-    "eBay": lambda draw: f"{_digits(draw, 2)}-{_digits(draw, 5)}-{_digits(draw, 5)}",
-    "bar codes": lambda draw: f"EAN 4{_digits(draw, 12)}",
-    "German mobiles": lambda draw: f"Call +49 15{_digits(draw, 1)} {_digits(draw, 8)}",
-    "Brazilian mobiles": lambda draw: f"+55 ({_digits(draw, 2)}) 9{_digits(draw, 4)}-{_digits(draw, 4)}",
-    "two American telephones": lambda draw: " / ".join(
-        f"{draw.randint(200, 999)}-{_digits(draw, 3)}-{_digits(draw, 4)}" for _ in "ab"
+    "TikTok Shop": lambda rng: f"{rng.choice(['576', '577', '579'])}{_digits(rng, 15)}",
+    "Shopify's ids": lambda rng: f"{rng.choice('4567')}{_digits(rng, 12)}",
+    "Mercado Libre": lambda rng: f"20000{_digits(rng, 11)}",
+    "eBay": lambda rng: f"{_digits(rng, 2)}-{_digits(rng, 5)}-{_digits(rng, 5)}",
+    "bar codes": lambda rng: f"EAN 4{_digits(rng, 12)}",
+    "German mobiles": lambda rng: f"Call +49 15{_digits(rng, 1)} {_digits(rng, 8)}",
+    "Brazilian mobiles": lambda rng: f"+55 ({_digits(rng, 2)}) 9{_digits(rng, 4)}-{_digits(rng, 4)}",
+    "two American telephones": lambda rng: " / ".join(
+        f"{rng.randint(200, 999)}-{_digits(rng, 3)}-{_digits(rng, 4)}" for _ in "ab"
     ),
-    "two Danish telephones": lambda draw: " or ".join(
-        f"{draw.randint(20, 99)}{_digits(draw, 2)} {_digits(draw, 4)}" for _ in "ab"
+    "two Danish telephones": lambda rng: " or ".join(
+        f"{rng.randint(20, 99)}{_digits(rng, 2)} {_digits(rng, 4)}" for _ in "ab"
     ),
-    "French telephones": lambda draw: " ".join(
-        f"0{draw.randint(1, 9)} " + in_groups(_digits(draw, 8), " ", 2, 2, 2, 2) for _ in "ab"
+    "French telephones": lambda rng: " ".join(
+        f"0{rng.randint(1, 9)} " + in_groups(_digits(rng, 8), " ", 2, 2, 2, 2) for _ in "ab"
     ),
-    "holidays": lambda draw: f"{_date(draw)} - {_date(draw)} on holiday",
-    "gates": lambda draw: f"Gate security code {_digits(draw, 4)}",
+    "holidays": lambda rng: f"{_date(rng)} - {_date(rng)} on holiday",
+    "gates": lambda rng: f"Gate security code {_digits(rng, 4)}",
     "bank accounts": _bank_account,
-    "parcels": lambda draw: (
-        f"9400 1{_digits(draw, 3)} {_digits(draw, 4)} {_digits(draw, 4)} {_digits(draw, 4)} {_digits(draw, 2)}"
+    "parcels": lambda rng: (
+        f"9400 1{_digits(rng, 3)} {_digits(rng, 4)} {_digits(rng, 4)} {_digits(rng, 4)} {_digits(rng, 2)}"
     ),
 }
 
 
 @pytest.mark.parametrize("kind", REALISTIC)
-def test_at_most_one_in_ten_thousand_honest_notes_is_taken_for_card_data(kind: str) -> None:
-    draw = Draw(kind)
-    notes = [REALISTIC[kind](draw) for _ in range(10_000)]
+def test_false_positive_rate_is_at_most_one_in_ten_thousand(kind: str) -> None:
+    rng = Random(kind)
+    notes = [REALISTIC[kind](rng) for _ in range(10_000)]
     assert sum(map(holds_card_data, notes)) <= 1

@@ -1,4 +1,4 @@
-"""Every hostile document gets its verdict, points at the field, repeats nothing of the input, and costs little."""
+"""Test the order parser against the corpus of invalid and unusual submissions."""
 
 import pytest
 
@@ -8,12 +8,12 @@ from tests.application.submission.samples import NOW
 from tests.corpus import ACCEPTED, CASES, REFUSED, Case
 
 
-def test_every_case_has_a_name_of_its_own() -> None:
+def test_case_ids_are_unique() -> None:
     assert len({case.id for case in CASES}) == len(CASES) > 400
 
 
 @pytest.mark.parametrize("case", REFUSED, ids=str)
-def test_a_hostile_order_is_refused_at_its_field(case: Case) -> None:
+def test_invalid_order_is_rejected_with_the_expected_field(case: Case) -> None:
     with pytest.raises(Refusal) as refusal:
         parse_order(case.raw)
     assert case.field in {error.field for error in refusal.value.errors}
@@ -21,14 +21,14 @@ def test_a_hostile_order_is_refused_at_its_field(case: Case) -> None:
 
 
 @pytest.mark.parametrize("case", ACCEPTED, ids=str)
-def test_an_odd_but_harmless_order_is_accepted_and_can_be_stored(case: Case) -> None:
+def test_unusual_valid_order_is_accepted_and_storable(case: Case) -> None:
     placed = to_placed(parse_order(case.raw), NOW)
     name, schema, data = codec.encode(placed)
     assert codec.decode(name, schema, data) == placed
 
 
-def test_no_word_of_a_refused_value_comes_back() -> None:
-    """Values of the corpus that are words of ours (`null`, field names) are no leak."""
+def test_errors_do_not_quote_rejected_values() -> None:
+    """Only distinctive values are checked; words such as `null` legitimately occur in errors."""
     for case in REFUSED:
         with pytest.raises(Refusal) as refusal:
             parse_order(case.raw)

@@ -1,4 +1,4 @@
-"""The exported schema says what the door does."""
+"""Test that the exported JSON Schema matches the order parser."""
 
 import json
 from pathlib import Path
@@ -20,7 +20,7 @@ def test_unknown_fields_are_refused_at_every_level() -> None:
     assert all(part["additionalProperties"] is False for part in parts)
 
 
-def test_every_field_is_bounded_and_described_or_named_clearly() -> None:
+def test_schema_includes_bounds_and_enumerations() -> None:
     line = order_schema()["$defs"]["Line"]["properties"]
     assert line["quantity"] == {**line["quantity"], "minimum": 1, "maximum": 1_000_000, "type": "integer"}
     assert line["amount"]["maximum"] == 10**12
@@ -35,7 +35,7 @@ def test_the_schema_is_written_to_a_file(tmp_path: Path) -> None:
     assert json.loads(path.read_text(encoding="utf-8")) == order_schema()
 
 
-def test_the_tables_hold_what_iso_publishes() -> None:
+def test_country_and_currency_tables_match_iso() -> None:
     assert len(COUNTRIES) == 249 + 1
     assert (EXPONENTS["EUR"], EXPONENTS["JPY"], EXPONENTS["KWD"]) == (2, 0, 3)
     assert not {"XXX", "XTS", "XAU", "DEM", "HRK", "BGN"} & set(EXPONENTS)

@@ -1,4 +1,4 @@
-"""What the door promises beyond single hostile cases: sums, bounds, silence about the input, and one hash for one order."""
+"""Test order parsing: totals, limits, errors that never quote input, and the content hash."""
 
 import json
 from contextlib import suppress
@@ -49,7 +49,7 @@ def errors_of(raw: bytes) -> dict[str, str]:
 
 
 @given(paths, json_values)
-def test_whatever_stands_in_a_field_is_either_refused_or_can_be_read_back(path: str, value: Any) -> None:
+def test_any_field_value_is_rejected_or_survives_a_round_trip(path: str, value: Any) -> None:
     try:
         placed = to_placed(parse_order(encoded(place(path, value))), NOW)
     except Refusal:
@@ -59,7 +59,7 @@ def test_whatever_stands_in_a_field_is_either_refused_or_can_be_read_back(path: 
 
 
 @given(st.binary(max_size=400))
-def test_any_bytes_are_refused_with_words(raw: bytes) -> None:
+def test_random_bytes_give_a_printable_error(raw: bytes) -> None:
     assert str(refusal_of(raw)).isprintable()
 
 
@@ -68,30 +68,30 @@ def test_any_bytes_are_refused_with_words(raw: bytes) -> None:
     st.sampled_from([GOOD, [GOOD], {**GOOD, "note": "Grüße\n", "ship_to": "", "lines": [{}, None, ""]}]),
     st.lists(st.tuples(st.integers(0, 700), st.integers(0, 9), st.binary(max_size=9)), max_size=3),
 )
-def test_a_spoiled_order_is_read_or_refused_and_nothing_else(
-    encoding: str, order: Any, cuts: list[tuple[int, int, bytes]]
+def test_corrupted_order_raises_only_validation_errors(
+    encoding: str, order: Any, mutations: list[tuple[int, int, bytes]]
 ) -> None:
     raw = json.dumps(order, ensure_ascii=False).encode(encoding)
-    for at, size, other in cuts:
+    for at, size, other in mutations:
         raw = raw[:at] + other + raw[at + size :]
     with suppress(Refusal):
         assert parse_order(raw).lines
 
 
 @given(paths, st.text(alphabet="QZJX", min_size=9, max_size=9))
-def test_a_refusal_never_repeats_what_was_sent(path: str, secret: str) -> None:
+def test_errors_never_quote_the_input(path: str, secret: str) -> None:
     for value in (secret, [secret], {"x": secret}, f"\x1b{secret}"):
         raw = encoded({**place(path, value), "total": -1})
         assert secret not in str(refusal_of(raw))
 
 
 @pytest.mark.parametrize("name", ["4111111111111111", "the card 4111 1111", "\x1b[2J", "_private", "x" * 41, ""])
-def test_an_unknown_field_is_named_only_if_its_name_is_one(name: str) -> None:
+def test_unknown_field_name_is_shown_only_if_safe(name: str) -> None:
     assert errors_of(encoded(document(**{name: 1}))) == {"order": errors_of(encoded(document(**{"?": 1})))["order"]}
     assert "has an unknown field colour;" in errors_of(encoded(document(colour=1)))["order"]
 
 
-def test_the_order_key_is_kept_beside_the_refusal() -> None:
+def test_error_carries_the_order_id() -> None:
     assert refusal_of(encoded(document(total=1))).order_id == "SHOP-1"
     assert refusal_of(encoded(document(currency=1))).order_id == "SHOP-1"
     assert refusal_of(encoded(document(order_id="4111111111111111", total=1))).order_id == "4111111111111111"
@@ -109,18 +109,18 @@ def test_the_order_key_is_kept_beside_the_refusal() -> None:
     st.integers(0, 10**12),
     st.integers(-2, 2),
 )
-def test_an_order_adds_up_to_the_last_cent_or_is_refused(lines: list[tuple[int, int]], shipping: int, off: int) -> None:
-    total = sum(amount for _, amount in lines) + shipping + off
+def test_total_must_match_exactly(lines: list[tuple[int, int]], shipping: int, difference: int) -> None:
+    total = sum(amount for _, amount in lines) + shipping + difference
     parts = [{"sku": f"S{number}", "quantity": units, "amount": amount} for number, (units, amount) in enumerate(lines)]
     raw = encoded(document(lines=parts, shipping=shipping, total=total))
-    if off:
+    if difference:
         assert "total" in errors_of(raw)
         return
     placed = to_placed(parse_order(raw), NOW)
     assert sum(line.amount for line in placed.lines) + placed.shipping.amount == placed.total.amount == total
 
 
-def test_the_event_says_what_the_submission_said() -> None:
+def test_event_matches_the_submission() -> None:
     placed = to_placed(parse_order(encoded(GOOD)), NOW)
     person = read_person(placed.person.text)
     assert (placed.order_id, placed.placed_at) == ("SHOP-1", NOW)
@@ -132,14 +132,14 @@ def test_the_event_says_what_the_submission_said() -> None:
     assert placed.total.currency == placed.shipping.currency == "EUR"
 
 
-def test_the_event_keeps_all_that_a_shop_knows_and_people_only_where_they_are_sealed() -> None:
+def test_event_keeps_optional_fields_and_separates_personal_data() -> None:
     secret = {"email": "ada@example.com", "phone": "+44 20 7946 0018", "gift_message": "Dear Charles", "note": "Ring"}
     address = {**GOOD["ship_to"], "company": "Engines Ltd", "street2": "Floor 3"}
     line = {**GOOD["lines"][0], "tax": 414, "discount": 100, "weight_g": 1000, "digital": False, "text": "For Charles"}
     plain = {"channel": "web", "language": "pt-BR", "tags": ("vip", "b2b"), "service": "express"}
     times = {"ordered_at": "2026-01-01T23:59:59.9-05:00", "not_before": "2026-12-24"}
-    own = {"fields": {"PO number": "4500-17"}, "ship_to": address, "bill_to": GOOD["ship_to"], "lines": [line]}
-    placed = to_placed(parse_order(encoded(document(**secret, **plain, **times, **own))), NOW)
+    nested = {"fields": {"PO number": "4500-17"}, "ship_to": address, "bill_to": GOOD["ship_to"], "lines": [line]}
+    placed = to_placed(parse_order(encoded(document(**secret, **plain, **times, **nested))), NOW)
     person = read_person(placed.person.text)
     assert {name: getattr(person, name) for name in secret} == secret
     assert {name: getattr(placed, name) for name in plain} == plain
@@ -149,11 +149,11 @@ def test_the_event_keeps_all_that_a_shop_knows_and_people_only_where_they_are_se
     assert (placed.lines[0].tax, placed.lines[0].discount, placed.lines[0].weight_g) == (414, 100, 1000)
     assert placed.ordered_at == datetime(2026, 1, 2, 4, 59, 59, tzinfo=UTC)
     assert placed.not_before == datetime(2026, 12, 24, tzinfo=UTC)
-    outside = repr(replace(placed, person=Sealed(owner="", text=""), customer=""))
-    assert not [text for text in (*secret.values(), "Charles", "Engines", "Ada", "4500") if text in outside]
+    unencrypted = repr(replace(placed, person=Sealed(owner="", text=""), customer=""))
+    assert not [text for text in (*secret.values(), "Charles", "Engines", "Ada", "4500") if text in unencrypted]
 
 
-def test_a_guest_and_the_customer_of_a_download_are_people_too() -> None:
+def test_digital_guest_order_uses_the_billing_address() -> None:
     download = document(bill_to=GOOD["ship_to"], lines=[{**GOOD["lines"][0], "digital": True}])
     del download["ship_to"], download["customer_id"]
     placed = to_placed(parse_order(encoded(download)), NOW)
@@ -162,29 +162,29 @@ def test_a_guest_and_the_customer_of_a_download_are_people_too() -> None:
     assert person.ship_to == Address(**GOOD["ship_to"])
 
 
-def test_what_is_said_in_passing_makes_no_other_order() -> None:
-    said = {"channel": "web", "language": "de", "tags": ["vip"], "fields": {"a": "b"}}
-    assert content_hash(parse_order(encoded(document(**said)))) == content_hash(parse_order(encoded(GOOD)))
+def test_metadata_and_timestamp_format_do_not_affect_the_hash() -> None:
+    metadata = {"channel": "web", "language": "de", "tags": ["vip"], "fields": {"a": "b"}}
+    assert content_hash(parse_order(encoded(document(**metadata)))) == content_hash(parse_order(encoded(GOOD)))
     by_webhook = document(ordered_at="2026-01-01T10:00:00.123+01:00", not_before="2026-12-24")
     by_file = document(ordered_at="2026-01-01 09:00:00Z", not_before="2026-12-24T00:00:00+00:00")
     assert content_hash(parse_order(encoded(by_webhook))) == content_hash(parse_order(encoded(by_file)))
 
 
-def test_one_order_has_one_hash_however_it_is_written() -> None:
+def test_json_formatting_does_not_affect_the_hash() -> None:
     plain = document()
     del plain["note"]
-    turned = dict(reversed(list(plain.items())))
+    reordered = dict(reversed(list(plain.items())))
     spelled_out = {**plain, "note": None, "shipping_policy": "ship-partial"}
     escaped = json.dumps(plain).replace("Tea", "\\u0054ea").encode()
     hashes = {
         content_hash(parse_order(raw))
-        for raw in (*map(encoded, (plain, turned, spelled_out)), orjson.dumps(plain), escaped)
+        for raw in (*map(encoded, (plain, reordered, spelled_out)), orjson.dumps(plain), escaped)
     }
     assert len(hashes) == 1
 
 
 def test_the_hash_of_an_order_never_changes_between_releases() -> None:
-    """It is stored with every order: another value here means that repeats of old orders would be refused."""
+    """The hash is stored with every order. If it changed, resubmissions of old orders would be rejected."""
     assert (
         content_hash(parse_order(encoded(GOOD))) == "456143999ec7bd99822c186694e2ebb34e059363790547f90cac60d267a1b1a8"
     )
@@ -204,11 +204,11 @@ def test_the_hash_of_an_order_never_changes_between_releases() -> None:
     ],
     ids=str,
 )
-def test_another_content_has_another_hash(change: dict[str, Any]) -> None:
+def test_different_content_changes_the_hash(change: dict[str, Any]) -> None:
     assert content_hash(parse_order(encoded(document(**change)))) != content_hash(parse_order(encoded(GOOD)))
 
 
-def test_all_faults_are_named_at_once_but_not_without_end() -> None:
+def test_all_errors_are_reported_up_to_a_limit() -> None:
     line = {"sku": "", "quantity": 0, "amount": -1}
     assert set(errors_of(encoded(document(lines=[line])))) == {"lines[0].sku", "lines[0].quantity", "lines[0].amount"}
     assert len(refusal_of(encoded(document(lines=[line] * 1_000))).errors) == MAX_ERRORS + 1
@@ -217,7 +217,7 @@ def test_all_faults_are_named_at_once_but_not_without_end() -> None:
 @pytest.mark.parametrize(
     ("name", "hint"),
     [
-        ("hue", "has an unknown field hue; known are sku"),
+        ("hue", "has an unknown field hue; valid fields are sku"),
         ("qty", "has an unknown field qty; did you mean quantity?"),
         ("quantitty", "did you mean quantity"),
         ("cvv", "card data"),
@@ -228,16 +228,23 @@ def test_an_unknown_field_is_explained(name: str, hint: str) -> None:
     assert hint in errors_of(encoded(place(f"lines[0].{name}", 1)))["lines[0]"]
 
 
-def test_an_amount_with_decimals_is_told_how_to_write_it() -> None:
+def test_decimal_amount_error_shows_the_expected_format() -> None:
     reasons = errors_of(encoded(document(shipping=4.9, total="30.80")))
     assert reasons == dict.fromkeys(("shipping", "total"), "must be an integer in cents: 1990, not 19.90")
 
 
-def test_what_is_empty_or_broken_into_lines_means_what_people_meant() -> None:
-    typed = place("ship_to.street", "Mill Lane 5\r\n\n 2nd floor \n")
-    typed |= {"note": "", "shipping_policy": ""}
-    typed["lines"][0]["name"] = " "
-    order = parse_order(encoded(typed))
+@pytest.mark.parametrize(
+    ("value", "reason"), [("tomorrow", "such as 2026-12-24"), ("2200-01-01", "between the years 1970 and 2099")]
+)
+def test_invalid_timestamp_error_shows_the_expected_format(value: str, reason: str) -> None:
+    assert reason in errors_of(encoded(document(not_before=value)))["not_before"]
+
+
+def test_empty_fields_and_line_breaks_are_normalized() -> None:
+    untidy = place("ship_to.street", "Mill Lane 5\r\n\n 2nd floor \n")
+    untidy |= {"note": "", "shipping_policy": ""}
+    untidy["lines"][0]["name"] = " "
+    order = parse_order(encoded(untidy))
     assert (order.ship_to.street, order.note, order.lines[0].name) == ("Mill Lane 5 2nd floor", None, None)
     plain = place("ship_to.street", "Mill Lane 5 2nd floor")
     del plain["note"], plain["lines"][0]["name"]
@@ -245,25 +252,25 @@ def test_what_is_empty_or_broken_into_lines_means_what_people_meant() -> None:
 
 
 @pytest.mark.parametrize("raw", [b"[%b]", b"%b%b", b"%b\n%b"], ids=["a list", "two", "two lines"])
-def test_one_document_is_one_order(raw: bytes) -> None:
-    """Files and messages may hold several; their doors cut them apart."""
+def test_multiple_orders_in_one_document_are_rejected(raw: bytes) -> None:
+    """Files and messages with several orders are split before parsing."""
     assert set(errors_of(raw.replace(b"%b", encoded(GOOD)))) == {"order"}
 
 
-def test_letters_of_a_code_page_are_a_refusal_that_says_so() -> None:
+def test_legacy_encoding_gives_an_encoding_error() -> None:
     reason = errors_of(json.dumps(document(note="Grüße"), ensure_ascii=False).encode("cp1252"))["order"]
     assert reason == NOT_UTF8
 
 
-def test_a_dictionary_takes_the_same_way() -> None:
+def test_dictionary_is_validated_like_json() -> None:
     assert parse_order(encode_order(GOOD)) == parse_order(encoded(GOOD))
-    with pytest.raises(Refusal, match="no form for"):
+    with pytest.raises(Refusal, match="not JSON serializable"):
         encode_order(document(note=object()))
 
 
 @pytest.mark.parametrize(
     "raw", [b"", b"{", b"\xef\xbb\xbf{", b"x" * (MAX_BYTES + 1)], ids=["empty", "cut", "mark", "long"]
 )
-def test_what_is_no_document_at_all_is_told_apart(raw: bytes) -> None:
+def test_non_json_input_is_marked_undecodable(raw: bytes) -> None:
     assert refusal_of(raw).undecodable
     assert not refusal_of(b"{}").undecodable

@@ -1,4 +1,4 @@
-"""The parts of an order's money: they add up, or the refusal says by how much they do not, and none is lost where they are shared out."""
+"""Test total validation and the proration of tax and discount."""
 
 from typing import Any
 
@@ -32,18 +32,18 @@ def reason(**changes: Any) -> str:
 
 
 @given(st.lists(AMOUNTS, min_size=1, max_size=6), AMOUNTS, AMOUNTS, st.lists(AMOUNTS, max_size=2), st.data())
-def test_whatever_is_on_top_or_taken_off_the_event_adds_up_and_nothing_is_below_nothing(
+def test_prorated_amounts_add_up_and_are_never_negative(
     amounts: list[int], shipping: int, tax: int, fees: list[int], data: st.DataObject
 ) -> None:
-    whole = sum(amounts) + shipping + tax + sum(fees)
-    discount = data.draw(st.integers(0, whole))
+    gross = sum(amounts) + shipping + tax + sum(fees)
+    discount = data.draw(st.integers(0, gross))
     event = placed(
         lines=lines(*amounts),
         shipping=shipping,
         tax=tax,
         discount=discount,
         fees=[{"name": "Fee", "amount": fee} for fee in fees],
-        total=whole - discount,
+        total=gross - discount,
     )
     assert orders.decide(PlaceOrder(placed=event), Order()) == [event]
     assert min(line.amount for line in event.lines) >= 0
@@ -52,42 +52,44 @@ def test_whatever_is_on_top_or_taken_off_the_event_adds_up_and_nothing_is_below_
 
 
 @given(st.lists(AMOUNTS, min_size=1, max_size=9).filter(any), st.data())
-def test_a_share_is_off_by_less_than_a_cent(over: list[int], data: st.DataObject) -> None:
-    amount = data.draw(st.integers(-sum(over), 10**6))
-    shares = spread(amount, over)
+def test_a_share_is_off_by_less_than_a_cent(weights: list[int], data: st.DataObject) -> None:
+    amount = data.draw(st.integers(-sum(weights), 10**6))
+    shares = spread(amount, weights)
     assert sum(shares) == amount
-    assert all(abs(share * sum(over) - amount * part) < sum(over) for share, part in zip(shares, over, strict=True))
+    assert all(
+        abs(share * sum(weights) - amount * part) < sum(weights) for share, part in zip(shares, weights, strict=True)
+    )
 
 
-def test_a_discount_comes_off_the_goods_first_then_off_the_shipping_then_off_the_fees() -> None:
-    rest = {"lines": lines(1000, 500), "shipping": 490, "fees": [{"name": "Wrapping", "amount": 300}]}
-    some = placed(**rest, discount=150, total=2140)
-    assert ([line.amount for line in some.lines], some.shipping.amount) == ([900, 450], 490)
-    more = placed(**rest, discount=1600, total=690)
-    assert ([line.amount for line in more.lines], more.shipping.amount, more.fees[0].amount) == ([0, 0], 390, 300)
-    most = placed(**rest, discount=2000, total=290)
-    assert (most.shipping.amount, most.fees[0].amount) == (0, 290)
+def test_discount_reduces_lines_then_shipping_then_fees() -> None:
+    base = {"lines": lines(1000, 500), "shipping": 490, "fees": [{"name": "Wrapping", "amount": 300}]}
+    small = placed(**base, discount=150, total=2140)
+    assert ([line.amount for line in small.lines], small.shipping.amount) == ([900, 450], 490)
+    medium = placed(**base, discount=1600, total=690)
+    assert ([line.amount for line in medium.lines], medium.shipping.amount, medium.fees[0].amount) == ([0, 0], 390, 300)
+    large = placed(**base, discount=2000, total=290)
+    assert (large.shipping.amount, large.fees[0].amount) == (0, 290)
 
 
-def test_the_tax_of_free_goods_is_that_of_their_shipping() -> None:
+def test_tax_goes_to_shipping_when_all_lines_are_free() -> None:
     event = placed(lines=lines(0, 0), tax=93, total=583)
     assert ([line.amount for line in event.lines], event.shipping.amount) == ([0, 0], 583)
 
 
-def test_a_refusal_says_by_how_much_the_parts_do_not_add_up() -> None:
-    assert reason(total=3070) == "total: the parts make 3080, total says 3070: 10 less"
-    assert reason(total=3090) == "total: the parts make 3080, total says 3090: 10 more"
-    assert "490 less, as much as tax; if the amounts contain it" in reason(tax=490)
-    assert "500 more, as much as discount; if it is off" in reason(discount=500)
+def test_total_mismatch_reports_the_difference() -> None:
+    assert reason(total=3070) == "total: is 3070, but the amounts add up to 3080 (EUR minor units): 10 too low"
+    assert reason(total=3090) == "total: is 3090, but the amounts add up to 3080 (EUR minor units): 10 too high"
+    assert "490 too low, which equals tax; if the amounts already include it" in reason(tax=490)
+    assert "500 too high, which equals discount; if it is already deducted" in reason(discount=500)
 
 
-def test_no_number_as_long_as_that_of_a_card_is_repeated() -> None:
+def test_error_omits_amounts_that_could_be_card_numbers() -> None:
     assert "378282246310005" not in reason(total=378282246310005)
 
 
-def test_what_is_settled_elsewhere_needs_no_payment() -> None:
+def test_fully_settled_order_needs_no_payment() -> None:
     marketplace = {"by": "Marketplace", "amount": 3080}
     event = placed(settled=[marketplace], payment=None)
     assert (event.payment_token, event.settled[0].by, event.settled_elsewhere()) == ("", "Marketplace", 3080)
-    assert reason(payment=None) == "payment: is missing, and there is something to pay"
+    assert reason(payment=None) == "payment: is missing; it is required unless the order is free or fully settled"
     assert reason(settled=[marketplace, marketplace]) == "settled: is more than the total"

@@ -39,7 +39,7 @@ def test_only_secrets_can_be_loaded_from_files(secret: Path, tmp_path: Path) -> 
 
 def test_setting_both_a_secret_and_its_file_is_rejected(secret: Path) -> None:
     both = {"ORDERWRIGHT_BROKER_URL": "pgmq://", "ORDERWRIGHT_BROKER_URL_FILE": str(secret)}
-    with pytest.raises(Misconfigured, match="which one"):
+    with pytest.raises(Misconfigured, match="both set; remove one"):
         load(environment=both)
 
 

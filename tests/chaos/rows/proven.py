@@ -40,7 +40,7 @@ proven(
     "F55",
     "an event from the future",
     f"{PROJECTOR}::test_an_unknown_event_stops_the_projections_that_read_it_and_no_other",
-    f"{CODEC}::test_an_unknown_type_or_schema_is_said_and_not_guessed",
+    f"{CODEC}::test_unknown_type_or_schema_version_raises",
 )
 proven(
     "F56",
@@ -77,7 +77,7 @@ proven(
     f"{CODEC}::test_every_stored_example_still_loads",
     f"{PROJECTOR}::test_an_unknown_event_stops_the_projections_that_read_it_and_no_other",
     "tests/infrastructure/messaging/test_wakeup_codec.py::test_invalid_message_is_rejected_without_quoting_its_body",
-    "tests/application/settings/test_watcher.py::test_what_this_version_does_not_understand_is_refused_and_the_last_good_one_stays",
+    "tests/application/settings/test_watcher.py::test_invalid_revision_keeps_the_last_valid_one",
     f"{MIGRATE}::test_a_newer_database_is_refused",
     level="R",
 )

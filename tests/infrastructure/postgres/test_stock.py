@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import psycopg
 import pytest
 
-from orderwright.application.engine.stock_cache import RECENT, StockCache
+from orderwright.application.engine.stock_cache import FRESH_FOR, StockCache
 from orderwright.infrastructure.postgres.store import PostgresStore
 from tests.contracts.stock import CUPS, TEN, happen
 
@@ -66,6 +66,6 @@ def test_what_was_read_a_moment_ago_is_read_again_under_the_locks_alone(
         assert (book[CUPS], book.version(CUPS)) == (state, 3)
     memory.settle([CUPS])
     assert asked == [0]
-    now[0] += 2 * RECENT
+    now[0] += 2 * FRESH_FOR
     memory.read([CUPS])
     assert asked == [0, 3]

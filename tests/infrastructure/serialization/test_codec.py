@@ -1,4 +1,4 @@
-"""Events to JSON and back; the stored form of every event that was ever written, kept for ever."""
+"""Test the event codec, including golden examples of every format that has ever been stored."""
 
 import json
 import traceback
@@ -36,17 +36,17 @@ def golden() -> dict[str, Any]:
 
 
 def schema(name: str) -> int:
-    """Under which it is stored today."""
+    """Return the event's current schema version."""
     return SCHEMAS.get(name, 1)
 
 
 def example(name: str) -> dict[str, Any]:
-    """As it is stored today."""
+    """Return the golden example for the event's current schema version."""
     return dict(golden()[f"{name}/{schema(name)}"])
 
 
 def as_logged(error: Exception) -> str:
-    """With every error behind it, and without the lines of source code."""
+    """Format the exception with its causes, omitting source lines."""
     return "".join(line for line in traceback.format_exception(error) if not line.startswith("  File"))
 
 
@@ -76,7 +76,7 @@ def test_every_upcaster_reads_an_earlier_schema_of_a_known_event() -> None:
     assert all(1 <= number < SCHEMAS[name] for name, number in UPCASTERS)
 
 
-def test_an_order_of_the_first_format_says_what_it_said() -> None:
+def test_order_placed_v1_is_upcast_without_loss() -> None:
     stored = golden()["OrderPlaced/1"]
     placed = decode("OrderPlaced", 1, json.dumps(stored))
     person, written = read_person(placed.person.text), json.loads(encode(placed)[2])
@@ -88,13 +88,13 @@ def test_an_order_of_the_first_format_says_what_it_said() -> None:
     assert (placed.customer, placed.country, placed.person.owner) == (stored["customer_id"], "DE", "")
 
 
-def test_a_note_of_the_first_format_is_the_text_that_it_was() -> None:
+def test_v1_notes_are_preserved() -> None:
     for name in ("HoldPlaced", "HoldReleased", "CancellationRequested"):
         stored = golden()[f"{name}/1"]
         assert json.loads(encode(decode(name, 1, json.dumps(stored)))[2]) == stored
 
 
-def test_no_stored_example_is_of_an_event_that_was_dropped() -> None:
+def test_no_stored_event_type_has_been_removed() -> None:
     assert {key.partition("/")[0] for key in golden()} <= set(EVENT_TYPES)
 
 
@@ -103,7 +103,7 @@ def test_every_field_of_an_event_is_stored() -> None:
         assert {field.name for field in fields(event)} == set(example(name))
 
 
-def test_an_unknown_type_or_schema_is_said_and_not_guessed() -> None:
+def test_unknown_type_or_schema_version_raises() -> None:
     with pytest.raises(UnknownEvent):
         decode("OrderTeleported", 1, "{}")
     with pytest.raises(UnknownEvent):
@@ -115,7 +115,7 @@ def test_a_field_that_a_newer_program_added_is_ignored() -> None:
     assert closed == orders.OrderClosed(outcome="cancelled", at=datetime(2026, 1, 1, tzinfo=UTC))
 
 
-def test_a_step_that_failed_before_unknown_outcomes_were_told_failed_for_sure() -> None:
+def test_step_failed_without_the_unknown_field_defaults_to_false() -> None:
     stored = {name: value for name, value in golden()["StepFailed/1"].items() if name != "unknown"}
     assert decode("StepFailed", 1, json.dumps(stored)).unknown is False
 
@@ -123,27 +123,27 @@ def test_a_step_that_failed_before_unknown_outcomes_were_told_failed_for_sure() 
 @pytest.mark.parametrize(
     "damage", ['{"outcome": "evaporated"}', '{"outcome": "evaporated", "at": "2026-01-01T00:00:00Z"}', "[", ""]
 )
-def test_a_damaged_event_is_refused_without_repeating_it(damage: str) -> None:
-    with pytest.raises(Poison) as refused:
+def test_decoding_error_does_not_quote_the_data(damage: str) -> None:
+    with pytest.raises(Poison) as raised:
         decode("OrderClosed", 1, damage)
-    assert "evaporated" not in as_logged(refused.value)
+    assert "evaporated" not in as_logged(raised.value)
 
 
 @pytest.mark.parametrize("channel", ["a\0b", "\ud800"])
-def test_what_the_database_would_not_take_is_refused_before_it_is_asked(channel: str) -> None:
+def test_text_that_jsonb_cannot_store_is_rejected(channel: str) -> None:
     with pytest.raises(Poison):
         encode(replace(an_order(), channel=channel))
 
 
-def test_the_letters_of_an_escaped_nul_are_only_letters() -> None:
+def test_literal_nul_escape_sequence_is_allowed() -> None:
     placed = replace(an_order(), channel="\\u0000")
     assert decode("OrderPlaced", 2, encode(placed)[2]) == placed
 
 
-def test_what_would_come_back_as_something_else_is_refused_without_repeating_it() -> None:
-    with pytest.raises(Poison) as refused:
+def test_round_trip_error_does_not_quote_the_data() -> None:
+    with pytest.raises(Poison) as raised:
         encode(orders.OrderClosed(outcome="evaporated", at=datetime(2026, 1, 1, tzinfo=UTC)))  # type: ignore[arg-type]
-    assert "evaporated" not in as_logged(refused.value)
+    assert "evaporated" not in as_logged(raised.value)
 
 
 @pytest.mark.parametrize("score", [object(), 1.0, "1", None])
@@ -153,7 +153,7 @@ def test_a_value_of_another_type_is_refused(score: Any) -> None:
         encode(replace(assessed, score=score))
 
 
-def test_a_damaged_event_says_where_and_not_what() -> None:
+def test_decoding_error_gives_the_field_path() -> None:
     stored = example("OrderPlaced")
     with pytest.raises(Poison, match=r"invalid value - at `\$.policy`"):
         decode("OrderPlaced", 2, json.dumps({**stored, "policy": "evaporated - at `$.secret`"}))
@@ -161,7 +161,7 @@ def test_a_damaged_event_says_where_and_not_what() -> None:
         decode("OrderPlaced", 2, json.dumps({**stored, "total": {"amount": "5", "currency": "EUR"}}))
 
 
-def test_what_is_known_of_an_event_is_stored_without_what_is_not() -> None:
+def test_metadata_omits_empty_fields() -> None:
     meta = Meta(command_id="c1", actor="ada")
     assert encode_meta(meta) == b'{"command_id":"c1","actor":"ada"}'
     assert decode_meta(encode_meta(meta)) == meta
@@ -169,7 +169,7 @@ def test_what_is_known_of_an_event_is_stored_without_what_is_not() -> None:
         encode_meta(replace(meta, actor="\ud800"))
 
 
-def test_the_schema_of_an_event_names_its_fields_and_times() -> None:
+def test_json_schema_lists_all_fields_and_marks_timestamps() -> None:
     for name, schema in event_schemas().items():
         stored = example(name)
         times = {field for field, value in stored.items() if str(value).startswith("2026-")}

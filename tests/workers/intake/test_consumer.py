@@ -1,4 +1,4 @@
-"""Orders through the broker: accepted once, answered if somebody asks, and never lost between the two."""
+"""Test order submission through the broker: idempotency, replies, dead letters and outages."""
 
 import json
 import random
@@ -29,51 +29,53 @@ from tests.corpus import document, encoded
 from tests.waiting import await_that
 
 DEADLINE_S = 10.0
-ANSWERS = "ow_reply_test"
+REPLY_QUEUE = "ow_reply_test"
 
 
-class Hall:
-    """A broker in memory with the intake behind it."""
+class IntakeHarness:
+    """An intake consumer connected to an in-memory broker."""
 
     def __init__(self, store: FaultyStore) -> None:
         self.broker: Broker = connect(BrokerSettings(url=f"memory:///{random.randrange(10**9)}"))
         self.store = store
         self.publisher = self.broker.publisher()
-        self.publisher.declare([INTAKE_QUEUE, ANSWERS])
-        self.graveyard = Graveyard()
+        self.publisher.declare([INTAKE_QUEUE, REPLY_QUEUE])
+        self.dead_letter_sink = Graveyard()
         consumer = self.broker.consumer([INTAKE_QUEUE], on_unreadable=self.refuse, prefetch=100)
-        self.role = IntakeConsumer(consumer, new_intake(store), Replies(self.broker.publisher()), self.graveyard)
+        self.worker = IntakeConsumer(
+            consumer, new_intake(store), Replies(self.broker.publisher()), self.dead_letter_sink
+        )
 
     def refuse(self, inbound: Inbound, reason: str) -> None:
-        self.role.refuse(inbound, reason)
+        self.worker.refuse(inbound, reason)
 
     @property
-    def buried(self) -> list[tuple[bytes, str]]:
-        return self.graveyard.letters
+    def dead_letters(self) -> list[tuple[bytes, str]]:
+        return self.dead_letter_sink.letters
 
-    def send(self, body: bytes, **labels: Any) -> None:
-        self.publisher.publish([Outbound(queue=INTAKE_QUEUE, body=body, **labels)])
+    def send(self, body: bytes, **properties: Any) -> None:
+        self.publisher.publish([Outbound(queue=INTAKE_QUEUE, body=body, **properties)])
 
-    def answers(self, count: int) -> list[Inbound]:
-        heard: list[Inbound] = []
-        consumer = self.broker.consumer([ANSWERS], on_unreadable=lambda inbound, _: inbound.settle())
-        consumer.start(lambda inbound: (heard.append(inbound), inbound.settle())[0])  # type: ignore[func-returns-value]
-        await_that(lambda: len(heard) >= count)
+    def replies(self, count: int) -> list[Inbound]:
+        received: list[Inbound] = []
+        consumer = self.broker.consumer([REPLY_QUEUE], on_unreadable=lambda inbound, _: inbound.settle())
+        consumer.start(lambda inbound: (received.append(inbound), inbound.settle())[0])  # type: ignore[func-returns-value]
+        await_that(lambda: len(received) >= count)
         consumer.stop(3.0)
-        return heard
+        return received
 
     @contextmanager
-    def open(self) -> Iterator["Hall"]:
-        ends: list[bool] = []
-        thread = threading.Thread(target=lambda: ends.append(self.role.run()))
+    def open(self) -> Iterator["IntakeHarness"]:
+        results: list[bool] = []
+        thread = threading.Thread(target=lambda: results.append(self.worker.run()))
         thread.start()
         try:
             yield self
         finally:
-            self.role.stop()
+            self.worker.stop()
             thread.join(DEADLINE_S)
             self.publisher.close()
-        assert ends == [True]
+        assert results == [True]
 
     def queues(self) -> dict[str, Any]:
         return QueueRegistry.named(self.broker.settings.url.removeprefix("memory:///")).queues
@@ -83,296 +85,296 @@ class Hall:
 
 
 @pytest.fixture
-def hall() -> Iterator[Hall]:
-    with Hall(FaultyStore()).open() as hall:
-        yield hall
+def harness() -> Iterator[IntakeHarness]:
+    with IntakeHarness(FaultyStore()).open() as harness:
+        yield harness
 
 
 def line(order_id: str, **changes: object) -> bytes:
     return encoded(document(order_id=order_id, **changes))
 
 
-def test_an_order_from_the_queue_is_accepted_and_answered(hall: Hall) -> None:
-    hall.send(line("A"), reply_to=ANSWERS, correlation_id="7")
-    (answer,) = hall.answers(1)
-    assert json.loads(answer.body) == {"order_id": "A", "status": "accepted", "errors": []}
-    assert answer.correlation_id == "7"
-    assert hall.store.orders() == ["A"]
+def test_queued_order_is_accepted_and_gets_a_reply(harness: IntakeHarness) -> None:
+    harness.send(line("A"), reply_to=REPLY_QUEUE, correlation_id="7")
+    (reply,) = harness.replies(1)
+    assert json.loads(reply.body) == {"order_id": "A", "status": "accepted", "errors": []}
+    assert reply.correlation_id == "7"
+    assert harness.store.orders() == ["A"]
 
 
-def test_many_orders_in_one_message_are_answered_line_by_line(hall: Hall) -> None:
-    hall.send(b"\n".join([line("A"), line("B", total=1), line("A"), b"{"]), reply_to=ANSWERS)
-    (answer,) = hall.answers(1)
-    outcomes = [json.loads(row) for row in answer.body.splitlines()]
-    assert [(one["order_id"], one["status"]) for one in outcomes] == [
+def test_reply_has_one_line_per_order(harness: IntakeHarness) -> None:
+    harness.send(b"\n".join([line("A"), line("B", total=1), line("A"), b"{"]), reply_to=REPLY_QUEUE)
+    (reply,) = harness.replies(1)
+    outcomes = [json.loads(row) for row in reply.body.splitlines()]
+    assert [(outcome["order_id"], outcome["status"]) for outcome in outcomes] == [
         ("A", "accepted"),
         ("B", "refused"),
         ("A", "already_known"),
         (None, "refused"),
     ]
     assert outcomes[1]["errors"][0]["field"] == "total"
-    assert hall.store.orders() == ["A"]
-    assert hall.buried == []
+    assert harness.store.orders() == ["A"]
+    assert harness.dead_letters == []
 
 
-def test_an_order_written_over_many_lines_is_one_order(hall: Hall) -> None:
-    hall.send(json.dumps(document(), indent=2).encode(), reply_to=ANSWERS)
-    assert decode_outcome(hall.answers(1)[0].body) == Accepted(order_id="SHOP-1")
+def test_pretty_printed_order_is_accepted(harness: IntakeHarness) -> None:
+    harness.send(json.dumps(document(), indent=2).encode(), reply_to=REPLY_QUEUE)
+    assert decode_outcome(harness.replies(1)[0].body) == Accepted(order_id="SHOP-1")
 
 
-def test_what_nobody_would_hear_of_becomes_a_dead_letter(hall: Hall) -> None:
+def test_rejection_without_a_reply_queue_is_dead_lettered(harness: IntakeHarness) -> None:
     for body in (b"{", line("A", total=1), b"[]", b"\n".join([line("X")] * 101), line("A", note="x\0")):
-        hall.send(body)
-    await_that(lambda: len(hall.buried) == 5)
-    assert hall.store.orders() == []
-    assert any("more than 100 orders" in reason for _, reason in hall.buried)
+        harness.send(body)
+    await_that(lambda: len(harness.dead_letters) == 5)
+    assert harness.store.orders() == []
+    assert any("more than 100 orders" in reason for _, reason in harness.dead_letters)
 
 
-def test_of_a_message_only_the_refused_orders_are_dead_letters(hall: Hall) -> None:
+def test_only_rejected_orders_of_a_message_are_dead_lettered(harness: IntakeHarness) -> None:
     wrong, with_card = line("B", total=1), line("C", note="4111 1111 1111 1111")
-    hall.send(b"\n".join([line("A"), wrong, b"{", with_card, line("D"), wrong, with_card[:-1]]))
-    await_that(lambda: len(hall.buried) == 4 and hall.is_empty())
-    assert hall.store.orders() == ["A", "D"]
-    assert [body for body, _ in hall.buried[:2]] == [wrong, b"{"]
-    assert not any(b"4111" in body for body, _ in hall.buried)
-    reasons = [reason for _, reason in hall.buried]
+    harness.send(b"\n".join([line("A"), wrong, b"{", with_card, line("D"), wrong, with_card[:-1]]))
+    await_that(lambda: len(harness.dead_letters) == 4 and harness.is_empty())
+    assert harness.store.orders() == ["A", "D"]
+    assert [body for body, _ in harness.dead_letters[:2]] == [wrong, b"{"]
+    assert not any(b"4111" in body for body, _ in harness.dead_letters)
+    reasons = [reason for _, reason in harness.dead_letters]
     assert [reason.partition(":")[0] for reason in reasons] == ["total", "order", "note", "order"]
 
 
 @pytest.mark.parametrize("number", ["4111 1111 1111 1111", "\uff14" + "\uff11" * 15])
-def test_card_data_is_kept_in_no_dead_letter(hall: Hall, number: str) -> None:
-    hall.send(line("A", note=number))
-    await_that(lambda: len(hall.buried) == 1 and hall.is_empty())
-    ((body, reason),) = hall.buried
+def test_card_data_is_masked_in_dead_letters(harness: IntakeHarness, number: str) -> None:
+    harness.send(line("A", note=number))
+    await_that(lambda: len(harness.dead_letters) == 1 and harness.is_empty())
+    ((body, reason),) = harness.dead_letters
     assert b'"order_id": "A"' in body
     assert "card data" in reason
-    assert not any(sign.isnumeric() for sign in body.decode())
+    assert not any(char.isnumeric() for char in body.decode())
 
 
-def test_what_cannot_be_read_is_a_dead_letter_even_if_it_is_answered(hall: Hall) -> None:
-    hall.send(b"{", reply_to=ANSWERS)
-    assert isinstance(decode_outcome(hall.answers(1)[0].body), Refused)
-    await_that(lambda: len(hall.buried) == 1)
+def test_unreadable_message_is_dead_lettered_despite_a_reply(harness: IntakeHarness) -> None:
+    harness.send(b"{", reply_to=REPLY_QUEUE)
+    assert isinstance(decode_outcome(harness.replies(1)[0].body), Refused)
+    await_that(lambda: len(harness.dead_letters) == 1)
 
 
 @pytest.mark.parametrize("body", [b"", b" " * 300_000])
-def test_who_sends_what_nobody_looks_into_hears_of_it(hall: Hall, body: bytes) -> None:
-    hall.send(body, reply_to=ANSWERS, correlation_id="7")
-    (answer,) = hall.answers(1)
-    outcome = decode_outcome(answer.body)
+def test_blank_message_gets_a_rejection_reply(harness: IntakeHarness, body: bytes) -> None:
+    harness.send(body, reply_to=REPLY_QUEUE, correlation_id="7")
+    (reply,) = harness.replies(1)
+    outcome = decode_outcome(reply.body)
     assert isinstance(outcome, Refused)
     assert "bytes" in outcome.errors[0].reason or "empty" in outcome.errors[0].reason
-    await_that(lambda: [kept for kept, _ in hall.buried] == [body])
+    await_that(lambda: [stored for stored, _ in harness.dead_letters] == [body])
 
 
 @pytest.mark.parametrize(
     "reply_to", ["ow_risk", "ow_dead", "ow_reply_nobody", "ow_reply_NOBODY", "shop.nobody", "x" * 255]
 )
-def test_an_answer_makes_no_queue_and_goes_into_none_of_the_pipelines(hall: Hall, reply_to: str) -> None:
-    hall.send(line("A"), reply_to=reply_to)
-    hall.send(line("B"), reply_to=ANSWERS)
-    hall.answers(1)
-    assert sorted(hall.store.orders()) == ["A", "B"]
-    await_that(hall.is_empty)
-    assert reply_to not in hall.queues()
+def test_reply_never_creates_a_queue_or_uses_a_pipeline_queue(harness: IntakeHarness, reply_to: str) -> None:
+    harness.send(line("A"), reply_to=reply_to)
+    harness.send(line("B"), reply_to=REPLY_QUEUE)
+    harness.replies(1)
+    assert sorted(harness.store.orders()) == ["A", "B"]
+    await_that(harness.is_empty)
+    assert reply_to not in harness.queues()
 
 
 @pytest.mark.parametrize("reply_to", ["ow_reply_X", "Shop.Answers", "amq.gen-JzTY20BRgKO", "antworten für uns"])
-def test_whoever_names_a_queue_of_their_own_is_answered_there(hall: Hall, reply_to: str) -> None:
-    hall.queues()[reply_to] = Queue()
-    hall.send(line("A"), reply_to=reply_to)
-    await_that(lambda: hall.queues()[reply_to].qsize() == 1)
+def test_reply_goes_to_a_custom_queue(harness: IntakeHarness, reply_to: str) -> None:
+    harness.queues()[reply_to] = Queue()
+    harness.send(line("A"), reply_to=reply_to)
+    await_that(lambda: harness.queues()[reply_to].qsize() == 1)
 
 
-def test_a_database_that_is_away_delays_orders_and_loses_none() -> None:
+def test_database_outage_delays_orders_without_loss() -> None:
     store = FaultyStore()
     store.before = once(StoreUnavailable("restarting"))
-    with Hall(store).open() as hall:
-        hall.send(line("A"))
+    with IntakeHarness(store).open() as harness:
+        harness.send(line("A"))
         await_that(lambda: store.orders() == ["A"])
-        await_that(hall.is_empty)
+        await_that(harness.is_empty)
 
 
-def test_orders_stay_in_the_queue_when_the_role_stops_while_the_database_is_away() -> None:
+def test_orders_stay_queued_after_shutdown_during_a_database_outage() -> None:
     store = FaultyStore()
 
-    def away(_: object) -> None:
+    def unavailable(_: object) -> None:
         raise StoreUnavailable("away")
 
-    store.before = away
-    hall = Hall(store)
-    with hall.open():
-        hall.send(line("A"))
+    store.before = unavailable
+    harness = IntakeHarness(store)
+    with harness.open():
+        harness.send(line("A"))
         await_that(lambda: store.appends > 0)
     assert store.orders() == []
-    assert hall.broker.publisher().depth(INTAKE_QUEUE) == 1
+    assert harness.broker.publisher().depth(INTAKE_QUEUE) == 1
 
 
-def test_a_dead_letter_that_cannot_be_kept_comes_again(hall: Hall) -> None:
-    hall.graveyard.before = once(BrokerUnavailable("away"))
-    hall.send(b"{")
-    await_that(lambda: len(hall.buried) == 1)
+def test_message_is_redelivered_when_dead_lettering_fails(harness: IntakeHarness) -> None:
+    harness.dead_letter_sink.before = once(BrokerUnavailable("away"))
+    harness.send(b"{")
+    await_that(lambda: len(harness.dead_letters) == 1)
 
 
-class Mouth:
-    """A publisher of answers that fails as often as it is told."""
+class FlakyPublisher:
+    """A reply publisher that fails a given number of times."""
 
     def __init__(self, failures: float = 0) -> None:
         self.failures = failures
-        self.said: list[Outbound] = []
-        self.may_speak = threading.Event()
-        self.may_speak.set()
+        self.sent: list[Outbound] = []
+        self.unblock = threading.Event()
+        self.unblock.set()
 
     def answer(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
-        assert self.may_speak.wait(DEADLINE_S)
+        assert self.unblock.wait(DEADLINE_S)
         if self.failures > 0:
             self.failures -= 1
             raise BrokerUnavailable("no")
-        self.said += messages
+        self.sent += messages
         return []
 
 
-def asking(label: str = "", done: list[str] | None = None) -> Inbound:
+def request_message(correlation_id: str = "", done: list[str] | None = None) -> Inbound:
     settled = [] if done is None else done
     return Inbound(
         queue=INTAKE_QUEUE,
         body=b"",
-        reply_to=ANSWERS,
-        correlation_id=label,
-        settle=lambda: settled.append(label),
+        reply_to=REPLY_QUEUE,
+        correlation_id=correlation_id,
+        settle=lambda: settled.append(correlation_id),
     )
 
 
-def test_answers_that_cannot_be_sent_hold_up_nobody_for_ever() -> None:
-    replies = Replies(Mouth(failures=inf))  # type: ignore[arg-type]
+def test_unsendable_replies_are_dropped() -> None:
+    replies = Replies(FlakyPublisher(failures=inf))  # type: ignore[arg-type]
     replies.start()
     done: list[str] = []
     for _ in range(20_000):
-        replies.answer(asking(done=done), [Accepted(order_id="A")])
+        replies.answer(request_message(done=done), [Accepted(order_id="A")])
     assert replies.stop(DEADLINE_S)
     assert (replies.dropped, len(done)) == (20_000, 20_000)
 
 
-def test_a_message_is_kept_until_its_answer_is_on_its_way() -> None:
-    mouth, done = Mouth(failures=2), list[str]()
-    mouth.may_speak.clear()
-    replies = Replies(mouth)  # type: ignore[arg-type]
+def test_message_is_acknowledged_only_after_its_reply() -> None:
+    publisher, done = FlakyPublisher(failures=2), list[str]()
+    publisher.unblock.clear()
+    replies = Replies(publisher)  # type: ignore[arg-type]
     replies.start()
-    replies.answer(asking("7", done), [Accepted(order_id="A")])
+    replies.answer(request_message("7", done), [Accepted(order_id="A")])
     assert done == []
-    mouth.may_speak.set()
+    publisher.unblock.set()
     await_that(lambda: done == ["7"])
-    assert [answer.correlation_id for answer in mouth.said] == ["7"]
+    assert [answer.correlation_id for answer in publisher.sent] == ["7"]
     assert replies.stop(DEADLINE_S)
     assert replies.dropped == 0
 
 
-def test_orders_that_waited_long_for_the_database_are_put_back_as_new_ones(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A broker counts the hours that we held them, and would have them taken for killers."""
+def test_orders_are_republished_during_a_long_database_outage(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise the broker would count the redeliveries and treat them as poison messages."""
     monkeypatch.setattr(consumer, "HELD_S", 0.3)
     store = FaultyStore()
-    hall = Hall(store)
+    harness = IntakeHarness(store)
 
-    def away(_: object) -> None:
-        if len(hall.graveyard.renewed) < 3:
+    def unavailable(_: object) -> None:
+        if len(harness.dead_letter_sink.renewed) < 3:
             raise StoreUnavailable("away")
 
-    store.before = away
-    with hall.open():
-        hall.send(line("A"))
+    store.before = unavailable
+    with harness.open():
+        harness.send(line("A"))
         await_that(lambda: store.orders() == ["A"])
-        await_that(hall.is_empty)
-    assert [inbound.body for inbound in hall.graveyard.renewed] == [line("A")] * 3
-    assert hall.buried == []
+        await_that(harness.is_empty)
+    assert [inbound.body for inbound in harness.dead_letter_sink.renewed] == [line("A")] * 3
+    assert harness.dead_letters == []
 
 
 @pytest.mark.parametrize(
     "outcome", [Accepted(order_id="A"), AlreadyKnown(order_id="A"), Refused(order_id=None, errors=())], ids=repr
 )
-def test_an_outcome_travels_and_comes_back(outcome: Outcome) -> None:
+def test_outcome_survives_a_round_trip(outcome: Outcome) -> None:
     assert decode_outcome(encode_outcome(outcome)) == outcome
 
 
 def test_a_message_that_is_too_large_is_not_parsed() -> None:
-    opened = open_message(Inbound(queue=INTAKE_QUEUE, body=line("A") + b" " * 3_000_000))
-    assert opened.is_unreadable()
+    parsed = open_message(Inbound(queue=INTAKE_QUEUE, body=line("A") + b" " * 3_000_000))
+    assert parsed.is_unreadable()
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
 @pytest.mark.parametrize("form", ["[{}, {}, {}]", "[{}\n,{}\n,{}\n]", "[\n{},\n{},\n{}\n]\n", "{}\n{}\n{}"])
 @pytest.mark.parametrize("indent", [None, 2])
-def test_a_message_may_hold_orders_in_every_form(encoding: str, form: str, indent: int | None) -> None:
+def test_arrays_json_lines_and_concatenated_json_are_parsed(encoding: str, form: str, indent: int | None) -> None:
     text = form.format(*(json.dumps(document(order_id=f"A{number}"), indent=indent) for number in range(3)))
-    opened = open_message(Inbound(queue=INTAKE_QUEUE, body=text.encode(encoding)))
-    assert [order.order_id for order in opened.orders()] == ["A0", "A1", "A2"]
+    parsed = open_message(Inbound(queue=INTAKE_QUEUE, body=text.encode(encoding)))
+    assert [order.order_id for order in parsed.orders()] == ["A0", "A1", "A2"]
 
 
 @pytest.mark.parametrize("body", [b"[]", b"[" * 100_000, b"PK\x03\x04", b"7", b"\x00\xff\xfe"])
-def test_a_message_without_any_order_is_one_part_that_is_refused(body: bytes) -> None:
-    opened = open_message(Inbound(queue=INTAKE_QUEUE, body=body))
-    assert [type(part) for part in opened.parts] == [Refusal]
-    assert opened.documents == [body]
+def test_message_without_orders_gives_one_rejection(body: bytes) -> None:
+    parsed = open_message(Inbound(queue=INTAKE_QUEUE, body=body))
+    assert [type(part) for part in parsed.parts] == [Refusal]
+    assert parsed.documents == [body]
 
 
 # --- the producer ---
 
 
 @pytest.fixture
-def producer(hall: Hall) -> Iterator[OrderProducer]:
-    hall.publisher.declare(["ow_reply_producer"])
-    answers = hall.broker.consumer(["ow_reply_producer"], on_unreadable=lambda inbound, _: inbound.settle())
-    with OrderProducer(BrokerTransport(hall.broker.publisher(), answers, "ow_reply_producer")) as producer:
+def producer(harness: IntakeHarness) -> Iterator[OrderProducer]:
+    harness.publisher.declare(["ow_reply_producer"])
+    replies = harness.broker.consumer(["ow_reply_producer"], on_unreadable=lambda inbound, _: inbound.settle())
+    with OrderProducer(BrokerTransport(harness.broker.publisher(), replies, "ow_reply_producer")) as producer:
         yield producer
 
 
-def test_a_producer_gets_the_order_id_through_the_broker(hall: Hall, producer: OrderProducer) -> None:
+def test_a_producer_gets_the_order_id_through_the_broker(harness: IntakeHarness, producer: OrderProducer) -> None:
     assert producer.submit(document(order_id="A")) == "A"
     assert producer.submit(line("A")) == "A"
-    assert hall.store.orders() == ["A"]
+    assert harness.store.orders() == ["A"]
 
 
-def test_a_producer_submits_many(hall: Hall, producer: OrderProducer) -> None:
+def test_a_producer_submits_many(harness: IntakeHarness, producer: OrderProducer) -> None:
     orders = [document(order_id=f"A{number}") for number in range(250)]
     outcomes = list(producer.submit_many([*orders, document(total=1), orders[0]]))
     assert [type(outcome) for outcome in outcomes] == [Accepted] * 250 + [Refused, AlreadyKnown]
-    assert len(hall.store.orders()) == 250
+    assert len(harness.store.orders()) == 250
 
 
-def test_a_refused_order_is_refused_before_it_travels(hall: Hall, producer: OrderProducer) -> None:
+def test_producer_validates_before_publishing(harness: IntakeHarness, producer: OrderProducer) -> None:
     with pytest.raises(Refusal, match="total"):
         producer.submit(document(total=1))
     with pytest.raises(Refusal, match="JSON"):
         producer.submit("{")
-    assert hall.store.appends == 0
+    assert harness.store.appends == 0
 
 
-def test_another_content_under_the_same_key_is_refused_by_the_other_side(producer: OrderProducer) -> None:
+def test_producer_raises_for_a_conflicting_duplicate(producer: OrderProducer) -> None:
     producer.submit(document())
     with pytest.raises(Refusal, match="different content"):
         producer.submit(document(note="other"))
 
 
-def test_a_producer_takes_its_queue_for_answers_away(hall: Hall) -> None:
+def test_producer_deletes_its_reply_queue(harness: IntakeHarness) -> None:
     reply_to = "ow_reply_tmp_1"
-    hall.publisher.declare([reply_to])
-    answers = hall.broker.consumer([reply_to], on_unreadable=lambda inbound, _: inbound.settle())
-    with OrderProducer(BrokerTransport(hall.broker.publisher(), answers, reply_to)) as producer:
+    harness.publisher.declare([reply_to])
+    replies = harness.broker.consumer([reply_to], on_unreadable=lambda inbound, _: inbound.settle())
+    with OrderProducer(BrokerTransport(harness.broker.publisher(), replies, reply_to)) as producer:
         producer.submit(document())
-        assert hall.publisher.depth(reply_to) == 0
-    assert hall.publisher.depth(reply_to) is None
+        assert harness.publisher.depth(reply_to) == 0
+    assert harness.publisher.depth(reply_to) is None
 
 
-def test_a_producer_without_an_answer_says_that_a_repeat_is_safe() -> None:
+def test_producer_timeout_says_that_retrying_is_safe() -> None:
     broker = connect(BrokerSettings(url=f"memory:///{random.randrange(10**9)}"))
-    answers = broker.consumer([ANSWERS], on_unreadable=lambda inbound, _: inbound.settle())
+    replies = broker.consumer([REPLY_QUEUE], on_unreadable=lambda inbound, _: inbound.settle())
     with (
-        OrderProducer(BrokerTransport(broker.publisher(), answers, ANSWERS, timeout_s=0.05)) as producer,
+        OrderProducer(BrokerTransport(broker.publisher(), replies, REPLY_QUEUE, timeout_s=0.05)) as producer,
         pytest.raises(OutcomeUnknown, match="that is safe"),
     ):
         producer.submit(document())
 
 
-def test_the_direct_door_waits_for_a_database_that_comes_back_and_not_for_ever() -> None:
+def test_database_transport_retries_until_its_timeout() -> None:
     closed: list[bool] = []
     store = FaultyStore()
     store.before = once(StoreUnavailable("restarting"))
@@ -380,18 +382,18 @@ def test_the_direct_door_waits_for_a_database_that_comes_back_and_not_for_ever()
         assert producer.submit(document()) == "SHOP-1"
     assert closed == [True]
 
-    class Away:
+    class UnavailableIntake:
         def accept(self, batch: Sequence[OrderSubmission]) -> Sequence[Outcome]:
             raise StoreUnavailable("away")
 
     with pytest.raises(StoreUnavailable):
-        OrderProducer(DatabaseTransport(Away(), lambda: None, patience_s=0.0)).submit(document())
+        OrderProducer(DatabaseTransport(UnavailableIntake(), lambda: None, patience_s=0.0)).submit(document())
 
 
-def test_long_messages_are_read_a_few_at_a_time() -> None:
+def test_batch_size_is_limited_in_bytes() -> None:
     broker = connect(BrokerSettings(url="memory://"))
     consumer = broker.consumer([INTAKE_QUEUE], on_unreadable=Graveyard())
-    role = IntakeConsumer(consumer, new_intake(FaultyStore()), Replies(broker.publisher()), Graveyard())
+    worker = IntakeConsumer(consumer, new_intake(FaultyStore()), Replies(broker.publisher()), Graveyard())
     for _ in range(5):
-        role._inbox.put(Inbound(queue=INTAKE_QUEUE, body=b" " * 1_500_000))
-    assert [len(role._take()) for _ in range(3)] == [3, 2, 0]
+        worker._inbox.put(Inbound(queue=INTAKE_QUEUE, body=b" " * 1_500_000))
+    assert [len(worker._next_batch()) for _ in range(3)] == [3, 2, 0]

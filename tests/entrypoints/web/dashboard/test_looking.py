@@ -101,7 +101,7 @@ def test_what_people_did_to_the_installation_is_told_with_its_reason(runtime: Ru
     runtime.live.changes().change(lambda values: {**values, "batch": 7}, who="cli:bob", why="a slow database")
     page = " ".join(here.page("/people").text.split())
     assert "cli:ada carrier: closed to open they called" in page
-    assert "cli:bob batch: as told at the start -> 7 a slow database" in page
+    assert "cli:bob batch: startup value -> 7 a slow database" in page
 
 
 def test_settings_say_who_set_them_and_read_models_how_far_they_are(here: Browser) -> None:

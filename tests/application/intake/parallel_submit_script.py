@@ -1,6 +1,6 @@
-"""A process that submits a file with helpers, into a text file in place of a database: `helped.py SOURCE STORED MISCHIEF`.
+"""Run a parallel submission into a text file and print the report. Arguments: SOURCE STORED FAULT.
 
-Prints its report. It is a process of its own, because only one with a single thread may fork helpers.
+This is a separate program because only a single-threaded process can fork safely.
 """
 
 import os
@@ -25,55 +25,55 @@ from orderwright.domain.errors import StoreUnavailable
 BATCH = 10
 
 
-class Log:
-    """Every third batch is ready later than those behind it. Does its mischief at the order with the number 150."""
+class FileIntake:
+    """Write order IDs to a file. Delay every third batch, and inject the fault at order A150."""
 
-    def __init__(self, path: Path, mischief: str, before_storing: Callable[[], None]) -> None:
+    def __init__(self, path: Path, fault: str, before_storing: Callable[[], None]) -> None:
         self._path = path
-        self._mischief = mischief
+        self._fault = fault
         self._before_storing = before_storing
 
     def accept(self, batch: Sequence[OrderSubmission]) -> list[Outcome]:
-        time.sleep(0.01 * (int(batch[0].order_id[1:]) // BATCH % 3 == 0))  # work that takes long
+        time.sleep(0.01 * (int(batch[0].order_id[1:]) // BATCH % 3 == 0))  # simulate slow encryption
         self._before_storing()
-        if any(one.order_id == "A150" for one in batch):
-            self._misbehave()
+        if any(order.order_id == "A150" for order in batch):
+            self._inject_fault()
         with self._path.open("a") as file:
-            file.writelines(f"{one.order_id}\n" for one in batch)
-        return [Accepted(order_id=one.order_id) for one in batch]
+            file.writelines(f"{order.order_id}\n" for order in batch)
+        return [Accepted(order_id=order.order_id) for order in batch]
 
-    def _misbehave(self) -> None:
-        match self._mischief:
+    def _inject_fault(self) -> None:
+        match self._fault:
             case "kill":
                 os.kill(os.getpid(), signal.SIGKILL)
-            case "away":
-                raise StoreUnavailable("it is away")
+            case "outage":
+                raise StoreUnavailable("database unavailable")
             case "stop":
                 os.kill(os.getppid(), signal.SIGUSR1)
-                assert parallel._here._turns.wait(30), "nobody was told to stop"
+                assert parallel._submitter._sequencer.wait(30), "the parent did not stop the submission"
             case "orphan":
                 sys.stderr.write(str(os.getpid()))
                 sys.stderr.flush()
                 os.kill(os.getppid(), signal.SIGKILL)
                 signal.pause()
             case "crash":
-                raise RuntimeError("a mistake of ours")
+                raise RuntimeError("unexpected error")
 
 
 def main() -> None:
-    source, stored, mischief = sys.argv[1:]
+    source, stored, fault = sys.argv[1:]
 
     @contextmanager
-    def intake(before_storing: Callable[[], None]) -> Iterator[Log]:
-        if mischief == "no way":
-            raise StoreUnavailable("it has no connection left")
-        yield Log(Path(stored), mischief, before_storing)
+    def intake(before_storing: Callable[[], None]) -> Iterator[FileIntake]:
+        if fault == "no connection":
+            raise StoreUnavailable("too many connections")
+        yield FileIntake(Path(stored), fault, before_storing)
 
     stop, rejects = threading.Event(), []
     signal.signal(signal.SIGUSR1, lambda *_: stop.set())
     writer = type("Writer", (), {"write": rejects.append})()
-    with ProcessPool(3, intake, SubmitSettings(batch=BATCH, patience_s=0)) as helpers, Path(source).open("rb") as file:
-        report = submit_side_by_side(file, helpers, rejects=writer, stop=stop)
+    with ProcessPool(3, intake, SubmitSettings(batch=BATCH, patience_s=0)) as pool, Path(source).open("rb") as file:
+        report = submit_side_by_side(file, pool, rejects=writer, stop=stop)
     sys.stdout.buffer.write(orjson.dumps({**asdict(report), "rejects": b"".join(rejects).decode()}))
 
 
