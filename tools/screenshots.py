@@ -1,6 +1,6 @@
-"""The pictures of the README, taken anew: the demo's sample orders on their way, while the carrier sells no labels.
+"""Regenerate the README's dashboard screenshots, using the demo orders and a simulated carrier outage.
 
-`make screenshots` writes them to docs/pictures. Look at them before you commit them.
+`make screenshots` writes them to docs/pictures. Review them before committing.
 """
 
 import base64
@@ -14,94 +14,94 @@ from contextlib import ExitStack, contextmanager
 from itertools import islice
 from pathlib import Path
 
+from tests.browser.driver import DashboardDriver
+
 from orderwright.entrypoints.demo import northwind, scenario
-from tests.browser.person import Person
 from tests.e2e.program import Program
 from tests.servers.chromium import chromium, find_chromium
 from tests.servers.simulator import Simulator
 
 PICTURES = Path(__file__).parents[1] / "docs" / "pictures"
 SIZE = {"width": 1120, "height": 1052, "deviceScaleFactor": 1.25, "mobile": False}
-PRINTED = re.compile(r"pages for people: (\S+)")
-ORDERS, BEFORE = 500, 430
-"""So many of them come, and so many before the outage."""
-BEHAVIOUR = {**json.loads(scenario.BEHAVIOUR), "transit_jitter_ms": 90_000}
+STARTUP_LINK = re.compile(r"pages for people: (\S+)")
+ORDERS, ORDERS_BEFORE_OUTAGE = 500, 430
+BEHAVIOR = {**json.loads(scenario.BEHAVIOUR), "transit_jitter_ms": 90_000}
 OUTAGE = {"faults_of": {"label": {"unavailable": 1.0}}}
-EARLY = ("placed 0", "approved 0", "authorized 0")
-"""On the page of the pipeline: all orders have come as far as the labels."""
-WITHIN_S = 300
+EARLY_STAGES_EMPTY = ("placed 0", "approved 0", "authorized 0")
+"""Pipeline page text that shows that every order has reached the label step."""
+TIMEOUT_S = 300
 NAME, PASSWORD = "ada", "seven ochre kettles sing"
 
 
 def main() -> int:
-    """Take both."""
+    """Capture the pipeline page and an order page."""
     programs = find_chromium()
     if programs is None:
-        print("the pictures need a browser (Debian: apt install chromium chromium-driver)", file=sys.stderr)
+        print("screenshots require a browser (Debian: apt install chromium chromium-driver)", file=sys.stderr)
         return 1
     PICTURES.mkdir(exist_ok=True)
     with tempfile.TemporaryDirectory() as name, ExitStack() as stack:
-        folder = Path(name)
-        folder.chmod(0o755)  # the embedded PostgreSQL runs as somebody else where we are root
-        program, world, address = stack.enter_context(installation(folder))
-        ada = Person(stack.enter_context(chromium(programs)), address)
-        ada.browser.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", SIZE)
-        ada.browser.execute_cdp_cmd("Emulation.setScrollbarsHidden", {"hidden": True})
-        ada.begins()
-        ada.signs_in(NAME, PASSWORD)
-        sell(program, world, ada)
-        take(ada, "pipeline")
+        directory = Path(name)
+        directory.chmod(0o755)  # under root, the embedded PostgreSQL runs as another user
+        program, simulator, address = stack.enter_context(installation(directory))
+        user = DashboardDriver(stack.enter_context(chromium(programs)), address)
+        user.browser.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", SIZE)
+        user.browser.execute_cdp_cmd("Emulation.setScrollbarsHidden", {"hidden": True})
+        user.start()
+        user.sign_in(NAME, PASSWORD)
+        run_scenario(program, simulator, user)
+        capture(user, "pipeline")
         held = program.call("orders", "list", "--stage", "held", "--json").json()
-        ada.goes_to(f"/order/{max(held, key=lambda order: order['lines'])['order_id']}")
-        ada.awaits("until an operator releases it.")
-        take(ada, "order")
+        user.visit(f"/order/{max(held, key=lambda order: order['lines'])['order_id']}")
+        user.wait_for_text("until somebody releases it.")
+        capture(user, "order")
     return 0
 
 
 @contextmanager
-def installation(folder: Path) -> Iterator[tuple[Program, Simulator, str]]:
-    """All of it with the settings of the demo, an outside world to command, and the address of the pages."""
-    settings = folder / "orderwright.toml"
-    settings.write_text(scenario.settings_file(str(folder / "data")), encoding="utf-8")
-    world = Simulator(folder, **BEHAVIOUR)
-    program = Program(folder, {"ORDERWRIGHT_CONFIG": str(settings), "ORDERWRIGHT_GATEWAY_URL": world.url})
+def installation(directory: Path) -> Iterator[tuple[Program, Simulator, str]]:
+    """Run `orderwright dev` with the demo settings. Yield the CLI runner, the simulator and the dashboard URL."""
+    settings = directory / "orderwright.toml"
+    settings.write_text(scenario.settings_file(str(directory / "data")), encoding="utf-8")
+    simulator = Simulator(directory, **BEHAVIOR)
+    program = Program(directory, {"ORDERWRIGHT_CONFIG": str(settings), "ORDERWRIGHT_GATEWAY_URL": simulator.url})
     try:
         with program.running("dev") as dev:
             dev.await_word("pages for people")
             program.call("users", "add", NAME, "--role", "operate", stdin=PASSWORD.encode())
             goods = scenario.first_delivery(islice(northwind.submissions(), ORDERS))
             rows = [f"{warehouse},{sku},{units}" for (warehouse, sku), units in goods.items()]
-            (folder / "goods.csv").write_text("\n".join(["warehouse,sku,quantity", *rows]), encoding="utf-8")
+            (directory / "goods.csv").write_text("\n".join(["warehouse,sku,quantity", *rows]), encoding="utf-8")
             program.call("stock", "receive", "--file", "goods.csv", "--delivery", "lorry-1")
             try:
-                yield program, world, PRINTED.findall(dev.log.read_text(encoding="utf-8"))[-1]
+                yield program, simulator, STARTUP_LINK.findall(dev.log.read_text(encoding="utf-8"))[-1]
             finally:
                 dev.end(signal.SIGINT)
     finally:
-        world.kill()
+        simulator.kill()
 
 
-def sell(program: Program, world: Simulator, person: Person) -> None:
-    """Most orders go as far as they can; the last ones meet the outage."""
+def run_scenario(program: Program, simulator: Simulator, user: DashboardDriver) -> None:
+    """Process most orders normally, then submit the rest during the outage."""
     orders = list(islice(northwind.order_lines(), ORDERS))
-    submit(program, orders[:BEFORE])
-    person.follows("Pipeline")
-    person.awaits(*EARLY, "planned 0", within_s=WITHIN_S)
-    world.behave(**OUTAGE)
-    submit(program, orders[BEFORE:])
-    person.follows("Pipeline")
-    person.awaits(*EARLY, "open: nobody calls it", within_s=WITHIN_S)
+    submit(program, orders[:ORDERS_BEFORE_OUTAGE])
+    user.click_link("Pipeline")
+    user.wait_for_text(*EARLY_STAGES_EMPTY, "planned 0", within_s=TIMEOUT_S)
+    simulator.behave(**OUTAGE)
+    submit(program, orders[ORDERS_BEFORE_OUTAGE:])
+    user.click_link("Pipeline")
+    user.wait_for_text(*EARLY_STAGES_EMPTY, "open: calls blocked", within_s=TIMEOUT_S)
 
 
 def submit(program: Program, orders: list[bytes]) -> None:
-    """As a shop does."""
+    """Submit orders through the CLI."""
     (program.folder / "orders.jsonl").write_bytes(b"\n".join(orders))
     program.call("submit", "orders.jsonl")
 
 
-def take(person: Person, name: str) -> None:
-    """What he sees now."""
-    picture = person.browser.execute_cdp_cmd("Page.captureScreenshot", {"format": "png"})
+def capture(user: DashboardDriver, name: str) -> None:
+    """Save a screenshot of the current page."""
+    picture = user.browser.execute_cdp_cmd("Page.captureScreenshot", {"format": "png"})
     (PICTURES / f"{name}.png").write_bytes(base64.b64decode(picture["data"]))
 
 

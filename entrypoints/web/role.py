@@ -1,6 +1,6 @@
-"""What an address offers, and the role that offers it.
+"""The `web` role: mount the selected WSGI applications and serve them.
 
-Each offer is a WSGI application with a name and a place. `--serve` chooses among them, so nothing that was not named can be reached by any path.
+Applications that `--serve` does not name are never created, so no path can reach them.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -11,19 +11,20 @@ from werkzeug.wrappers import Response
 
 from orderwright.application.support.health import HeartbeatPort
 from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.web.aliases import PATH_PREFIXES
 from orderwright.entrypoints.web.dashboard import application
 from orderwright.entrypoints.web.server import Address, Server
-from orderwright.entrypoints.web.webhooks import hooks
+from orderwright.entrypoints.web.webhooks import create_webhooks
 
 if TYPE_CHECKING:
     from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
 
-EVERYWHERE = ("0.0.0.0", "::", "")  # noqa: S104 - not where we listen
+WILDCARD_HOSTS = ("0.0.0.0", "::", "")  # noqa: S104 - only compared, never bound
 
 
-class Companion(Protocol):
-    """What works beside the server for an offer."""
+class BackgroundTask(Protocol):
+    """A task that runs alongside the HTTP server."""
 
     def start(self) -> None: ...
 
@@ -32,78 +33,82 @@ class Companion(Protocol):
     def is_ready(self) -> bool: ...
 
 
-class Offer(NamedTuple):
-    """`place`: the beginning of its paths; empty: whatever belongs to no other. `first_path`: where a person begins."""
+class Mount(NamedTuple):
+    """A WSGI application mounted at `prefix`, or the default application if `prefix` is empty.
 
-    place: str
+    `startup_path` returns the path of the link to print at startup.
+    """
+
+    prefix: str
     application: "WSGIApplication"
-    companion: Companion | None = None
-    first_path: Callable[[], str] | None = None
+    task: BackgroundTask | None = None
+    startup_path: Callable[[], str] | None = None
 
 
-def _hooks(runtime: Runtime) -> Offer:
-    application, follower = hooks(runtime)
-    return Offer("/hooks", application, follower)
+def _webhooks(runtime: Runtime) -> Mount:
+    application, processor = create_webhooks(runtime)
+    return Mount("/webhooks", application, processor)
 
 
-def _pages(runtime: Runtime) -> Offer:
-    pages = application(runtime)
-    return Offer("", pages, first_path=pages.first_path)
+def _dashboard(runtime: Runtime) -> Mount:
+    dashboard = application(runtime)
+    return Mount("", dashboard, startup_path=dashboard.startup_path)
 
 
-OFFERS: Mapping[str, Callable[[Runtime], Offer]] = {"hooks": _hooks, "pages": _pages}
+OFFERS: Mapping[str, Callable[[Runtime], Mount]] = {"hooks": _webhooks, "pages": _dashboard}
 
 
 class WebRole:
-    """`run` serves until `stop`; True if everything that was asked has been answered."""
+    """The server and its background tasks. `run` serves until `stop` and returns whether all requests finished."""
 
-    def __init__(self, offers: Sequence[Offer], address: Address, *, grace_s: float, pulse: HeartbeatPort) -> None:
-        self._companions = [offer.companion for offer in offers if offer.companion is not None]
+    def __init__(self, mounts: Sequence[Mount], address: Address, *, grace_s: float, pulse: HeartbeatPort) -> None:
+        self._tasks = [mount.task for mount in mounts if mount.task is not None]
         self._server = Server(
-            _mounted(offers, self._is_ready), address, grace_s=grace_s, pulse=pulse, is_ready=self._is_ready
+            _dispatcher(mounts, self._is_ready), address, grace_s=grace_s, pulse=pulse, is_ready=self._is_ready
         )
         self.port = self._server.port
-        self._host = address.host if address.host not in EVERYWHERE else "127.0.0.1"
-        self._first_paths = [offer.first_path for offer in offers if offer.first_path is not None]
+        self._host = address.host if address.host not in WILDCARD_HOSTS else "127.0.0.1"
+        self._startup_paths = [mount.startup_path for mount in mounts if mount.startup_path is not None]
 
     def first_pages(self) -> list[str]:
-        """The addresses at which people on this machine begin."""
+        """Return the startup links for a browser on this machine."""
         host = f"[{self._host}]" if ":" in self._host else self._host
-        return [f"http://{host}:{self.port}{first_path()}" for first_path in self._first_paths]
+        return [f"http://{host}:{self.port}{startup_path()}" for startup_path in self._startup_paths]
 
     def run(self) -> bool:
-        for companion in self._companions:
-            companion.start()
+        for task in self._tasks:
+            task.start()
         try:
             return self._server.run()
         finally:
-            for companion in self._companions:
-                companion.stop()
+            for task in self._tasks:
+                task.stop()
 
     def stop(self) -> None:
         self._server.stop()
 
     def _is_ready(self) -> bool:
-        return all(companion.is_ready() for companion in self._companions)
+        return all(task.is_ready() for task in self._tasks)
 
 
 def web_role(runtime: Runtime, names: Sequence[str], address: Address, *, pulse: HeartbeatPort) -> WebRole:
-    """Raises `Misconfigured` if one of them cannot be served here."""
-    offers = [OFFERS[name](runtime) for name in names]
-    return WebRole(offers, address, grace_s=runtime.settings.grace_s, pulse=pulse)
+    """Create the role for the named applications. Raise `Misconfigured` if one cannot be served."""
+    mounts = [OFFERS[name](runtime) for name in names]
+    return WebRole(mounts, address, grace_s=runtime.settings.grace_s, pulse=pulse)
 
 
-def _mounted(offers: Sequence[Offer], is_ready: Callable[[], bool]) -> "WSGIApplication":
-    places = {offer.place: offer.application for offer in offers}
-    rest = places.pop("", Response("not found\n", 404))
-    return DispatcherMiddleware(rest, {**places, "/healthz": _health(is_ready)})
+def _dispatcher(mounts: Sequence[Mount], is_ready: Callable[[], bool]) -> "WSGIApplication":
+    by_prefix = {mount.prefix: mount.application for mount in mounts}
+    default = by_prefix.pop("", Response("not found\n", 404))
+    by_prefix |= {old: by_prefix[new] for old, new in PATH_PREFIXES.items() if new in by_prefix}
+    return DispatcherMiddleware(default, {**by_prefix, "/healthz": _health(is_ready)})
 
 
 def _health(is_ready: Callable[[], bool]) -> "WSGIApplication":
-    """For proxies and probes, as often as they like: it looks at nothing."""
-    good, bad = Response("ok\n"), Response("not ready\n", 503)
+    """Create the health endpoint. It does no I/O, so probes can call it at any rate."""
+    ready, not_ready = Response("ok\n"), Response("not ready\n", 503)
 
-    def answer(environ: "WSGIEnvironment", start_response: "StartResponse") -> Iterable[bytes]:
-        return (good if is_ready() else bad)(environ, start_response)
+    def respond(environ: "WSGIEnvironment", start_response: "StartResponse") -> Iterable[bytes]:
+        return (ready if is_ready() else not_ready)(environ, start_response)
 
-    return answer
+    return respond

@@ -1,8 +1,8 @@
-"""HTTP for the role `web`, with limits on everything and a drain.
+"""HTTP server with resource limits and graceful shutdown.
 
-The server is waitress: synchronous like the rest of the program, one process with a few threads, and nothing else to install. One loop reads
-all requests, and a thread is given whole ones only; so whoever sends slowly holds a socket, and nobody up. What it lacks is added here: a request must
-have arrived within some seconds, and whoever stops it waits for what was begun.
+It uses waitress, which is synchronous, threaded and has no dependencies. One event loop reads all requests and passes
+only complete ones to the threads, so a slow client occupies a socket but no thread. This module adds a timeout for
+receiving a request, and draining on shutdown.
 """
 
 import logging
@@ -26,21 +26,21 @@ if TYPE_CHECKING:
     from wsgiref.types import WSGIApplication
 
 log = structlog.get_logger()
-logging.getLogger("waitress.queue").setLevel(logging.ERROR)  # has a word for every request that waits for a thread
+logging.getLogger("waitress.queue").setLevel(logging.ERROR)  # otherwise logs every queued request
 
-LARGEST_BODY = 1_000_000
-LARGEST_HEAD = 16_384
-MOST_CONNECTIONS = 200
+MAX_BODY_BYTES = 1_000_000
+MAX_HEADER_BYTES = 16_384
+MAX_CONNECTIONS = 200
 THREADS = 8
-ARRIVAL_S = 15.0
-IDLE_S = 60
-TURN_S = 1.0
-LAST_S = 0.05
+READ_TIMEOUT_S = 15.0
+IDLE_TIMEOUT_S = 60
+POLL_INTERVAL_S = 1.0
+DRAIN_POLL_INTERVAL_S = 0.05
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Address:
-    """Port 0 takes any free port and tells it in `port_file`."""
+    """The address to listen on. Port 0 selects a free port. The port is written to `port_file`, if given."""
 
     host: str = "127.0.0.1"
     port: int = 0
@@ -48,20 +48,20 @@ class Address:
 
 
 class _Channel(HTTPChannel):
-    """A connection that knows since when the rest of a request is awaited."""
+    """A connection that tracks when its current request began to arrive."""
 
-    _since = 0.0
+    _request_started = 0.0
 
     def received(self, data: bytes) -> bool:
         if self.request is None:
-            self._since = time.monotonic()
+            self._request_started = time.monotonic()
         return super().received(data)
 
-    def is_late(self) -> bool:
-        return self.request is not None and time.monotonic() > self._since + ARRIVAL_S
+    def is_timed_out(self) -> bool:
+        return self.request is not None and time.monotonic() > self._request_started + READ_TIMEOUT_S
 
-    def is_served(self) -> bool:
-        """It has asked for something, and does not have the whole answer yet."""
+    def is_busy(self) -> bool:
+        """Return whether a response is still being produced or sent."""
         return bool(self.requests or self.total_outbufs_len)
 
 
@@ -70,7 +70,7 @@ class _Listener(TcpWSGIServer):
 
 
 def _listener(application: "WSGIApplication", address: Address, sockets: dict[int, Any]) -> _Listener:
-    """Raises `Misconfigured` where nobody can listen."""
+    """Bind the listening socket. Raise `Misconfigured` on failure."""
     try:
         return _Listener(
             application,
@@ -78,21 +78,21 @@ def _listener(application: "WSGIApplication", address: Address, sockets: dict[in
             host=address.host,
             port=address.port,
             threads=THREADS,
-            connection_limit=MOST_CONNECTIONS,
-            max_request_header_size=LARGEST_HEAD,
-            max_request_body_size=LARGEST_BODY,
-            channel_timeout=IDLE_S,
+            connection_limit=MAX_CONNECTIONS,
+            max_request_header_size=MAX_HEADER_BYTES,
+            max_request_body_size=MAX_BODY_BYTES,
+            channel_timeout=IDLE_TIMEOUT_S,
             cleanup_interval=1,
             ident="",
-            clear_untrusted_proxy_headers=False,  # by them an application knows who has come through a proxy
+            clear_untrusted_proxy_headers=False,  # the dashboard needs them to detect proxied requests
         )
     except (OSError, ValueError) as error:
-        why = getattr(error, "strerror", None) or "there is no such address"
-        raise Misconfigured(f"cannot listen at {address.host}:{address.port}: {why}") from None
+        reason = getattr(error, "strerror", None) or "invalid host or port"
+        raise Misconfigured(f"cannot listen on {address.host}:{address.port}: {reason}") from None
 
 
 class Server:
-    """Listens from the beginning, and answers while `run` runs. `is_ready` says whether what is behind it was reached lately."""
+    """Binds on construction and serves during `run`. `is_ready` supplies the readiness for the heartbeat."""
 
     def __init__(
         self,
@@ -105,19 +105,19 @@ class Server:
     ) -> None:
         self._address = address
         self._grace_s = grace_s
-        self._pulse = pulse
+        self._heartbeat = pulse
         self._is_ready = is_ready
         self._stopping = Event()
         self._sockets: dict[int, Any] = {}
         self._listener = _listener(application, address, self._sockets)
-        self.port = int(getattr(self._listener, "effective_port"))  # noqa: B009 - its types do not know that
+        self.port = int(getattr(self._listener, "effective_port"))  # noqa: B009 - missing from the type stubs
 
     def run(self) -> bool:
-        """Serve until stopped. True if everything that was asked has been answered."""
-        self._tell()
+        """Serve until stopped. Return whether all requests finished within the grace period."""
+        self._publish_port()
         while not self._stopping.is_set():
-            self._pulse.beat(reached=self._is_ready())
-            self._turn(TURN_S)
+            self._heartbeat.beat(reached=self._is_ready())
+            self._poll(POLL_INTERVAL_S)
         return self._drain()
 
     def stop(self) -> None:
@@ -125,29 +125,29 @@ class Server:
         with suppress(OSError):
             self._listener.pull_trigger()
 
-    def _turn(self, timeout_s: float) -> None:
+    def _poll(self, timeout_s: float) -> None:
         wasyncore.loop(timeout=timeout_s, use_poll=True, map=self._sockets, count=1)
         for channel in self._channels():
-            channel.will_close |= channel.is_late()
+            channel.will_close |= channel.is_timed_out()
 
     def _channels(self) -> list[_Channel]:
-        return [one for one in self._sockets.values() if isinstance(one, _Channel)]
+        return [channel for channel in self._sockets.values() if isinstance(channel, _Channel)]
 
     def _drain(self) -> bool:
-        """Requests that have not arrived whole were not begun, and may be sent again."""
-        until = time.monotonic() + self._grace_s
+        """Finish in-flight requests. Drop partly received ones, which clients can safely resend."""
+        deadline = time.monotonic() + self._grace_s
         wasyncore.dispatcher.close(self._listener)
-        while (channels := self._channels()) and time.monotonic() < until:
+        while (channels := self._channels()) and time.monotonic() < deadline:
             for channel in channels:
-                channel.will_close |= not channel.is_served()
-            self._turn(LAST_S)
+                channel.will_close |= not channel.is_busy()
+            self._poll(DRAIN_POLL_INTERVAL_S)
         self._listener.task_dispatcher.shutdown(timeout=1)
         wasyncore.close_all(self._sockets)
         return not channels
 
-    def _tell(self) -> None:
-        log.info("listens", url=f"http://{self._address.host}:{self.port}")
+    def _publish_port(self) -> None:
+        log.info("listening", url=f"http://{self._address.host}:{self.port}")
         if (file := self._address.port_file) is not None:
-            draft = file.with_name(file.name + ".part")
-            draft.write_text(f"{self.port}\n", encoding="ascii")
-            draft.replace(file)
+            temporary = file.with_name(file.name + ".part")
+            temporary.write_text(f"{self.port}\n", encoding="ascii")
+            temporary.replace(file)

@@ -1,4 +1,4 @@
-"""`python -m orderwright.infrastructure.simulator`: the simulator without the rest of the program, for tests and benchmarks."""
+"""Standalone command for the service simulator, used by tests and benchmarks."""
 
 import argparse
 import json
@@ -16,7 +16,7 @@ def main(arguments: list[str] | None = None) -> int:
     parser = _parser()
     options = parser.parse_args(arguments)
     try:
-        behaviour = _behaviour(options.config, options.latency_ms)
+        behaviour = _parse_behavior(options.config, options.latency_ms)
     except (ValueError, ValidationError) as error:
         parser.error(f"--config: {error}")
     config = SimulatorConfig(
@@ -36,22 +36,24 @@ def main(arguments: list[str] | None = None) -> int:
 
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
-        prog="simulator", description="Plays payment gateway, carrier, warehouse, mail and risk service."
+        prog="simulator", description="Simulate payment, carrier, warehouse, email and risk services."
     )
-    parser.add_argument("--ledger", type=Path, required=True, help="SQLite file with the books; created if missing")
-    parser.add_argument("--port", type=int, default=0, help="port on 127.0.0.1; 0 takes any free one")
-    parser.add_argument("--port-file", type=Path, help="where to write the port once it listens")
-    parser.add_argument("--seed", type=int, default=0, help="decides every chance")
-    parser.add_argument("--latency-ms", type=int, help="fixed delay of every answer (short for a --config)")
-    parser.add_argument("--config", default="{}", help="behaviour as JSON; GET /control shows all its fields")
+    parser.add_argument("--ledger", type=Path, required=True, help="SQLite ledger file; created if missing")
+    parser.add_argument("--port", type=int, default=0, help="port on 127.0.0.1; 0 selects a free port")
+    parser.add_argument("--port-file", type=Path, help="file to write the listening port to")
+    parser.add_argument("--seed", type=int, default=0, help="seed for all random outcomes")
+    parser.add_argument(
+        "--latency-ms", type=int, help="fixed delay of every response; overrides the latency in --config"
+    )
+    parser.add_argument("--config", default="{}", help="behavior as JSON; GET /control shows all its fields")
     return parser
 
 
-def _behaviour(text: str, latency_ms: int | None) -> Behaviour:
-    wanted = json.loads(text)
+def _parse_behavior(text: str, latency_ms: int | None) -> Behaviour:
+    config = json.loads(text)
     if latency_ms is not None:
-        wanted["latency"] = {"fixed_ms": latency_ms}
-    return Behaviour.model_validate_json(json.dumps(wanted))
+        config["latency"] = {"fixed_ms": latency_ms}
+    return Behaviour.model_validate_json(json.dumps(config))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""What can be asked of the outside world, and how it replies: the values between the doors, the desk and the connections."""
+"""Call and reply types passed between the simulator's router, batch processor and connections."""
 
 import json
 from collections.abc import Callable
@@ -13,7 +13,7 @@ from orderwright.infrastructure.simulator.request_context import Answer, Request
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Mutation:
-    """A call that changes something, under an idempotency key."""
+    """A state-changing call with an idempotency key."""
 
     service: str
     operation: Operation
@@ -31,7 +31,7 @@ class Mutation:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Inquiry:
-    """Asks what became of a key."""
+    """A status lookup by idempotency key."""
 
     service: str
     key: str
@@ -44,7 +44,7 @@ class Inquiry:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Query:
-    """Asks how things are with a parcel or a pick."""
+    """A read of a parcel's or a pick's status."""
 
     operation: Operation
     subject: str
@@ -56,7 +56,7 @@ Call = Mutation | Inquiry | Query
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reply:
-    """What to send, when, and how to spoil it."""
+    """An HTTP response, with the delay and fault to inject."""
 
     status: int
     body: bytes
@@ -65,5 +65,5 @@ class Reply:
     retry_after_s: int | None = None
 
 
-def problem(status: int, error: str, message: str, **more: object) -> Reply:
-    return Reply(status=status, body=json.dumps({"error": error, "message": message, **more}).encode())
+def error_reply(status: int, error: str, message: str, **fields: object) -> Reply:
+    return Reply(status=status, body=json.dumps({"error": error, "message": message, **fields}).encode())

@@ -1,6 +1,6 @@
-"""The carrier: sells labels, takes them back, scans parcels in, and says where they are.
+"""Fake carrier: label purchases and refunds, handovers and tracking.
 
-A scan is a physical fact: a parcel that has been accepted stays accepted, so asking again (even with a new key) tells the first scan.
+A handover cannot be undone. Repeating it, even with a new idempotency key, returns the original scan.
 """
 
 from orderwright.infrastructure.simulator.request_bodies import HandOver, Label, LabelRefund
@@ -9,37 +9,41 @@ from orderwright.infrastructure.simulator.request_context import Answer, Request
 CARRIER = "Swallow Express"
 
 
-def buy_label(scene: RequestContext, body: Label) -> Answer:
-    if scene.chance(scene.behaviour.refused_label_share, "label", body.fulfillment_id):
+def buy_label(context: RequestContext, body: Label) -> Answer:
+    if context.chance(context.behaviour.refused_label_share, "label", body.fulfillment_id):
         return refused("address_undeliverable")
-    if (mixed_up := _label_of_another(scene)) is not None:
-        return done("bought", tracking=mixed_up, carrier=CARRIER, cost=500, currency=scene.behaviour.label_currency)
-    tracking, cost, currency = scene.reference("trk"), 450 + 50 * min(body.units, 100), scene.behaviour.label_currency
-    scene.ledger.run(
+    if (duplicate := _duplicate_tracking(context)) is not None:
+        return done("bought", tracking=duplicate, carrier=CARRIER, cost=500, currency=context.behaviour.label_currency)
+    tracking, cost, currency = (
+        context.reference("trk"),
+        450 + 50 * min(body.units, 100),
+        context.behaviour.label_currency,
+    )
+    context.ledger.run(
         "add_label",
         tracking=tracking,
-        key=scene.key,
+        key=context.key,
         fulfillment_id=body.fulfillment_id,
         warehouse=body.warehouse,
         country=body.ship_to.country,
         units=body.units,
         cost=cost,
         currency=currency,
-        at=scene.now_ms,
+        at=context.now_ms,
     )
     return done("bought", tracking=tracking, carrier=CARRIER, cost=cost, currency=currency)
 
 
-def _label_of_another(scene: RequestContext) -> str | None:
-    """Sometimes a carrier gives out a number twice."""
-    if not scene.chance(scene.behaviour.same_tracking_share, "same tracking", scene.key):
+def _duplicate_tracking(context: RequestContext) -> str | None:
+    """Return an already issued tracking number, with probability `same_tracking_share`."""
+    if not context.chance(context.behaviour.same_tracking_share, "same tracking", context.key):
         return None
-    row = scene.ledger.row("last_label")
+    row = context.ledger.row("last_label")
     return None if row is None else str(row[0])
 
 
-def refund_label(scene: RequestContext, body: LabelRefund) -> Answer:
-    row = scene.ledger.row("find_parcel", tracking=body.tracking)
+def refund_label(context: RequestContext, body: LabelRefund) -> Answer:
+    row = context.ledger.row("find_parcel", tracking=body.tracking)
     if row is None:
         return refused("unknown_label")
     refunded_at, scan_id, *_ = row
@@ -47,53 +51,53 @@ def refund_label(scene: RequestContext, body: LabelRefund) -> Answer:
         return refused("already_accepted")
     if refunded_at is not None:
         return refused("already_refunded")
-    scene.ledger.run("refund_label", tracking=body.tracking, key=scene.key, at=scene.now_ms)
+    context.ledger.run("refund_label", tracking=body.tracking, key=context.key, at=context.now_ms)
     return done("refunded", tracking=body.tracking)
 
 
-def hand_over(scene: RequestContext, body: HandOver) -> Answer:
-    row = scene.ledger.row("find_parcel", tracking=body.tracking)
+def hand_over(context: RequestContext, body: HandOver) -> Answer:
+    row = context.ledger.row("find_parcel", tracking=body.tracking)
     if row is None:
         return refused("unknown_label")
     refunded_at, scan_id, scanned_ms, _ = row
     if refunded_at is not None:
         return refused("label_refunded")
     if scan_id is None:
-        scan_id, scanned_ms = scene.reference("scan"), scene.now_ms
-        delivered_ms = scanned_ms + _transit_ms(scene, body.tracking)
-        scene.ledger.run(
+        scan_id, scanned_ms = context.reference("scan"), context.now_ms
+        delivered_ms = scanned_ms + _transit_ms(context, body.tracking)
+        context.ledger.run(
             "add_scan",
             tracking=body.tracking,
             scan_id=scan_id,
-            key=scene.key,
+            key=context.key,
             at=scanned_ms,
             delivered_at=delivered_ms,
         )
     return done("accepted", scan_id=scan_id, at=moment(scanned_ms))
 
 
-def track(scene: RequestContext, tracking: str) -> Answer:
-    row = scene.ledger.row("find_parcel", tracking=tracking)
+def track(context: RequestContext, tracking: str) -> Answer:
+    row = context.ledger.row("find_parcel", tracking=tracking)
     if row is None:
         return Answer(status=404, body={"error": "unknown_label", "message": "no label has this tracking number"})
     refunded_at, scan_id, scanned_ms, delivered_ms = row
-    if scan_id is None and refunded_at is None and scene.behaviour.drop_offs:
-        hand_over(scene, HandOver(tracking=tracking))
-        return done("in_transit", at=moment(scene.now_ms))
+    if scan_id is None and refunded_at is None and context.behaviour.drop_offs:
+        hand_over(context, HandOver(tracking=tracking))
+        return done("in_transit", at=moment(context.now_ms))
     if scan_id is None:
         return Answer(status=409, body={"error": "not_accepted", "message": "the parcel has not been handed over"})
-    if delivered_ms <= scene.now_ms:
-        return done(_fate(scene, tracking), at=moment(delivered_ms))
+    if delivered_ms <= context.now_ms:
+        return done(_delivery_outcome(context, tracking), at=moment(delivered_ms))
     return done("in_transit", at=moment(scanned_ms))
 
 
-def _fate(scene: RequestContext, tracking: str) -> str:
-    if scene.chance(scene.behaviour.lost_share, "lost", tracking):
+def _delivery_outcome(context: RequestContext, tracking: str) -> str:
+    if context.chance(context.behaviour.lost_share, "lost", tracking):
         return "lost"
-    return "returned" if scene.chance(scene.behaviour.returned_share, "returned", tracking) else "delivered"
+    return "returned" if context.chance(context.behaviour.returned_share, "returned", tracking) else "delivered"
 
 
-def _transit_ms(scene: RequestContext, tracking: str) -> int:
-    behaviour = scene.behaviour
-    jitter = behaviour.transit_jitter_ms * scene.draw("transit", tracking) if behaviour.transit_jitter_ms else 0
+def _transit_ms(context: RequestContext, tracking: str) -> int:
+    behaviour = context.behaviour
+    jitter = behaviour.transit_jitter_ms * context.draw("transit", tracking) if behaviour.transit_jitter_ms else 0
     return int(behaviour.transit_ms + jitter)

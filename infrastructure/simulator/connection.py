@@ -1,7 +1,7 @@
-"""One HTTP/1.1 connection: parses requests, sends answers in order, and plays the faults that spoil an answer.
+"""The simulator's HTTP/1.1 connection handler, with transport-level fault injection.
 
-Written on the bare transport instead of a web framework, because most faults (a connection dropped after acting, a head that drips
-byte by byte) are exactly what a framework prevents, and because it serves several times more requests a second.
+It uses a raw asyncio transport because web frameworks prevent most of these faults, such as dropped connections and
+headers sent byte by byte. It also serves several times more requests per second.
 """
 
 import asyncio
@@ -15,44 +15,48 @@ from zlib import crc32
 
 import httptools
 
-from orderwright.infrastructure.simulator.calls import Reply, problem
+from orderwright.infrastructure.simulator.calls import Reply, error_reply
 from orderwright.infrastructure.simulator.router import Request
 
-MAX_HEAD = 16_384
-MAX_BODY = 65_536
+MAX_HEADER_BYTES = 16_384
+MAX_BODY_BYTES = 65_536
 
-_GARBAGE = (
-    b"HTTP/1.1 200 OK\r\ncontent-type: text/html\r\ncontent-length: 30\r\nconnection: close\r\n\r\n<html><h1>Success!</h1></html>",
-    b'HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: 18\r\nconnection: close\r\n\r\n{"result": "captur',
+_MALFORMED_RESPONSES = (
+    b"HTTP/1.1 200 OK\r\ncontent-type: text/html\r\ncontent-length: 30\r\nconnection: close\r\n\r\n"
+    b"<html><h1>Success!</h1></html>",
+    b"HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: 18\r\nconnection: close\r\n\r\n"
+    b'{"result": "captur',
     b"HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: 500\r\n\r\n{}",
     b"\x15\x03\x01\x00\x02\x02\x16 this is not HTTP\r\n\r\n",
 )
 
-_HUGE = b"HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: 1000000000\r\n\r\n" + b" " * 2_097_152
+_OVERSIZED_RESPONSE = (
+    b"HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: 1000000000\r\n\r\n" + b" " * 2_097_152
+)
 
-Accept = Callable[[Request, Callable[[Reply], None]], None]
+RequestCallback = Callable[[Request, Callable[[Reply], None]], None]
 
 
 class Connection(asyncio.Protocol):
-    """Requests of one connection are answered one after the other, as HTTP/1.1 demands."""
+    """Serves the requests of one connection in order, as HTTP/1.1 requires."""
 
     def __init__(
-        self, accept: Accept, *, open_connections: set["Connection"], drip_interval_s: Callable[[], float]
+        self, accept: RequestCallback, *, open_connections: set["Connection"], drip_interval_s: Callable[[], float]
     ) -> None:
         self._accept = accept
-        self._open = open_connections
+        self._open_connections = open_connections
         self._drip_interval_s = drip_interval_s
         self._waiting: deque[tuple[Request, bool]] = deque()
         self._busy = False
         self._draining = False
-        self._begin()
+        self._reset_request()
 
     @property
     def idle(self) -> bool:
         return not self._busy and not self._waiting
 
     def drain(self) -> None:
-        """Finish what was asked, then close."""
+        """Finish the received requests, then close."""
         self._draining = True
         if self.idle:
             self._transport.close()
@@ -62,34 +66,34 @@ class Connection(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.Transport", transport)
         self._parser = httptools.HttpRequestParser(self)
-        self._open.add(self)
+        self._open_connections.add(self)
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._waiting.clear()
-        self._open.discard(self)
+        self._open_connections.discard(self)
 
     def data_received(self, data: bytes) -> None:
         try:
             self._parser.feed_data(data)
         except (httptools.HttpParserError, httptools.HttpParserUpgrade):
-            self._refuse(problem(400, "bad_http", "this is not an HTTP/1.1 request that is understood here"))
+            self._reject(error_reply(400, "bad_http", "malformed, oversized or unsupported HTTP/1.1 request"))
 
     # httptools
 
     def on_message_begin(self) -> None:
-        self._begin()
+        self._reset_request()
 
     def on_url(self, url: bytes) -> None:
         self._url += url
-        self._limit_head(len(url))
+        self._count_header_bytes(len(url))
 
     def on_header(self, name: bytes, value: bytes) -> None:
         self._headers[name.lower()] = value
-        self._limit_head(len(name) + len(value))
+        self._count_header_bytes(len(name) + len(value))
 
     def on_body(self, body: bytes) -> None:
         self._body += body
-        if len(self._body) > MAX_BODY:
+        if len(self._body) > MAX_BODY_BYTES:
             raise httptools.HttpParserError("body too large")
 
     def on_message_complete(self) -> None:
@@ -100,44 +104,44 @@ class Connection(asyncio.Protocol):
             body=self._body,
         )
         self._waiting.append((request, self._parser.should_keep_alive()))
-        self._next()
+        self._serve_next()
 
-    # ours
+    # Internal methods
 
-    def _begin(self) -> None:
+    def _reset_request(self) -> None:
         self._url = b""
         self._headers: dict[bytes, bytes] = {}
         self._body = b""
-        self._head_size = 0
+        self._header_bytes = 0
 
-    def _limit_head(self, size: int) -> None:
-        self._head_size += size
-        if self._head_size > MAX_HEAD:
-            raise httptools.HttpParserError("head too large")
+    def _count_header_bytes(self, size: int) -> None:
+        self._header_bytes += size
+        if self._header_bytes > MAX_HEADER_BYTES:
+            raise httptools.HttpParserError("headers too large")
 
-    def _next(self) -> None:
+    def _serve_next(self) -> None:
         if self._busy or not self._waiting:
             return
         self._busy = True
         request, keep_alive = self._waiting.popleft()
-        self._accept(request, lambda reply: self._answer_later(reply, keep_alive=keep_alive))
+        self._accept(request, lambda reply: self._schedule_reply(reply, keep_alive=keep_alive))
 
-    def _answer_later(self, reply: Reply, *, keep_alive: bool) -> None:
+    def _schedule_reply(self, reply: Reply, *, keep_alive: bool) -> None:
         if reply.delay_s > 0:
-            asyncio.get_running_loop().call_later(reply.delay_s, lambda: self._answer(reply, keep_alive=keep_alive))
+            asyncio.get_running_loop().call_later(reply.delay_s, lambda: self._send_reply(reply, keep_alive=keep_alive))
         else:
-            self._answer(reply, keep_alive=keep_alive)
+            self._send_reply(reply, keep_alive=keep_alive)
 
-    def _answer(self, reply: Reply, *, keep_alive: bool) -> None:
+    def _send_reply(self, reply: Reply, *, keep_alive: bool) -> None:
         match reply.fault:
             case "drop_before" | "drop_after":
                 self._transport.abort()
             case "reset":
-                self._reset()
+                self._send_tcp_reset()
             case "huge":
-                self._transport.write(_HUGE)  # and no more than that: the caller has to end it
+                self._transport.write(_OVERSIZED_RESPONSE)  # the rest never arrives, so the client must disconnect
             case "garbage":
-                self._transport.write(_GARBAGE[crc32(reply.body) % len(_GARBAGE)])
+                self._transport.write(_MALFORMED_RESPONSES[crc32(reply.body) % len(_MALFORMED_RESPONSES)])
                 self._transport.close()
             case "drip":
                 self._drip(_encode(reply), 0)
@@ -145,8 +149,8 @@ class Connection(asyncio.Protocol):
                 self._transport.write(_encode(reply))
                 self._finish(keep_alive=keep_alive)
 
-    def _reset(self) -> None:
-        """Not an end of the connection in order, but an error for whoever reads from it."""
+    def _send_tcp_reset(self) -> None:
+        """Abort with a TCP reset, so that the client gets an error instead of end-of-file."""
         self._transport.get_extra_info("socket").setsockopt(
             socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0)
         )
@@ -166,9 +170,9 @@ class Connection(asyncio.Protocol):
         if not keep_alive or (self._draining and not self._waiting):
             self._transport.close()
         else:
-            self._next()
+            self._serve_next()
 
-    def _refuse(self, reply: Reply) -> None:
+    def _reject(self, reply: Reply) -> None:
         self._waiting.clear()
         self._transport.write(_encode(reply))
         self._transport.close()

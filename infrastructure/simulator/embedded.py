@@ -11,9 +11,9 @@ from orderwright.infrastructure.simulator.router import Request, Router
 
 
 class EmbeddedSimulator:
-    """Thread-safe. Replies depend only on the seed, the clock and the requests.
+    """A thread-safe simulator whose replies depend only on the seed, the clock and the requests.
 
-    `intercept` may replace each call before it runs, to inject an outcome that `Behaviour` has no setting for.
+    `intercept` may replace each call before it runs, to inject an outcome that has no behavior setting.
     """
 
     def __init__(self, behaviour: Behaviour, *, seed: int, clock_ms: Callable[[], int]) -> None:
@@ -24,7 +24,7 @@ class EmbeddedSimulator:
         self._lock = Lock()
 
     def handle(self, request: Request) -> Reply:
-        """Unlike the server, this lets an exception reach the caller: a status 500 would hide it behind a retry."""
+        """Serve a request. Exceptions propagate, because a 500 response would hide them behind a retry."""
         with self._lock:
-            call = self._router.open(request)
+            call = self._router.route(request)
             return call if isinstance(call, Reply) else self.processor.execute([self.intercept(call)])[0]

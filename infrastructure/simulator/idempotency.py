@@ -1,9 +1,8 @@
-"""What the services remember of idempotency keys: the request log, one row a key and generation.
+"""The simulator's idempotency records, one row per key and generation.
 
-A key that has outlived its window is forgotten: its row stays in the log for whoever checks the books, and the next call with that key
-begins a new generation, as if it had never been seen.
+An expired key keeps its row for auditing. The next call with that key starts a new generation and executes again.
 
-A pending answer is decided at the first call and told from `acted_at` on; the window begins there too.
+The outcome of a pending operation is decided on the first call and revealed at `acted_at`, when the key's TTL starts.
 """
 
 from typing import NamedTuple
@@ -13,8 +12,8 @@ from orderwright.infrastructure.simulator.calls import Inquiry, Mutation
 from orderwright.infrastructure.simulator.ledger import Ledger, Row
 
 
-class Remembered(NamedTuple):
-    """`answer` and `acted_at` are None as long as every attempt failed before anything was done."""
+class IdempotencyRecord(NamedTuple):
+    """A row of `requests`. `answer` and `acted_at` are None until an attempt executes the operation."""
 
     id: int
     operation: str
@@ -30,51 +29,51 @@ class Remembered(NamedTuple):
 
 
 class IdempotencyStore:
-    """The request log, inside the caller's transaction."""
+    """Reads and writes idempotency records in the caller's transaction."""
 
     def __init__(self, ledger: Ledger) -> None:
         self._ledger = ledger
 
-    def recall(self, call: Mutation, behaviour: Behaviour, now_ms: int) -> tuple[Remembered | None, int]:
-        """The live row of the key, and the generation that a new row of it has."""
-        known = _remembered(self._ledger.row("find_request", service=call.service, key=call.key))
-        if known is None or known.acted_at is None or behaviour.remembers_key(now_ms - known.acted_at):
-            return known, known.generation if known else 0
-        self._ledger.run("forget_request", id=known.id, at=now_ms)
-        return None, known.generation + 1
+    def find(self, call: Mutation, behaviour: Behaviour, now_ms: int) -> tuple[IdempotencyRecord | None, int]:
+        """Return the key's unexpired record, if any, and its current generation. Mark an expired record as such."""
+        record = _to_record(self._ledger.row("find_request", service=call.service, key=call.key))
+        if record is None or record.acted_at is None or behaviour.is_within_key_ttl(now_ms - record.acted_at):
+            return record, record.generation if record else 0
+        self._ledger.run("forget_request", id=record.id, at=now_ms)
+        return None, record.generation + 1
 
-    def inquire(self, inquiry: Inquiry, behaviour: Behaviour, now_ms: int) -> Remembered | None:
-        """The last time that the service acted under this key, if it can still be asked about."""
+    def inquire(self, inquiry: Inquiry, behaviour: Behaviour, now_ms: int) -> IdempotencyRecord | None:
+        """Return the key's latest executed operation, if it is within the status lookup TTL."""
         for query in ("find_request", "last_forgotten"):
-            known = _remembered(self._ledger.row(query, service=inquiry.service, key=inquiry.key))
-            if known and known.acted_at is not None and behaviour.answers_inquiry(now_ms - known.acted_at):
-                return known
+            record = _to_record(self._ledger.row(query, service=inquiry.service, key=inquiry.key))
+            if record and record.acted_at is not None and behaviour.is_within_lookup_ttl(now_ms - record.acted_at):
+                return record
         return None
 
-    def count(self, call: Mutation, known: Remembered | None, generation: int, now_ms: int) -> None:
-        """One more attempt that did nothing new."""
-        if known is not None:
-            self._ledger.run("count_attempt", id=known.id)
+    def count_attempt(self, call: Mutation, record: IdempotencyRecord | None, generation: int, now_ms: int) -> None:
+        """Record an attempt that did not execute the operation."""
+        if record is not None:
+            self._ledger.run("count_attempt", id=record.id)
         else:
             self._add(call, generation, now_ms)
 
     def record(
         self,
         call: Mutation,
-        known: Remembered | None,
+        record: IdempotencyRecord | None,
         generation: int,
         now_ms: int,
-        answer: tuple[int, str],
+        response: tuple[int, str],
         acted_at: int,
     ) -> None:
-        """One more attempt, which acted."""
-        status, text = answer
-        if known is None:
+        """Record an attempt that executed the operation, with its response."""
+        status, text = response
+        if record is None:
             self._add(call, generation, now_ms, status=status, answer=text, acted_at=acted_at)
         else:
             self._ledger.run(
                 "record_answer",
-                id=known.id,
+                id=record.id,
                 operation=call.operation,
                 body_hash=call.body_hash(),
                 status=status,
@@ -82,7 +81,7 @@ class IdempotencyStore:
                 acted_at=acted_at,
             )
 
-    def _add(self, call: Mutation, generation: int, now_ms: int, **acted: object) -> None:
+    def _add(self, call: Mutation, generation: int, now_ms: int, **outcome: object) -> None:
         self._ledger.run(
             "add_request",
             service=call.service,
@@ -91,9 +90,9 @@ class IdempotencyStore:
             body_hash=call.body_hash(),
             at=now_ms,
             generation=generation,
-            **{"status": None, "answer": None, "acted_at": None, **acted},
+            **{"status": None, "answer": None, "acted_at": None, **outcome},
         )
 
 
-def _remembered(row: Row | None) -> Remembered | None:
-    return None if row is None else Remembered(*row)
+def _to_record(row: Row | None) -> IdempotencyRecord | None:
+    return None if row is None else IdempotencyRecord(*row)

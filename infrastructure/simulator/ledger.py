@@ -1,7 +1,6 @@
-"""The durable books: SQLite in WAL mode with `synchronous=FULL`, so what a commit has returned for survives any kill.
+"""The simulator's SQLite ledger. WAL mode with `synchronous=FULL` makes commits survive a crash.
 
-One connection, used by one thread at a time. A lock file beside the ledger refuses a second simulator on the same books; readers (a checker)
-are welcome at any time.
+One thread at a time uses the single connection. A lock file excludes a second simulator but not readers.
 """
 
 import fcntl
@@ -17,7 +16,7 @@ Row = tuple[Any, ...]
 
 
 class LedgerInUse(Exception):
-    """Another simulator writes to these books."""
+    """Another simulator holds the lock on this ledger."""
 
 
 class Ledger:
@@ -31,11 +30,11 @@ class Ledger:
         self._db.execute("PRAGMA journal_mode = WAL")
         self._db.execute("PRAGMA synchronous = FULL")
         self._db.execute("PRAGMA foreign_keys = ON")
-        self._db.executescript(_text("schema.sql"))
+        self._db.executescript(_read_resource("schema.sql"))
 
     @contextmanager
     def transaction(self) -> Iterator[None]:
-        """Returns only when everything done inside is on disk."""
+        """Run a block in a transaction that is on disk when the block exits."""
         self._db.execute("BEGIN IMMEDIATE")
         try:
             yield
@@ -76,11 +75,11 @@ def _lock(path: Path) -> IO[str]:
 
 
 @cache
-def _text(name: str) -> str:
+def _read_resource(name: str) -> str:
     return files("orderwright.infrastructure.simulator").joinpath(name).read_text(encoding="utf-8")
 
 
 @cache
 def _queries() -> Mapping[str, str]:
-    blocks = _text("queries.sql").split("-- name: ")[1:]
+    blocks = _read_resource("queries.sql").split("-- name: ")[1:]
     return {name.strip(): body for name, _, body in (block.partition("\n") for block in blocks)}

@@ -1,5 +1,5 @@
 -- name: find_request
--- The remembered call with this key, if any.
+-- The current idempotency record for this key, if any.
 SELECT id, operation, body_hash, status, answer, acted_at, attempts, generation
 FROM requests
 WHERE service = :service AND key = :key AND forgotten_at IS NULL
@@ -12,7 +12,7 @@ VALUES (:service, :key, :operation, :body_hash, :status, :answer, :at, :acted_at
 UPDATE requests SET attempts = attempts + 1 WHERE id = :id
 
 -- name: record_answer
--- A call that had only been refused for technical reasons so far.
+-- Store the response for a key whose earlier attempts all failed before execution.
 UPDATE requests
 SET operation = :operation, body_hash = :body_hash, status = :status, answer = :answer, acted_at = :acted_at,
     attempts = attempts + 1
@@ -22,7 +22,7 @@ WHERE id = :id
 UPDATE requests SET forgotten_at = :at WHERE id = :id
 
 -- name: last_forgotten
--- What an inquiry may still see when its window is longer than that of the keys.
+-- The latest expired record, for status lookups whose TTL exceeds the key TTL.
 SELECT id, operation, body_hash, status, answer, acted_at, attempts, generation
 FROM requests
 WHERE service = :service AND key = :key AND forgotten_at IS NOT NULL
@@ -75,7 +75,7 @@ VALUES (:reference, :key, :authorization, :order_id, :amount, :currency, :at)
 UPDATE authorizations SET voided = amount - captured, voided_at = :at WHERE reference = :reference
 
 -- name: find_capture
--- What was captured, and how much of it went back.
+-- A capture and its refunded total.
 SELECT captures.order_id, captures.amount, captures.currency, COALESCE(SUM(refunds.amount), 0)
 FROM captures LEFT JOIN refunds ON refunds.capture = captures.reference
 WHERE captures.reference = :reference AND captures.authorization = :authorization

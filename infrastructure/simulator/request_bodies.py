@@ -1,6 +1,6 @@
-"""What callers may send: strict, bounded, unknown fields refused, so that a wrong request is told what is wrong and nothing more.
+"""Request schemas of the simulator. Types are strict, sizes are bounded and unknown fields are rejected.
 
-Amounts are integers of minor units beside an ISO 4217 code, as with most gateways.
+Amounts are integers in minor units with an ISO 4217 currency code, as with most gateways.
 """
 
 from typing import Annotated

@@ -1,16 +1,16 @@
-"""What one act of the outside world may look at, and what it answers."""
+"""The context and response types of simulated operations."""
 
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from hashlib import blake2b
 
-from orderwright.infrastructure.simulator.behaviour import Behaviour, roll
+from orderwright.infrastructure.simulator.behaviour import Behaviour, random_fraction
 from orderwright.infrastructure.simulator.ledger import Ledger
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RequestContext:
-    """One call under way: inside the batch's transaction, at one moment, for one key."""
+    """The context of one call: the ledger in its open transaction, the time and the idempotency key."""
 
     ledger: Ledger
     behaviour: Behaviour
@@ -20,20 +20,20 @@ class RequestContext:
     generation: int = 0
 
     def chance(self, share: float, *subject: object) -> bool:
-        return share > 0 and roll(self.seed, *subject) < share
+        return share > 0 and random_fraction(self.seed, *subject) < share
 
     def draw(self, *subject: object) -> float:
-        return roll(self.seed, *subject)
+        return random_fraction(self.seed, *subject)
 
     def reference(self, prefix: str) -> str:
-        """Unique for key and generation, and the same in every run of one seed."""
+        """Return an ID that is unique per key and generation, and deterministic for a seed."""
         text = f"{self.seed}\0{prefix}\0{self.key}\0{self.generation}"
         return f"{prefix}_{blake2b(text.encode(), digest_size=10).hexdigest()}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Answer:
-    """An answer of business; the same call with the same key gets it again."""
+    """The business result of an operation. A retry with the same idempotency key returns it again."""
 
     status: int
     body: dict[str, object]

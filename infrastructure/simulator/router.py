@@ -1,4 +1,4 @@
-"""The doors of the outside world: which path means which operation, and what is refused before anything is done.
+"""URL routing and request validation for the simulator.
 
     POST /risk/assessments        POST /payments/authorizations   POST /carrier/labels         POST /mail/messages
                                   POST /payments/captures         POST /carrier/label-refunds
@@ -25,7 +25,7 @@ from pydantic import BaseModel, ValidationError
 from orderwright.infrastructure.simulator import carrier, payments, risk_and_email, statement, warehouse
 from orderwright.infrastructure.simulator.batch_processor import BatchProcessor
 from orderwright.infrastructure.simulator.behaviour import Behaviour, Operation
-from orderwright.infrastructure.simulator.calls import Call, Inquiry, Mutation, Query, Reply, problem
+from orderwright.infrastructure.simulator.calls import Call, Inquiry, Mutation, Query, Reply, error_reply
 from orderwright.infrastructure.simulator.ledger import Ledger
 from orderwright.infrastructure.simulator.request_bodies import (
     Assessment,
@@ -82,40 +82,40 @@ _ROUTES: dict[str, _Route] = {
 
 
 class Router:
-    """Turns a request into a call for the desk, or answers at once what needs no ledger row."""
+    """Converts a request to a call for the batch processor, or replies directly to invalid and control requests."""
 
-    def __init__(self, desk: BatchProcessor, ledger: Ledger) -> None:
-        self._desk = desk
+    def __init__(self, processor: BatchProcessor, ledger: Ledger) -> None:
+        self._processor = processor
         self._ledger = ledger
 
-    def open(self, request: Request) -> Call | Reply:
+    def route(self, request: Request) -> Call | Reply:
         route = _ROUTES.get(request.path)
         if route is not None:
-            return _act(route, request) if request.method == "POST" else _wrong_method("POST")
+            return _parse_mutation(route, request) if request.method == "POST" else _wrong_method("POST")
         handlers = {"/control": self._control, "/ledger/summary": self._summary, "/ledger/rates": self._rates}
         handler = {**handlers, "/healthz": _health}.get(request.path)
         if handler is not None:
             return handler(request)
-        if request.path.startswith(statement.DOOR):
+        if request.path.startswith(statement.PATH_PREFIX):
             return self._movements(request)
-        return _read(request)
+        return _parse_read(request)
 
     def _movements(self, request: Request) -> Reply:
-        page = statement.page(self._ledger, unquote(request.path.removeprefix(statement.DOOR)))
+        page = statement.page(self._ledger, unquote(request.path.removeprefix(statement.PATH_PREFIX)))
         if request.method != "GET":
             return _wrong_method("GET")
-        return _json(page) if page else problem(404, "unknown_cursor", "begin with the cursor `start`")
+        return _json(page) if page else error_reply(404, "unknown_cursor", "invalid cursor; the first page is `start`")
 
     def _control(self, request: Request) -> Reply:
         if request.method == "GET":
-            return _json(self._desk.behaviour.model_dump())
+            return _json(self._processor.behaviour.model_dump())
         if request.method != "PUT":
             return _wrong_method("GET, PUT")
-        wanted = _parse(Behaviour, request.body, over=self._desk.behaviour.model_dump())
-        if isinstance(wanted, Reply):
-            return wanted
-        self._desk.change(wanted)
-        return _json(wanted.model_dump())
+        updated = _parse(Behaviour, request.body, defaults=self._processor.behaviour.model_dump())
+        if isinstance(updated, Reply):
+            return updated
+        self._processor.set_behavior(updated)
+        return _json(updated.model_dump())
 
     def _summary(self, request: Request) -> Reply:
         if request.method != "GET":
@@ -134,19 +134,19 @@ class Router:
         )
 
     def _rates(self, request: Request) -> Reply:
-        """The calls of every second since 1970 in which there were any, and how many of them were spoiled."""
+        """Report the number of calls and injected faults per operation and Unix second."""
         if request.method != "GET":
             return _wrong_method("GET")
         names = ("second", "operation", "calls", "spoiled")
         return _json({"rates": [dict(zip(names, row, strict=True)) for row in self._ledger.rows("count_calls")]})
 
 
-def _act(route: _Route, request: Request) -> Call | Reply:
+def _parse_mutation(route: _Route, request: Request) -> Call | Reply:
     key = request.headers.get(b"idempotency-key", b"").decode("latin-1")
     if not _KEY.fullmatch(key):
-        return problem(400, "bad_key", "send an Idempotency-Key header of 1 to 1000 printable ASCII characters")
+        return error_reply(400, "bad_key", "send an Idempotency-Key header of 1 to 1000 printable ASCII characters")
     if request.headers.get(b"content-type", b"").partition(b";")[0].strip().lower() != b"application/json":
-        return problem(415, "not_json", "send Content-Type: application/json")
+        return error_reply(415, "not_json", "send Content-Type: application/json")
     body = _parse(route.model, request.body)
     if isinstance(body, Reply):
         return body
@@ -154,7 +154,7 @@ def _act(route: _Route, request: Request) -> Call | Reply:
     return Mutation(service=service, operation=route.operation, key=key, body=body, perform=route.perform)
 
 
-def _read(request: Request) -> Call | Reply:
+def _parse_read(request: Request) -> Call | Reply:
     match request.path.split("/"):
         case ["", service, "operations", key] if service in _SERVICES and key:
             call: Call = Inquiry(service=service, key=unquote(key))
@@ -163,31 +163,31 @@ def _read(request: Request) -> Call | Reply:
         case ["", "warehouse", "picks", reference] if reference:
             call = Query(operation="follow", subject=unquote(reference), perform=warehouse.follow)
         case _:
-            return problem(404, "unknown_path", "there is nothing at this path")
+            return error_reply(404, "unknown_path", "path not found")
     return call if request.method == "GET" else _wrong_method("GET")
 
 
-def _parse(model: type[M], raw: bytes, *, over: dict[str, object] | None = None) -> M | Reply:
+def _parse(model: type[M], raw: bytes, *, defaults: dict[str, object] | None = None) -> M | Reply:
     try:
-        if over is not None:
-            raw = json.dumps({**over, **json.loads(raw)}).encode()
+        if defaults is not None:
+            raw = json.dumps({**defaults, **json.loads(raw)}).encode()
         return model.model_validate_json(raw)
     except ValidationError as error:
         return _invalid(error)
     except (ValueError, TypeError, RecursionError):
-        return problem(400, "invalid_json", "the body is not a JSON object")
+        return error_reply(400, "invalid_json", "the body is not a JSON object")
 
 
 def _invalid(error: ValidationError) -> Reply:
     problems = error.errors(include_url=False, include_input=False, include_context=False)
     if problems[0]["type"] == "json_invalid":
-        return problem(400, "invalid_json", problems[0]["msg"])
-    fields = [{"field": ".".join(map(str, each["loc"])), "problem": each["msg"]} for each in problems[:20]]
-    return problem(422, "invalid", "the body is not what this operation takes", fields=fields)
+        return error_reply(400, "invalid_json", problems[0]["msg"])
+    fields = [{"field": ".".join(map(str, detail["loc"])), "problem": detail["msg"]} for detail in problems[:20]]
+    return error_reply(422, "invalid", "the body does not match this operation's schema", fields=fields)
 
 
 def _wrong_method(allowed: str) -> Reply:
-    return problem(405, "wrong_method", f"use {allowed}")
+    return error_reply(405, "wrong_method", f"use {allowed}")
 
 
 def _health(_request: Request) -> Reply:

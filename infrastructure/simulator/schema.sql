@@ -1,8 +1,8 @@
--- The books of the outside world. Times are milliseconds since 1970, amounts are minor units.
+-- The simulator's ledger. Times are Unix milliseconds; amounts are in minor units.
 -- Read it while the simulator runs with: file:PATH?mode=ro
 
--- Every call that carried an idempotency key. `answer` and `status` stay NULL until the service has acted. `acted_at` lies ahead while
--- the answer is pending: it is decided, and told from then on.
+-- Idempotency records. `answer` and `status` are NULL until the operation executes. While it is pending, `acted_at` is
+-- the future time at which its outcome is revealed.
 CREATE TABLE IF NOT EXISTS requests (
     id           INTEGER PRIMARY KEY,
     service      TEXT NOT NULL,               -- payments, carrier, warehouse, mail, risk
@@ -14,7 +14,7 @@ CREATE TABLE IF NOT EXISTS requests (
     first_at     INTEGER NOT NULL,
     acted_at     INTEGER,
     attempts     INTEGER NOT NULL,
-    generation   INTEGER NOT NULL,            -- how often the key had been forgotten before
+    generation   INTEGER NOT NULL,            -- how many times the key has expired
     forgotten_at INTEGER
 ) STRICT;
 CREATE UNIQUE INDEX IF NOT EXISTS requests_by_key ON requests (service, key) WHERE forgotten_at IS NULL;
@@ -34,7 +34,7 @@ CREATE TABLE IF NOT EXISTS authorizations (
 ) STRICT;
 CREATE INDEX IF NOT EXISTS authorizations_by_order ON authorizations (order_id);
 
--- Means of payment that cannot be charged again.
+-- Payment methods that cannot be charged again.
 CREATE TABLE IF NOT EXISTS used_tokens (
     order_id TEXT NOT NULL,
     token    TEXT NOT NULL,
@@ -68,7 +68,7 @@ CREATE TABLE IF NOT EXISTS voids (
     key           TEXT NOT NULL,
     authorization TEXT NOT NULL REFERENCES authorizations (reference),
     order_id      TEXT NOT NULL,
-    amount        INTEGER NOT NULL,           -- what the void set free
+    amount        INTEGER NOT NULL,           -- the amount released
     currency      TEXT NOT NULL,
     at            INTEGER NOT NULL
 ) STRICT;
@@ -116,11 +116,11 @@ CREATE TABLE IF NOT EXISTS picks (
     service        TEXT NOT NULL,
     tracking       TEXT NOT NULL,
     units          TEXT NOT NULL,             -- a JSON array of line, sku and quantity
-    missing        TEXT NOT NULL,             -- the same of what is not there
+    missing        TEXT NOT NULL,             -- missing units, in the same format
     due            INTEGER NOT NULL,
     at             INTEGER NOT NULL,
-    ready_at       INTEGER NOT NULL,          -- decided at the request; it leaves then, or is found short
-    shipped_at     INTEGER                    -- noted when somebody asks after that
+    ready_at       INTEGER NOT NULL,          -- when it ships or is reported short; set on creation
+    shipped_at     INTEGER                    -- set by the first request after ready_at
 ) STRICT;
 CREATE INDEX IF NOT EXISTS picks_by_fulfillment ON picks (fulfillment_id);
 
@@ -149,15 +149,15 @@ CREATE TABLE IF NOT EXISTS risk_answers (
     at       INTEGER NOT NULL
 ) STRICT;
 
--- Every call that reached a door, also those that did nothing: a checker counts by it who was called when.
+-- Log of all calls, including those without effect. Tests use it to check call rates.
 CREATE TABLE IF NOT EXISTS calls (
     at        INTEGER NOT NULL,
     operation TEXT NOT NULL,
-    subject   TEXT NOT NULL,                  -- the idempotency key, or the parcel or pick that was asked about
+    subject   TEXT NOT NULL,                  -- idempotency key, tracking number or pick reference
     fault     TEXT
 ) STRICT;
 
--- What was injected, and every change of behaviour: the ledger says why a run went as it did.
+-- Injected faults and behavior changes, for diagnosing a test run.
 CREATE TABLE IF NOT EXISTS faults (
     operation TEXT NOT NULL,
     fault     TEXT NOT NULL,
@@ -167,5 +167,5 @@ CREATE TABLE IF NOT EXISTS faults (
 
 CREATE TABLE IF NOT EXISTS controls (
     at        INTEGER NOT NULL,
-    behaviour TEXT NOT NULL                   -- the whole behaviour from then on, as JSON
+    behaviour TEXT NOT NULL                   -- the complete new configuration, as JSON
 ) STRICT;

@@ -1,7 +1,8 @@
-"""The simulator as a process: listens (on the loopback interface, unless told otherwise), collects what arrives into batches, drains when told to stop.
+"""The simulator's HTTP server, with group commit and graceful shutdown. It listens on loopback by default.
 
-The loop is the group commit: everything read in one turn of it is served as one batch in the next, and while that batch is flushed to
-disk the following one gathers in the sockets' buffers. No thread, no lock; one timer, for the heartbeat of `orderwright health`.
+Requests read in one event loop iteration form the next batch. While that batch is flushed to disk, the following one
+accumulates in the socket buffers, so no threads or locks are needed. A timer writes the heartbeat for `orderwright
+health`.
 """
 
 import asyncio
@@ -23,8 +24,8 @@ from orderwright.infrastructure.simulator.ledger import Ledger
 from orderwright.infrastructure.simulator.router import Request, Router
 
 HOST = "127.0.0.1"
-DRAIN_S = 10.0
-BEAT_S = 1.0
+DRAIN_TIMEOUT_S = 10.0
+HEARTBEAT_INTERVAL_S = 1.0
 MAX_BATCH = 500
 
 log = structlog.get_logger(__name__)
@@ -32,7 +33,7 @@ log = structlog.get_logger(__name__)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SimulatorConfig:
-    """Port 0 takes any free port and tells it in `port_file`; the seed decides every chance."""
+    """Server options. Port 0 selects a free port, written to `port_file`. `seed` determines all random outcomes."""
 
     ledger: Path
     host: str = HOST
@@ -44,7 +45,7 @@ class SimulatorConfig:
 
 
 def serve(config: SimulatorConfig) -> None:
-    """Runs until SIGTERM or SIGINT, then answers what was asked and returns."""
+    """Serve until SIGTERM or SIGINT, then finish in-flight requests and return."""
     ledger = Ledger(config.ledger)
     try:
         asyncio.run(_serve(config, ledger))
@@ -53,56 +54,56 @@ def serve(config: SimulatorConfig) -> None:
 
 
 class _Batcher:
-    """Gathers the calls of one turn of the loop."""
+    """Collects the calls of one event loop iteration into a batch."""
 
-    def __init__(self, desk: BatchProcessor, site: Router) -> None:
-        self._desk = desk
-        self._site = site
+    def __init__(self, processor: BatchProcessor, router: Router) -> None:
+        self._processor = processor
+        self._router = router
         self._pending: list[tuple[Call, Callable[[Reply], None]]] = []
 
-    def accept(self, request: Request, answer: Callable[[Reply], None]) -> None:
-        opened = self._site.open(request)
-        if isinstance(opened, Reply):
-            answer(opened)
+    def accept(self, request: Request, respond: Callable[[Reply], None]) -> None:
+        routed = self._router.route(request)
+        if isinstance(routed, Reply):
+            respond(routed)
             return
         if not self._pending:
             asyncio.get_running_loop().call_soon(self._flush)
-        self._pending.append((opened, answer))
+        self._pending.append((routed, respond))
 
     def _flush(self) -> None:
         batch, self._pending = self._pending[:MAX_BATCH], self._pending[MAX_BATCH:]
         if self._pending:
             asyncio.get_running_loop().call_soon(self._flush)
-        replies = self._desk.serve([call for call, _ in batch])
-        for (_, answer), reply in zip(batch, replies, strict=True):
-            answer(reply)
+        replies = self._processor.serve([call for call, _ in batch])
+        for (_, respond), reply in zip(batch, replies, strict=True):
+            respond(reply)
 
 
 async def _serve(config: SimulatorConfig, ledger: Ledger) -> None:
-    desk = BatchProcessor(
+    processor = BatchProcessor(
         ledger, seed=config.seed, behaviour=config.behaviour, clock_ms=lambda: time.time_ns() // 1_000_000
     )
-    desk.change(config.behaviour)
-    batcher = _Batcher(desk, Router(desk, ledger))
+    processor.set_behavior(config.behaviour)
+    batcher = _Batcher(processor, Router(processor, ledger))
     connections: set[Connection] = set()
 
     def connect() -> Connection:
         return Connection(
             batcher.accept,
             open_connections=connections,
-            drip_interval_s=lambda: desk.behaviour.drip_interval_ms / 1000,
+            drip_interval_s=lambda: processor.behaviour.drip_interval_ms / 1000,
         )
 
     stopping = _stop_on_signals()
     server = await asyncio.get_running_loop().create_server(connect, config.host, config.port, backlog=1024)
     port = server.sockets[0].getsockname()[1]
-    _tell(config, port)
+    _publish_port(config, port)
     while not stopping.is_set():
         config.pulse.beat(reached=True)
         with suppress(TimeoutError):
-            await asyncio.wait_for(stopping.wait(), BEAT_S)
+            await asyncio.wait_for(stopping.wait(), HEARTBEAT_INTERVAL_S)
     config.pulse.beat(reached=False)
-    log.info("simulator stops", open_connections=len(connections))
+    log.info("simulator stopping", open_connections=len(connections))
     server.close()
     await _drain(connections)
 
@@ -114,18 +115,18 @@ def _stop_on_signals() -> asyncio.Event:
     return stopping
 
 
-def _tell(config: SimulatorConfig, port: int) -> None:
-    log.info("simulator listens", url=f"http://{config.host}:{port}", ledger=str(config.ledger), seed=config.seed)
+def _publish_port(config: SimulatorConfig, port: int) -> None:
+    log.info("simulator listening", url=f"http://{config.host}:{port}", ledger=str(config.ledger), seed=config.seed)
     if config.port_file is not None:
-        draft = config.port_file.with_name(config.port_file.name + ".part")
-        draft.write_text(f"{port}\n", encoding="ascii")
-        draft.replace(config.port_file)
+        temporary = config.port_file.with_name(config.port_file.name + ".part")
+        temporary.write_text(f"{port}\n", encoding="ascii")
+        temporary.replace(config.port_file)
 
 
 async def _drain(connections: set[Connection]) -> None:
-    """Idle connections close at once, busy ones after their answer; what hangs is left behind after `DRAIN_S`."""
-    until = time.monotonic() + DRAIN_S
+    """Close each connection once it is idle, waiting at most `DRAIN_TIMEOUT_S`."""
+    deadline = time.monotonic() + DRAIN_TIMEOUT_S
     for connection in list(connections):
         connection.drain()
-    while connections and time.monotonic() < until:  # noqa: ASYNC110 - the set empties itself
+    while connections and time.monotonic() < deadline:  # noqa: ASYNC110 - closed connections leave the set
         await asyncio.sleep(0.01)

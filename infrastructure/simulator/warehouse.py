@@ -1,6 +1,7 @@
-"""The warehouse: picks what it is asked to, misses a unit now and then, and gives its parcels to the carrier.
+"""Fake warehouse: picks, short picks, pick cancellations and handover to the carrier.
 
-When a parcel leaves is decided at the request. It is given to the carrier as soon as somebody asks about it after that moment, and the scan says that moment.
+The shipping time is set when the pick is requested. The first request after that time performs the handover and
+backdates the carrier's scan.
 """
 
 import json
@@ -12,8 +13,8 @@ from orderwright.infrastructure.simulator.request_bodies import HandOver, Pick, 
 from orderwright.infrastructure.simulator.request_context import Answer, RequestContext, done, moment, refused
 
 
-class _Picked(NamedTuple):
-    """A row of the books."""
+class _PickRecord(NamedTuple):
+    """A row of the `find_pick` query."""
 
     tracking: str
     missing: str
@@ -23,14 +24,14 @@ class _Picked(NamedTuple):
     stood_down_ms: int | None
 
 
-def pick(scene: RequestContext, body: Pick) -> Answer:
-    units, missing = [_told(some, some.quantity) for some in body.units], _missing(scene, body)
-    at_once = bool(missing) and scene.draw("short at once", scene.key) < 0.5
-    reference = scene.reference("pick")
-    scene.ledger.run(
+def pick(context: RequestContext, body: Pick) -> Answer:
+    units, missing = [_units_json(line, line.quantity) for line in body.units], _missing(context, body)
+    short_immediately = bool(missing) and context.draw("short at once", context.key) < 0.5
+    reference = context.reference("pick")
+    context.ledger.run(
         "add_pick",
         reference=reference,
-        key=scene.key,
+        key=context.key,
         fulfillment_id=body.fulfillment_id,
         warehouse=body.warehouse,
         service=body.service,
@@ -38,63 +39,63 @@ def pick(scene: RequestContext, body: Pick) -> Answer:
         units=json.dumps(units),
         missing=json.dumps(missing),
         due=int(body.due.timestamp() * 1000),
-        at=scene.now_ms,
-        ready_at=scene.now_ms if at_once else scene.now_ms + _pick_ms(scene),
+        at=context.now_ms,
+        ready_at=context.now_ms if short_immediately else context.now_ms + _pick_ms(context),
     )
-    return done("short", missing=missing) if at_once else done("accepted", reference=reference)
+    return done("short", missing=missing) if short_immediately else done("accepted", reference=reference)
 
 
-def follow(scene: RequestContext, reference: str) -> Answer:
-    picked = _find(scene, reference)
-    if picked is None:
+def follow(context: RequestContext, reference: str) -> Answer:
+    record = _find(context, reference)
+    if record is None:
         return Answer(status=404, body={"error": "unknown_pick", "message": "no pick has this reference"})
-    if picked.stood_down_ms is not None:
+    if record.stood_down_ms is not None:
         return Answer(status=409, body={"error": "stood_down", "message": "the parcel will not be sent"})
-    if picked.shipped_ms is not None:
-        return done("shipped", at=moment(picked.shipped_ms), tracking="", carrier="")
-    missing = json.loads(picked.missing)
-    if missing and picked.ready_ms <= scene.now_ms:
-        return done("short", at=moment(picked.ready_ms), missing=missing)
-    return done("picking", at=moment(picked.at))
+    if record.shipped_ms is not None:
+        return done("shipped", at=moment(record.shipped_ms), tracking="", carrier="")
+    missing = json.loads(record.missing)
+    if missing and record.ready_ms <= context.now_ms:
+        return done("short", at=moment(record.ready_ms), missing=missing)
+    return done("picking", at=moment(record.at))
 
 
-def stand_down(scene: RequestContext, body: StandDown) -> Answer:
-    picked = _find(scene, body.reference)
-    if picked is None:
+def stand_down(context: RequestContext, body: StandDown) -> Answer:
+    record = _find(context, body.reference)
+    if record is None:
         return refused("unknown_pick")
-    if picked.shipped_ms is not None:
+    if record.shipped_ms is not None:
         return refused("already_shipped")
-    if picked.stood_down_ms is None:
-        scene.ledger.run("add_stand_down", reference=body.reference, key=scene.key, at=scene.now_ms)
+    if record.stood_down_ms is None:
+        context.ledger.run("add_stand_down", reference=body.reference, key=context.key, at=context.now_ms)
     return done("stood_down", reference=body.reference)
 
 
-def _find(scene: RequestContext, reference: str) -> _Picked | None:
-    """What should have left by now has left. A parcel whose label was refunded stays where it is."""
-    row = scene.ledger.row("find_pick", reference=reference)
+def _find(context: RequestContext, reference: str) -> _PickRecord | None:
+    """Load a pick, first shipping it if it is due. A parcel whose label was refunded does not ship."""
+    row = context.ledger.row("find_pick", reference=reference)
     if row is None:
         return None
-    picked = _Picked(*row)
-    is_on_its_way = picked.missing == "[]" and picked.shipped_ms is None and picked.stood_down_ms is None
-    if not is_on_its_way or scene.now_ms < picked.ready_ms:
-        return picked
-    then = replace(scene, key=reference, now_ms=picked.ready_ms)
-    if carrier.hand_over(then, HandOver(tracking=picked.tracking)) == refused("label_refunded"):
-        return picked
-    scene.ledger.run("ship_pick", reference=reference)
-    return picked._replace(shipped_ms=picked.ready_ms)
+    record = _PickRecord(*row)
+    can_ship = record.missing == "[]" and record.shipped_ms is None and record.stood_down_ms is None
+    if not can_ship or context.now_ms < record.ready_ms:
+        return record
+    backdated = replace(context, key=reference, now_ms=record.ready_ms)
+    if carrier.hand_over(backdated, HandOver(tracking=record.tracking)) == refused("label_refunded"):
+        return record
+    context.ledger.run("ship_pick", reference=reference)
+    return record._replace(shipped_ms=record.ready_ms)
 
 
-def _missing(scene: RequestContext, body: Pick) -> list[dict[str, object]]:
-    """One unit of one line."""
-    if not scene.chance(scene.behaviour.short_share, "short", scene.key):
+def _missing(context: RequestContext, body: Pick) -> list[dict[str, object]]:
+    """Select one unit of one line as missing, with probability `short_share`."""
+    if not context.chance(context.behaviour.short_share, "short", context.key):
         return []
-    return [_told(body.units[int(scene.draw("missing", scene.key) * len(body.units))], 1)]
+    return [_units_json(body.units[int(context.draw("missing", context.key) * len(body.units))], 1)]
 
 
-def _told(units: PickUnits, quantity: int) -> dict[str, object]:
+def _units_json(units: PickUnits, quantity: int) -> dict[str, object]:
     return {"line": units.line, "sku": units.sku, "quantity": quantity}
 
 
-def _pick_ms(scene: RequestContext) -> int:
-    return int(scene.behaviour.pick_ms + scene.behaviour.pick_jitter_ms * scene.draw("pick", scene.key))
+def _pick_ms(context: RequestContext) -> int:
+    return int(context.behaviour.pick_ms + context.behaviour.pick_jitter_ms * context.draw("pick", context.key))

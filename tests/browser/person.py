@@ -1,4 +1,4 @@
-"""A person at a browser, who finds everything by what is written on it, and knows nothing of how a page is made."""
+"""Selenium driver for the dashboard. It locates elements by their visible text, as a user would."""
 
 from pathlib import Path
 from typing import Any
@@ -13,113 +13,112 @@ from selenium.webdriver.support.wait import WebDriverWait
 
 from tests.waiting import await_that
 
-LOOKS = Path(__file__).with_name("looks.js").read_text(encoding="utf-8")
-MOST_TABS = 60
+ACCESSIBILITY_JS = Path(__file__).with_name("accessibility.js").read_text(encoding="utf-8")
+MAX_TABS = 60
 
 
-class Person:
-    """`address` is the one that was printed. `beside` names the entry of a list that something belongs to, by a link in it."""
+class DashboardDriver:
+    """Drives the dashboard at the startup link `address`. `beside` selects a list item by the text of a link in it."""
 
     def __init__(self, browser: Chrome, address: str) -> None:
         self.browser = browser
         self.address = address
 
-    def begins(self) -> None:
-        """With nothing that an earlier visit has left."""
+    def start(self) -> None:
+        """Clear the cookies and open the startup link."""
         self.browser.delete_all_cookies()
         self.browser.get(self.address)
 
-    def goes_to(self, path: str) -> None:
-        """A page whose address he knows."""
+    def visit(self, path: str) -> None:
         self.browser.get(urljoin(self.address, path))
 
-    def signs_in(self, name: str, password: str) -> None:
-        self.types(name, "Name")
-        self.types(password, "Password")
-        self.presses("Sign in")
-        self.awaits(f"{name} may")
+    def sign_in(self, name: str, password: str) -> None:
+        self.fill(name, "Username")
+        self.fill(password, "Password")
+        self.click_button("Sign in")
+        self.wait_for_text(f"{name} (")
 
-    def follows(self, link: str) -> None:
+    def click_link(self, link: str) -> None:
         self._click(f"//a[normalize-space()='{link}']")
 
-    def presses(self, button: str, *, beside: str = "") -> None:
+    def click_button(self, button: str, *, beside: str = "") -> None:
         self._click(_button(button, beside))
 
-    def agrees(self) -> None:
-        """To the question before what cannot be taken back."""
+    def confirm(self) -> None:
+        """Accept the open confirmation dialog."""
         self.browser.switch_to.alert.accept()
 
-    def unfolds(self, summary: str, *, beside: str = "") -> None:
+    def expand(self, summary: str, *, beside: str = "") -> None:
         self._click(f"{_entry(beside)}//summary[normalize-space()='{summary}']")
 
-    def ticks(self, label: str) -> None:
+    def check(self, label: str) -> None:
         self._click(_field(label))
 
-    def types(self, text: str, label: str) -> None:
-        field = self._one(_field(label))
+    def fill(self, text: str, label: str) -> None:
+        field = self._find_visible(_field(label))
         field.clear()
         field.send_keys(text)
 
     def button(self, name: str, *, beside: str = "") -> WebElement:
-        return self._one(_button(name, beside))
+        return self._find_visible(_button(name, beside))
 
-    def reads(self) -> str:
-        """All that can be seen."""
+    def text(self) -> str:
+        """Return the page's visible text."""
         text: str = self.browser.execute_script("return document.body?.innerText ?? ''")
         return text.replace("\t", " ")
 
-    def awaits(self, *words: str, within_s: float = 30) -> str:
-        """Look on until the page says all this."""
+    def wait_for_text(self, *texts: str, within_s: float = 30) -> str:
+        """Wait until the page contains all the texts, and return its text."""
         await_that(
-            lambda: all(one in self.reads() for one in words), lambda: f"{words} in: {self.reads()}", within_s=within_s
+            lambda: all(text in self.text() for text in texts), lambda: f"{texts} in: {self.text()}", within_s=within_s
         )
-        return self.reads()
+        return self.text()
 
-    def looks(self, question: str) -> Any:
-        """The answer of a function of looks.js."""
-        return self.browser.execute_script(f"{LOOKS}\nreturn {question};")
+    def evaluate(self, expression: str) -> Any:
+        """Evaluate a JavaScript expression with the functions of accessibility.js."""
+        return self.browser.execute_script(f"{ACCESSIBILITY_JS}\nreturn {expression};")
 
     def keys(self, *keys: str) -> None:
-        """Without a mouse: to whatever has the focus."""
+        """Send keys to the focused element."""
         ActionChains(self.browser).send_keys(*keys).perform()
 
-    def enters(self, text: str = "") -> None:
-        """Into the field that has the focus, and on to the page that this leads to."""
+    def enter(self, text: str = "") -> None:
+        """Type into the focused element, press Enter and wait for the next page."""
         before = self.browser.find_element(By.TAG_NAME, "html")
         self.keys(text, Keys.ENTER)
         WebDriverWait(self.browser, 30).until(staleness_of(before))
 
-    def tabs_to(self, name: str) -> None:
-        """Press Tab until that has the focus; each time it must be seen where it is."""
-        passed = []
-        while name not in passed:
-            assert len(passed) < MOST_TABS, f"{name} is not among {passed}"
+    def tab_to(self, name: str) -> None:
+        """Press Tab until the named element has focus, checking that the focus is always visible."""
+        visited = []
+        while name not in visited:
+            assert len(visited) < MAX_TABS, f"{name} is not among {visited}"
             self.keys(Keys.TAB)
-            passed.append(self.browser.switch_to.active_element.accessible_name)
-            assert self.looks("showsFocus()"), f"nobody sees that {passed[-1]} has the focus"
+            visited.append(self.browser.switch_to.active_element.accessible_name)
+            assert self.evaluate("showsFocus()"), f"{visited[-1]} has no visible focus indicator"
 
     def _click(self, path: str) -> None:
         def is_clicked() -> bool:
             try:
-                self._one(path).click()
-            except StaleElementReferenceException:  # the page was renewed meanwhile
+                self._find_visible(path).click()
+            except StaleElementReferenceException:  # the page was refreshed in the meantime
                 return False
             return True
 
         await_that(is_clicked)
 
-    def _one(self, path: str) -> WebElement:
-        """The only one that can be seen, as soon as it is there."""
+    def _find_visible(self, path: str) -> WebElement:
+        """Wait until exactly one visible element matches the XPath, and return it."""
         found: list[WebElement] = []
 
-        def is_there() -> bool:
+        def is_unique() -> bool:
             try:
-                found[:] = [one for one in self.browser.find_elements(By.XPATH, path) if one.is_displayed()]
+                found[:] = [element for element in self.browser.find_elements(By.XPATH, path) if element.is_displayed()]
             except StaleElementReferenceException:
                 return False
             return len(found) == 1
 
-        await_that(is_there, lambda: f"{len(found)} of {path} in: {self.reads()}")
+        await_that(is_unique, lambda: f"{len(found)} of {path} in: {self.text()}")
         return found[0]
 
 

@@ -1,21 +1,21 @@
-"""People with an aim, in a real browser."""
+"""Operator workflows and accessibility of the dashboard, in a real browser."""
 
 from collections.abc import Callable, Iterator
 
 import pytest
 from selenium.webdriver import Chrome, Keys
+from tests.browser.driver import DashboardDriver
 from typer.testing import CliRunner
 
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.routes import ROUTES
-from tests.browser.person import Person
-from tests.browser.shop import GATEWAY_MISCOUNTS, RISK_IS_DOWN, Shop, open_shop
+from tests.browser.shop import RISK_IS_DOWN, WRONG_AMOUNT_AUTHORIZED, Shop, open_shop
 from tests.servers.chromium import chromium, required_chromium
 from tests.waiting import await_that
 
-WORDS = "seven ochre kettles sing"
-LONG = "LONG-" + 55 * "W"
+PASSWORD = "seven ochre kettles sing"
+LONG_ID = "LONG-" + 55 * "W"
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("chromium")]
 
@@ -33,28 +33,30 @@ def shop(browser: Chrome, module_database: str, tmp_path_factory: pytest.TempPat
 
 
 @pytest.fixture
-def person(browser: Chrome, shop: Shop) -> Person:
-    """At the machine itself, at the address that was printed."""
-    person = Person(browser, shop.address)
-    person.begins()
-    return person
+def user(browser: Chrome, shop: Shop) -> DashboardDriver:
+    """A local user who opened the startup link."""
+    user = DashboardDriver(browser, shop.address)
+    user.start()
+    return user
 
 
 @pytest.fixture
-def sign_in(shop: Shop, person: Person, monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[[Role], None]]:
-    """As somebody who is called by his role. When he is gone, the printed address opens again."""
+def sign_in(shop: Shop, user: DashboardDriver, monkeypatch: pytest.MonkeyPatch) -> Iterator[Callable[[Role], None]]:
+    """Return a function that adds and signs in a user with a role. Teardown re-enables the startup link."""
     monkeypatch.setattr("orderwright.application.support.logs.configure", lambda **_: None)
     added: list[Role] = []
 
     def users(*arguments: str) -> None:
-        done = CliRunner().invoke(app, ["users", *arguments], input=f"{WORDS}\n", env={"DATABASE_URL": shop.database})
+        done = CliRunner().invoke(
+            app, ["users", *arguments], input=f"{PASSWORD}\n", env={"DATABASE_URL": shop.database}
+        )
         assert done.exit_code == 0, done.output
 
     def sign_in(role: Role) -> None:
         users("add", role, "--role", role)
         added.append(role)
-        person.begins()
-        person.signs_in(role, WORDS)
+        user.start()
+        user.sign_in(role, PASSWORD)
 
     yield sign_in
     for role in added:
@@ -63,182 +65,182 @@ def sign_in(shop: Shop, person: Person, monkeypatch: pytest.MonkeyPatch) -> Iter
 
 @pytest.fixture
 def every_page(shop: Shop) -> list[str]:
-    """The addresses of all pages, with something on each that is too long to fit."""
-    if not shop.rows("SELECT 1 FROM order_summary_v1 WHERE order_id = %s", LONG):
-        shop.sells(LONG, sku=LONG)
-        shop.sells("DEAD", outside=RISK_IS_DOWN)
-    [(letter,)] = shop.rows("SELECT id FROM dead_letters WHERE order_id = 'DEAD'")
-    parts = {"<key:order_id>": LONG, "<int:letter_id>": str(letter), "<int:number>": "1"}
+    """Return the paths of all pages, after creating data too long to fit on one line."""
+    if not shop.rows("SELECT 1 FROM order_summary_v1 WHERE order_id = %s", LONG_ID):
+        shop.process_orders(LONG_ID, sku=LONG_ID)
+        shop.process_orders("DEAD", behavior=RISK_IS_DOWN)
+    [(letter_id,)] = shop.rows("SELECT id FROM dead_letters WHERE order_id = 'DEAD'")
+    parts = {"<key:order_id>": LONG_ID, "<int:letter_id>": str(letter_id), "<int:number>": "1"}
     paths = [route.path for route in ROUTES if route.method == "GET"]
     for part, value in parts.items():
         paths = [path.replace(part, value) for path in paths]
-    return [*paths, f"/order/{LONG}?open=1", "/there-is-no-such-page"]
+    return [*paths, f"/order/{LONG_ID}?reveal=1", "/there-is-no-such-page"]
 
 
-def test_the_order_that_does_not_move_is_found_and_mended(shop: Shop, person: Person) -> None:
-    shop.sells("WEB-1")
-    shop.sells("WEB-2", outside=RISK_IS_DOWN)
-    person.begins()
-    person.ticks("stuck only")
-    person.presses("Show")
-    assert "WEB-1" not in person.awaits("dead letter of risk")
-    person.follows("WEB-2")
-    person.awaits("Blocked: failed once to assess the fraud risk. An operator must review the dead letter.")
-    person.follows("Decide about it")
-    person.types("their service is back", "What has changed")
-    person.presses("Try again")
-    person.awaits("It was tried again")
-    person.follows("WEB-2")
-    person.awaits("Waiting for the warehouse to ship parcel 1.")
+def test_operator_finds_and_retries_a_stuck_order(shop: Shop, user: DashboardDriver) -> None:
+    shop.process_orders("WEB-1")
+    shop.process_orders("WEB-2", behavior=RISK_IS_DOWN)
+    user.start()
+    user.check("stuck only")
+    user.click_button("Apply filter")
+    assert "WEB-1" not in user.wait_for_text("dead letter of risk")
+    user.click_link("WEB-2")
+    user.wait_for_text("It stands still: to assess the fraud risk has failed once, and a person has to decide.")
+    user.click_link("Review dead letter")
+    user.fill("their service is back", "Reason for retry")
+    user.click_button("Retry")
+    user.wait_for_text("Retry requested")
+    user.click_link("WEB-2")
+    user.wait_for_text("The warehouse has to send parcel 1.")
     [retried] = shop.rows("SELECT data->>'by' FROM events WHERE stream = 'process-WEB-2' AND type = 'StepRetried'")
     assert retried == ("web",)
 
 
-def test_a_hundred_dead_letters_are_tried_again_and_somebody_stops_half_way(shop: Shop, person: Person) -> None:
-    def letters(state: str) -> int:
+def test_bulk_retry_can_be_stopped_and_restarted(shop: Shop, user: DashboardDriver) -> None:
+    def count_dead_letters(state: str) -> int:
         [(count,)] = shop.rows("SELECT count(*) FROM dead_letters WHERE step = 'authorize' AND state = %s", state)
         return int(count)
 
-    shop.sells(*(f"MANY-{number}" for number in range(100)), outside=GATEWAY_MISCOUNTS, sku="CUP")
-    person.follows("Dead letters")
-    person.follows("100 letters")
-    person.types("their gateway is mended", "Why")
-    person.types("100", "Type 100 to go on")
-    person.presses("Decide about all")
-    person.awaits("of 100 letters are done")
-    await_that(lambda: letters("retried") > 10)
-    person.presses("Stop")
-    await_that(person.button("Go on").is_enabled)
-    done = letters("retried")
+    shop.process_orders(*(f"MANY-{number}" for number in range(100)), behavior=WRONG_AMOUNT_AUTHORIZED, sku="CUP")
+    user.click_link("Dead letters")
+    user.click_link("100 dead letters")
+    user.fill("their gateway is fixed", "Reason")
+    user.fill("100", "Type 100 to confirm")
+    user.click_button("Apply to all")
+    user.wait_for_text("of 100 dead letters processed")
+    await_that(lambda: count_dead_letters("retried") > 10)
+    user.click_button("Stop")
+    await_that(user.button("Continue").is_enabled)
+    done = count_dead_letters("retried")
     assert 10 < done < 100
-    assert f"{done} of 100 letters are done" in person.reads()
-    person.follows("Dead letters that are left")
-    person.awaits(f"Decide about all {letters('open')} that match")
-    assert letters("open") == 100 - done
-    person.types("all is well", "Why")
-    person.types(str(100 - done), f"Type {100 - done} to go on")
-    person.presses("Decide about all")
-    person.awaits(f"{100 - done} of {100 - done} letters are done. That was all.")
-    assert (letters("retried"), letters("open")) == (100, 0)
+    assert f"{done} of 100 dead letters processed" in user.text()
+    user.click_link("Remaining dead letters")
+    user.wait_for_text(f"Apply to all {count_dead_letters('open')} that match")
+    assert count_dead_letters("open") == 100 - done
+    user.fill("all is well", "Reason")
+    user.fill(str(100 - done), f"Type {100 - done} to confirm")
+    user.click_button("Apply to all")
+    user.wait_for_text(f"{100 - done} of {100 - done} dead letters processed. Finished.")
+    assert (count_dead_letters("retried"), count_dead_letters("open")) == (100, 0)
 
 
-def test_whoever_may_look_sees_the_order_but_neither_its_customer_nor_a_button_to_press(
-    shop: Shop, person: Person, sign_in: Callable[[Role], None]
+def test_look_role_sees_orders_without_personal_data_or_actions(
+    shop: Shop, user: DashboardDriver, sign_in: Callable[[Role], None]
 ) -> None:
-    shop.sells("SEEN")
+    shop.process_orders("SEEN")
     sign_in(Role.LOOK)
-    assert "People" not in person.reads()
-    person.follows("SEEN")
-    person.awaits("Names and addresses are for those who may operate.")
-    person.unfolds("Hold")
-    assert not person.button("Hold the order").is_enabled()
-    person.presses("Sign out")
-    assert "SEEN" not in person.awaits("Password")
+    assert "Users" not in user.text()
+    user.click_link("SEEN")
+    user.wait_for_text("Viewing personal data requires the operate role.")
+    user.expand("Hold")
+    assert not user.button("Hold the order").is_enabled()
+    user.click_button("Sign out")
+    assert "SEEN" not in user.wait_for_text("Password")
 
 
-def test_whoever_may_operate_opens_the_address_and_decides_about_one_but_not_about_all(
-    shop: Shop, person: Person, sign_in: Callable[[Role], None]
+def test_operate_role_has_personal_data_and_single_actions_but_no_bulk_actions(
+    shop: Shop, user: DashboardDriver, sign_in: Callable[[Role], None]
 ) -> None:
-    shop.sells("OURS")
-    shop.sells("DIED", outside=RISK_IS_DOWN)
+    shop.process_orders("OURS")
+    shop.process_orders("DIED", behavior=RISK_IS_DOWN)
     sign_in(Role.OPERATE)
-    assert "People" not in person.reads()
-    person.follows("OURS")
-    person.follows("Open names and addresses")
-    person.awaits("Berlin")
-    person.unfolds("Hold")
-    person.types("he called", "Why")
-    person.presses("Hold the order")
-    person.awaits("The order is held.", "On hold (other) until an operator releases it.")
-    person.follows("Dead letters")
-    assert not person.button("Decide about all").is_enabled()
+    assert "Users" not in user.text()
+    user.click_link("OURS")
+    user.click_link("Show personal data")
+    user.wait_for_text("Berlin")
+    user.expand("Hold")
+    user.fill("customer called", "Note")
+    user.click_button("Hold the order")
+    user.wait_for_text("The order is on hold.", "It is held (other) until somebody releases it.")
+    user.click_link("Dead letters")
+    assert not user.button("Apply to all").is_enabled()
     assert ("web:operate", "order OURS") in shop.rows("SELECT who, what FROM web_openings")
 
 
-def test_whoever_may_administer_sees_who_may_what_and_decides_about_all(
-    shop: Shop, person: Person, sign_in: Callable[[Role], None]
+def test_administer_role_sees_users_and_runs_bulk_actions(
+    shop: Shop, user: DashboardDriver, sign_in: Callable[[Role], None]
 ) -> None:
-    shop.sells("LOST", outside=RISK_IS_DOWN)
+    shop.process_orders("LOST", behavior=RISK_IS_DOWN)
     sign_in(Role.ADMINISTER)
-    person.follows("People")
-    person.awaits("administer administer")
-    person.follows("Dead letters")
-    person.types("order=LOST", "Filter")
-    person.presses("Show")
-    person.types("a test order", "Why")
-    person.types("1", "Type 1 to go on")
-    person.ticks("discard them")
-    person.presses("Decide about all")
-    person.awaits("1 of 1 letters are done. That was all.")
+    user.click_link("Users")
+    user.wait_for_text("administer administer")
+    user.click_link("Dead letters")
+    user.fill("order=LOST", "Filter")
+    user.click_button("Apply filter")
+    user.fill("a test order", "Reason")
+    user.fill("1", "Type 1 to confirm")
+    user.check("Discard all")
+    user.click_button("Apply to all")
+    user.wait_for_text("1 of 1 dead letters processed. Finished.")
     assert shop.rows("SELECT state FROM dead_letters WHERE order_id = 'LOST'") == [("discarded",)]
 
 
-def test_a_held_order_goes_on_without_a_mouse(shop: Shop, person: Person) -> None:
-    shop.sells("HELD", outside={"review_share": 1.0})
-    person.begins()
-    person.tabs_to("To the content")
-    person.keys(Keys.ENTER)
-    person.tabs_to("Number begins")
-    person.enters("HEL")
-    person.tabs_to("HELD")
-    person.enters()
-    person.awaits("On hold (high risk of fraud) until an operator releases it.")
-    person.tabs_to("Release")
-    person.keys(Keys.ENTER)
-    person.tabs_to("Why")
-    person.keys("a customer of many years")
-    person.tabs_to("Release the order")
-    person.keys(Keys.ENTER)
-    person.awaits("The order is released.", "Waiting for the warehouse to ship parcel 1.")
-    person.tabs_to("Hold")
-    person.keys(Keys.ENTER)
-    person.tabs_to("What it waits for")
-    person.keys("incorrect")
-    person.tabs_to("Hold the order")
-    person.keys(Keys.ENTER)
-    person.awaits("On hold (incorrect address) until an operator releases it.")
+def test_release_and_hold_work_with_the_keyboard_only(shop: Shop, user: DashboardDriver) -> None:
+    shop.process_orders("HELD", behavior={"review_share": 1.0})
+    user.start()
+    user.tab_to("Skip to content")
+    user.keys(Keys.ENTER)
+    user.tab_to("Order ID prefix")
+    user.enter("HEL")
+    user.tab_to("HELD")
+    user.enter()
+    user.wait_for_text("It is held (high risk of fraud) until somebody releases it.")
+    user.tab_to("Release")
+    user.keys(Keys.ENTER)
+    user.tab_to("Note")
+    user.keys("a customer of many years")
+    user.tab_to("Release the order")
+    user.keys(Keys.ENTER)
+    user.wait_for_text("The order is released.", "The warehouse has to send parcel 1.")
+    user.tab_to("Hold")
+    user.keys(Keys.ENTER)
+    user.tab_to("Hold reason")
+    user.keys("incorrect")
+    user.tab_to("Hold the order")
+    user.keys(Keys.ENTER)
+    user.wait_for_text("It is held (incorrect address) until somebody releases it.")
 
 
 @pytest.fixture
-def telephone(browser: Chrome) -> Iterator[None]:
-    """As wide as a small one."""
+def phone(browser: Chrome) -> Iterator[None]:
+    """Emulate a small phone screen."""
     size = {"width": 360, "height": 740, "deviceScaleFactor": 2, "mobile": True}
     browser.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", size)
     yield
     browser.execute_cdp_cmd("Emulation.clearDeviceMetricsOverride", {})
 
 
-def test_no_page_has_to_be_pushed_sideways_on_a_telephone(
-    telephone: None, every_page: list[str], person: Person
-) -> None:
-    found = {}
+def test_no_page_scrolls_horizontally_on_a_phone(phone: None, every_page: list[str], user: DashboardDriver) -> None:
+    violations = {}
     for path in every_page:
-        person.goes_to(path)
-        found[path] = person.looks("sideways()")
-    assert not {path: parts for path, parts in found.items() if parts}
+        user.visit(path)
+        violations[path] = user.evaluate("horizontalOverflow()")
+    assert not {path: parts for path, parts in violations.items() if parts}
 
 
-def test_the_warehouse_works_with_a_telephone_in_one_hand(shop: Shop, telephone: None, person: Person) -> None:
-    shop.sells("P-1", "P-2", sku="MUG")
-    person.follows("Warehouse")
-    person.presses("It has left", beside="P-1")
-    person.awaits("Parcel 1 of order P-1 has left.")
-    person.unfolds("Something is missing", beside="P-2")
-    person.types("1", "of 2")
-    person.presses("They are missing", beside="P-2")
-    person.agrees()
-    person.awaits("Parcel 1 of order P-2 continues without the missing units.")
-    await_that(shop.is_at_rest)
+def test_warehouse_actions_work_on_a_phone(shop: Shop, phone: None, user: DashboardDriver) -> None:
+    shop.process_orders("P-1", "P-2", sku="MUG")
+    user.click_link("Warehouse")
+    user.click_button("Mark shipped", beside="P-1")
+    user.wait_for_text("Parcel 1 of order P-1 has shipped.")
+    user.expand("Missing units", beside="P-2")
+    user.fill("1", "of 2")
+    user.click_button("Report missing units", beside="P-2")
+    user.confirm()
+    user.wait_for_text("Parcel 1 of order P-2 continues without the missing units.")
+    await_that(shop.is_idle)
     query = "SELECT units_shipped, units_backordered FROM order_summary_v1 WHERE order_id = %s"
     assert [shop.rows(query, order_id) for order_id in ("P-1", "P-2")] == [[(2, 0)], [(0, 1)]]
 
 
 @pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_every_text_can_be_read_by_day_and_by_night(scheme: str, every_page: list[str], person: Person) -> None:
+def test_text_contrast_is_sufficient_in_both_color_schemes(
+    scheme: str, every_page: list[str], user: DashboardDriver
+) -> None:
     features = [{"name": "prefers-color-scheme", "value": scheme}]
-    person.browser.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": features})
-    found = {}
+    user.browser.execute_cdp_cmd("Emulation.setEmulatedMedia", {"features": features})
+    violations = {}
     for path in every_page:
-        person.goes_to(path)
-        found[path] = person.looks("faint(4.5)")
-    assert not {path: texts for path, texts in found.items() if texts}
+        user.visit(path)
+        violations[path] = user.evaluate("lowContrastText(4.5)")
+    assert not {path: texts for path, texts in violations.items() if texts}

@@ -133,7 +133,7 @@ def test_every_entry_point_appends_the_same_events_once_and_is_audited(shop, dat
     stage, arguments, (path, form), command, audited, effect = SCENARIOS[scenario]
     prepare(shop, stage, "o1", "o2", "o3")
     desk, pages = OrderDesk(runtime, by="shop"), application(runtime)
-    browser = Browser(pages).come_in(pages)
+    browser = Browser(pages).open_startup_link(pages)
     start, before = shop.store.head(), stored(shop)
 
     preview, printed = desk.execute(command, key=KEY, dry_run=True), cli(f"{arguments} --dry-run")
@@ -145,7 +145,7 @@ def test_every_entry_point_appends_the_same_events_once_and_is_audited(shop, dat
     for order_id in ("o1", "o3"):  # o3 repeats the key that Python used
         assert cli(f"{arguments.replace('o1', order_id)} --key {KEY}").exit_code == 0
     assert browser.post(f"/{path}/o2", {**form, "id": KEY}).status_code == 303
-    assert "already submitted" in browser.said(browser.post(f"/{path}/o1", {**form, "id": KEY}))
+    assert "already submitted" in browser.follow(browser.post(f"/{path}/o1", {**form, "id": KEY}))
     assert desk.execute(command, key=KEY).status == "duplicate"
     from_cli, from_dashboard, from_python = (comparable_events(shop, name, start) for name in ("o1", "o2", "o3"))
     assert from_cli == from_dashboard == from_python != []

@@ -1,16 +1,7 @@
-"""Pages for people without a shell: orders, the warehouse, dead letters, the pipeline, stock. A WSGI application, made by `application`.
+"""Admin dashboard for orders, the warehouse, dead letters, the pipeline and stock, as a WSGI application.
 
-routes.py     every address, what it needs a person to be allowed, and the function behind it
-app.py        one request: who it is, whether he may, the answer, and the headers of every answer
-door.py       who it is: a session, a proxy's word, or the printed key as long as there are no users
-roles.py      what people may do                   passwords.py  how passwords are kept
-visit.py      what a page works with               forms.py      what was typed, checked as the command line checks it
-turn.py       from an answer to a response         rendering.py  from data to HTML; what people have typed stays text
-charts.py     counts as small bars
-desk.py       the parts of the program that pages share
-
-Everything else is a page or a few that belong together. Whatever changes something goes the way of the command of the same name, and all
-state is in the database: a page may be served by any process, and by many.
+`routes` maps each URL to a view and its required role. `app` authenticates and dispatches requests. Forms run the same
+commands as the CLI. All state is in the database, so any number of processes can serve the dashboard.
 """
 
 from typing import TYPE_CHECKING
@@ -23,9 +14,9 @@ if TYPE_CHECKING:
 
 
 def application(runtime: "Runtime") -> "Dashboard":
-    """The pages of one installation, for any WSGI server. Raises `Misconfigured` where the extra `web` is not installed."""
+    """Create the dashboard's WSGI application. Raise `Misconfigured` if the `web` extra is not installed."""
     try:
         from orderwright.entrypoints.web.dashboard.app import Dashboard
     except ModuleNotFoundError as missing:
-        raise Misconfigured(f"the pages need {missing.name}: pip install 'orderwright[web]'") from None
+        raise Misconfigured(f"the dashboard requires {missing.name}: pip install 'orderwright[web]'") from None
     return Dashboard(runtime)

@@ -1,32 +1,32 @@
-"""What holds for the whole installation, to look at: read models, live settings, and the people who come here."""
+"""Read-only administration views: live settings, read models, users and the audit log."""
 
 from typing import Any
 
 from orderwright.application.settings.live import known_names
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 
-SHOWN = 200
+MAX_LOG_ENTRIES = 200
 
 
-def settings(visit: RequestContext) -> Page:
-    """Settings that may change while all runs, who set them and why; and how far the read models are."""
-    runtime, changes = visit.desk.runtime, visit.desk.settings
-    now = changes.now()
-    values, origins = runtime.live.effective(now).shown(), changes.origins(now)
+def settings(context: RequestContext) -> Page:
+    """Show the live settings with their last change, and the lag of each read model."""
+    runtime, editor = context.services.runtime, context.services.settings
+    revision = editor.now()
+    values, origins = runtime.live.effective(revision).shown(), editor.origins(revision)
     rows: list[dict[str, Any]] = [
-        {"name": name, "about": about, "value": values[name], "change": origins.get(name)}
-        for name, about in known_names().items()
+        {"name": name, "description": description, "value": values[name], "change": origins.get(name)}
+        for name, description in known_names().items()
     ]
     return Page("settings.html", {"rows": rows, "models": runtime.queries.projection_status()})
 
 
-def people(visit: RequestContext) -> Page:
-    """Who may come here, who decided what, and who has opened whose personal data."""
-    users, audit = visit.desk.users, visit.desk.runtime.queries.audit_log
+def users_and_audit_log(context: RequestContext) -> Page:
+    """Show the dashboard users, the audit log and the personal data access log."""
+    users, audit = context.services.users, context.services.runtime.queries.audit_log
     data = {
         "users": users.all(),
-        "decisions": audit.actions(SHOWN),
-        "changes": audit.config_changes(SHOWN),
-        "openings": users.openings(SHOWN),
+        "actions": audit.actions(MAX_LOG_ENTRIES),
+        "changes": audit.config_changes(MAX_LOG_ENTRIES),
+        "accesses": users.openings(MAX_LOG_ENTRIES),
     }
-    return Page("people.html", data)
+    return Page("users.html", data)

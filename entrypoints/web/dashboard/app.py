@@ -1,4 +1,4 @@
-"""One request: who it is, whether he may, the answer, and the headers of every answer."""
+"""The dashboard's WSGI application: authentication, authorization, dispatch and security headers."""
 
 from collections.abc import Iterable
 from functools import cached_property
@@ -12,13 +12,14 @@ from werkzeug.routing import RequestRedirect
 from werkzeug.utils import redirect
 
 from orderwright.domain.errors import Misconfigured, OrderwrightError, Transient
+from orderwright.entrypoints.web.aliases import current_parameters, current_path
 from orderwright.entrypoints.web.dashboard import rendering
-from orderwright.entrypoints.web.dashboard.auth import Authenticator, is_ours
+from orderwright.entrypoints.web.dashboard.auth import Authenticator, is_same_origin
 from orderwright.entrypoints.web.dashboard.login import Login
 from orderwright.entrypoints.web.dashboard.page_context import PageContext
-from orderwright.entrypoints.web.dashboard.request_context import Done, Page, RequestContext
+from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext
 from orderwright.entrypoints.web.dashboard.responses import ResponseBuilder
-from orderwright.entrypoints.web.dashboard.routes import BY_NAME, FOR_ALL, MAP
+from orderwright.entrypoints.web.dashboard.routes import BY_NAME, PUBLIC_ROUTES, URL_MAP
 
 if TYPE_CHECKING:
     from _typeshed.wsgi import StartResponse, WSGIEnvironment
@@ -27,97 +28,105 @@ if TYPE_CHECKING:
 
 log = structlog.get_logger()
 
-LONGEST_FORM = 1_000_000
-STATIC = {"pages.css": "text/css", "pages.js": "text/javascript", "icon.svg": "image/svg+xml"}
-HEADERS = {
+MAX_FORM_BYTES = 1_000_000
+STATIC_TYPES = {"dashboard.css": "text/css", "dashboard.js": "text/javascript", "icon.svg": "image/svg+xml"}
+SECURITY_HEADERS = {
     "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "
     "form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
     "Cache-Control": "no-store",
     "Cross-Origin-Opener-Policy": "same-origin",
     "Cross-Origin-Resource-Policy": "same-origin",
-    "Referrer-Policy": "same-origin",  # with none at all browsers would not say where a form is from
+    "Referrer-Policy": "same-origin",  # with "no-referrer", browsers would not send a form's Origin
     "X-Content-Type-Options": "nosniff",
     "X-Frame-Options": "DENY",
 }
 
 
 class _Request(Request):
-    max_content_length = LONGEST_FORM
-    max_form_memory_size = LONGEST_FORM
+    max_content_length = MAX_FORM_BYTES
+    max_form_memory_size = MAX_FORM_BYTES
 
 
 class Dashboard:
-    """Thread-safe; connects when it is first asked."""
+    """Thread-safe WSGI application. It connects to the database on first use."""
 
     def __init__(self, runtime: "Runtime") -> None:
-        self._desk = PageContext(runtime)
+        self._services = PageContext(runtime)
 
     @cached_property
-    def _door(self) -> Authenticator:
-        return Authenticator(self._desk.users, self._desk.runtime.settings)
+    def _authenticator(self) -> Authenticator:
+        return Authenticator(self._services.users, self._services.runtime.settings)
 
-    def first_path(self) -> str:
-        """Where to begin; as long as there are no users, with the key to everything, so only for whoever started this."""
+    def startup_path(self) -> str:
+        """Return the path of the startup link.
+
+        Until a user exists, it contains a key that grants admin access. Show it only to the operator who started the
+        server.
+        """
         try:
-            is_open = self._desk.users.is_empty()
+            has_no_users = self._services.users.is_empty()
         except Transient:
-            is_open = True
-        return f"/?key={self._door.key}" if is_open else "/"
+            has_no_users = True
+        return f"/?key={self._authenticator.key}" if has_no_users else "/"
 
     def __call__(self, environ: "WSGIEnvironment", start_response: "StartResponse") -> Iterable[bytes]:
-        """As WSGI wants it."""
+        environ["PATH_INFO"] = current_path(environ.get("PATH_INFO", ""))
         request = _Request(environ)
-        response = self._response(ResponseBuilder(request, MAP.bind_to_environ(environ)))
-        for name, value in HEADERS.items():
+        response = self._response(ResponseBuilder(request, URL_MAP.bind_to_environ(environ)))
+        for name, value in SECURITY_HEADERS.items():
             response.headers.setdefault(name, value)
         return response(environ, start_response)
 
-    def _response(self, turn: ResponseBuilder) -> Response:
+    def _response(self, builder: ResponseBuilder) -> Response:
         try:
-            return self._answer(turn)
-        except RequestRedirect as elsewhere:
-            return redirect(elsewhere.new_url, elsewhere.code)
+            return self._dispatch(builder)
+        except RequestRedirect as moved:
+            return redirect(moved.new_url, moved.code)
         except (HTTPException, OrderwrightError) as error:
-            return turn.page(_refusal(error))
+            return builder.page(_error_page(error))
         except Exception:
             reference = uuid4().hex[:12]
-            log.exception("a page failed", message_id=reference, path=turn.request.path)
-            words = f"Something went wrong here. The log calls it {reference}."
-            return turn.page(Page("refused.html", {"why": words}, 500))
+            log.exception("dashboard request failed", message_id=reference, path=builder.request.path)
+            message = f"Internal error. Search the server log for {reference}."
+            return builder.page(Page("error.html", {"error": message}, 500))
 
-    def _answer(self, turn: ResponseBuilder) -> Response:
-        name, values = turn.urls.match()
+    def _dispatch(self, builder: ResponseBuilder) -> Response:
+        name, values = builder.urls.match()
         if name == "static":
-            return _static(turn.request, values["name"])
-        if turn.request.method == "POST" and not is_ours(turn.request):
-            raise Forbidden("This form was not sent by a page of ours.")
-        turn.visitor = self._door.visitor(turn.request)
-        if name in FOR_ALL or turn.visitor is None:
-            return Login(self._door, self._desk.users).answer(turn, name)
+            return _static(builder.request, values["name"])
+        if builder.request.method == "POST" and not is_same_origin(builder.request):
+            raise Forbidden("Cross-site request rejected. Submit the form from the dashboard.")
+        builder.request.args = current_parameters(builder.request.args)
+        builder.request.form = current_parameters(builder.request.form)
+        builder.user = self._authenticator.authenticate(builder.request)
+        if name in PUBLIC_ROUTES or builder.user is None:
+            return Login(self._authenticator, self._services.users).handle(builder, name)
         route = BY_NAME[name]
-        if not turn.visitor.role.may(route.needs):
-            raise Forbidden(f"You may {turn.visitor.role}, and this is for those who may {route.needs}.")
-        answer = route.view(RequestContext(request=turn.request, visitor=turn.visitor, desk=self._desk), **values)
-        return turn.done(answer) if isinstance(answer, Done) else turn.page(answer)
+        if not builder.user.role.includes(route.required_role):
+            raise Forbidden(f"This requires the {route.required_role} role. You have the {builder.user.role} role.")
+        result = route.view(
+            RequestContext(request=builder.request, user=builder.user, services=self._services), **values
+        )
+        return builder.redirect(result) if isinstance(result, Redirect) else builder.page(result)
 
 
-def _refusal(error: HTTPException | OrderwrightError) -> Page:
-    """An error that was meant, as a page."""
+def _error_page(error: HTTPException | OrderwrightError) -> Page:
+    """Build the error page for an expected error."""
     match error:
         case NotFound():
-            return Page("refused.html", {"why": "There is no such page."}, 404)
+            return Page("error.html", {"error": "Page not found."}, 404)
         case HTTPException():
-            return Page("refused.html", {"why": error.description or error.name}, error.code or 500)
+            return Page("error.html", {"error": error.description or error.name}, error.code or 500)
         case Transient() | Misconfigured():
-            return Page("refused.html", {"why": f"{error}. Try again; orderwright doctor says more."}, 503)
+            return Page("error.html", {"error": f"{error}. Try again, or run orderwright doctor for details."}, 503)
         case _:
-            return Page("refused.html", {"why": str(error)}, 409)
+            return Page("error.html", {"error": str(error)}, 409)
 
 
 def _static(request: Request, name: str) -> Response:
-    if name not in STATIC:
+    if name not in STATIC_TYPES:
         raise NotFound
-    response = Response(rendering.static(name), mimetype=STATIC[name])
+    response = Response(rendering.static(name), mimetype=STATIC_TYPES[name])
     response.headers["Cache-Control"] = "no-cache"
     response.set_etag(rendering.version(name))
     return response.make_conditional(request)

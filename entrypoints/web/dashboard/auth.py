@@ -1,8 +1,8 @@
-"""Who asks for a page.
+"""Authenticate dashboard requests.
 
-A proxy's word counts if the settings name its header and its address; then a session; and as long as there are no users, whoever is at this
-machine and has the key that was printed here. The address alone proves nothing: whatever a web server on this machine passes on comes from it,
-too, and a page of somebody else may have led a browser here.
+Three methods are tried in order: the user header of a configured proxy, a session cookie, and the startup key. The key
+works only from this machine and only until a user exists. A loopback address alone proves nothing: a local reverse
+proxy also connects from it, and another site can direct a local browser here.
 """
 
 import hashlib
@@ -14,25 +14,25 @@ from urllib.parse import urlsplit
 from werkzeug import Request
 
 from orderwright.domain.errors import CommandRefused, Misconfigured
-from orderwright.entrypoints.web.dashboard.passwords import is_right
+from orderwright.entrypoints.web.dashboard.passwords import verify_password
 from orderwright.entrypoints.web.dashboard.roles import CurrentUser, Role
 
 if TYPE_CHECKING:
     from orderwright.application.settings.model import Settings
     from orderwright.entrypoints.bootstrap.web_users import WebUsers
 
-COOKIE = "orderwright"
+SESSION_COOKIE = "orderwright"
 KEY_COOKIE = "orderwright-key"
-SAFE_COOKIE = "__Host-orderwright"
-"""The name under which browsers take it over TLS only, and from nobody else."""
-TRIES_OF_ONE, TRIES_FROM_ONE_PLACE = 5, 30
-REFRESH = "X-Refresh"
-"""A page that renews itself says so: it keeps nobody signed in."""
-_PASSED_ON = ("X-Forwarded-For", "X-Forwarded-Host", "X-Real-IP", "Forwarded", "Via")
+SECURE_SESSION_COOKIE = "__Host-orderwright"
+"""Browsers accept a `__Host-` cookie only over TLS and only from this exact host."""
+MAX_ATTEMPTS_PER_USER, MAX_ATTEMPTS_PER_IP = 5, 30
+REFRESH_HEADER = "X-Refresh"
+"""Marks an automatic page refresh, which does not extend the session."""
+_PROXY_HEADERS = ("X-Forwarded-For", "X-Forwarded-Host", "X-Real-IP", "Forwarded", "Via")
 
 
 class Authenticator:
-    """Lets people in."""
+    """Identifies users and manages their sessions."""
 
     def __init__(self, users: "WebUsers", settings: "Settings") -> None:
         self._users = users
@@ -41,53 +41,58 @@ class Authenticator:
         try:
             self._proxy = ip_network(settings.web_proxy, strict=False)
         except ValueError:
-            raise Misconfigured("web_proxy: write an address or a network, as 10.0.0.7 or 10.0.0.0/24") from None
+            raise Misconfigured(
+                "web_proxy: must be an IP address or network, such as 10.0.0.7 or 10.0.0.0/24"
+            ) from None
 
-    def visitor(self, request: Request) -> CurrentUser | None:
-        """None: he has to sign in. Raises `CommandRefused` if his proxy knows him and we do not."""
+    def authenticate(self, request: Request) -> CurrentUser | None:
+        """Return the user, or None if not signed in. Raise `CommandRefused` if the proxy names an unknown user."""
         if self._header and (name := request.headers.get(self._header)) and self._is_proxy(request):
             user = self._users.find(name)
             if user is None:
-                raise CommandRefused(f"{name!a} is signed in, and is no user here: orderwright users add")
+                raise CommandRefused(f"{name!a} is not a dashboard user; add the account with orderwright users add")
             return CurrentUser(user.name, Role(user.role))
         if token := _token(request):
-            user = self._users.session(_kept(token), is_seen=REFRESH not in request.headers)
+            user = self._users.session(_token_hash(token), is_seen=REFRESH_HEADER not in request.headers)
             if user is not None:
                 return CurrentUser(user.name, Role(user.role))
-        if self.is_key(request, request.cookies.get(KEY_COOKIE, "")):
+        if self.is_startup_key(request, request.cookies.get(KEY_COOKIE, "")):
             return CurrentUser("", Role.ADMINISTER)
         return None
 
-    def is_key(self, request: Request, said: str) -> bool:
-        """Whoever says this may do everything until there are users."""
-        is_right = secrets.compare_digest(said.encode(), self.key.encode())
-        return is_right and not self._header and is_here(request) and self._users.is_empty()
+    def is_startup_key(self, request: Request, candidate: str) -> bool:
+        """Return whether `candidate` is the startup key and grants admin access for this request."""
+        matches = secrets.compare_digest(candidate.encode(), self.key.encode())
+        return matches and not self._header and is_local(request) and self._users.is_empty()
 
     def sign_in(self, request: Request, name: str, password: str) -> str:
-        """The token of a new session. Raises `CommandRefused`, with the same words whatever is wrong."""
-        place = self._place(request)
+        """Start a session and return its token. Raise `CommandRefused` without revealing whether the user exists."""
+        client_ip = self._client_ip(request)
         name = name.strip()[:64]
-        whom = f"{name} from {place}"
-        if self._users.count_try(place) > TRIES_FROM_ONE_PLACE or self._users.count_try(whom) > TRIES_OF_ONE:
-            raise CommandRefused("too many tries: wait a quarter of an hour")
+        throttle_key = f"{name} from {client_ip}"
+        if (
+            self._users.count_try(client_ip) > MAX_ATTEMPTS_PER_IP
+            or self._users.count_try(throttle_key) > MAX_ATTEMPTS_PER_USER
+        ):
+            raise CommandRefused("too many sign-in attempts: try again in 15 minutes")
         user = self._users.find(name)
-        if not is_right(password, user.password if user else None):
-            raise CommandRefused("the name or the password is wrong")
-        self._users.forgive(whom)
+        if not verify_password(password, user.password if user else None):
+            raise CommandRefused("incorrect username or password")
+        self._users.forgive(throttle_key)
         self.sign_out(request)
         token = secrets.token_urlsafe(32)
-        self._users.begin(_kept(token), name)
+        self._users.begin(_token_hash(token), name)
         return token
 
     def sign_out(self, request: Request) -> None:
-        """End his session."""
+        """End the request's session, if any."""
         if token := _token(request):
-            self._users.end(_kept(token))
+            self._users.end(_token_hash(token))
 
-    def _place(self, request: Request) -> str:
-        """Where he is: behind a proxy, what it says last."""
-        passed_on = request.headers.get("X-Forwarded-For", "").rpartition(",")[2].strip()
-        return (passed_on[:64] if self._is_proxy(request) else "") or request.remote_addr or "?"
+    def _client_ip(self, request: Request) -> str:
+        """Return the client's IP address. Behind the trusted proxy, use the last X-Forwarded-For entry."""
+        forwarded = request.headers.get("X-Forwarded-For", "").rpartition(",")[2].strip()
+        return (forwarded[:64] if self._is_proxy(request) else "") or request.remote_addr or "?"
 
     def _is_proxy(self, request: Request) -> bool:
         try:
@@ -99,9 +104,9 @@ class Authenticator:
         return address in self._proxy
 
 
-def is_here(request: Request) -> bool:
-    """The browser runs on this machine, and means this machine."""
-    if any(name in request.headers for name in _PASSED_ON):
+def is_local(request: Request) -> bool:
+    """Return whether the request came directly from this machine and names a loopback host."""
+    if any(name in request.headers for name in _PROXY_HEADERS):
         return False
     names = [urlsplit(f"//{request.host}").hostname]
     if origin := request.headers.get("Origin"):
@@ -109,8 +114,8 @@ def is_here(request: Request) -> bool:
     return is_loopback(request.remote_addr or "") and all(is_loopback(name or "") for name in names)
 
 
-def is_ours(request: Request) -> bool:
-    """A form of one of our own pages was sent. Browsers say so, and no other page can make them lie."""
+def is_same_origin(request: Request) -> bool:
+    """Check for cross-site request forgery (CSRF), using headers that another site cannot set."""
     site = request.headers.get("Sec-Fetch-Site")
     if site is not None:
         return site == "same-origin"
@@ -118,7 +123,7 @@ def is_ours(request: Request) -> bool:
 
 
 def is_loopback(host: str) -> bool:
-    """An address or a name that leads to this machine only."""
+    """Return whether `host` is "localhost" or a loopback address."""
     if host == "localhost":
         return True
     try:
@@ -128,9 +133,9 @@ def is_loopback(host: str) -> bool:
 
 
 def _token(request: Request) -> str:
-    return request.cookies.get(SAFE_COOKIE) or request.cookies.get(COOKIE) or ""
+    return request.cookies.get(SECURE_SESSION_COOKIE) or request.cookies.get(SESSION_COOKIE) or ""
 
 
-def _kept(token: str) -> bytes:
-    """What the database knows of a token."""
+def _token_hash(token: str) -> bytes:
+    """Hash a session token. The database stores only the hash."""
     return hashlib.sha256(token.encode()).digest()

@@ -1,40 +1,40 @@
-"""Small charts: a bar a minute, drawn here as SVG, so that a page needs no script for them. What they show is said in words as well."""
+"""Per-minute bar charts, rendered on the server as SVG so that they need no JavaScript."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 HEIGHT = 20.0
-LEAST = 1.0
-"""One order in a busy hour is still to be seen."""
+MIN_BAR_HEIGHT = 1.0
+"""Keeps a single order visible in a busy hour."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Chart:
-    """`bars` is the path of an SVG that is as wide as there are minutes, and `HEIGHT` high."""
+    """A bar chart. `bars` is an SVG path, `minutes` wide and `HEIGHT` high."""
 
     title: str
     total: int
-    most: int
+    peak: int
     minutes: int
     bars: str
 
 
 def by_minute(counts: Mapping[datetime, int], now: datetime, minutes: int) -> list[int]:
-    """The last so many minutes, the present one at the end; nothing is a count, too."""
+    """Return one count per minute, ending with the current minute. Missing minutes count as 0."""
     last = now.replace(second=0, microsecond=0)
     return [counts.get(last - timedelta(minutes=ago), 0) for ago in reversed(range(minutes))]
 
 
-def chart(title: str, counts: Sequence[int], highest: int) -> Chart:
-    """`highest` is the count that fills the height: charts that are compared have the same."""
+def chart(title: str, counts: Sequence[int], y_max: int) -> Chart:
+    """Build a chart in which the count `y_max` fills the height. Charts to be compared must share it."""
     bars = (
-        f"M{place}.1 {HEIGHT:g}v-{_height(count, highest):g}h.8V{HEIGHT:g}z"
-        for place, count in enumerate(counts)
+        f"M{index}.1 {HEIGHT:g}v-{_height(count, y_max):g}h.8V{HEIGHT:g}z"
+        for index, count in enumerate(counts)
         if count
     )
-    return Chart(title=title, total=sum(counts), most=max(counts), minutes=len(counts), bars="".join(bars))
+    return Chart(title=title, total=sum(counts), peak=max(counts), minutes=len(counts), bars="".join(bars))
 
 
-def _height(count: int, highest: int) -> float:
-    return round(max(LEAST, HEIGHT * count / highest), 1)
+def _height(count: int, y_max: int) -> float:
+    return round(max(MIN_BAR_HEIGHT, HEIGHT * count / y_max), 1)

@@ -1,4 +1,4 @@
-"""Dead letters: by cause, each with what a retry would do, and what is decided about one."""
+"""Dashboard views that list, inspect, retry, discard and resolve dead letters."""
 
 from collections.abc import Sequence
 from enum import StrEnum
@@ -9,124 +9,129 @@ from orderwright.application.dead_letters.dry_run import DryRunResult
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter, Term
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.runs import Step
-from orderwright.entrypoints.web.dashboard.forms import because
+from orderwright.entrypoints.web.dashboard.forms import required_reason
 from orderwright.entrypoints.web.dashboard.labels import STEPS
-from orderwright.entrypoints.web.dashboard.request_context import Done, Page, RequestContext
+from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext
 from orderwright.entrypoints.web.dashboard.roles import Role
 
-SHOWN = 25
-BODY_SHOWN = 4_000
+PAGE_SIZE = 25
+MAX_BODY_BYTES = 4_000
 
 
-class Verb(StrEnum):
-    """What is done about many letters."""
+class BulkOperation(StrEnum):
+    """An operation on all dead letters that match a filter."""
 
     RETRY = "retry"
     DISCARD = "discard"
     RESTORE = "restore"
 
 
-_VERBS = {DeadLetterState.OPEN: (Verb.RETRY, Verb.DISCARD), DeadLetterState.DISCARDED: (Verb.RESTORE,)}
+_OPERATIONS_BY_STATE = {
+    DeadLetterState.OPEN: (BulkOperation.RETRY, BulkOperation.DISCARD),
+    DeadLetterState.DISCARDED: (BulkOperation.RESTORE,),
+}
 
 
-def possible(wanted: Filter) -> Sequence[Verb]:
-    """What can be done about all that match: none, unless they are all open, or all discarded."""
-    match [term for term in wanted.terms if term.field == "state"]:
+def bulk_operations(criteria: Filter) -> Sequence[BulkOperation]:
+    """Return the bulk operations for a filter: none unless it selects only open or only discarded dead letters."""
+    match [term for term in criteria.terms if term.field == "state"]:
         case [Term(values=(str(state),), negated=False)]:
-            return _VERBS.get(DeadLetterState(state), ())
+            return _OPERATIONS_BY_STATE.get(DeadLetterState(state), ())
         case _:
             return ()
 
 
-def listed(visit: RequestContext) -> Page:
-    """The groups that match, and the newest letters; open ones, unless the filter names a state."""
-    review, text = visit.desk.review, visit.asked("q") or ""
-    wanted = parse_filter(text, now=visit.desk.runtime.queries.now(), state=DeadLetterState.OPEN)
-    before = visit.asked("before") or ""
-    found = review.page(wanted, after=int(before) if before.isdecimal() else 0, limit=SHOWN, newest=True)
-    outlooks = {one.letter: one for one in review.foresee([letter.id for letter in found])}
+def index(context: RequestContext) -> Page:
+    """List matching dead letters, by cause and newest first. The state filter defaults to open."""
+    manager, text = context.services.dead_letters, context.query_param("q") or ""
+    criteria = parse_filter(text, now=context.services.runtime.queries.now(), state=DeadLetterState.OPEN)
+    before = context.query_param("before") or ""
+    records = manager.page(criteria, after=int(before) if before.isdecimal() else 0, limit=PAGE_SIZE, newest=True)
+    dry_runs = {dry_run.letter: dry_run for dry_run in manager.foresee([record.id for record in records])}
     data = {
         "q": text,
-        "groups": review.groups(wanted, limit=SHOWN),
-        "letters": [(letter, outlooks.get(letter.id)) for letter in found],
-        "total": review.count(wanted),
-        "verbs": possible(wanted),
-        "before": found[-1].id if len(found) == SHOWN else None,
+        "groups": manager.groups(criteria, limit=PAGE_SIZE),
+        "dead_letters": [(record, dry_runs.get(record.id)) for record in records],
+        "total": manager.count(criteria),
+        "operations": bulk_operations(criteria),
+        "before": records[-1].id if len(records) == PAGE_SIZE else None,
     }
-    return Page("letters.html", data)
+    return Page("dead_letters.html", data)
 
 
-def shown(visit: RequestContext, letter_id: int) -> Page:
-    """One letter; what is in a message only if he may see it and has asked."""
-    is_open = visit.asked("open") is not None
-    if is_open and not visit.may(Role.OPERATE):
-        raise CommandRefused("you may not open personal data")
-    detail = visit.desk.runtime.queries.dead_letter.get(letter_id, personal_data=is_open)
-    letter, foreseen = detail.record, detail.retry
-    if is_open:
-        visit.desk.users.note_openings(visit.visitor.by, [f"dead letter {letter_id}"])
+def show(context: RequestContext, letter_id: int) -> Page:
+    """Show a dead letter. Its message body is shown only on request and requires the operate role."""
+    revealed = context.query_param("reveal") is not None
+    if revealed and not context.has_role(Role.OPERATE):
+        raise CommandRefused("viewing personal data requires the operate role")
+    detail = context.services.runtime.queries.dead_letter.get(letter_id, personal_data=revealed)
+    record, dry_run = detail.record, detail.retry
+    if revealed:
+        context.services.users.note_openings(context.user.actor, [f"dead letter {letter_id}"])
     is_unknown = detail.resolution == "unknown_outcome"
     data = {
-        "letter": letter,
-        "foreseen": foreseen,
-        "outlook": _outlook(letter, foreseen),
+        "record": record,
+        "dry_run": dry_run,
+        "retry_preview": _retry_preview(record, dry_run),
         "history": detail.history,
-        "is_open": is_open,
-        "body": (letter.body or b"")[:BODY_SHOWN].decode("utf-8", "backslashreplace") if is_open else "",
+        "revealed": revealed,
+        "body": (record.body or b"")[:MAX_BODY_BYTES].decode("utf-8", "backslashreplace") if revealed else "",
         "is_unknown": is_unknown,
         "is_refund": detail.resolution == "refused_refund",
-        "asked": detail.advice.splitlines()[:1] if is_unknown else [],
-        "can_be_taken": is_unknown and letter.run is not None and letter.run.step is Step.AUTHORIZE,
+        "advice": detail.advice.splitlines()[:1] if is_unknown else [],
+        "may_be_captured": is_unknown and record.run is not None and record.run.step is Step.AUTHORIZE,
     }
-    return Page("letter.html", data)
+    return Page("dead_letter.html", data)
 
 
-def retry(visit: RequestContext, letter_id: int) -> Done:
-    """Give it back to its order, or to its queue."""
-    return _decided(visit.desk.review.retry([letter_id], person(visit))[0])
+def retry(context: RequestContext, letter_id: int) -> Redirect:
+    """Requeue the failed job or message."""
+    return _redirect_or_raise(context.services.dead_letters.retry([letter_id], operator(context))[0])
 
 
-def discard(visit: RequestContext, letter_id: int) -> Done:
-    """Nothing is done about it."""
-    return _decided(visit.desk.review.discard([letter_id], person(visit))[0])
+def discard(context: RequestContext, letter_id: int) -> Redirect:
+    """Close a dead letter without retrying it."""
+    return _redirect_or_raise(context.services.dead_letters.discard([letter_id], operator(context))[0])
 
 
-def restore(visit: RequestContext, letter_id: int) -> Done:
-    """Take that back."""
-    return _decided(visit.desk.review.restore([letter_id], person(visit))[0])
+def restore(context: RequestContext, letter_id: int) -> Redirect:
+    """Reopen a discarded dead letter."""
+    return _redirect_or_raise(context.services.dead_letters.restore([letter_id], operator(context))[0])
 
 
-def conclude(visit: RequestContext, letter_id: int) -> Done:
-    """Say what became of an operation of unknown outcome."""
-    form = visit.request.form
+def resolve(context: RequestContext, letter_id: int) -> Redirect:
+    """Record the outcome of an external operation, as verified by the operator."""
+    form = context.request.form
     happened = {"yes": True, "no": False}.get(form.get("happened", ""))
     if happened is None:
-        raise CommandRefused("say whether it happened")
+        raise CommandRefused("select whether the operation took effect")
     reference = form.get("reference", "").strip() if happened else ""
-    taken = happened and "taken" in form
-    return _decided(visit.desk.review.conclude(letter_id, happened, reference, person(visit), taken=taken))
+    captured = happened and "captured" in form
+    return _redirect_or_raise(
+        context.services.dead_letters.conclude(letter_id, happened, reference, operator(context), taken=captured)
+    )
 
 
-def person(visit: RequestContext) -> Operator:
-    """Who decides, and why."""
-    return Operator(by=visit.visitor.by, reason=because(visit.request))
+def operator(context: RequestContext) -> Operator:
+    """Return the current user and the submitted reason, for the audit log."""
+    return Operator(by=context.user.actor, reason=required_reason(context.request))
 
 
-def _outlook(letter: DeadLetterRecord, foreseen: DryRunResult) -> str:
-    """What a retry would do, for somebody who does not know how requests are called."""
-    if letter.run is None or not foreseen.would_run:
-        return foreseen.outlook
-    step = STEPS[letter.run.step]
-    if not foreseen.request:
-        return f"would {step}, without asking anybody"
-    if not foreseen.acts:
-        return f"would only ask what became of the last try to {step}: the other side may not know it any more"
-    if foreseen.inquires_first:
-        return f"would ask first what became of the last try to {step}, and try again only if nothing did"
+def _retry_preview(record: DeadLetterRecord, dry_run: DryRunResult) -> str:
+    """Describe what a retry would do, without internal request names."""
+    if record.run is None or not dry_run.would_run:
+        return dry_run.outlook
+    step = STEPS[record.run.step]
+    if not dry_run.request:
+        return f"would {step} without calling an external service"
+    if not dry_run.acts:
+        return f"would only look up the last attempt to {step}, because its idempotency key may have expired"
+    if dry_run.inquires_first:
+        return f"would look up the last attempt to {step}, and repeat it only if it had no effect"
     return f"would try again to {step}"
 
 
-def _decided(outcome: Outcome) -> Done:
+def _redirect_or_raise(outcome: Outcome) -> Redirect:
     if not outcome.done:
-        raise CommandRefused(f"letter {outcome.letter}: {outcome.words}")
-    return Done(f"Letter {outcome.letter}: {outcome.words}", "letter", {"letter_id": outcome.letter})
+        raise CommandRefused(f"dead letter {outcome.letter}: {outcome.words}")
+    return Redirect(f"Dead letter {outcome.letter}: {outcome.words}", "dead_letter", {"letter_id": outcome.letter})

@@ -1,7 +1,8 @@
-"""The same decision about all dead letters that match, in steps that each end with a page: to go on is to send its form, to stop is not to.
+"""Retry, discard or restore all matching dead letters, one batch per request.
 
-The first steps are small: what goes wrong shows before much of it has happened. How far it is stands in the form, so no process has to
-remember it. What dies meanwhile is left alone, as `orderwright dlq` does.
+Each response contains the form for the next batch. The form carries the progress, so the server keeps no state and the
+operator can stop at any time. The first batches are small so that problems show early. As with `orderwright dlq`, dead
+letters created after the start are skipped.
 """
 
 from datetime import datetime
@@ -11,51 +12,58 @@ from werkzeug import Request
 from orderwright.application.dead_letters import parse_filter
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter, Term
 from orderwright.domain.errors import CommandRefused
-from orderwright.entrypoints.web.dashboard.dead_letters import Verb, person, possible
+from orderwright.entrypoints.web.dashboard.dead_letters import BulkOperation, bulk_operations, operator
 from orderwright.entrypoints.web.dashboard.forms import choice
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 
-AT_FIRST, AT_ONCE = 10, 100
-REFUSED_SHOWN = 20
+FIRST_BATCH_SIZE, MAX_BATCH_SIZE = 10, 100
+MAX_FAILURES_SHOWN = 20
 
 
-def decide(visit: RequestContext) -> Page:
-    """One step. The first one wants to be told how many they are."""
-    form, review = visit.request.form, visit.desk.review
-    verb, who, text = choice(visit.request, "verb", Verb), person(visit), form.get("q", "")
-    until = _until(visit.request) or visit.desk.runtime.queries.now()
-    chosen = parse_filter(text, now=until, state=DeadLetterState.OPEN)
-    if verb not in possible(chosen):
-        raise CommandRefused(f"you cannot {verb} letters of this state")
-    matching = Filter((*chosen.terms, Term("until", (until,))))
-    total = _number(visit.request, "total")
+def process_batch(context: RequestContext) -> Page:
+    """Process one batch. The first request must confirm the number of matches."""
+    form, manager = context.request.form, context.services.dead_letters
+    operation, actor, text = choice(context.request, "operation", BulkOperation), operator(context), form.get("q", "")
+    until = _until(context.request) or context.services.runtime.queries.now()
+    criteria = parse_filter(text, now=until, state=DeadLetterState.OPEN)
+    if operation not in bulk_operations(criteria):
+        raise CommandRefused(f"cannot {operation} dead letters in this state")
+    matching = Filter((*criteria.terms, Term("until", (until,))))
+    total = _number(context.request, "total")
     if "until" not in form:
-        total = review.count(matching)
-        if _number(visit.request, "count") != total:
-            raise CommandRefused(f"these are {total} letters now: type that number, and nothing was done yet")
-    before = {name: _number(visit.request, name) for name in ("done", "not_done")}
-    limit = min(max(AT_FIRST, sum(before.values())), AT_ONCE)
-    found = review.page(matching, after=_number(visit.request, "after"), limit=limit)
-    act = {Verb.RETRY: review.retry, Verb.DISCARD: review.discard, Verb.RESTORE: review.restore}[verb]
-    outcomes = act([letter.id for letter in found], who) if found else []
-    refused = [outcome for outcome in outcomes if not outcome.done]
-    so_far = {"done": before["done"] + len(outcomes) - len(refused), "not_done": before["not_done"] + len(refused)}
+        total = manager.count(matching)
+        if _number(context.request, "count") != total:
+            raise CommandRefused(f"{total} dead letters match now: enter that number to confirm; nothing was changed")
+    previous = {name: _number(context.request, name) for name in ("done", "not_done")}
+    limit = min(max(FIRST_BATCH_SIZE, sum(previous.values())), MAX_BATCH_SIZE)
+    batch = manager.page(matching, after=_number(context.request, "after"), limit=limit)
+    apply = {
+        BulkOperation.RETRY: manager.retry,
+        BulkOperation.DISCARD: manager.discard,
+        BulkOperation.RESTORE: manager.restore,
+    }[operation]
+    outcomes = apply([record.id for record in batch], actor) if batch else []
+    failures = [outcome for outcome in outcomes if not outcome.done]
+    progress = {
+        "done": previous["done"] + len(outcomes) - len(failures),
+        "not_done": previous["not_done"] + len(failures),
+    }
     data = {
-        "verb": verb,
+        "operation": operation,
         "q": text,
         "note": form.get("note", ""),
         "until": until.isoformat(),
-        "after": found[-1].id if found else 0,
+        "after": batch[-1].id if batch else 0,
         "total": total,
-        **so_far,
-        "refused": refused[:REFUSED_SHOWN],
-        "is_over": len(found) < limit or sum(so_far.values()) >= total,
+        **progress,
+        "failures": failures[:MAX_FAILURES_SHOWN],
+        "is_finished": len(batch) < limit or sum(progress.values()) >= total,
     }
-    return Page("all_letters.html", data)
+    return Page("dead_letters_bulk.html", data)
 
 
 def _until(request: Request) -> datetime | None:
-    """When the first step was made."""
+    """Return the start time of the bulk operation, or None on its first request."""
     if "until" not in request.form:
         return None
     try:
@@ -63,7 +71,7 @@ def _until(request: Request) -> datetime | None:
     except ValueError:
         until = None
     if until is None or until.tzinfo is None:
-        raise CommandRefused("the form is incomplete: begin again")
+        raise CommandRefused("the form is incomplete: start again from the dead letter list")
     return until
 
 

@@ -24,11 +24,11 @@ def note(request: Request) -> str:
     return parse_note(request.form.get("note", "").strip(), "note")
 
 
-def because(request: Request) -> str:
+def required_reason(request: Request) -> str:
     """Parse the required reason."""
-    if not (said := parse_note(request.form.get("note", "").strip(), "reason")):
-        raise CommandRefused("is missing: say why; it is stored with the change", field="reason")
-    return said
+    if not (reason := parse_note(request.form.get("note", "").strip(), "reason")):
+        raise CommandRefused("is required; it is stored with the change", field="reason")
+    return reason
 
 
 def choice(request: Request, name: str, kind: type[E]) -> E:
@@ -36,20 +36,20 @@ def choice(request: Request, name: str, kind: type[E]) -> E:
     return one_of(kind, request.form.get(name, ""), name)
 
 
-def number(request: Request, name: str, *, most: int) -> int:
+def number(request: Request, name: str, *, maximum: int) -> int:
     """Parse a whole number. An empty field is 0."""
     text = request.form.get(name, "").strip() or "0"
-    if not _UNITS.fullmatch(text) or int(text) > most:
-        raise CommandRefused(f"must be a whole number up to {most}", field=name)
+    if not _UNITS.fullmatch(text) or int(text) > maximum:
+        raise CommandRefused(f"must be a whole number up to {maximum}", field=name)
     return int(text)
 
 
 def idempotency_key(request: Request) -> str:
     """Return the form's random ID, so that submitting it twice has one effect."""
-    given = request.form.get("id", "")
-    if not _ID.fullmatch(given):
-        raise CommandRefused("the form is incomplete: open its page again")
-    return given
+    form_id = request.form.get("id", "")
+    if not _ID.fullmatch(form_id):
+        raise CommandRefused("the form is incomplete: reload the page")
+    return form_id
 
 
 def lines(request: Request) -> list[tuple[int, int]]:
@@ -66,6 +66,6 @@ def _lines(request: Request) -> Iterator[tuple[int, int]]:
                 yield int(line[1]), int(text)
 
 
-def key(text: str, field: str = "order") -> str:
+def parse_id(text: str, field: str = "order") -> str:
     """Validate and encode an ID from a URL."""
     return keys.encode_id(keys.checked(text, field))

@@ -1,4 +1,4 @@
-"""Plain words of the pages for what the program has names for."""
+"""Display labels for the dashboard."""
 
 import re
 from collections.abc import Mapping
@@ -11,52 +11,52 @@ __all__ = [
     "ADDRESS",
     "BREAKERS",
     "FULFILLMENTS",
-    "PAGES",
+    "NAVIGATION",
     "PAYMENTS",
     "SERVICES",
     "STAGES",
     "STEPS",
     "decode_id",
+    "email_description",
     "format_duration",
-    "letter",
     "sentence",
     "spaced",
 ]
 
-PAGES: Mapping[str, str] = {
+NAVIGATION: Mapping[str, str] = {
     "orders": "Orders",
     "warehouse": "Warehouse",
-    "letters": "Dead letters",
+    "dead_letters": "Dead letters",
     "pipeline": "Pipeline",
     "stock": "Stock",
     "settings": "Settings",
-    "people": "People",
+    "users": "Users",
 }
-"""What stands at the top of each page, by the names of the routes."""
+"""Navigation link titles by route name."""
 ADDRESS = (
     ("name", "Name", True),
     ("company", "Company", False),
     ("street", "Street", True),
-    ("street2", "Second line", False),
+    ("street2", "Address line 2", False),
     ("postal_code", "Postal code", False),
     ("city", "City", True),
     ("region", "Region", False),
     ("country", "Country (two letters)", True),
 )
-"""The fields of an address, what they are called, and whether they must be there."""
+"""(name, label, required) for each field of the address form."""
 STAGES: Mapping[str, str] = {
-    "placed": "waits for the risk check",
-    "approved": "waits for the authorization",
-    "held": "a person has to release a hold",
-    "authorized": "waits for a plan",
-    "planned": "a parcel has no label yet",
-    "labelled": "a parcel waits to be sent",
-    "backordered": "waits for stock",
-    "handed_over": "a parcel is on its way",
-    "delivered": "only the closing is left",
-    "cancelling": "is being cancelled",
+    "placed": "awaiting risk check",
+    "approved": "awaiting payment authorization",
+    "held": "on hold until an operator releases it",
+    "authorized": "awaiting stock allocation",
+    "planned": "awaiting a shipping label",
+    "labelled": "ready to ship",
+    "backordered": "awaiting stock",
+    "handed_over": "in transit",
+    "delivered": "delivered, not yet closed",
+    "cancelling": "cancellation in progress",
     "cancelled": "nothing was delivered",
-    "closed": "nothing will happen any more",
+    "closed": "processing is complete",
 }
 PAYMENTS = (
     "none",
@@ -72,30 +72,30 @@ PAYMENTS = (
 )
 FULFILLMENTS = ("unfulfilled", "backordered", "partial", "fulfilled", "delivered", "cancelled")
 BREAKERS: Mapping[str, str] = {
-    "closed": "closed: it is called",
-    "open": "open: nobody calls it",
-    "half_open": "half-open: a few calls try it",
-    "recovering": "recovering: what waited goes on, a little at a time",
+    "closed": "closed: calls allowed",
+    "open": "open: calls blocked",
+    "half_open": "half-open: probe calls only",
+    "recovering": "recovering: resuming gradually",
 }
 
 
-def letter(part: int, ordinal: int) -> str:
-    """What the customer was written, by the run that did it."""
+def email_description(part: int, ordinal: int) -> str:
+    """Describe the customer email that a notify run sent."""
     match ordinal:
         case Template.SHIPPED:
-            return f"parcel {part} is on its way"
+            return f"parcel {part} shipped"
         case Template.PLACED:
-            return "the order is there"
+            return "order confirmation"
         case Template.DELAYED:
-            return "some of it comes later"
+            return "delay notice"
         case number if number > Template.REFUNDED:
-            return "money goes back"
+            return "refund notice"
         case number if number > Template.CANCELLED:
-            return "something was cancelled"
+            return "cancellation notice"
         case _:
-            return "the payment did not go through"
+            return "payment failure notice"
 
 
 def sentence(name: str) -> str:
-    """`OrderPlaced` as people write it."""
+    """Convert a class name to sentence case: `OrderPlaced` becomes "Order placed"."""
     return re.sub(r"(?<=[a-z])(?=[A-Z])", " ", name).capitalize()

@@ -1,4 +1,4 @@
-"""Signing in and out."""
+"""Dashboard sign-in and sign-out."""
 
 from typing import TYPE_CHECKING
 from urllib.parse import quote, urlsplit
@@ -7,7 +7,7 @@ from werkzeug import Response
 from werkzeug.utils import redirect
 
 from orderwright.domain.errors import CommandRefused
-from orderwright.entrypoints.web.dashboard.auth import COOKIE, KEY_COOKIE, SAFE_COOKIE, Authenticator
+from orderwright.entrypoints.web.dashboard.auth import KEY_COOKIE, SECURE_SESSION_COOKIE, SESSION_COOKIE, Authenticator
 from orderwright.entrypoints.web.dashboard.request_context import Page
 
 if TYPE_CHECKING:
@@ -16,58 +16,60 @@ if TYPE_CHECKING:
 
 
 class Login:
-    """What everybody may have."""
+    """Handles the routes that need no authentication."""
 
-    def __init__(self, door: Authenticator, users: "WebUsers") -> None:
-        self._door = door
+    def __init__(self, authenticator: Authenticator, users: "WebUsers") -> None:
+        self._authenticator = authenticator
         self._users = users
 
-    def answer(self, turn: "ResponseBuilder", name: str) -> Response:
-        """To whoever is not signed in, or wants one of these pages."""
-        match name, turn.request.method:
+    def handle(self, builder: "ResponseBuilder", name: str) -> Response:
+        """Serve a public route, or the sign-in page if an anonymous user requested a protected route."""
+        match name, builder.request.method:
             case "sign_out", _:
-                return self._sign_out(turn)
+                return self._sign_out(builder)
             case "sign_in", "POST":
-                return self._sign_in(turn)
-            case "home" | "sign_in", _ if turn.visitor is not None:
-                return redirect(turn.urls.build("orders"), 303)
-            case "home" | "sign_in", _ if self._door.is_key(turn.request, turn.request.args.get("key", "")):
-                response = redirect(turn.urls.build("orders"), 303)
-                turn.set_cookie(response, KEY_COOKIE, self._door.key)
+                return self._sign_in(builder)
+            case "home" | "sign_in", _ if builder.user is not None:
+                return redirect(builder.urls.build("orders"), 303)
+            case "home" | "sign_in", _ if self._authenticator.is_startup_key(
+                builder.request, builder.request.args.get("key", "")
+            ):
+                response = redirect(builder.urls.build("orders"), 303)
+                builder.set_cookie(response, KEY_COOKIE, self._authenticator.key)
                 return response
             case "home" | "sign_in", _:
-                return self._page(turn)
+                return self._page(builder)
             case _:
-                wanted = turn.request.full_path.rstrip("?") if turn.request.method == "GET" else ""
-                return self._page(turn, wanted)
+                next_path = builder.request.full_path.rstrip("?") if builder.request.method == "GET" else ""
+                return self._page(builder, next_path)
 
-    def _page(self, turn: "ResponseBuilder", wanted: str = "", why: str = "") -> Response:
-        data = {"wanted": wanted, "why": why, "is_new": self._users.is_empty()}
-        return turn.page(Page("sign_in.html", data, 401))
+    def _page(self, builder: "ResponseBuilder", next_path: str = "", error: str = "") -> Response:
+        data = {"next": next_path, "error": error, "has_no_users": self._users.is_empty()}
+        return builder.page(Page("sign_in.html", data, 401))
 
-    def _sign_in(self, turn: "ResponseBuilder") -> Response:
-        form = turn.request.form
-        wanted = form.get("wanted", "")
+    def _sign_in(self, builder: "ResponseBuilder") -> Response:
+        form = builder.request.form
+        next_path = form.get("next", "")
         try:
-            token = self._door.sign_in(turn.request, form.get("name", ""), form.get("password", ""))
-        except CommandRefused as refused:
-            return self._page(turn, wanted, str(refused))
-        response = redirect(_inside(turn, wanted) or turn.urls.build("orders"), 303)
-        turn.set_cookie(response, SAFE_COOKIE if turn.is_safe() else COOKIE, token)
+            token = self._authenticator.sign_in(builder.request, form.get("name", ""), form.get("password", ""))
+        except CommandRefused as error:
+            return self._page(builder, next_path, str(error))
+        response = redirect(_safe_redirect_url(builder, next_path) or builder.urls.build("orders"), 303)
+        builder.set_cookie(response, SECURE_SESSION_COOKIE if builder.is_https() else SESSION_COOKIE, token)
         return response
 
-    def _sign_out(self, turn: "ResponseBuilder") -> Response:
-        self._door.sign_out(turn.request)
-        response = redirect(turn.urls.build("sign_in"), 303)
-        response.delete_cookie(COOKIE)
-        response.delete_cookie(SAFE_COOKIE, secure=True)
+    def _sign_out(self, builder: "ResponseBuilder") -> Response:
+        self._authenticator.sign_out(builder.request)
+        response = redirect(builder.urls.build("sign_in"), 303)
+        response.delete_cookie(SESSION_COOKIE)
+        response.delete_cookie(SECURE_SESSION_COOKIE, secure=True)
         return response
 
 
-def _inside(turn: "ResponseBuilder", wanted: str) -> str:
-    """The page that he wanted before he signed in, if it is one of ours."""
-    if not wanted.startswith("/") or wanted.startswith(("//", "/\\")) or not wanted.isprintable():
+def _safe_redirect_url(builder: "ResponseBuilder", next_path: str) -> str:
+    """Return the URL to open after sign-in, or "" if it would lead to another site."""
+    if not next_path.startswith("/") or next_path.startswith(("//", "/\\")) or not next_path.isprintable():
         return ""
-    parts = urlsplit(wanted)
-    path = quote(turn.request.root_path + parts.path, safe="/~:@,+=")
+    parts = urlsplit(next_path)
+    path = quote(builder.request.root_path + parts.path, safe="/~:@,+=")
     return f"{path}?{quote(parts.query, safe='%&=+~:@,/')}" if parts.query else path

@@ -15,8 +15,8 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.keys import decode_id
 from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.payment.events import RefundReason
-from orderwright.entrypoints.web.dashboard.forms import choice, idempotency_key, key, lines, note, number
-from orderwright.entrypoints.web.dashboard.request_context import Done, RequestContext
+from orderwright.entrypoints.web.dashboard.forms import choice, idempotency_key, lines, note, number, parse_id
+from orderwright.entrypoints.web.dashboard.request_context import Redirect, RequestContext
 
 ADDRESS = ("name", "company", "street", "street2", "postal_code", "city", "region", "country")
 
@@ -28,7 +28,7 @@ _COLLECTED = {
 _NOT_APPLIED = {
     Status.DUPLICATE: "This form was already submitted. Nothing changed.",
     Status.NO_CHANGE: "There was nothing to do.",
-    Status.TOO_LATE: "Too late: the carrier has everything. A return is offered.",
+    Status.TOO_LATE: "Too late: all units have shipped. A return is offered instead.",
 }
 
 
@@ -40,70 +40,70 @@ class RefundScope(StrEnum):
     ALL = "all"
 
 
-def hold(visit: RequestContext, order_id: str) -> Done:
+def hold(context: RequestContext, order_id: str) -> Redirect:
     """Hold the order for some days, or until it is released."""
-    reason, days = choice(visit.request, "reason", HoldReason), number(visit.request, "days", most=365)
-    until = visit.desk.handler.now() + timedelta(days=days) if days else None
-    command = HoldOrder(order_id, reason=reason, note=note(visit.request), until=until)
-    return _submit(visit, command, "The order is held.")
+    reason, days = choice(context.request, "reason", HoldReason), number(context.request, "days", maximum=365)
+    until = context.services.handler.now() + timedelta(days=days) if days else None
+    command = HoldOrder(order_id, reason=reason, note=note(context.request), until=until)
+    return _submit(context, command, "The order is on hold.")
 
 
-def release(visit: RequestContext, order_id: str) -> Done:
+def release(context: RequestContext, order_id: str) -> Redirect:
     """Release one hold, or all holds."""
-    reason = choice(visit.request, "reason", HoldReason) if visit.request.form.get("reason") else None
-    command = ReleaseOrder(order_id, reason=reason, note=note(visit.request))
-    return _submit(visit, command, "This hold is released." if reason else "The order is released.")
+    reason = choice(context.request, "reason", HoldReason) if context.request.form.get("reason") else None
+    command = ReleaseOrder(order_id, reason=reason, note=note(context.request))
+    return _submit(context, command, "This hold is released." if reason else "The order is released.")
 
 
-def cancel(visit: RequestContext, order_id: str) -> Done:
+def cancel(context: RequestContext, order_id: str) -> Redirect:
     """Cancel all unshipped units, or the selected ones."""
-    selected, partial = lines(visit.request), visit.request.form.get("what") == "lines"
+    selected, partial = lines(context.request), context.request.form.get("scope") == "lines"
     if partial and not selected:
-        raise CommandRefused("name the units to cancel, or cancel the whole order")
-    reason = choice(visit.request, "reason", CancelReason)
-    command = CancelOrder(order_id, lines=selected if partial else None, reason=reason, note=note(visit.request))
-    return _submit(visit, command, "Cancellation requested.")
+        raise CommandRefused("select the units to cancel, or cancel the whole order")
+    reason = choice(context.request, "reason", CancelReason)
+    command = CancelOrder(order_id, lines=selected if partial else None, reason=reason, note=note(context.request))
+    return _submit(context, command, "Cancellation requested.")
 
 
-def refund(visit: RequestContext, order_id: str) -> Done:
+def refund(context: RequestContext, order_id: str) -> Redirect:
     """Refund units, the shipping, an amount or everything."""
-    form, scope = visit.request.form, choice(visit.request, "what", RefundScope)
+    form, scope = context.request.form, choice(context.request, "scope", RefundScope)
     selected, shipping, amount = None, False, None
     if scope is RefundScope.LINES:
-        selected, shipping = lines(visit.request) or None, "shipping" in form
+        selected, shipping = lines(context.request) or None, "shipping" in form
         if not (selected or shipping):
-            raise CommandRefused("name the units to refund, the shipping, an amount, or everything")
+            raise CommandRefused("select the units to refund, the shipping, an amount, or everything")
     elif scope is RefundScope.AMOUNT:
-        amount = parse_amount(form.get("amount", ""), visit.desk.handler.currency(key(order_id)))
-    reason = choice(visit.request, "reason", RefundReason)
+        amount = parse_amount(form.get("amount", ""), context.services.handler.currency(parse_id(order_id)))
+    reason = choice(context.request, "reason", RefundReason)
     command = RefundOrder(
-        order_id, lines=selected, shipping=shipping, amount=amount, reason=reason, note=note(visit.request)
+        order_id, lines=selected, shipping=shipping, amount=amount, reason=reason, note=note(context.request)
     )
-    return _submit(visit, command, "Refund requested. The customer will get an email.")
+    return _submit(context, command, "Refund requested. The customer will get an email.")
 
 
-def collect(visit: RequestContext, order_id: str) -> Done:
+def collect(context: RequestContext, order_id: str) -> Redirect:
     """Resolve parcels that shipped but are unpaid."""
-    how = choice(visit.request, "how", Collection)
-    return _submit(visit, CollectPayment(order_id, how=how, note=note(visit.request)), _COLLECTED[how])
+    how = choice(context.request, "resolution", Collection)
+    return _submit(context, CollectPayment(order_id, how=how, note=note(context.request)), _COLLECTED[how])
 
 
-def address(visit: RequestContext, order_id: str) -> Done:
+def address(context: RequestContext, order_id: str) -> Redirect:
     """Change the shipping address."""
-    fields = {name: text for name in ADDRESS if (text := visit.request.form.get(name, "").strip())}
-    command = ChangeAddress(order_id, address=parse_ship_to(orjson.dumps(fields)), note=note(visit.request))
-    return _submit(visit, command, "Unshipped units will go to the new address.")
+    fields = {name: text for name in ADDRESS if (text := context.request.form.get(name, "").strip())}
+    command = ChangeAddress(order_id, address=parse_ship_to(orjson.dumps(fields)), note=note(context.request))
+    return _submit(context, command, "Unshipped units will go to the new address.")
 
 
-def parcel(visit: RequestContext, number: int, order_id: str) -> Done:
+def parcel(context: RequestContext, number: int, order_id: str) -> Redirect:
     """Record a parcel as delivered, lost or returned."""
-    outcome = choice(visit.request, "fate", DeliveryOutcome)
-    return _submit(visit, RecordDelivery(order_id, parcel=number, outcome=outcome), f"Parcel {number} was {outcome}.")
+    outcome = choice(context.request, "outcome", DeliveryOutcome)
+    return _submit(context, RecordDelivery(order_id, parcel=number, outcome=outcome), f"Parcel {number} was {outcome}.")
 
 
-def execute(visit: RequestContext, command: Command, success: str) -> str:
+def execute(context: RequestContext, command: Command, success: str) -> str:
     """Run a form's command and return the message to show."""
-    result = visit.desk.handler.execute(command, actor=visit.visitor.by, key=idempotency_key(visit.request))
+    result = context.services.handler.execute(command, actor=context.user.actor, key=idempotency_key(context.request))
     if result.refusal:
         raise CommandRefused(f"Too late: {result.refusal.reason}")
     message = _NOT_APPLIED.get(result.status, success)
@@ -116,5 +116,5 @@ def execute(visit: RequestContext, command: Command, success: str) -> str:
     return message
 
 
-def _submit(visit: RequestContext, command: OrderCommand, success: str) -> Done:
-    return Done(execute(visit, command, success), "order", {"order_id": command.order_id})
+def _submit(context: RequestContext, command: OrderCommand, success: str) -> Redirect:
+    return Redirect(execute(context, command, success), "order", {"order_id": command.order_id})

@@ -1,4 +1,4 @@
-"""One order: why it is not moving, and all that is known of it, from the events themselves."""
+"""The order detail view: status, lines, parcels, payments and history, read from the event store."""
 
 from typing import TYPE_CHECKING, Any
 
@@ -13,8 +13,8 @@ from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.payment.events import RefundReason
 from orderwright.domain.process.events import StepSucceeded
 from orderwright.domain.process.runs import Step
-from orderwright.entrypoints.web.dashboard.forms import key
-from orderwright.entrypoints.web.dashboard.labels import letter
+from orderwright.entrypoints.web.dashboard.forms import parse_id
+from orderwright.entrypoints.web.dashboard.labels import email_description
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 from orderwright.entrypoints.web.dashboard.roles import Role
 
@@ -23,36 +23,36 @@ if TYPE_CHECKING:
     from orderwright.domain.process.order_view import OrderView
     from orderwright.domain.values import OrderLine
 
-LETTERS_SHOWN = 10
-_MONEY = ("total", "authorized", "captured", "voided", "refunded")
+MAX_DEAD_LETTERS = 10
+_AMOUNT_FIELDS = ("total", "authorized", "captured", "voided", "refunded")
 
 
-def shown(visit: RequestContext, order_id: str) -> Page:
-    """With names and addresses if he may see them and has asked."""
-    inner = key(order_id)
-    is_open = visit.asked("open") is not None
-    if is_open and not visit.may(Role.OPERATE):
-        raise CommandRefused("you may not open personal data")
-    order = visit.desk.runtime.queries.order_detail.get(inner, personal_data=is_open)
+def show(context: RequestContext, order_id: str) -> Page:
+    """Show an order. Personal data is shown only on request and requires the operate role."""
+    encoded_id = parse_id(order_id)
+    revealed = context.query_param("reveal") is not None
+    if revealed and not context.has_role(Role.OPERATE):
+        raise CommandRefused("viewing personal data requires the operate role")
+    order = context.services.runtime.queries.order_detail.get(encoded_id, personal_data=revealed)
     summary, view = order.summary, order.view
-    if is_open:
-        visit.desk.users.note_openings(visit.visitor.by, [f"order {summary.order_id}"])
+    if revealed:
+        context.services.users.note_openings(context.user.actor, [f"order {summary.order_id}"])
     data = {
         "order": summary,
-        "why": order.status,
+        "status": order.status,
         "is_unpaid": bool(order.unpaid),
         "runs": order.runs,
-        "money": {name: format_money(getattr(summary, name), summary.currency) for name in _MONEY},
+        "money": {name: format_money(getattr(summary, name), summary.currency) for name in _AMOUNT_FIELDS},
         "lines": [_line(line, summary.currency) for line in order.lines],
         "cancelled": {units.line: units.quantity for units in view.order.cancelled},
         "refunds": _refunds(view, summary.currency),
-        "letters": _letters(visit, inner),
+        "dead_letters": _open_dead_letters(context, encoded_id),
         "events": [_event(event) for event in order.events],
-        "notes": [_event(event) for event in order.notes if is_open],
-        "is_open": is_open,
-        "person": order.person if is_open else None,
-        "under_way": [parcel["number"] for parcel in summary.parcel_details if parcel["state"] == "handed_over"],
-        "fates": list(DeliveryOutcome),
+        "notes": [_event(event) for event in order.notes if revealed],
+        "revealed": revealed,
+        "customer": order.person if revealed else None,
+        "in_transit": [parcel["number"] for parcel in summary.parcel_details if parcel["state"] == "handed_over"],
+        "delivery_outcomes": list(DeliveryOutcome),
         "hold_reasons": list(HoldReason),
         "cancel_reasons": list(CancelReason),
         "refund_reasons": list(RefundReason),
@@ -69,7 +69,7 @@ def _event(event: "OrderEvent") -> dict[str, Any]:
     return {
         "at": event.recorded.recorded_at,
         "type": event.type,
-        "words": _words(event),
+        "description": _describe(event),
         "by": event.recorded.meta.actor,
         "stream": event.stream,
         "position": event.recorded.position,
@@ -77,10 +77,10 @@ def _event(event: "OrderEvent") -> dict[str, Any]:
     }
 
 
-def _words(entry: "OrderEvent") -> str:
+def _describe(entry: "OrderEvent") -> str:
     event = entry.recorded.event
     if isinstance(event, StepSucceeded) and event.step is Step.NOTIFY:
-        return f"the customer was written to: {letter(event.part, event.ordinal)}"
+        return f"email sent: {email_description(event.part, event.ordinal)}"
     return entry.summary
 
 
@@ -95,6 +95,6 @@ def _refunds(view: "OrderView", currency: str) -> list[dict[str, Any]]:
     ]
 
 
-def _letters(visit: RequestContext, inner: str) -> list[Any]:
-    wanted = Filter((Term("order", (inner,)), Term("state", (DeadLetterState.OPEN.value,))))
-    return list(visit.desk.review.page(wanted, limit=LETTERS_SHOWN, newest=True))
+def _open_dead_letters(context: RequestContext, encoded_id: str) -> list[Any]:
+    criteria = Filter((Term("order", (encoded_id,)), Term("state", (DeadLetterState.OPEN.value,))))
+    return list(context.services.dead_letters.page(criteria, limit=MAX_DEAD_LETTERS, newest=True))

@@ -21,25 +21,25 @@ class PageContext:
 
     @cached_property
     def users(self) -> WebUsers:
-        """Who may come in."""
+        """The store of dashboard users and sessions."""
         return web_users(self.runtime)
 
     @cached_property
     def handler(self) -> "CommandHandler":
-        """Decides about orders."""
+        """The handler for order commands."""
         return self.runtime.handler()
 
     @cached_property
-    def review(self) -> "DeadLetterManager":
-        """Decides about dead letters."""
+    def dead_letters(self) -> "DeadLetterManager":
+        """The dead letter manager."""
         return self.runtime.review()
 
     @cached_property
     def breakers(self) -> "BreakerControl":
-        """Whom we call now."""
+        """The circuit breaker controls."""
         return self.runtime.breaking.control()
 
     @cached_property
     def settings(self) -> "SettingsEditor":
-        """What may change while all runs."""
+        """The editor for live settings."""
         return self.runtime.live.changes()

@@ -1,6 +1,7 @@
-"""How passwords are kept: as argon2id hashes. One is computed at a time, for each takes 64 MiB.
+"""Password validation and argon2id hashing. Only one hash is computed at a time, because each takes 64 MiB.
 
-The common ones are from zxcvbn (MIT licence, which is at the head of the list). They are compressed, because nobody wants to meet these words in a search.
+The list of common passwords is from zxcvbn (MIT license, included at the top of the list). It is compressed to keep its
+words out of code searches.
 """
 
 import gzip
@@ -13,39 +14,39 @@ from argon2.exceptions import InvalidHashError, VerificationError
 
 from orderwright.domain.errors import CommandRefused
 
-SHORTEST, LONGEST = 10, 1024
+MIN_LENGTH, MAX_LENGTH = 10, 1024
 _HASHER = PasswordHasher()
-_TURN = threading.Lock()
-_NOBODYS = "$argon2id$v=19$m=65536,t=3,p=4$bm9ib2R5IGlzIGhlcmU$Tm9ib2R5J3MgcGFzc3dvcmQgaGFzIG5vIGhhc2ggYXQgYWw"
-"""Compared where there is no such user, so that the time tells nobody who there is."""
-_COMMON = "common_passwords.txt.gz"
+_HASH_LOCK = threading.Lock()
+_DUMMY_HASH = "$argon2id$v=19$m=65536,t=3,p=4$bm9ib2R5IGlzIGhlcmU$Tm9ib2R5J3MgcGFzc3dvcmQgaGFzIG5vIGhhc2ggYXQgYWw"
+"""Verified for unknown users, so that response times do not reveal which users exist."""
+_COMMON_PASSWORDS_FILE = "common_passwords.txt.gz"
 
 
 def hashed(password: str, name: str = "") -> str:
-    """What is stored. Raises `CommandRefused` for one that is guessed too easily."""
-    if not SHORTEST <= len(password) <= LONGEST:
-        raise CommandRefused(f"must have {SHORTEST} characters or more", field="password")
+    """Hash a new password. Raise `CommandRefused` if it is too weak."""
+    if not MIN_LENGTH <= len(password) <= MAX_LENGTH:
+        raise CommandRefused(f"must have {MIN_LENGTH} characters or more", field="password")
     if len(set(password)) < 5 or (name and name.casefold() in password.casefold()):
-        raise CommandRefused("is guessed too easily: take a few words that belong to nobody", field="password")
+        raise CommandRefused("is too easy to guess: use several unrelated words", field="password")
     if is_common(password):
-        raise CommandRefused("is one that many people have: take a few words that belong to nobody", field="password")
-    with _TURN:
+        raise CommandRefused("is too common: use several unrelated words", field="password")
+    with _HASH_LOCK:
         return _HASHER.hash(password)
 
 
 def is_common(password: str) -> bool:
-    """It is on the list, or is a word of the list with digits and signs around it."""
-    lines = gzip.decompress(files(__package__).joinpath(_COMMON).read_bytes()).decode().splitlines()
+    """Return whether the password is a common one, ignoring case and surrounding digits and punctuation."""
+    lines = gzip.decompress(files(__package__).joinpath(_COMMON_PASSWORDS_FILE).read_bytes()).decode().splitlines()
     common = {line for line in lines if not line.startswith("#")}
-    plain = password.casefold()
-    return not common.isdisjoint({plain, plain.strip(digits + punctuation + " ")})
+    folded = password.casefold()
+    return not common.isdisjoint({folded, folded.strip(digits + punctuation + " ")})
 
 
-def is_right(password: str, stored: str | None) -> bool:
-    """Takes as long for whoever has no password."""
-    with _TURN:
+def verify_password(password: str, stored: str | None) -> bool:
+    """Check a password against its hash. The check takes equally long when there is no hash."""
+    with _HASH_LOCK:
         try:
-            _HASHER.verify(stored or _NOBODYS, password[:LONGEST])
+            _HASHER.verify(stored or _DUMMY_HASH, password[:MAX_LENGTH])
         except (VerificationError, InvalidHashError):
             return False
     return stored is not None

@@ -1,4 +1,4 @@
-"""The pipeline: how many orders are where, how many came and ended lately, what there is to do at each step, and which services are left alone."""
+"""The pipeline view: orders by stage, recent throughput, queued jobs and circuit breakers."""
 
 from collections.abc import Sequence
 from datetime import datetime
@@ -10,16 +10,16 @@ from orderwright.entrypoints.web.dashboard.request_context import Page, RequestC
 MINUTES = 60
 
 
-def shown(visit: RequestContext) -> Page:
-    """The script asks for it again and again, so it costs a few questions only."""
-    overview = visit.desk.runtime.queries.pipeline.overview(minutes=MINUTES)
+def show(context: RequestContext) -> Page:
+    """Show the overview. Browsers poll this page, so it must run only a few queries."""
+    overview = context.services.runtime.queries.pipeline.overview(minutes=MINUTES)
     data = {
         "charts": _charts(overview.rates, overview.now),
         "counts": overview.counts,
         "steps": overview.steps,
         "oldest_due_s": overview.oldest_due_s,
         "behind_s": overview.behind_s,
-        "letters": overview.dead_letters,
+        "dead_letters": overview.dead_letters,
         "breakers": overview.breakers,
         "stalled": overview.stall.why if overview.stall else "",
         "now": overview.now,
@@ -28,13 +28,13 @@ def shown(visit: RequestContext) -> Page:
 
 
 def _charts(rates: Sequence[Rate], now: datetime) -> list[Chart]:
-    """What came and what ended are drawn alike, so that one sees whether orders pile up."""
+    """Build the charts. Accepted and closed orders share a scale, which makes a growing backlog visible."""
     accepted = by_minute({rate.minute: rate.accepted for rate in rates}, now, MINUTES)
     closed = by_minute({rate.minute: rate.closed for rate in rates}, now, MINUTES)
-    died = by_minute({rate.minute: rate.died for rate in rates}, now, MINUTES)
-    highest = max(*accepted, *closed)
+    dead_lettered = by_minute({rate.minute: rate.died for rate in rates}, now, MINUTES)
+    y_max = max(*accepted, *closed)
     return [
-        chart("Orders accepted", accepted, highest),
-        chart("Orders closed", closed, highest),
-        chart("New dead letters", died, max(died)),
+        chart("Orders accepted", accepted, y_max),
+        chart("Orders closed", closed, y_max),
+        chart("New dead letters", dead_lettered, max(dead_lettered)),
     ]

@@ -1,4 +1,4 @@
-"""What a page works with, and what it answers."""
+"""The argument and result types of dashboard views."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -12,18 +12,18 @@ from orderwright.entrypoints.web.dashboard.roles import CurrentUser, Role
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RequestContext:
-    """One request of a person who may make it."""
+    """An authenticated and authorized request."""
 
     request: Request
-    visitor: CurrentUser
-    desk: PageContext
+    user: CurrentUser
+    services: PageContext
 
-    def may(self, role: Role) -> bool:
-        """Whether he has this role as well."""
-        return self.visitor.role.may(role)
+    def has_role(self, role: Role) -> bool:
+        """Return whether the user's role includes `role`."""
+        return self.user.role.includes(role)
 
-    def asked(self, name: str) -> str | None:
-        """A word of the address, if it is there."""
+    def query_param(self, name: str) -> str | None:
+        """Return a query parameter, or None if it is missing or blank."""
         return self.request.args.get(name, "").strip() or None
 
 
@@ -37,12 +37,12 @@ class Page:
 
 
 @dataclass(frozen=True, slots=True)
-class Done:
-    """Something was done: `words` are shown on the page that comes next."""
+class Redirect:
+    """A redirect to `route` that shows `message` once on the next page."""
 
-    words: str
+    message: str
     route: str
     values: Mapping[str, Any] = field(default_factory=dict)
 
 
-Answer = Page | Done
+ViewResult = Page | Redirect

@@ -1,4 +1,4 @@
-"""From an answer to a response: what every page shows besides its own, and the cookie with the words about what was just done."""
+"""Convert view results to HTTP responses, with shared template variables and flash messages."""
 
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
@@ -9,64 +9,64 @@ from werkzeug.routing import MapAdapter
 from werkzeug.utils import redirect
 
 from orderwright.entrypoints.web.dashboard import rendering
-from orderwright.entrypoints.web.dashboard.request_context import Done, Page
+from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect
 from orderwright.entrypoints.web.dashboard.roles import CurrentUser, Role
 from orderwright.entrypoints.web.dashboard.routes import BY_NAME
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-SAID = "said"
-SAID_S = 60
-LONGEST_SAID = 1_000
+FLASH_COOKIE = "flash"
+FLASH_MAX_AGE_S = 60
+MAX_FLASH_LENGTH = 1_000
 
 
 @dataclass(slots=True)
 class ResponseBuilder:
-    """One request while it is answered. `visitor` is known as soon as somebody has looked."""
+    """Builds the response to one request. `user` is set after authentication."""
 
     request: Request
     urls: MapAdapter
-    visitor: CurrentUser | None = None
+    user: CurrentUser | None = None
 
-    def may(self, route: str) -> bool:
-        """Whether he may go there."""
-        return self.visitor is not None and self.visitor.role.may(BY_NAME[route].needs)
+    def can_access(self, route: str) -> bool:
+        """Return whether the user's role permits this route."""
+        return self.user is not None and self.user.role.includes(BY_NAME[route].required_role)
 
     def url(self, route: str, /, **values: object) -> str:
-        """The address of a page."""
+        """Build the URL of a route."""
         return self.urls.build(route, values)
 
-    def is_safe(self) -> bool:
-        """The browser came over TLS; it says so itself, whatever stands between."""
+    def is_https(self) -> bool:
+        """Return whether the browser uses HTTPS. The Origin header shows this even behind a proxy that ends TLS."""
         return self.request.is_secure or self.request.headers.get("Origin", "").startswith("https://")
 
     def page(self, page: Page) -> Response:
-        """Render it."""
-        said = self.request.cookies.get(SAID, "") if page.status == 200 else ""
+        """Render a page. A successful page also consumes the pending flash message."""
+        flash = self.request.cookies.get(FLASH_COOKIE, "") if page.status == 200 else ""
         data: Mapping[str, Any] = {
             "url": self.url,
-            "visitor": self.visitor,
-            "may": self.may,
-            "needs": lambda name: BY_NAME[name].needs,
-            "may_open": self.visitor is not None and self.visitor.role.may(Role.OPERATE),
-            "said": unquote(said),
+            "current_user": self.user,
+            "can_access": self.can_access,
+            "required_role": lambda name: BY_NAME[name].required_role,
+            "can_reveal": self.user is not None and self.user.role.includes(Role.OPERATE),
+            "flash": unquote(flash),
             **page.data,
         }
         text = rendering.environment().get_template(page.template).render(data)
         response = Response(text, page.status, mimetype="text/html")
-        if said:
-            response.delete_cookie(SAID)
+        if flash:
+            response.delete_cookie(FLASH_COOKIE)
         return response
 
-    def done(self, done: Done) -> Response:
-        """Lead to the next page, which says what was done; to load that one again repeats nothing."""
-        response = redirect(self.urls.build(done.route, done.values), 303)
-        self.set_cookie(response, SAID, quote(done.words[:LONGEST_SAID]), max_age=SAID_S)
+    def redirect(self, result: Redirect) -> Response:
+        """Redirect with a flash message, so that reloading the next page does not resubmit the form."""
+        response = redirect(self.urls.build(result.route, result.values), 303)
+        self.set_cookie(response, FLASH_COOKIE, quote(result.message[:MAX_FLASH_LENGTH]), max_age=FLASH_MAX_AGE_S)
         return response
 
     def set_cookie(self, response: Response, name: str, value: str, max_age: int | None = None) -> None:
-        """One that no script reads, and that no other page sends along."""
+        """Set an HttpOnly, SameSite=Strict cookie."""
         response.set_cookie(
-            name, value, max_age=max_age, secure=self.is_safe(), httponly=True, samesite="Strict", path="/"
+            name, value, max_age=max_age, secure=self.is_https(), httponly=True, samesite="Strict", path="/"
         )

@@ -1,30 +1,34 @@
-"""What people may do at the pages: each role includes the one before."""
+"""Dashboard roles and the current user."""
 
 from dataclasses import dataclass
 from enum import StrEnum
 
 
 class Role(StrEnum):
-    """`look`: everything but personal data. `operate`: that, too, and decide. `administer`: decide about many at once, and see who did what."""
+    """An access level. Each role includes the previous one.
+
+    `look` views everything except personal data. `operate` also views personal data and makes changes. `administer`
+    also runs bulk operations and views the audit log.
+    """
 
     LOOK = "look"
     OPERATE = "operate"
     ADMINISTER = "administer"
 
-    def may(self, needed: "Role") -> bool:
-        """Whether it includes the other one."""
+    def includes(self, other: "Role") -> bool:
+        """Return whether this role has all permissions of `other`."""
         order = list(Role)
-        return order.index(self) >= order.index(needed)
+        return order.index(self) >= order.index(other)
 
 
 @dataclass(frozen=True, slots=True)
 class CurrentUser:
-    """Whoever asks for a page. Without a name he has the printed key, and there are no users yet."""
+    """The authenticated user. `name` is empty for access with the startup key."""
 
     name: str
     role: Role
 
     @property
-    def by(self) -> str:
-        """What events call him."""
+    def actor(self) -> str:
+        """The actor name recorded in events and the audit log."""
         return f"web:{self.name}" if self.name else "web"

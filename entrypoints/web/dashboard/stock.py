@@ -1,21 +1,21 @@
-"""What is where, and how much of it is promised."""
+"""The stock levels view."""
 
-from orderwright.entrypoints.web.dashboard.forms import key
+from orderwright.entrypoints.web.dashboard.forms import parse_id
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 
-SHOWN = 100
+PAGE_SIZE = 100
 
 
-def listed(visit: RequestContext) -> Page:
-    """By warehouse and article; the address of the next page names the last of this one."""
-    sku, warehouse = visit.asked("sku"), visit.asked("warehouse")
-    last = visit.asked("after_warehouse"), visit.asked("after")
-    after = (last[0], key(last[1], "article")) if last[0] and last[1] else None
-    rows = visit.desk.runtime.queries.stock.levels(
-        sku=key(sku, "article") if sku else None, warehouse=warehouse, after=after, limit=SHOWN
+def index(context: RequestContext) -> Page:
+    """List stock by warehouse and SKU, with keyset pagination."""
+    sku, warehouse = context.query_param("sku"), context.query_param("warehouse")
+    last = context.query_param("after_warehouse"), context.query_param("after")
+    after = (last[0], parse_id(last[1], "sku")) if last[0] and last[1] else None
+    rows = context.services.runtime.queries.stock.levels(
+        sku=parse_id(sku, "sku") if sku else None, warehouse=warehouse, after=after, limit=PAGE_SIZE
     )
-    asked = {name: value for name, value in (("sku", sku), ("warehouse", warehouse)) if value}
-    following = None
-    if len(rows) == SHOWN:
-        following = {**asked, "after_warehouse": rows[-1].warehouse, "after": rows[-1].sku}
-    return Page("stock.html", {"rows": rows, "sku": sku, "warehouse": warehouse, "following": following})
+    params = {name: value for name, value in (("sku", sku), ("warehouse", warehouse)) if value}
+    next_page = None
+    if len(rows) == PAGE_SIZE:
+        next_page = {**params, "after_warehouse": rows[-1].warehouse, "after": rows[-1].sku}
+    return Page("stock.html", {"rows": rows, "sku": sku, "warehouse": warehouse, "next_page": next_page})

@@ -5,76 +5,78 @@ from typing import TYPE_CHECKING, Any
 
 from orderwright.application.commands.command import Command
 from orderwright.application.commands.parcels import ReportShortPick, ShipParcel
-from orderwright.entrypoints.web.dashboard.forms import key, lines
+from orderwright.entrypoints.web.dashboard.forms import lines, parse_id
 from orderwright.entrypoints.web.dashboard.order_actions import execute
-from orderwright.entrypoints.web.dashboard.request_context import Done, Page, RequestContext
+from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext
 
 if TYPE_CHECKING:
     from orderwright.application.queries.pick_list import PickListEntry
 
-SHOWN = 50
+PAGE_SIZE = 50
 
 
-def listed(visit: RequestContext) -> Page:
+def index(context: RequestContext) -> Page:
     """Show the pick list, oldest first and without addresses."""
-    runtime, warehouse = visit.desk.runtime, visit.asked("warehouse")
-    found = [_row(one) for one in runtime.queries.pick_list.waiting(warehouse=warehouse, limit=SHOWN)]
-    together = Counter[tuple[str, str, str]]()
-    for one in found:
-        for some in one["goods"]:
-            together[one["warehouse"], some["sku"], some["name"]] += some["quantity"]
+    runtime, warehouse = context.services.runtime, context.query_param("warehouse")
+    parcels = [_row(parcel) for parcel in runtime.queries.pick_list.waiting(warehouse=warehouse, limit=PAGE_SIZE)]
+    totals = Counter[tuple[str, str, str]]()
+    for parcel in parcels:
+        for line in parcel["goods"]:
+            totals[parcel["warehouse"], line["sku"], line["name"]] += line["quantity"]
     data = {
-        "parcels": found,
-        "together": sorted(together.items()),
+        "parcels": parcels,
+        "totals": sorted(totals.items()),
         "warehouse": warehouse,
-        "warehouses": [place.id for place in runtime.settings.warehouses],
+        "warehouses": [configured.id for configured in runtime.settings.warehouses],
         "now": runtime.queries.now(),
-        "is_full": len(found) == SHOWN,
+        "has_more": len(parcels) == PAGE_SIZE,
     }
     return Page("warehouse.html", data)
 
 
-def slips(visit: RequestContext) -> Page:
+def slips(context: RequestContext) -> Page:
     """Show a packing slip for each listed parcel, and log the access to personal data."""
-    pick_list = visit.desk.runtime.queries.pick_list
-    found = list(pick_list.waiting(warehouse=visit.asked("warehouse"), limit=SHOWN, personal_data=True))
-    return _slips(visit, found)
+    pick_list = context.services.runtime.queries.pick_list
+    parcels = list(pick_list.waiting(warehouse=context.query_param("warehouse"), limit=PAGE_SIZE, personal_data=True))
+    return _slips(context, parcels)
 
 
-def slip(visit: RequestContext, number: int, order_id: str) -> Page:
+def slip(context: RequestContext, number: int, order_id: str) -> Page:
     """Show the packing slip of one parcel."""
-    return _slips(visit, [visit.desk.runtime.queries.pick_list.parcel(key(order_id), number, personal_data=True)])
+    return _slips(
+        context, [context.services.runtime.queries.pick_list.parcel(parse_id(order_id), number, personal_data=True)]
+    )
 
 
-def shipped(visit: RequestContext, number: int, order_id: str) -> Done:
+def shipped(context: RequestContext, number: int, order_id: str) -> Redirect:
     """Report that a parcel has shipped, or some of its units."""
-    form = visit.request.form
+    form = context.request.form
     command = ShipParcel(
         order_id,
         parcel=number,
         tracking=form.get("tracking", ""),
         carrier=form.get("carrier", ""),
-        lines=lines(visit.request) or None,
+        lines=lines(context.request) or None,
     )
-    return _submit(visit, command, f"Parcel {number} of order {order_id} has left.")
+    return _submit(context, command, f"Parcel {number} of order {order_id} has shipped.")
 
 
-def short(visit: RequestContext, number: int, order_id: str) -> Done:
+def short(context: RequestContext, number: int, order_id: str) -> Redirect:
     """Report units as missing from the shelf."""
-    command = ReportShortPick(order_id, parcel=number, lines=lines(visit.request))
-    return _submit(visit, command, f"Parcel {number} of order {order_id} continues without the missing units.")
+    command = ReportShortPick(order_id, parcel=number, lines=lines(context.request))
+    return _submit(context, command, f"Parcel {number} of order {order_id} continues without the missing units.")
 
 
-def _slips(visit: RequestContext, found: "list[PickListEntry]") -> Page:
-    visit.desk.users.note_openings(visit.visitor.by, [f"slip of order {one.order_id}" for one in found])
-    return Page("slips.html", {"parcels": [_row(one) for one in found]})
+def _slips(context: RequestContext, parcels: "list[PickListEntry]") -> Page:
+    context.services.users.note_openings(context.user.actor, [f"slip of order {parcel.order_id}" for parcel in parcels])
+    return Page("packing_slips.html", {"parcels": [_row(parcel) for parcel in parcels]})
 
 
-def _row(one: "PickListEntry") -> dict[str, Any]:
+def _row(parcel: "PickListEntry") -> dict[str, Any]:
     names = ("number", "sku", "name", "quantity")
-    return {**one._asdict(), "goods": [dict(zip(names, some, strict=True)) for some in one.goods]}
+    return {**parcel._asdict(), "goods": [dict(zip(names, line, strict=True)) for line in parcel.goods]}
 
 
-def _submit(visit: RequestContext, command: Command, success: str) -> Done:
-    warehouse = visit.request.form.get("warehouse")
-    return Done(execute(visit, command, success), "warehouse", {"warehouse": warehouse} if warehouse else {})
+def _submit(context: RequestContext, command: Command, success: str) -> Redirect:
+    warehouse = context.request.form.get("warehouse")
+    return Redirect(execute(context, command, success), "warehouse", {"warehouse": warehouse} if warehouse else {})

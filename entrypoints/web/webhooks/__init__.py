@@ -1,9 +1,8 @@
-"""What outside services tell us by themselves, over HTTP.
+"""Incoming webhooks from Stripe (/webhooks/stripe) and custom services (/webhooks/services).
 
-    Stripe ─► /hooks/stripe   ─┐  signature, then the hint is kept, then answered
-    yours  ─► /hooks/services ─┴► doors ─► hints ─► following ─► the thing is looked at again, its order goes on now
-
-Nothing depends on a hint: whatever one tells is also asked about from time to time, but for refunds that bounce.
+An endpoint verifies the signature, stores the event in the inbox and then responds. The inbox processor triggers a
+status lookup, so that the order continues at once. Polling detects the same changes later, except for refunds that fail
+after they were reported as successful.
 """
 
 from typing import TYPE_CHECKING
@@ -18,24 +17,24 @@ from orderwright.workers.webhooks.inbox import InboxProcessor
 if TYPE_CHECKING:
     from wsgiref.types import WSGIApplication
 
-__all__ = ["hooks"]
+__all__ = ["create_webhooks"]
 
 
-def hooks(runtime: Runtime) -> tuple["WSGIApplication", InboxProcessor]:
-    """The doors that there are secrets for, and who follows what comes in. Raises `Misconfigured` if there is none."""
-    doors: dict[str, Endpoint] = {}
+def create_webhooks(runtime: Runtime) -> tuple["WSGIApplication", InboxProcessor]:
+    """Create the endpoints that have a secret, and the inbox processor. Raise `Misconfigured` if none has."""
+    endpoints: dict[str, Endpoint] = {}
     if (stripe := runtime.hints.of_stripe()) is not None:
-        doors["/stripe"] = stripe_endpoint(*stripe)
+        endpoints["/stripe"] = stripe_endpoint(*stripe)
     if (secrets := runtime.hints.of_services()) is not None:
-        doors["/services"] = service_endpoint(secrets)
-    if not doors:
+        endpoints["/services"] = service_endpoint(secrets)
+    if not endpoints:
         raise Misconfigured(
-            "hooks need stripe_webhook_secret or service_token, by which senders are known (docs/how-to/webhooks.md)"
+            "webhooks require stripe_webhook_secret or service_token to verify signatures (docs/how-to/webhooks.md)"
         )
-    kept, follower = runtime.hints.kept(), inbox_processor(runtime)
+    inbox, processor = runtime.hints.kept(), inbox_processor(runtime)
 
-    def keep(hint: WebhookEvent) -> None:
-        kept.keep(hint)
-        follower.wake()
+    def store(event: WebhookEvent) -> None:
+        inbox.keep(event)
+        processor.wake()
 
-    return application(doors, keep), follower
+    return application(endpoints, store), processor

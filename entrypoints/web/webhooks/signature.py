@@ -1,8 +1,8 @@
-"""Who has sent a message: HMAC-SHA256 over its time and its raw body, as Stripe signs (docs.stripe.com/webhooks).
+"""Verify webhook signatures: HMAC-SHA256 over timestamp and raw body, as in docs.stripe.com/webhooks.
 
     t=1767225600,v1=<hex>[,v1=<hex> ...]         v1 = HMAC(secret, "1767225600." + body)
 
-While a secret is changed the sender may sign with both, and we may know both. Elements of other names are somebody else's business.
+During secret rotation, both sides may use several secrets. Other header elements are ignored.
 """
 
 import hmac
@@ -11,24 +11,24 @@ from collections.abc import Iterable
 from orderwright.domain.errors import OrderwrightError
 
 TOLERANCE_S = 300
-"""An older message may be somebody's who has overheard it."""
+"""Maximum age of a signature, to limit replay attacks."""
 
 
 class InvalidSignature(OrderwrightError):
-    """Nobody whom we know has signed this, or not now."""
+    """The signature is missing, expired or made with an unknown secret."""
 
 
-def check(header: str, body: bytes, secrets: Iterable[str], now: float) -> str:
-    """The signature that was right. Raises `InvalidSignature`."""
+def verify_signature(header: str, body: bytes, secrets: Iterable[str], now: float) -> str:
+    """Return the matching signature, or raise `InvalidSignature`."""
     pairs = [element.strip().partition("=") for element in header.split(",")]
-    times = [value for name, _, value in pairs if name == "t"]
-    if len(times) != 1 or not (times[0].isascii() and times[0].isdecimal() and len(times[0]) <= 12):
-        raise InvalidSignature("there is no signature with a time")
-    if abs(now - int(times[0])) > TOLERANCE_S:
-        raise InvalidSignature("the signature is too old, or of the future")
-    given = [value for name, _, value in pairs if name == "v1"]
-    for secret in filter(None, secrets):  # anybody can sign with nothing
-        right = hmac.new(secret.encode(), times[0].encode() + b"." + body, "sha256").hexdigest()
-        if any(hmac.compare_digest(right.encode(), one.encode(errors="replace")) for one in given):
-            return right
-    raise InvalidSignature("the signature is of no secret that is known here")
+    timestamps = [value for name, _, value in pairs if name == "t"]
+    if len(timestamps) != 1 or not (timestamps[0].isascii() and timestamps[0].isdecimal() and len(timestamps[0]) <= 12):
+        raise InvalidSignature("the signature header is missing or has no valid timestamp")
+    if abs(now - int(timestamps[0])) > TOLERANCE_S:
+        raise InvalidSignature("the signature timestamp is too old or in the future; check the sender's clock")
+    signatures = [value for name, _, value in pairs if name == "v1"]
+    for secret in filter(None, secrets):  # anyone could sign with an empty secret
+        expected = hmac.new(secret.encode(), timestamps[0].encode() + b"." + body, "sha256").hexdigest()
+        if any(hmac.compare_digest(expected.encode(), signature.encode(errors="replace")) for signature in signatures):
+            return expected
+    raise InvalidSignature("the signature does not match any configured secret")

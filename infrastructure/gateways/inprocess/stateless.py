@@ -1,7 +1,7 @@
-"""An outside world that says yes, and answers from the request alone: references and tracking numbers are made of the key.
+"""Stateless fake services that always succeed, deriving references from the idempotency key.
 
-It keeps no books, so any number of processes can have one each: where one has bought a label, another can hand the parcel over, and a
-repeat hears the same wherever it is asked. What needs books (declines, limits, faults) is in `InProcessWorld`, for one process.
+Each process can have its own instance: one can hand over a parcel whose label another bought, and a retry gets the same
+reference anywhere. For declines, limits and faults within one process, use `InProcessWorld`.
 """
 
 from datetime import UTC, datetime, timedelta
@@ -38,12 +38,12 @@ from orderwright.domain.outside import (
 from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways.router import GatewayRouter
 
-_AUTHORIZED_FOR = timedelta(days=7)
-_LABEL = Money(amount=450, currency="EUR")
+_AUTHORIZATION_TTL = timedelta(days=7)
+_LABEL_COST = Money(amount=450, currency="EUR")
 
 
 class StatelessWorld:
-    """All services at once."""
+    """Implements every external service port."""
 
     def outside(self) -> GatewayRouter:
         return GatewayRouter(risk=self, payments=self, carrier=self, mail=self, warehouse=self)
@@ -52,7 +52,7 @@ class StatelessWorld:
         return RiskVerdict(decision="approve", score=0)
 
     def authorize(self, request: AuthorizePayment) -> PaymentAuthorized:
-        expires_at = datetime.now(UTC) + _AUTHORIZED_FOR
+        expires_at = datetime.now(UTC) + _AUTHORIZATION_TTL
         return PaymentAuthorized(reference=f"auth_{request.key}", amount=request.amount, expires_at=expires_at)
 
     def capture(self, request: CapturePayment) -> PaymentCaptured:
@@ -65,7 +65,7 @@ class StatelessWorld:
         return PaymentRefunded(reference=f"ref_{request.key}", amount=request.amount)
 
     def buy_label(self, request: BuyLabel) -> LabelBought:
-        return LabelBought(tracking=f"trk_{request.key}", carrier="Swallow Express", cost=_LABEL)
+        return LabelBought(tracking=f"trk_{request.key}", carrier="Swallow Express", cost=_LABEL_COST)
 
     def refund_label(self, request: RefundLabel) -> LabelRefunded:
         return LabelRefunded(tracking=request.tracking)
@@ -74,14 +74,14 @@ class StatelessWorld:
         return ParcelAccepted(scan_id=f"scan_{request.key}", at=datetime.now(UTC))
 
     def track(self, request: TrackParcel) -> ParcelStatus:
-        """Parcels arrive at once."""
+        """Report every parcel as delivered."""
         return ParcelStatus(status="delivered", at=datetime.now(UTC))
 
     def pick(self, request: PickParcel) -> PickAccepted:
         return PickAccepted(reference=f"pick_{request.key}")
 
     def follow(self, request: FollowPick) -> PickStatus:
-        """Parcels leave at once."""
+        """Report every pick as shipped."""
         return PickStatus(status="shipped", at=datetime.now(UTC))
 
     def stand_down(self, request: StandDownPick) -> PickStoodDown:
@@ -91,4 +91,4 @@ class StatelessWorld:
         return CustomerNotified(message_id=f"msg_{request.key}")
 
     def inquire(self, request: Request) -> None:
-        """Nothing is remembered. Whoever acts again then gets the answer that he would have got."""
+        """Report the key as unknown. The caller then repeats the request and gets an equivalent response."""

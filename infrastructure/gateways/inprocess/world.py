@@ -13,7 +13,7 @@ from orderwright.infrastructure.simulator.embedded import EmbeddedSimulator
 
 
 class InProcessWorld:
-    """Thread-safe. The ledger lives as long as this object, and no other process sees it."""
+    """Thread-safe gateways backed by a private in-memory ledger that lives as long as this object."""
 
     def __init__(
         self,
@@ -43,6 +43,6 @@ class InProcessWorld:
         processor.behaviour = Behaviour.model_validate(vars(processor.behaviour) | changes)
 
     def summary(self) -> dict[str, dict[str, int]]:
-        """The totals of `GET /ledger/summary`."""
+        """Return the totals of `GET /ledger/summary`."""
         totals: dict[str, dict[str, int]] = orjson.loads(self._transport.get("/ledger/summary").body)
         return totals

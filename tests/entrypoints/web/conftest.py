@@ -1,4 +1,4 @@
-"""The role `web` in a thread of the test, on a real database and a real port, and Stripe on the other side."""
+"""Fixtures that run the `web` role in a thread, with a real database, a real port and a fake Stripe."""
 
 import json
 from collections.abc import Iterator
@@ -16,7 +16,7 @@ from orderwright.entrypoints.web.role import WebRole, web_role
 from orderwright.entrypoints.web.server import Address
 from tests.servers.stripe import SECRET_KEY, WEBHOOK_SECRET, StripeAccount, signed
 
-FORMER, PRESENT, TOKEN = "whsec_former", WEBHOOK_SECRET, "token of the warehouse"
+OLD_SECRET, CURRENT_SECRET, TOKEN = "whsec_former", WEBHOOK_SECRET, "token of the warehouse"
 
 
 class Web:
@@ -32,31 +32,31 @@ class Web:
         connection = HTTPConnection("127.0.0.1", self.port, timeout=20)
         try:
             connection.request(method, path, body, {name.replace("_", "-"): value for name, value in headers.items()})
-            answer = connection.getresponse()
-            return answer.status, answer.read().decode()
+            response = connection.getresponse()
+            return response.status, response.read().decode()
         finally:
             connection.close()
 
-    def tell(self, event: dict[str, Any], secret: str = PRESENT) -> tuple[int, str]:
-        """As Stripe delivers an event."""
+    def send_stripe_event(self, event: dict[str, Any], secret: str = CURRENT_SECRET) -> tuple[int, str]:
+        """Deliver an event with a Stripe signature."""
         body = json.dumps(event, indent=2).encode()
-        return self.send("/hooks/stripe", body, Stripe_Signature=signed(body, secret))
+        return self.send("/webhooks/stripe", body, Stripe_Signature=signed(body, secret))
 
-    def look_again(self, key: str) -> tuple[int, str]:
-        """As a service of the shop's own."""
+    def send_service_event(self, key: str) -> tuple[int, str]:
+        """Deliver a custom service's webhook for an idempotency key."""
         body = json.dumps({"key": key}).encode()
-        return self.send("/hooks/services", body, Orderwright_Signature=signed(body, TOKEN))
+        return self.send("/webhooks/services", body, Orderwright_Signature=signed(body, TOKEN))
 
-    def hints(self) -> list[tuple[Any, ...]]:
-        """Id, order and trouble of those that were followed, and None for a trouble of the others."""
+    def inbox(self) -> list[tuple[Any, ...]]:
+        """Return (ID, order ID, error) for each stored webhook. The error is None until it is processed."""
         query = (
             "SELECT id, order_id, CASE WHEN followed_at IS NOT NULL THEN trouble END FROM hints ORDER BY received_at"
         )
         with self.runtime.storage.store()._connection() as connection:
             return connection.execute(query).fetchall()
 
-    def all_followed(self) -> bool:
-        return all(trouble is not None for _, _, trouble in self.hints())
+    def all_processed(self) -> bool:
+        return all(error is not None for _, _, error in self.inbox())
 
     def stop(self) -> None:
         self.role.stop()
@@ -71,7 +71,7 @@ def web(database: str, stripe_account: StripeAccount) -> Iterator[Web]:
         payment_service="stripe",
         stripe_secret_key=SecretStr(SECRET_KEY),
         stripe_url=stripe_account.url,
-        stripe_webhook_secret=SecretStr(f"{FORMER} {PRESENT}"),
+        stripe_webhook_secret=SecretStr(f"{OLD_SECRET} {CURRENT_SECRET}"),
         service_token=SecretStr(TOKEN),
         grace_s=5,
     )

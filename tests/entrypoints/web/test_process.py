@@ -1,4 +1,4 @@
-"""The role as a process, from the command line."""
+"""The `orderwright web` command."""
 
 import os
 import signal
@@ -17,30 +17,32 @@ from tests.waiting import await_that
 
 
 def web(database: str, *arguments: str, **settings: str) -> subprocess.Popen[str]:
-    given = {f"ORDERWRIGHT_{name.upper()}": value for name, value in settings.items()}
+    environment = {f"ORDERWRIGHT_{name.upper()}": value for name, value in settings.items()}
     return subprocess.Popen(
         [sys.executable, "-m", "orderwright", "web", *arguments],
         cwd=ROOT,
-        env=os.environ | {"DATABASE_URL": database, "ORDERWRIGHT_BROKER_URL": "memory://", **given},
+        env=os.environ | {"DATABASE_URL": database, "ORDERWRIGHT_BROKER_URL": "memory://", **environment},
         stderr=subprocess.PIPE,
         text=True,
     )
 
 
-def test_it_serves_until_it_is_told_to_stop(tmp_path: Path, database: str) -> None:
+def test_serves_until_sigterm(tmp_path: Path, database: str) -> None:
     port_file = tmp_path / "port"
-    beats = tmp_path / "beats"
-    with web(database, "--port=0", f"--port-file={port_file}", service_token="t", runtime_dir=str(beats)) as process:
+    runtime_dir = tmp_path / "runtime_dir"
+    with web(
+        database, "--port=0", f"--port-file={port_file}", service_token="t", runtime_dir=str(runtime_dir)
+    ) as process:
         await_that(lambda: port_file.exists() or process.poll() is not None)
-        with urlopen(f"http://127.0.0.1:{int(port_file.read_text(encoding='ascii'))}/healthz", timeout=10) as answer:
-            assert answer.read() == b"ok\n"
-        assert (beats / "web.heartbeat").exists()
+        with urlopen(f"http://127.0.0.1:{int(port_file.read_text(encoding='ascii'))}/healthz", timeout=10) as response:
+            assert response.read() == b"ok\n"
+        assert (runtime_dir / "web.heartbeat").exists()
         process.send_signal(signal.SIGTERM)
         assert process.wait(20) == 0
 
 
 @pytest.mark.parametrize(
-    ("arguments", "settings", "code", "why"),
+    ("arguments", "settings", "code", "message"),
     [
         (["--serve=planets"], {}, 2, "--serve takes hooks and pages"),
         (["--serve="], {}, 2, "--serve takes hooks and pages"),
@@ -48,34 +50,34 @@ def test_it_serves_until_it_is_told_to_stop(tmp_path: Path, database: str) -> No
             ["--host=empty..label"],
             {"service_token": "t"},
             3,
-            "empty..label:8080: there is no such address",
+            "empty..label:8080: invalid host or port",
         ),
-        (["--host=192.0.2.1"], {"service_token": "t"}, 3, "cannot listen at 192.0.2.1:8080: Cannot assign"),
+        (["--host=192.0.2.1"], {"service_token": "t"}, 3, "cannot listen on 192.0.2.1:8080: Cannot assign"),
         ([], {}, 3, "stripe_webhook_secret or service_token"),
         ([], {"stripe_webhook_secret": "whsec_1"}, 3, "payment_service is not stripe"),
         ([], {"stripe_webhook_secret": "sk_test_1", "payment_service": "stripe"}, 3, "must start with whsec_"),
     ],
 )
-def test_what_cannot_be_served_is_refused_in_one_sentence(
-    module_database: str, arguments: list[str], settings: dict[str, str], code: int, why: str
+def test_invalid_configuration_exits_with_a_clear_error(
+    module_database: str, arguments: list[str], settings: dict[str, str], code: int, message: str
 ) -> None:
     with web(module_database, *arguments, **settings) as process:
-        _, told = process.communicate(timeout=60)
-    assert why in told
-    assert "sk_test_1" not in told
+        _, stderr = process.communicate(timeout=60)
+    assert message in stderr
+    assert "sk_test_1" not in stderr
     assert process.returncode == code
 
 
 @pytest.mark.parametrize(
-    ("host", "is_told"), [("127.0.0.1", False), ("localhost", False), ("::1", False), ("10.0.0.7", True)]
+    ("host", "warns"), [("127.0.0.1", False), ("localhost", False), ("::1", False), ("10.0.0.7", True)]
 )
-def test_whoever_opens_the_pages_to_other_machines_is_told_what_that_means(
-    monkeypatch: pytest.MonkeyPatch, host: str, is_told: bool
+def test_dashboard_on_a_non_loopback_host_prints_a_warning(
+    monkeypatch: pytest.MonkeyPatch, host: str, warns: bool
 ) -> None:
-    """Nothing listens: the role and what runs it are stand-ins."""
+    """The role and its runner are fakes, so no socket is opened."""
     role = SimpleNamespace(first_pages=lambda: [f"http://{host}/"])
     monkeypatch.setattr("orderwright.entrypoints.web.role.web_role", lambda *_, **__: role)
     monkeypatch.setattr("orderwright.entrypoints.cli.web.serve", lambda _cli, _name, make, **_: make(None, None) and 0)
-    told = CliRunner().invoke(app, ["web", "--serve=pages", f"--host={host}"]).stderr
-    assert f"pages for people: http://{host}/" in told
-    assert ("whoever comes from there has to sign in" in told) is is_told
+    stderr = CliRunner().invoke(app, ["web", "--serve=pages", f"--host={host}"]).stderr
+    assert f"pages for people: http://{host}/" in stderr
+    assert ("whoever comes from there has to sign in" in stderr) is warns

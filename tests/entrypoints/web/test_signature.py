@@ -1,4 +1,4 @@
-"""Our check of signatures against Stripe's own library, from both sides."""
+"""Webhook signature verification, compared with Stripe's SDK."""
 
 import time
 from pathlib import Path
@@ -8,52 +8,52 @@ import stripe
 
 from orderwright.application.settings.model import load
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.web.webhooks.signature import TOLERANCE_S, InvalidSignature, check
-from tests.entrypoints.web.conftest import FORMER, PRESENT, signed
+from orderwright.entrypoints.web.webhooks.signature import TOLERANCE_S, InvalidSignature, verify_signature
+from tests.entrypoints.web.conftest import CURRENT_SECRET, OLD_SECRET, signed
 
 BODY = '{"id": "evt_1", "name": "Müller"}'.encode()
 NOW = 1_797_846_894.0
 
 
-def test_what_stripe_signs_is_taken() -> None:
+def test_stripe_signature_is_accepted() -> None:
     header = signed(BODY, at=NOW)
-    assert check(header, BODY, [PRESENT], NOW) in header
+    assert verify_signature(header, BODY, [CURRENT_SECRET], NOW) in header
 
 
-def test_stripe_s_own_check_agrees_with_ours() -> None:
-    for header in (signed(BODY), signed(BODY, FORMER), signed(BODY, at=time.time() - 2 * TOLERANCE_S), "t=1", ""):
+def test_verification_agrees_with_the_stripe_sdk() -> None:
+    for header in (signed(BODY), signed(BODY, OLD_SECRET), signed(BODY, at=time.time() - 2 * TOLERANCE_S), "t=1", ""):
         try:
-            theirs = stripe.WebhookSignature.verify_header(BODY.decode(), header, PRESENT, TOLERANCE_S)
+            theirs = stripe.WebhookSignature.verify_header(BODY.decode(), header, CURRENT_SECRET, TOLERANCE_S)
         except stripe.SignatureVerificationError:
             theirs = False
         try:
-            ours = bool(check(header, BODY, [PRESENT], time.time()))
+            ours = bool(verify_signature(header, BODY, [CURRENT_SECRET], time.time()))
         except InvalidSignature:
             ours = False
         assert ours == theirs
 
 
-def test_nobody_signs_with_nothing() -> None:
+def test_empty_secret_is_rejected() -> None:
     with pytest.raises(InvalidSignature):
-        check(signed(BODY, "", NOW), BODY, [""], NOW)
+        verify_signature(signed(BODY, "", NOW), BODY, [""], NOW)
 
 
-def test_a_secret_that_changes_in_its_file_counts_at_once(tmp_path: Path) -> None:
+def test_secret_file_changes_apply_immediately(tmp_path: Path) -> None:
     file = tmp_path / "secret"
     file.write_text("whsec_1\n")
-    given = {"ORDERWRIGHT_STRIPE_WEBHOOK_SECRET_FILE": str(file), "ORDERWRIGHT_PAYMENT_SERVICE": "stripe"}
-    with Runtime(load(environment=given)[0]) as runtime:
-        found = runtime.hints.of_stripe()
-        assert found is not None
-        assert found[0]() == ["whsec_1"]
+    environment = {"ORDERWRIGHT_STRIPE_WEBHOOK_SECRET_FILE": str(file), "ORDERWRIGHT_PAYMENT_SERVICE": "stripe"}
+    with Runtime(load(environment=environment)[0]) as runtime:
+        stripe_config = runtime.hints.of_stripe()
+        assert stripe_config is not None
+        assert stripe_config[0]() == ["whsec_1"]
         file.write_text("whsec_1 whsec_2\n")
-        assert found[0]() == ["whsec_1", "whsec_2"]
+        assert stripe_config[0]() == ["whsec_1", "whsec_2"]
 
 
-def test_while_a_secret_is_changed_either_is_taken_on_either_side() -> None:
-    both = f"{signed(BODY, FORMER, NOW)},{signed(BODY, PRESENT, NOW).partition(',')[2]}"
-    assert check(both, BODY, [PRESENT], NOW)
-    assert check(signed(BODY, FORMER, NOW), BODY, [PRESENT, FORMER], NOW)
+def test_either_secret_is_accepted_during_rotation() -> None:
+    both = f"{signed(BODY, OLD_SECRET, NOW)},{signed(BODY, CURRENT_SECRET, NOW).partition(',')[2]}"
+    assert verify_signature(both, BODY, [CURRENT_SECRET], NOW)
+    assert verify_signature(signed(BODY, OLD_SECRET, NOW), BODY, [CURRENT_SECRET, OLD_SECRET], NOW)
 
 
 @pytest.mark.parametrize(
@@ -75,6 +75,6 @@ def test_while_a_secret_is_changed_either_is_taken_on_either_side() -> None:
         "t=" + "9" * 5000,
     ],
 )
-def test_everything_else_is_refused(header: str) -> None:
+def test_invalid_header_is_rejected(header: str) -> None:
     with pytest.raises(InvalidSignature):
-        check(header, BODY, [PRESENT], NOW)
+        verify_signature(header, BODY, [CURRENT_SECRET], NOW)

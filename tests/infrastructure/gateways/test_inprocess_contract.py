@@ -1,4 +1,4 @@
-"""The contract, inside the process."""
+"""Run the gateway contract tests against the in-process simulator."""
 
 from typing import Any
 
@@ -15,16 +15,16 @@ from tests.contracts.gateways import GatewayContract, Harness, authorization
 
 class InProcessHarness(Harness):
     def __init__(self) -> None:
-        self._world = InProcessWorld()
-        self.outside = self._world.outside()
+        self._services = InProcessWorld()
+        self.outside = self._services.outside()
 
     def behave(self, **changes: Any) -> None:
         changes["drop_after"] = changes.pop("lost_answer", 0.0)
         faults = {name: changes.pop(name) for name in list(changes) if name in Faults.model_fields}
-        self._world.behave(**changes, faults=faults)
+        self._services.behave(**changes, faults=faults)
 
     def summary(self) -> dict[str, dict[str, int]]:
-        return self._world.summary()
+        return self._services.summary()
 
 
 @pytest.fixture
@@ -33,33 +33,33 @@ def harness() -> InProcessHarness:
 
 
 class TestInProcessGateways(GatewayContract):
-    """The contract, in the process."""
+    """Inherits every contract test."""
 
 
 @given(amounts=st.lists(st.integers(1, 700), max_size=8), void_at=st.integers(0, 8))
 def test_captured_and_voided_never_exceed_the_authorized_amount(amounts: list[int], void_at: int) -> None:
-    world = InProcessWorld()
-    world.payments.authorize(authorization("o-1"))
-    [(reference,)] = world.simulator.ledger.sql("SELECT reference FROM authorizations")
+    services = InProcessWorld()
+    services.payments.authorize(authorization("o-1"))
+    [(reference,)] = services.simulator.ledger.sql("SELECT reference FROM authorizations")
     for number, amount in enumerate(amounts):
         if number == void_at:
-            world.payments.void(VoidPayment(key="v", authorization=reference))
+            services.payments.void(VoidPayment(key="v", authorization=reference))
         money = Money(amount=amount, currency="EUR")
-        world.payments.capture(CapturePayment(key=f"c{number}", authorization=reference, amount=money))
-    summary = world.summary()
+        services.payments.capture(CapturePayment(key=f"c{number}", authorization=reference, amount=money))
+    summary = services.summary()
     assert summary["captured"].get("EUR", 0) + summary["voided"].get("EUR", 0) <= 1000
 
 
-def test_fates_depend_on_the_seed_and_the_order_alone() -> None:
+def test_outcomes_depend_only_on_seed_and_order_id() -> None:
     behaviour = Behaviour(hard_decline_share=0.5)
     orders = [f"o-{number}" for number in range(40)]
-    there, back = InProcessWorld(behaviour, seed=7).payments, InProcessWorld(behaviour, seed=7).payments
-    one = {order: type(there.authorize(authorization(order))) for order in orders}
-    other = {order: type(back.authorize(authorization(order))) for order in reversed(orders)}
-    assert one == other
-    assert len(set(one.values())) == 2
+    forward, backward = InProcessWorld(behaviour, seed=7).payments, InProcessWorld(behaviour, seed=7).payments
+    forward_outcomes = {order: type(forward.authorize(authorization(order))) for order in orders}
+    backward_outcomes = {order: type(backward.authorize(authorization(order))) for order in reversed(orders)}
+    assert forward_outcomes == backward_outcomes
+    assert len(set(forward_outcomes.values())) == 2
 
 
-def test_a_share_above_one_is_refused() -> None:
+def test_probability_above_one_is_rejected() -> None:
     with pytest.raises(ValueError, match="drop_after"):
         InProcessWorld().behave(faults={"drop_after": 1.5})

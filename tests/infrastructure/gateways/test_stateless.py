@@ -1,4 +1,4 @@
-"""An outside world without books: whatever one process has begun there, another one can go on with."""
+"""The stateless fake services let any process continue an order that another process started."""
 
 from typing import Any
 
@@ -12,15 +12,15 @@ from tests.support.faulty_stores import FaultyMemory
 from tests.support.shop import Shop, drive
 
 
-class Scattered:
-    """Every call is made by a process that has never heard of the order."""
+class InstancePerCall:
+    """Uses a new instance for every call, as if each came from a different process."""
 
-    def call(self, request: Request, **how: Any) -> Answer:
-        return StatelessWorld().outside().call(request, **how)
+    def call(self, request: Request, **options: Any) -> Answer:
+        return StatelessWorld().outside().call(request, **options)
 
 
-def test_an_order_is_carried_to_its_end_though_no_two_calls_meet_the_same_process() -> None:
-    shop = Shop[FaultyMemory, Any](FaultyMemory(), Scattered())
+def test_order_completes_with_a_new_instance_for_every_call() -> None:
+    shop = Shop[FaultyMemory, Any](FaultyMemory(), InstancePerCall())
     try:
         shop.receive("cup")
         shop.receive("pot")
@@ -46,14 +46,14 @@ def test_an_order_is_carried_to_its_end_though_no_two_calls_meet_the_same_proces
         mail("o-1"),
     ],
 )
-def test_a_repeat_hears_the_same_from_every_process(request_: Request) -> None:
-    first, second = (StatelessWorld().outside().call(request_, inquire_first=again) for again in (False, True))
+def test_retry_gets_the_same_response_from_any_instance(request_: Request) -> None:
+    first, second = (StatelessWorld().outside().call(request_, inquire_first=is_retry) for is_retry in (False, True))
     assert first == second
 
 
-def test_other_keys_hear_of_other_operations() -> None:
-    world = StatelessWorld().outside()
-    first, second = (world.payments.authorize(authorization("o-1", ordinal)) for ordinal in (1, 2))
+def test_different_keys_get_different_references() -> None:
+    gateways = StatelessWorld().outside()
+    first, second = (gateways.payments.authorize(authorization("o-1", ordinal)) for ordinal in (1, 2))
     assert isinstance(first, outside.PaymentAuthorized)
     assert isinstance(second, outside.PaymentAuthorized)
     assert first.reference != second.reference

@@ -1,4 +1,4 @@
-"""The simulator's books: those of former releases open, and the statement shows every movement of money."""
+"""The simulator's ledger: compatibility with earlier releases, and the transaction list."""
 
 import sqlite3
 from contextlib import closing
@@ -10,38 +10,38 @@ from orderwright.infrastructure.gateways.statement import pages_over_http
 from tests.contracts.gateways import authorization, capture, refund
 from tests.servers.simulator import Simulator
 
-YOUNGER = ("refunds", "stand_downs", "picks")
+NEWER_TABLES = ("refunds", "stand_downs", "picks")
 """Tables that the first release did not have."""
 
 
-def test_books_of_the_first_release_open_and_go_on(simulator: Simulator) -> None:
-    with closing(http_world(simulator.url, threads=1, deadline_s=10)) as world:
-        captured = pay(world)
+def test_ledger_of_the_first_release_is_upgraded(simulator: Simulator) -> None:
+    with closing(http_world(simulator.url, threads=1, deadline_s=10)) as gateways:
+        captured = pay(gateways)
     simulator.stop()
-    with closing(sqlite3.connect(simulator.ledger)) as books:
-        for table in YOUNGER:
-            books.execute(f"DROP TABLE {table}")
+    with closing(sqlite3.connect(simulator.ledger)) as ledger:
+        for table in NEWER_TABLES:
+            ledger.execute(f"DROP TABLE {table}")
     simulator.restart()
-    with closing(http_world(simulator.url, threads=1, deadline_s=10)) as world:
-        assert isinstance(world.payments.refund(refund(captured, "o-1:refund", 300)), PaymentRefunded)
+    with closing(http_world(simulator.url, threads=1, deadline_s=10)) as gateways:
+        assert isinstance(gateways.payments.refund(refund(captured, "o-1:refund", 300)), PaymentRefunded)
     assert simulator.summary()["refunded"] == {"EUR": 300}
 
 
-def test_the_statement_shows_every_movement(simulator: Simulator) -> None:
-    with closing(http_world(simulator.url, threads=1, deadline_s=10)) as world:
-        world.payments.refund(refund(pay(world), "o-1:refund", 300))
-    moved = [movement for page in pages_over_http(simulator.url, deadline_s=10) for movement in page]
-    assert [(one.operation, one.key, one.amount.amount) for one in moved] == [
+def test_transaction_list_includes_every_payment_operation(simulator: Simulator) -> None:
+    with closing(http_world(simulator.url, threads=1, deadline_s=10)) as gateways:
+        gateways.payments.refund(refund(pay(gateways), "o-1:refund", 300))
+    movements = [movement for page in pages_over_http(simulator.url, deadline_s=10) for movement in page]
+    assert [(movement.operation, movement.key, movement.amount.amount) for movement in movements] == [
         ("authorize", "o-1:auth:1", 1000),
         ("capture", "o-1:cap", 1000),
         ("refund", "o-1:refund", 300),
     ]
 
 
-def pay(world: GatewayRouter) -> tuple[str, str]:
-    """The references of an authorization and of its capture."""
-    held = world.payments.authorize(authorization("o-1"))
-    assert isinstance(held, PaymentAuthorized)
-    taken = world.payments.capture(capture(held.reference, "o-1:cap", 1000))
-    assert isinstance(taken, PaymentCaptured)
-    return held.reference, taken.reference
+def pay(gateways: GatewayRouter) -> tuple[str, str]:
+    """Authorize and capture a payment, and return both references."""
+    authorized = gateways.payments.authorize(authorization("o-1"))
+    assert isinstance(authorized, PaymentAuthorized)
+    captured = gateways.payments.capture(capture(authorized.reference, "o-1:cap", 1000))
+    assert isinstance(captured, PaymentCaptured)
+    return authorized.reference, captured.reference

@@ -1,4 +1,4 @@
-"""A browser without a script: it follows links and sends forms as they stand in the page."""
+"""A test client that reads dashboard pages and submits their forms, without JavaScript."""
 
 from html.parser import HTMLParser
 from typing import Any
@@ -6,8 +6,8 @@ from typing import Any
 from werkzeug.test import Client, TestResponse
 
 
-class Forms(HTMLParser):
-    """The forms of a page with the values that they have, and all text."""
+class ParsedPage(HTMLParser):
+    """A page's text, and its forms with their default values."""
 
     def __init__(self, page: str) -> None:
         super().__init__()
@@ -18,63 +18,65 @@ class Forms(HTMLParser):
         self.feed(page)
 
     def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
-        given = dict(attrs)
+        attributes = dict(attrs)
         self.text += " " if tag == "td" else ""
         if tag == "form":
-            self.forms.append((given, {}))
-        name = given.get("name")
-        is_off = given.get("type") in {"radio", "checkbox"} and "checked" not in given
-        if tag == "input" and name and not is_off:
-            self.forms[-1][1][name] = given.get("value") or ""
+            self.forms.append((attributes, {}))
+        name = attributes.get("name")
+        is_unchecked = attributes.get("type") in {"radio", "checkbox"} and "checked" not in attributes
+        if tag == "input" and name and not is_unchecked:
+            self.forms[-1][1][name] = attributes.get("value") or ""
         if tag == "select":
             self._select = name or ""
-        if tag == "option" and ("selected" in given or self._select not in self.forms[-1][1]):
-            self.forms[-1][1][self._select] = given.get("value") or ""
-        self.disabled += tag == "button" and "disabled" in given
+        if tag == "option" and ("selected" in attributes or self._select not in self.forms[-1][1]):
+            self.forms[-1][1][self._select] = attributes.get("value") or ""
+        self.disabled += tag == "button" and "disabled" in attributes
 
     def handle_data(self, data: str) -> None:
         self.text += data
 
 
 class Browser:
-    """`address` is where it comes from, `host` what it calls the server."""
+    """A client with the IP address `address` that sends `host` as its Host header."""
 
-    def __init__(self, pages: Any, *, address: str = "127.0.0.1", host: str = "127.0.0.1:8080") -> None:
-        self._client = Client(pages)
+    def __init__(self, dashboard: Any, *, address: str = "127.0.0.1", host: str = "127.0.0.1:8080") -> None:
+        self._client = Client(dashboard)
         self._base: dict[str, Any] = {
             "environ_overrides": {"REMOTE_ADDR": address},
             "base_url": f"http://{host}/",
         }
 
-    def come_in(self, pages: Any) -> "Browser":
-        """At the address that was printed."""
-        assert self.get(pages.first_path()).status_code == 303
+    def open_startup_link(self, dashboard: Any) -> "Browser":
+        """Authenticate with the startup key."""
+        assert self.get(dashboard.startup_path()).status_code == 303
         return self
 
     def get(self, path: str, **headers: str) -> TestResponse:
         return self._client.get(path, headers=headers, **self._base)
 
-    def page(self, path: str, status: int = 200) -> Forms:
-        answer = self.get(path)
-        assert answer.status_code == status, answer.text
-        return Forms(answer.text)
+    def page(self, path: str, status: int = 200) -> ParsedPage:
+        response = self.get(path)
+        assert response.status_code == status, response.text
+        return ParsedPage(response.text)
 
     def post(self, path: str, data: dict[str, str] | None = None, **headers: str) -> TestResponse:
-        said = headers or {"Sec-Fetch-Site": "same-origin"}
-        return self._client.post(path, data=data or {}, headers=said, **self._base)
+        request_headers = headers or {"Sec-Fetch-Site": "same-origin"}
+        return self._client.post(path, data=data or {}, headers=request_headers, **self._base)
 
-    def send(self, path: str, action: str, **typed: str) -> TestResponse:
-        """Fill in the form of a page whose address begins like this, and send it."""
+    def submit(self, path: str, action: str, **fields: str) -> TestResponse:
+        """Fill in and submit the form on page `path` whose action starts with `action`."""
         found = [
-            (given, values) for given, values in self.page(path).forms if (given.get("action") or "").startswith(action)
+            (attributes, values)
+            for attributes, values in self.page(path).forms
+            if (attributes.get("action") or "").startswith(action)
         ]
-        [(given, values)] = found
-        return self.post(given["action"] or "", {**values, **typed})
+        [(attributes, values)] = found
+        return self.post(attributes["action"] or "", {**values, **fields})
 
-    def said(self, answer: TestResponse) -> str:
-        """Go where the answer leads, and read what was done."""
-        assert answer.status_code == 303, answer.text
-        return self.page(answer.headers["Location"]).text
+    def follow(self, response: TestResponse) -> str:
+        """Follow a redirect and return the text of the target page."""
+        assert response.status_code == 303, response.text
+        return self.page(response.headers["Location"]).text
 
     def sign_in(self, name: str, password: str) -> TestResponse:
         return self.post("/sign-in", {"name": name, "password": password})

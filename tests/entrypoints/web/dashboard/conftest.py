@@ -1,4 +1,4 @@
-"""The pages of one shop, asked as a browser asks."""
+"""Fixtures for the dashboard application and its test client."""
 
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -12,33 +12,33 @@ from tests.entrypoints.web.dashboard.browser import Browser
 
 
 @pytest.fixture
-def make_pages(database: str) -> Iterator[Callable[..., Any]]:
-    """With settings of one's own."""
-    made: list[Runtime] = []
+def make_dashboard(database: str) -> Iterator[Callable[..., Any]]:
+    """Return a factory that creates a dashboard with settings overrides."""
+    runtimes: list[Runtime] = []
 
     def make(**changes: object) -> Any:
         settings = load({"database_url": database, "broker_url": "memory://", **changes})[0]
-        made.append(Runtime(settings))
-        return application(made[-1])
+        runtimes.append(Runtime(settings))
+        return application(runtimes[-1])
 
     yield make
-    for runtime in made:
+    for runtime in runtimes:
         runtime.close()
 
 
 @pytest.fixture
 def runtime(database: str) -> Iterator[Runtime]:
-    """For what is done at a shell."""
+    """A separate runtime, for changes made outside the dashboard."""
     with Runtime(load({"database_url": database, "broker_url": "memory://"})[0]) as runtime:
         yield runtime
 
 
 @pytest.fixture
-def pages(make_pages: Callable[..., Any]) -> Any:
-    return make_pages()
+def dashboard(make_dashboard: Callable[..., Any]) -> Any:
+    return make_dashboard()
 
 
 @pytest.fixture
-def here(pages: Any) -> Browser:
-    """At the machine itself, while there are no users."""
-    return Browser(pages).come_in(pages)
+def admin(dashboard: Any) -> Browser:
+    """A local client with admin access through the startup key."""
+    return Browser(dashboard).open_startup_link(dashboard)

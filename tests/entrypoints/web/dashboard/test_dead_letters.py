@@ -1,4 +1,4 @@
-"""Dead letters at the pages: what a retry would do, and every decision about one or all."""
+"""Dashboard dead letter views: retry previews, single actions and bulk operations."""
 
 import pytest
 
@@ -9,8 +9,8 @@ from tests.entrypoints.web.dashboard.browser import Browser
 from tests.support.shop import PostgresShop, drive
 
 
-def die(shop: PostgresShop, kind: type[outside.Request], error: Exception, *orders: str) -> None:
-    """Let these orders have a dead letter each."""
+def create_dead_letters(shop: PostgresShop, kind: type[outside.Request], error: Exception, *orders: str) -> None:
+    """Place the orders and fail one step of each until it is dead-lettered."""
     shop.receive("cup")
     shop.receive("pot")
     shop.place(*orders)
@@ -21,72 +21,69 @@ def die(shop: PostgresShop, kind: type[outside.Request], error: Exception, *orde
     shop.world.faults.clear()
 
 
-def test_a_letter_tells_what_a_retry_would_do_and_does_it(shop: PostgresShop, here: Browser) -> None:
-    die(shop, outside.AssessRisk, Poison("nonsense"), "o1")
-    assert "nonsense" in here.page("/letters").text
-    assert "None match" in here.page("/letters?q=step%3Dcapture").text
-    assert "unknown field" in here.page("/letters?q=colour%3Dred", 409).text
-    page = here.page("/letter/1").text
-    assert "It would try again to assess the fraud risk" in page
+def test_dead_letter_page_previews_and_performs_a_retry(shop: PostgresShop, admin: Browser) -> None:
+    create_dead_letters(shop, outside.AssessRisk, Poison("nonsense"), "o1")
+    assert "nonsense" in admin.page("/dead-letters").text
+    assert "No dead letters match" in admin.page("/dead-letters?q=step%3Dcapture").text
+    assert "discarded_path is no such field" in admin.page("/dead-letters?q=colour%3Dred", 409).text
+    page = admin.page("/dead-letter/1").text
+    assert "A retry would try again to assess the fraud risk" in page
     assert "would make the request AssessRisk" in page
-    assert here.send("/letter/1", "/retry/").status_code == 409
-    assert "It was tried again" in here.said(here.send("/letter/1", "/retry/", note="mended"))
+    assert admin.submit("/dead-letter/1", "/retry/").status_code == 409
+    assert "Retry requested" in admin.follow(admin.submit("/dead-letter/1", "/retry/", note="fixed"))
     drive(shop, lambda: shop.closed("o1"))
 
 
-def test_what_failed_is_tried_again_from_the_page_of_its_order(shop: PostgresShop, here: Browser) -> None:
-    die(shop, outside.AssessRisk, Poison("nonsense"), "o1")
-    page = " ".join(here.page("/order/o1").text.split())
+def test_dead_letter_can_be_retried_from_the_order_page(shop: PostgresShop, admin: Browser) -> None:
+    create_dead_letters(shop, outside.AssessRisk, Poison("nonsense"), "o1")
+    page = " ".join(admin.page("/order/o1").text.split())
     assert "Assess the fraud risk dead 1" in page
-    assert "It was tried again" in here.said(here.send("/order/o1", "/retry/", note="mended"))
+    assert "Retry requested" in admin.follow(admin.submit("/order/o1", "/retry/", note="fixed"))
     drive(shop, lambda: shop.closed("o1"))
 
 
-def test_a_discard_is_taken_back(shop: PostgresShop, here: Browser) -> None:
-    die(shop, outside.AssessRisk, Poison("nonsense"), "o1")
-    assert "It was discarded" in here.said(here.send("/letter/1", "/discard/", note="a test order"))
-    assert "None." in here.page("/letters").text
-    restored = here.said(here.send("/letter/1", "/restore/", note="no test after all"))
-    assert "What has changed" in restored
+def test_discarded_dead_letter_can_be_restored(shop: PostgresShop, admin: Browser) -> None:
+    create_dead_letters(shop, outside.AssessRisk, Poison("nonsense"), "o1")
+    assert "Discarded without a retry" in admin.follow(admin.submit("/dead-letter/1", "/discard/", note="a test order"))
+    assert "No dead letters." in admin.page("/dead-letters").text
+    restored = admin.follow(admin.submit("/dead-letter/1", "/restore/", note="no test after all"))
+    assert "Reason for retry" in restored
     assert "a test order" not in restored
-    assert "a test order" in here.page("/letter/1?open=1").text
+    assert "a test order" in admin.page("/dead-letter/1?reveal=1").text
 
 
-@pytest.mark.parametrize(("answer", "event"), [("yes", "Captured"), ("no", "OperationNotDone")])
-def test_an_unknown_outcome_is_found_out_by_a_person(
-    shop: PostgresShop, here: Browser, answer: str, event: str
-) -> None:
-    die(shop, outside.CapturePayment, OutcomeUnknown("lost"), "o1")
-    forms = {form[1].get("happened"): form for form in here.page("/letter/1").forms}
-    given, values = forms[answer]
-    typed = {**values, "reference": "cap_1", "note": "it is in their books"}
-    assert "Somebody found out" in here.said(here.post(given["action"] or "", typed))
+@pytest.mark.parametrize(("happened", "event"), [("yes", "Captured"), ("no", "OperationNotDone")])
+def test_operator_resolves_an_unknown_outcome(shop: PostgresShop, admin: Browser, happened: str, event: str) -> None:
+    create_dead_letters(shop, outside.CapturePayment, OutcomeUnknown("lost"), "o1")
+    forms = {form[1].get("happened"): form for form in admin.page("/dead-letter/1").forms}
+    attributes, values = forms[happened]
+    fields = {**values, "reference": "cap_1", "note": "it is in their ledger"}
+    assert "Resolved manually" in admin.follow(admin.post(attributes["action"] or "", fields))
     assert event in shop.names("o1")
 
 
-def test_what_was_discarded_is_restored_as_a_whole_and_can_not_be_tried_again(
-    shop: PostgresShop, here: Browser
-) -> None:
-    die(shop, outside.AssessRisk, Poison("nonsense"), "o1", "o2")
-    here.send("/letters", "/letters", verb="discard", note="test orders", count="2")
-    assert "None." in here.page("/letters").text
-    there = "/letters?q=state%3Ddiscarded"
-    assert "state%3Ddiscarded" in here.get(there).text.partition("By cause")[2].partition("</table>")[0]
-    refused = here.send(there, "/letters", verb="retry", note="x", count="2")
-    assert "you cannot retry letters of this state" in refused.text
-    assert "2 of 2 letters are done" in here.send(there, "/letters", note="no tests after all", count="2").text
+def test_discarded_dead_letters_can_be_bulk_restored_but_not_retried(shop: PostgresShop, admin: Browser) -> None:
+    create_dead_letters(shop, outside.AssessRisk, Poison("nonsense"), "o1", "o2")
+    admin.submit("/dead-letters", "/dead-letters", operation="discard", note="test orders", count="2")
+    assert "No dead letters." in admin.page("/dead-letters").text
+    discarded_path = "/dead-letters?q=state%3Ddiscarded"
+    assert "state%3Ddiscarded" in admin.get(discarded_path).text.partition("By cause")[2].partition("</table>")[0]
+    rejected = admin.submit(discarded_path, "/dead-letters", operation="retry", note="x", count="2")
+    assert "cannot retry dead letters in this state" in rejected.text
+    assert (
+        "2 of 2 dead letters processed"
+        in admin.submit(discarded_path, "/dead-letters", note="no tests after all", count="2").text
+    )
     assert len(shop.store.sql("SELECT id FROM dead_letters WHERE state = 'open'")) == 2
 
 
-def test_all_that_match_are_decided_about_in_steps(
-    shop: PostgresShop, here: Browser, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(dlq_bulk, "AT_ONCE", 2)
-    die(shop, outside.AssessRisk, Poison("nonsense"), "o1", "o2", "o3")
-    assert "these are 3 letters" in here.send("/letters", "/letters", note="mended", count="2").text
-    first = here.send("/letters", "/letters", note="mended", count="3")
-    assert "2 of 3 letters are done" in first.text
+def test_bulk_operation_runs_in_batches(shop: PostgresShop, admin: Browser, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(dlq_bulk, "MAX_BATCH_SIZE", 2)
+    create_dead_letters(shop, outside.AssessRisk, Poison("nonsense"), "o1", "o2", "o3")
+    assert "3 dead letters match" in admin.submit("/dead-letters", "/dead-letters", note="fixed", count="2").text
+    first = admin.submit("/dead-letters", "/dead-letters", note="fixed", count="3")
+    assert "2 of 3 dead letters processed" in first.text
     assert len(shop.store.sql("SELECT id FROM dead_letters WHERE state = 'open'")) == 1
-    [(given, values)] = type(here.page("/letters"))(first.text).forms
-    assert "That was all" in here.post(given["action"] or "", values).text
+    [(attributes, values)] = type(admin.page("/dead-letters"))(first.text).forms
+    assert "Finished" in admin.post(attributes["action"] or "", values).text
     drive(shop, lambda: shop.closed("o1", "o2", "o3"))

@@ -1,4 +1,4 @@
-"""The pages behind the real server: what protects whoever is signed in, and what the server takes at all."""
+"""Dashboard security through the real HTTP server: headers, sessions, CSRF and size limits."""
 
 import re
 from collections.abc import Iterator
@@ -16,88 +16,88 @@ from orderwright.entrypoints.bootstrap.web_users import web_users
 from orderwright.entrypoints.web.dashboard.passwords import hashed
 from orderwright.entrypoints.web.dashboard.routes import ROUTES
 from orderwright.entrypoints.web.role import web_role
-from orderwright.entrypoints.web.server import LARGEST_BODY, LARGEST_HEAD, Address
+from orderwright.entrypoints.web.server import MAX_BODY_BYTES, MAX_HEADER_BYTES, Address
 from tests.entrypoints.web.conftest import Web
 from tests.infrastructure.postgres.projections.read_side import execute
 
-WORDS = "four plain words here"
-OURS = {"Sec-Fetch-Site": "same-origin"}
+PASSWORD = "four plain words here"
+SAME_ORIGIN = {"Sec-Fetch-Site": "same-origin"}
 
 
-class Answer(NamedTuple):
+class HttpResponse(NamedTuple):
     status: int
     headers: HTTPMessage
     text: str
 
 
-class Visitor:
-    """A browser with a cookie, and nothing else that would tell who it is."""
+class SessionClient:
+    """An HTTP client identified only by its session cookie."""
 
     def __init__(self, port: int) -> None:
         self._port = port
         self.cookie = ""
 
-    def ask(self, method: str, path: str, form: dict[str, str] | None = None, **headers: str) -> Answer:
-        line = HTTPConnection("127.0.0.1", self._port, timeout=20)
-        said = {"Cookie": self.cookie, "Content-Type": "application/x-www-form-urlencoded", **headers}
+    def request(self, method: str, path: str, form: dict[str, str] | None = None, **headers: str) -> HttpResponse:
+        connection = HTTPConnection("127.0.0.1", self._port, timeout=20)
+        request_headers = {"Cookie": self.cookie, "Content-Type": "application/x-www-form-urlencoded", **headers}
         try:
-            line.request(method, path, urlencode(form or {}), said)
-            answer = line.getresponse()
-            return Answer(answer.status, answer.headers, answer.read().decode())
+            connection.request(method, path, urlencode(form or {}), request_headers)
+            response = connection.getresponse()
+            return HttpResponse(response.status, response.headers, response.read().decode())
         finally:
-            line.close()
+            connection.close()
 
     def sign_in(self, **headers: str) -> str:
-        """Returns the whole cookie."""
-        answer = self.ask("POST", "/sign-in", {"name": "ada", "password": WORDS}, **(headers or OURS))
-        assert answer.status == 303, answer.text
-        given = answer.headers["Set-Cookie"]
-        self.cookie = given.partition(";")[0]
-        return given
+        """Sign in and return the Set-Cookie header."""
+        response = self.request("POST", "/sign-in", {"name": "ada", "password": PASSWORD}, **(headers or SAME_ORIGIN))
+        assert response.status == 303, response.text
+        set_cookie = response.headers["Set-Cookie"]
+        self.cookie = set_cookie.partition(";")[0]
+        return set_cookie
 
 
 @pytest.fixture
-def ada(database: str) -> Iterator[Visitor]:
-    """She may operate, and has not signed in yet."""
+def client(database: str) -> Iterator[SessionClient]:
+    """A client for a user with the operate role, not yet signed in."""
     with Runtime(load({"database_url": database, "broker_url": "memory://"})[0]) as runtime:
-        web_users(runtime).add("ada", "operate", hashed(WORDS))
+        web_users(runtime).add("ada", "operate", hashed(PASSWORD))
         web = Web(web_role(runtime, ["pages"], Address(), pulse=NullHeartbeat()), runtime)
-        yield Visitor(web.port)
+        yield SessionClient(web.port)
         web.stop()
 
 
-def test_every_answer_tells_the_browser_to_load_run_and_frame_nothing_of_others(ada: Visitor) -> None:
-    ada.sign_in()
+def test_every_response_has_a_restrictive_content_security_policy(client: SessionClient) -> None:
+    client.sign_in()
     for method, path, status in (("GET", "/orders", 200), ("GET", "/none", 404), ("POST", "/hold/o1", 403)):
-        answer = ada.ask(method, path)
-        assert answer.status == status
-        policy = answer.headers["Content-Security-Policy"]
+        response = client.request(method, path)
+        assert response.status == status
+        policy = response.headers["Content-Security-Policy"]
         for rule in ("default-src 'none'", "script-src 'self'", "frame-ancestors 'none'", "form-action 'self'"):
             assert rule in policy
-        assert answer.headers["X-Frame-Options"] == "DENY"
-        assert answer.headers["Cache-Control"] == "no-store"
-        assert "Server" not in answer.headers
-    assert not re.search(r"<script(?![^>]*src=)|\son\w+=|style=", ada.ask("GET", "/orders").text)
+        assert response.headers["X-Frame-Options"] == "DENY"
+        assert response.headers["Cache-Control"] == "no-store"
+        assert "Server" not in response.headers
+    assert not re.search(r"<script(?![^>]*src=)|\son\w+=|style=", client.request("GET", "/orders").text)
 
 
-def test_a_session_is_a_cookie_that_no_script_reads_and_no_other_page_sends(ada: Visitor) -> None:
-    cookie = ada.sign_in()
+def test_session_cookie_is_http_only_and_same_site(client: SessionClient) -> None:
+    cookie = client.sign_in()
     assert {"HttpOnly", "SameSite=Strict", "Path=/"} <= set(cookie.split("; "))
-    host = f"127.0.0.1:{ada._port}"
-    safe = ada.sign_in(Origin=f"https://{host}", Host=host)
-    assert safe.startswith("__Host-orderwright=")
-    assert "Secure" in safe.split("; ")
+    host = f"127.0.0.1:{client._port}"
+    secure_cookie = client.sign_in(Origin=f"https://{host}", Host=host)
+    assert secure_cookie.startswith("__Host-orderwright=")
+    assert "Secure" in secure_cookie.split("; ")
 
 
-def test_a_session_has_a_new_token_each_time_and_the_former_one_ends(ada: Visitor, database: str) -> None:
-    ada.sign_in()
-    former = ada.cookie
-    ada.sign_in()
-    assert ada.cookie != former
-    assert ada.ask("GET", "/orders").status == 200
-    ada.cookie = former
-    assert ada.ask("GET", "/orders").status == 401
-    token = former.partition("=")[2].encode()
+def test_sign_in_rotates_the_session_token(client: SessionClient, database: str) -> None:
+    client.sign_in()
+    previous = client.cookie
+    client.sign_in()
+    assert client.cookie != previous
+    assert client.request("GET", "/orders").status == 200
+    client.cookie = previous
+    assert client.request("GET", "/orders").status == 401
+    token = previous.partition("=")[2].encode()
     assert execute(database, "SELECT count(*) FROM web_sessions WHERE position(%s::bytea IN token) > 0", token) == [
         (0,)
     ]
@@ -106,52 +106,57 @@ def test_a_session_has_a_new_token_each_time_and_the_former_one_ends(ada: Visito
 @pytest.mark.parametrize(
     ("column", "age", "status"), [("seen_at", 29, 200), ("seen_at", 31, 401), ("began_at", 721, 401)]
 )
-def test_a_session_ends_by_itself(ada: Visitor, database: str, column: str, age: int, status: int) -> None:
-    ada.sign_in()
+def test_session_expires_when_idle_or_too_old(
+    client: SessionClient, database: str, column: str, age: int, status: int
+) -> None:
+    client.sign_in()
     execute(database, f"UPDATE web_sessions SET {column} = {column} - interval '{age} min'")
-    assert ada.ask("GET", "/orders").status == status
+    assert client.request("GET", "/orders").status == status
 
 
-def test_a_page_that_renews_itself_keeps_nobody_signed_in(ada: Visitor, database: str) -> None:
-    seen = "SELECT seen_at < clock_timestamp() - interval '10 min' FROM web_sessions"
-    ada.sign_in()
+def test_auto_refresh_does_not_extend_the_session(client: SessionClient, database: str) -> None:
+    is_idle = "SELECT seen_at < clock_timestamp() - interval '10 min' FROM web_sessions"
+    client.sign_in()
     execute(database, "UPDATE web_sessions SET seen_at = seen_at - interval '20 min'")
-    assert ada.ask("GET", "/pipeline", **{"X-Refresh": "1"}).status == 200
-    assert execute(database, seen) == [(True,)]
-    assert ada.ask("GET", "/pipeline").status == 200
-    assert execute(database, seen) == [(False,)]
+    assert client.request("GET", "/pipeline", **{"X-Refresh": "1"}).status == 200
+    assert execute(database, is_idle) == [(True,)]
+    assert client.request("GET", "/pipeline").status == 200
+    assert execute(database, is_idle) == [(False,)]
 
 
-def test_nothing_is_changed_by_a_link_or_by_the_form_of_another_page(ada: Visitor) -> None:
-    ada.sign_in()
+def test_post_routes_reject_get_and_cross_site_requests(client: SessionClient) -> None:
+    client.sign_in()
     for route in ROUTES:
         if route.method == "POST":
             path = re.sub("<int:[a-z_]+>", "1", route.path.replace("<key:order_id>", "o1"))
-            assert ada.ask("POST", path, **{"Sec-Fetch-Site": "cross-site"}).status == 403, path
-            assert ada.ask("POST", path, Origin="http://evil.example").status == 403, path
-            if path != "/letters":  # where one looks as well
-                assert ada.ask("GET", path).status == 405, path
+            assert client.request("POST", path, **{"Sec-Fetch-Site": "cross-site"}).status == 403, path
+            assert client.request("POST", path, Origin="http://evil.example").status == 403, path
+            if path != "/dead-letters":  # this path also has a GET route
+                assert client.request("GET", path).status == 405, path
 
 
-def test_what_is_too_large_is_refused(ada: Visitor) -> None:
-    ada.sign_in()
-    with closing(HTTPConnection("127.0.0.1", ada._port, timeout=20)) as line:
-        line.putrequest("POST", "/find")
-        line.putheader("Content-Length", str(LARGEST_BODY + 1))
-        line.endheaders()  # it is refused before any of it has come
-        assert line.getresponse().status == 413
-    assert ada.ask("GET", "/orders", **{"X-More": "x" * LARGEST_HEAD}).status == 431
-    assert ada.ask("POST", "/find", {str(number): "" for number in range(100_000)}, **OURS).status in {409, 413}
-    assert ada.ask("GET", "/orders").status == 200
+def test_oversized_requests_are_rejected(client: SessionClient) -> None:
+    client.sign_in()
+    with closing(HTTPConnection("127.0.0.1", client._port, timeout=20)) as connection:
+        connection.putrequest("POST", "/find")
+        connection.putheader("Content-Length", str(MAX_BODY_BYTES + 1))
+        connection.endheaders()  # rejected before the body is sent
+        assert connection.getresponse().status == 413
+    assert client.request("GET", "/orders", **{"X-More": "x" * MAX_HEADER_BYTES}).status == 431
+    assert client.request("POST", "/find", {str(number): "" for number in range(100_000)}, **SAME_ORIGIN).status in {
+        409,
+        413,
+    }
+    assert client.request("GET", "/orders").status == 200
 
 
-def test_an_error_that_nobody_foresaw_is_a_number_in_the_log(ada: Visitor, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unexpected_error_shows_only_a_log_reference(client: SessionClient, monkeypatch: pytest.MonkeyPatch) -> None:
     def fail(*_: Any, **__: Any) -> None:
         raise RuntimeError("secret words")
 
     monkeypatch.setattr("orderwright.application.queries.order_list.OrderListQuery.find", fail)
-    ada.sign_in()
-    answer = ada.ask("GET", "/orders")
-    assert answer.status == 500
-    assert re.search(r"The log calls it [0-9a-f]{12}", answer.text)
-    assert "secret words" not in answer.text
+    client.sign_in()
+    response = client.request("GET", "/orders")
+    assert response.status == 500
+    assert re.search(r"Search the server log for [0-9a-f]{12}", response.text)
+    assert "secret words" not in response.text

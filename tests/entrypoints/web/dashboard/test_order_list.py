@@ -1,4 +1,4 @@
-"""Orders at the pages: the list, one order, and what is decided about it."""
+"""Dashboard order list, order detail and order actions."""
 
 from datetime import timedelta
 from typing import Any
@@ -19,184 +19,182 @@ from tests.infrastructure.postgres.stores import safe_of
 from tests.support.shop import PostgresShop, drive
 
 
-def last(shop: PostgresShop, order_id: str, kind: str) -> Any:
-    """The last event of a kind."""
+def last_event(shop: PostgresShop, order_id: str, kind: str) -> Any:
+    """Return the order's latest event of this type."""
     events = [recorded.event for recorded in shop.store.read_orders([order_id])]
     return [event for event in events if type(event).__name__ == kind][-1]
 
 
-def test_the_list_marks_what_is_stuck_and_takes_the_filters_of_the_command(
-    shop: PostgresShop, database: str, here: Browser
-) -> None:
+def test_order_list_marks_stuck_orders_and_applies_filters(shop: PostgresShop, database: str, admin: Browser) -> None:
     shop.place("fine", "held")
     shop.handler.execute(HoldOrder("held"), key="1", actor="ada")
     catch_up(database)
-    everything = here.page("/orders").text
+    everything = admin.page("/orders").text
     assert "fine" in everything
     assert "hold OTHER" in everything
-    assert "fine" not in here.page("/orders?stuck=1").text
-    assert "fine" not in here.page("/orders?stage=held&hold=OTHER").text
-    assert "held" not in here.page("/orders?begins=fi&payment=").text.partition("Placed")[2]
-    assert "there is no stage" in here.page("/orders?stage=nonsense", 409).text
+    assert "fine" not in admin.page("/orders?stuck=1").text
+    assert "fine" not in admin.page("/orders?stage=held&hold=OTHER").text
+    assert "held" not in admin.page("/orders?id_prefix=fi&payment=").text.partition("Placed")[2]
+    assert "unknown stage" in admin.page("/orders?stage=nonsense", 409).text
 
 
-def test_orders_are_found_by_an_article_and_marked_there_as_well(
-    shop: PostgresShop, database: str, here: Browser
-) -> None:
+def test_order_list_filters_by_sku(shop: PostgresShop, database: str, admin: Browser) -> None:
     shop.place("cups", "held")
     shop.place_lines("tea", replace(CUPS, sku="tea%2Fgreen"))
     shop.handler.execute(HoldOrder("held"), key="1", actor="ada")
     catch_up(database)
-    listed = here.page("/orders?article=cup").text.partition("Placed")[2]
+    listed = admin.page("/orders?sku=cup").text.partition("Placed")[2]
     assert "cups" in listed
     assert "hold OTHER" in listed
     assert "tea" not in listed
-    assert "tea" in here.page("/orders?article=tea/green").text.partition("Placed")[2]
-    assert "cups" not in here.page("/orders?article=cup&stuck=1").text.partition("Placed")[2]
-    assert "No such orders" in here.page("/orders?article=cu").text
+    assert "tea" in admin.page("/orders?sku=tea/green").text.partition("Placed")[2]
+    assert "cups" not in admin.page("/orders?sku=cup&stuck=1").text.partition("Placed")[2]
+    assert "No matching orders" in admin.page("/orders?sku=cu").text
 
 
-def test_the_orders_of_an_address_are_found_without_it_in_any_address(
-    shop: PostgresShop, database: str, here: Browser
-) -> None:
+def test_email_search_keeps_the_email_address_out_of_the_url(shop: PostgresShop, database: str, admin: Browser) -> None:
     shop.place("hers", "other")
     [key] = safe_of(shop.store).keys_of([CustomerIdentity(customer_id="c-79", email="grace@example.com")])
     catch_up(database)
     shop.store.sql("UPDATE order_summary_v1 SET customer_id = %s WHERE order_id = 'hers'", key.owner)
-    found = here.post("/find", {"email": " Grace@example.com"})
+    found = admin.post("/find", {"email": " Grace@example.com"})
     assert found.headers["Location"] == f"/orders?customer={key.owner}"
-    page = here.said(found)
+    page = admin.follow(found)
     assert "hers" in page
     assert "other" not in page.partition("Placed")[2]
-    assert "Nobody has ordered" in here.said(here.post("/find", {"email": "eve@example.com"}))
+    assert "No orders found" in admin.follow(admin.post("/find", {"email": "eve@example.com"}))
 
 
-def test_an_order_tells_what_stops_it(shop: PostgresShop, here: Browser) -> None:
+def test_order_page_shows_the_blocking_reason(shop: PostgresShop, admin: Browser) -> None:
     shop.place("dead", "new")
     shop.world.faults[outside.AssessRisk] = [Poison("nonsense")]
     shop.wake(shop.worker(), "dead")
     drive(shop, lambda: bool(shop.store.dead_letters()))
-    page = here.page("/order/dead").text
-    assert "Blocked: failed once to assess the fraud risk" in page
+    page = admin.page("/order/dead").text
+    assert "It stands still: to assess the fraud risk has failed once" in page
     assert "nonsense" in page
-    assert "Queued: the next free worker will assess the fraud risk" in here.page("/order/new").text
+    assert "It is about to assess the fraud risk" in admin.page("/order/new").text
     shop.store.sql("UPDATE step_runs SET due_at = due_at - interval '1 h'")
-    assert "Waiting for 1 h to assess the fraud risk: no worker has claimed the job" in here.page("/order/new").text
+    assert (
+        "It has waited for 1 h to assess the fraud risk, and no worker has taken it on" in admin.page("/order/new").text
+    )
 
 
-def test_an_order_says_that_its_service_is_left_alone(shop: PostgresShop, runtime: Runtime, here: Browser) -> None:
+def test_order_page_shows_an_open_circuit_breaker(shop: PostgresShop, runtime: Runtime, admin: Browser) -> None:
     shop.place("o1")
     runtime.breaking.control().force("risk", State.OPEN, lasting=None, who="cli:ada", why="they called")
-    page = here.page("/order/o1").text
-    assert "Waiting to assess the fraud risk: the circuit breaker for the risk service is open" in page
+    page = admin.page("/order/o1").text
+    assert "It waits to assess the fraud risk: the risk service is left alone" in page
     assert "they called" in page
 
 
-def test_keys_of_every_kind_have_a_page(shop: PostgresShop, here: Browser) -> None:
+def test_order_ids_with_special_characters_have_a_page(shop: PostgresShop, admin: Browser) -> None:
     shop.place("2025%2F1", "%231001")
-    assert "Order 2025/1" in here.page("/order/2025/1").text
-    assert "Order #1001" in here.page("/order/%231001").text
-    assert "there is no order" in here.page("/order/none", 409).text
+    assert "Order 2025/1" in admin.page("/order/2025/1").text
+    assert "Order #1001" in admin.page("/order/%231001").text
+    assert "there is no order" in admin.page("/order/none", 409).text
 
 
-def test_a_hold_and_its_release_keep_who_said_what(shop: PostgresShop, here: Browser) -> None:
+def test_hold_and_release_record_actor_and_note(shop: PostgresShop, admin: Browser) -> None:
     shop.place("o1")
-    held = here.send("/order/o1", "/hold/", reason="INCORRECT_ADDRESS", note="no such street")
-    assert "The order is held." in here.said(held)
-    placed = last(shop, "o1", "HoldPlaced")
+    held = admin.submit("/order/o1", "/hold/", reason="INCORRECT_ADDRESS", note="no such street")
+    assert "The order is on hold." in admin.follow(held)
+    placed = last_event(shop, "o1", "HoldPlaced")
     assert (placed.reason, placed.by, placed.note) == ("INCORRECT_ADDRESS", "web", "no such street")
-    assert "On hold (incorrect address)" in here.page("/order/o1").text
-    assert "The order is released." in here.said(here.send("/order/o1", "/release/", note="asked"))
-    assert last(shop, "o1", "HoldReleased").by == "web"
+    assert "It is held (incorrect address)" in admin.page("/order/o1").text
+    assert "The order is released." in admin.follow(admin.submit("/order/o1", "/release/", note="asked"))
+    assert last_event(shop, "o1", "HoldReleased").by == "web"
 
 
-def test_a_hold_may_end_by_itself_and_each_is_released_for_itself(shop: PostgresShop, here: Browser) -> None:
+def test_holds_can_expire_and_are_released_individually(shop: PostgresShop, admin: Browser) -> None:
     shop.place("o1")
-    here.send("/order/o1", "/hold/", reason="OTHER", days="2")
-    here.send("/order/o1", "/hold/", reason="INCORRECT_ADDRESS")
+    admin.submit("/order/o1", "/hold/", reason="OTHER", days="2")
+    admin.submit("/order/o1", "/hold/", reason="INCORRECT_ADDRESS")
     until = next(event.event.until for event in shop.store.read_orders(["o1"]) if hasattr(event.event, "until"))
     assert timedelta(days=1.9) < until - shop.store.now() < timedelta(days=2.1)
-    assert here.send("/order/o1", "/hold/", reason="OTHER", days="-1").status_code == 409
-    assert "This hold is released" in here.said(here.send("/order/o1", "/release/", reason="OTHER"))
-    assert "On hold (incorrect address)" in here.page("/order/o1").text
+    assert admin.submit("/order/o1", "/hold/", reason="OTHER", days="-1").status_code == 409
+    assert "This hold is released" in admin.follow(admin.submit("/order/o1", "/release/", reason="OTHER"))
+    assert "It is held (incorrect address)" in admin.page("/order/o1").text
 
 
-def test_what_became_of_a_parcel_is_said_by_whoever_found_out(shop: PostgresShop, here: Browser) -> None:
+def test_operator_records_a_lost_parcel(shop: PostgresShop, admin: Browser) -> None:
     shop.world.inside.behave(transit_ms=86_400_000)
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
     shop.worker()
     drive(shop, lambda: "Captured" in shop.names("o1"), woken=True)
-    assert "Parcel 1 was lost." in here.said(here.send("/order/o1", "/parcel/1/o1", fate="lost"))
-    assert last(shop, "o1", "Undelivered").fate == "lost"
+    assert "Parcel 1 was lost." in admin.follow(admin.submit("/order/o1", "/parcel/1/o1", outcome="lost"))
+    assert last_event(shop, "o1", "Undelivered").fate == "lost"
 
 
-def test_a_form_that_is_sent_twice_does_its_work_once(shop: PostgresShop, here: Browser) -> None:
+def test_resubmitted_form_is_idempotent(shop: PostgresShop, admin: Browser) -> None:
     shop.place("o1")
-    form = {"id": "0" * 32, "reason": "staff", "what": "lines", "line-1": "1"}
-    assert "Cancellation requested" in here.said(here.post("/cancel/o1", form))
-    assert "already submitted" in here.said(here.post("/cancel/o1", form))
-    assert last(shop, "o1", "CancellationRequested").units[0].quantity == 1
+    form = {"id": "0" * 32, "reason": "staff", "scope": "lines", "line-1": "1"}
+    assert "Cancellation requested" in admin.follow(admin.post("/cancel/o1", form))
+    assert "already submitted" in admin.follow(admin.post("/cancel/o1", form))
+    assert last_event(shop, "o1", "CancellationRequested").units[0].quantity == 1
 
 
-def test_money_goes_back_once_it_came(shop: PostgresShop, here: Browser) -> None:
+def test_paid_order_can_be_refunded_by_amount_or_line(shop: PostgresShop, admin: Browser) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
     shop.worker()
     drive(shop, lambda: shop.closed("o1"), woken=True)
-    page = here.page("/order/o1").text
-    assert "Finished (" in page
-    assert "the customer was written to: parcel 1 is on its way" in page
-    refused = here.send("/order/o1", "/refund/", what="amount", amount="many")
-    assert refused.status_code == 409
-    assert "Refund requested" in here.said(here.send("/order/o1", "/refund/", what="amount", amount="5.00"))
-    assert "Refund requested" in here.said(here.send("/order/o1", "/refund/", **{"what": "lines", "line-1": "1"}))
-    assert "EUR 5.00" in here.page("/order/o1").text
+    page = admin.page("/order/o1").text
+    assert "It has ended" in page
+    assert "email sent: parcel 1 shipped" in page
+    rejected = admin.submit("/order/o1", "/refund/", scope="amount", amount="many")
+    assert rejected.status_code == 409
+    assert "Refund requested" in admin.follow(admin.submit("/order/o1", "/refund/", scope="amount", amount="5.00"))
+    assert "Refund requested" in admin.follow(
+        admin.submit("/order/o1", "/refund/", **{"scope": "lines", "line-1": "1"})
+    )
+    assert "EUR 5.00" in admin.page("/order/o1").text
 
 
-def test_somebody_decides_about_money_that_did_not_come(
-    shop: PostgresShop, here: Browser, monkeypatch: pytest.MonkeyPatch
+def test_unpaid_parcel_can_be_marked_paid_elsewhere(
+    shop: PostgresShop, admin: Browser, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     call = shop.world.call
 
-    def refusing(request: outside.Request, **more: Any) -> outside.Answer:
+    def reject_captures(request: outside.Request, **options: Any) -> outside.Answer:
         is_capture = isinstance(request, outside.CapturePayment)
-        return outside.Refused(code="expired") if is_capture else call(request, **more)
+        return outside.Refused(code="expired") if is_capture else call(request, **options)
 
-    monkeypatch.setattr(shop.world, "call", refusing)
+    monkeypatch.setattr(shop.world, "call", reject_captures)
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
     shop.worker()
     drive(shop, lambda: "CaptureFailed" in shop.names("o1"), woken=True)
-    assert "Shipped but not paid" in here.get("/order/o1").text.partition("why ")[2][:300]
-    assert "Recorded as paid elsewhere. Effect: settle EUR 44.99." in here.said(
-        here.send("/order/o1", "/collect/", how="elsewhere", note="a transfer")
+    assert "Something was sent and is not paid" in admin.get("/order/o1").text.partition('class="status ')[2][:300]
+    assert "Recorded as paid elsewhere. Effect: settle EUR 44.99." in admin.follow(
+        admin.submit("/order/o1", "/collect/", resolution="elsewhere", note="a transfer")
     )
-    assert last(shop, "o1", "ParcelSettled").by == "web"
+    assert last_event(shop, "o1", "ParcelSettled").by == "web"
 
 
-def test_another_address_is_checked_as_that_of_an_order(shop: PostgresShop, here: Browser) -> None:
+def test_address_change_is_validated_and_redacted(shop: PostgresShop, admin: Browser) -> None:
     shop.place("o1")
-    place = {"name": "Grace", "street": "Wall Street 8", "city": "New York", "country": "Nowhere"}
-    assert here.send("/order/o1", "/address/", **place).status_code == 409
-    moved = here.send("/order/o1", "/address/", **{**place, "country": "US"}, note="she has moved")
-    assert "the new address" in here.said(moved)
+    address = {"name": "Grace", "street": "Wall Street 8", "city": "New York", "country": "Nowhere"}
+    assert admin.submit("/order/o1", "/address/", **address).status_code == 409
+    moved = admin.submit("/order/o1", "/address/", **{**address, "country": "US"}, note="she has moved")
+    assert "the new address" in admin.follow(moved)
     for text in ("Wall Street 8", "she has moved"):
-        assert text not in here.page("/order/o1").text
-        assert text in here.page("/order/o1?open=1").text
+        assert text not in admin.page("/order/o1").text
+        assert text in admin.page("/order/o1?reveal=1").text
 
 
 @pytest.mark.parametrize(
     "text", ["<script>alert(1)</script>", "'\"><img src=x onerror=alert(1)>", "\u202eevil", "{{ 7 * 7 }}" * 80]
 )
-def test_what_people_typed_stays_text(shop: PostgresShop, here: Browser, text: str) -> None:
+def test_order_note_is_escaped(shop: PostgresShop, admin: Browser, text: str) -> None:
     shop.place("o1", note=text)
-    answer = here.get("/order/o1?open=1").text
-    assert "<script>alert" not in answer
-    assert "<img" not in answer
-    assert "\u202e" not in answer
-    assert "49" * 80 not in answer
-    assert text.replace("\u202e", "\\u202e") in here.page("/order/o1?open=1").text
+    response = admin.get("/order/o1?reveal=1").text
+    assert "<script>alert" not in response
+    assert "<img" not in response
+    assert "\u202e" not in response
+    assert "49" * 80 not in response
+    assert text.replace("\u202e", "\\u202e") in admin.page("/order/o1?reveal=1").text

@@ -1,32 +1,32 @@
-"""Which passwords are taken."""
+"""Password validation and hashing."""
 
 import pytest
 
 from orderwright.domain.errors import CommandRefused
-from orderwright.entrypoints.web.dashboard.passwords import hashed, is_right
+from orderwright.entrypoints.web.dashboard.passwords import hashed, verify_password
 
 
 @pytest.mark.parametrize(
-    ("password", "why"),
+    ("password", "message"),
     [
         ("short one", "10 characters"),
         ("x" * 2000, "10 characters"),
-        ("abababababab", "guessed too easily"),
-        ("Grace's own secret", "guessed too easily"),
-        ("1234567890", "many people have"),
-        ("QwertyUiop", "many people have"),
-        ("Password2026!", "many people have"),
-        ("!!1dragon1984", "many people have"),
+        ("abababababab", "too easy to guess"),
+        ("Grace's own secret", "too easy to guess"),
+        ("1234567890", "too common"),
+        ("QwertyUiop", "too common"),
+        ("Password2026!", "too common"),
+        ("!!1dragon1984", "too common"),
     ],
 )
-def test_a_password_that_others_guess_is_refused(password: str, why: str) -> None:
-    with pytest.raises(CommandRefused, match=why):
+def test_weak_password_is_rejected(password: str, message: str) -> None:
+    with pytest.raises(CommandRefused, match=message):
         hashed(password, "grace")
 
 
-def test_a_few_words_are_taken_and_only_they_open() -> None:
+def test_hash_verifies_only_the_exact_password() -> None:
     stored = hashed("a dragon in four words", "grace")
     assert "dragon" not in stored
-    assert is_right("a dragon in four words", stored)
-    assert not is_right("A dragon in four words", stored)
-    assert not is_right("a dragon in four words", None)
+    assert verify_password("a dragon in four words", stored)
+    assert not verify_password("A dragon in four words", stored)
+    assert not verify_password("a dragon in four words", None)

@@ -1,4 +1,4 @@
-"""People who pack, with a telephone in one hand."""
+"""Dashboard pick list, shipments, short picks and packing slips."""
 
 from collections.abc import Callable
 from typing import Any
@@ -12,8 +12,8 @@ from tests.support.shop import PostgresShop, drive
 
 
 @pytest.fixture
-def packer(shop: PostgresShop, database: str, make_pages: Callable[..., Any]) -> Browser:
-    """Two orders are to send."""
+def packer(shop: PostgresShop, database: str, make_dashboard: Callable[..., Any]) -> Browser:
+    """A client for a manual warehouse with two orders ready to ship."""
     shop.policy = Policy(sender="person")
     shop.receive("cup")
     shop.receive("pot")
@@ -21,8 +21,8 @@ def packer(shop: PostgresShop, database: str, make_pages: Callable[..., Any]) ->
     shop.worker()
     drive(shop, lambda: all(picking(shop, order_id) for order_id in ("o1", "o2")), woken=True)
     catch_up(database)
-    pages = make_pages(warehouse_service="manual")
-    return Browser(pages).come_in(pages)
+    dashboard = make_dashboard(warehouse_service="manual")
+    return Browser(dashboard).open_startup_link(dashboard)
 
 
 def picking(shop: PostgresShop, order_id: str) -> bool:
@@ -30,29 +30,29 @@ def picking(shop: PostgresShop, order_id: str) -> bool:
     return bool(parcels) and parcels[1].picking
 
 
-def test_a_parcel_that_has_left_leaves_the_list(shop: PostgresShop, packer: Browser) -> None:
+def test_shipped_parcel_is_removed_from_the_pick_list(shop: PostgresShop, packer: Browser) -> None:
     listed = packer.page("/warehouse").text
     assert "3 \u00d7 cup" in " ".join(listed.split())
     assert "Oslo" not in listed
-    assert "All articles together" in listed
+    assert "Totals by SKU" in listed
     assert "6 cup" in " ".join(listed.split()), "two orders of three"
-    assert "Waiting for the warehouse to ship parcel 1" in packer.page("/order/o1").text
-    left = packer.send("/warehouse", "/shipped/1/o1", carrier="UPS", tracking="1Z 999")
-    assert "Parcel 1 of order o1 has left." in packer.said(left)
+    assert "The warehouse has to send parcel 1" in packer.page("/order/o1").text
+    shipped = packer.submit("/warehouse", "/shipped/1/o1", carrier="UPS", tracking="1Z 999")
+    assert "Parcel 1 of order o1 has shipped." in packer.follow(shipped)
     assert shop.view("o1").fulfillments[1].handed_over
     listed = packer.page("/warehouse").text
     assert "o1" not in listed
     assert "o2" in listed
 
 
-def test_what_is_missing_is_planned_anew(shop: PostgresShop, packer: Browser) -> None:
-    assert packer.send("/warehouse", "/short/1/o1").status_code == 409
-    missing = packer.send("/warehouse", "/short/1/o1", **{"line-1": "1"})
-    assert "continues without the missing units" in packer.said(missing)
+def test_missing_units_are_recorded_as_a_short_pick(shop: PostgresShop, packer: Browser) -> None:
+    assert packer.submit("/warehouse", "/short/1/o1").status_code == 409
+    missing = packer.submit("/warehouse", "/short/1/o1", **{"line-1": "1"})
+    assert "continues without the missing units" in packer.follow(missing)
     assert "ShortPicked" in shop.names("o1")
 
 
-def test_slips_have_the_address_and_who_opened_them_is_recorded(shop: PostgresShop, packer: Browser) -> None:
+def test_packing_slips_show_the_address_and_log_the_access(shop: PostgresShop, packer: Browser) -> None:
     assert packer.page("/slips").text.count("Oslo") == 2
     slip = packer.page("/slip/1/o2").text
     assert "ring twice" in slip

@@ -1,0 +1,73 @@
+// Optional dashboard enhancements: local times, confirmation dialogs, auto-refresh and bulk operation progress.
+"use strict";
+
+const REFRESH_INTERVAL_MS = 5000;
+const BATCH_INTERVAL_MS = 1000; // gives the operator time to read the progress and press Stop
+
+const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+const parseHtml = async (response) => new DOMParser().parseFromString(await response.text(), "text/html");
+
+function localizeTimes(root) {
+  for (const time of root.querySelectorAll("time[datetime]")) {
+    const at = new Date(time.dateTime);
+    if (Number.isNaN(at.getTime()) || time.title) continue;
+    time.title = time.textContent;
+    time.textContent = at.toLocaleString(undefined, { dateStyle: "medium", timeStyle: "short" });
+  }
+}
+
+async function refresh(section) {
+  if (document.hidden || section.contains(document.activeElement)) return;
+  const response = await fetch(section.dataset.live, { headers: { "X-Refresh": "1" }, credentials: "same-origin" });
+  if (!response.ok) return;
+  const fresh = (await parseHtml(response)).getElementById(section.id);
+  if (!fresh) return;
+  section.replaceChildren(...fresh.childNodes);
+  localizeTimes(section);
+}
+
+async function autoRefresh(section) {
+  for (;;) {
+    await sleep(REFRESH_INTERVAL_MS);
+    try { await refresh(section); } catch { /* retry at the next interval */ }
+  }
+}
+
+// Submit one batch without reloading, so that Stop stays clickable. Return whether more batches remain.
+async function submitBatch(form) {
+  const response = await fetch(form.action, { method: "POST", body: new URLSearchParams(new FormData(form)) });
+  if (!response.ok) throw new Error(response.statusText);
+  const page = await parseHtml(response);
+  document.getElementById("progress").replaceChildren(...page.getElementById("progress").childNodes);
+  document.getElementById("failures").append(...page.getElementById("failures").childNodes);
+  const next = page.querySelector("form[data-bulk]");
+  for (const field of next?.querySelectorAll("[type=hidden]") ?? []) form.elements[field.name].value = field.value;
+  return next !== null;
+}
+
+// Submit batches until finished, stopped or failed. The operator can then continue manually.
+async function runBulkOperation(form) {
+  const [resume, stop] = form.querySelectorAll("button");
+  const stopped = new Promise((resolve) => stop.addEventListener("click", () => resolve("stopped")));
+  resume.disabled = true;
+  stop.hidden = false;
+  try {
+    while (await Promise.race([sleep(BATCH_INTERVAL_MS), stopped]) !== "stopped") {
+      if (!await submitBatch(form)) return form.remove();
+    }
+  } catch { /* the page still shows the progress */ }
+  resume.disabled = false;
+  stop.disabled = true;
+}
+
+document.addEventListener("submit", (event) => {
+  const question = event.target.dataset.confirm;
+  if (question && !window.confirm(question)) event.preventDefault();
+});
+document.addEventListener("click", (event) => {
+  if (event.target.closest("[data-print]")) window.print();
+});
+localizeTimes(document);
+for (const button of document.querySelectorAll("[data-print]")) button.hidden = false;
+for (const form of document.querySelectorAll("form[data-bulk]")) runBulkOperation(form);
+for (const section of document.querySelectorAll("[data-live]")) autoRefresh(section);
