@@ -20,7 +20,7 @@ from urllib.request import Request, urlopen
 from uuid import uuid4
 
 TOKEN = os.environ["ORDERWRIGHT_SERVICE_TOKEN"].encode()
-# Optional: https://.../hooks/services of `orderwright web`. Without it, Orderwright only polls.
+# Optional: https://.../webhooks/services of `orderwright web`. Without it, Orderwright only polls.
 WEBHOOK_URL = os.environ.get("HOOK")
 PORT, MODE = int(sys.argv[1]), sys.argv[2]
 TABLES = """

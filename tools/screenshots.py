@@ -14,9 +14,8 @@ from contextlib import ExitStack, contextmanager
 from itertools import islice
 from pathlib import Path
 
-from tests.browser.driver import DashboardDriver
-
 from orderwright.entrypoints.demo import northwind, scenario
+from tests.browser.driver import DashboardDriver
 from tests.e2e.program import Program
 from tests.servers.chromium import chromium, find_chromium
 from tests.servers.simulator import Simulator

@@ -53,7 +53,7 @@ _SECURITY_SCHEMES: JsonObject = {
     },
 }
 _WEBHOOK: JsonObject = {
-    "summary": "Trigger a status lookup before the next poll: POST to /hooks/services of `orderwright web`",
+    "summary": "Trigger a status lookup before the next poll: POST to /webhooks/services of `orderwright web`",
     "security": [{"signature": []}],
     "requestBody": {
         "required": True,

@@ -34,7 +34,7 @@ class Post:
 
     def __init__(self, stripe: StripeAccount, port: int) -> None:
         self._stripe = stripe
-        self._url = f"http://127.0.0.1:{port}/hooks/stripe"
+        self._url = f"http://127.0.0.1:{port}/webhooks/stripe"
         self._taken: set[str] = set()
 
     def waiting(self) -> list[Thing]:

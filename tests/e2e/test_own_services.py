@@ -77,7 +77,7 @@ def test_a_warehouse_over_http_sends_what_its_people_scan(
     hooks = lasting_port()
     knows = {"ORDERWRIGHT_SERVICE_TOKEN": TOKEN}
     with (
-        warehouse(program, "live", HOOK=f"http://127.0.0.1:{hooks}/hooks/services") as url,
+        warehouse(program, "live", HOOK=f"http://127.0.0.1:{hooks}/webhooks/services") as url,
         program.running("web", "--serve", "hooks", "--port", str(hooks), **knows),
         program.running("worker", "--gateway-url", simulator.url, ORDERWRIGHT_WAREHOUSE_SERVICE=url, **knows),
     ):

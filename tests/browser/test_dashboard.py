@@ -4,12 +4,12 @@ from collections.abc import Callable, Iterator
 
 import pytest
 from selenium.webdriver import Chrome, Keys
-from tests.browser.driver import DashboardDriver
 from typer.testing import CliRunner
 
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.routes import ROUTES
+from tests.browser.driver import DashboardDriver
 from tests.browser.shop import RISK_IS_DOWN, WRONG_AMOUNT_AUTHORIZED, Shop, open_shop
 from tests.servers.chromium import chromium, required_chromium
 from tests.waiting import await_that
