@@ -22,7 +22,7 @@ from tests.servers.simulator import Simulator
 
 PICTURES = Path(__file__).parents[1] / "docs" / "pictures"
 SIZE = {"width": 1120, "height": 1052, "deviceScaleFactor": 1.25, "mobile": False}
-STARTUP_LINK = re.compile(r"pages for people: (\S+)")
+STARTUP_LINK = re.compile(r"dashboard URL: (\S+)")
 ORDERS, ORDERS_BEFORE_OUTAGE = 500, 430
 BEHAVIOR = {**json.loads(scenario.BEHAVIOUR), "transit_jitter_ms": 90_000}
 OUTAGE = {"faults_of": {"label": {"unavailable": 1.0}}}
@@ -52,7 +52,7 @@ def main() -> int:
         capture(user, "pipeline")
         held = program.call("orders", "list", "--stage", "held", "--json").json()
         user.visit(f"/order/{max(held, key=lambda order: order['lines'])['order_id']}")
-        user.wait_for_text("until somebody releases it.")
+        user.wait_for_text("until an operator releases it.")
         capture(user, "order")
     return 0
 
@@ -66,7 +66,7 @@ def installation(directory: Path) -> Iterator[tuple[Program, Simulator, str]]:
     program = Program(directory, {"ORDERWRIGHT_CONFIG": str(settings), "ORDERWRIGHT_GATEWAY_URL": simulator.url})
     try:
         with program.running("dev") as dev:
-            dev.await_word("pages for people")
+            dev.await_word("dashboard URL")
             program.call("users", "add", NAME, "--role", "operate", stdin=PASSWORD.encode())
             goods = scenario.first_delivery(islice(northwind.submissions(), ORDERS))
             rows = [f"{warehouse},{sku},{units}" for (warehouse, sku), units in goods.items()]

@@ -51,7 +51,7 @@ def web(
     def create_role(runtime: "Runtime", heartbeat: "HeartbeatPort") -> Role:
         role = web_role(runtime, names, address, pulse=heartbeat)
         for url in role.first_pages():
-            cli.say(f"pages for people: {url}")
+            cli.say(f"dashboard URL: {url}")
             if not is_loopback(host):
                 cli.say(EXPOSURE_WARNING)
         return role

@@ -23,7 +23,7 @@ SETTINGS = {
 RISK_IS_DOWN = {"faults_of": {"risk": {"error_before": 1.0}}}
 WRONG_AMOUNT_AUTHORIZED = {"faults_of": {"authorize": {"other_amount": 1.0}}}
 """Causes dead letters without opening a circuit breaker."""
-STARTUP_LINK = re.compile(r"pages for people: (http://127\.0\.0\.1:\d+/\?key=\S+)")
+STARTUP_LINK = re.compile(r"dashboard URL: (http://127\.0\.0\.1:\d+/\?key=\S+)")
 
 
 class Shop:
@@ -67,13 +67,13 @@ def open_shop(directory: Path, database: str) -> Iterator[Shop]:
     simulator = Simulator(directory, drop_offs=True)
     with ExitStack() as stack:
         stack.callback(simulator.kill)
-        web = stack.enter_context(program.running("web", "--serve", "pages", "--port", "0"))
+        web = stack.enter_context(program.running("web", "--serve", "dashboard", "--port", "0"))
         stack.enter_context(program.running("worker", "--gateway-url", simulator.url))
         stack.enter_context(program.running("projector"))
         (directory / "goods.csv").write_text(STOCK_CSV)
         received = program.call("stock", "receive", "--file", "goods.csv", "--delivery", "D-1")
         assert received.code == 0, received.err
-        web.await_word("pages for people")
+        web.await_word("dashboard URL")
         match = STARTUP_LINK.search(web.log.read_text(encoding="utf-8"))
         assert match is not None
         runtime = stack.enter_context(Runtime(load({"database_url": database, "broker_url": "memory://"})[0]))

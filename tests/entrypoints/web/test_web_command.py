@@ -44,8 +44,8 @@ def test_serves_until_sigterm(tmp_path: Path, database: str) -> None:
 @pytest.mark.parametrize(
     ("arguments", "settings", "code", "message"),
     [
-        (["--serve=planets"], {}, 2, "--serve takes hooks and pages"),
-        (["--serve="], {}, 2, "--serve takes hooks and pages"),
+        (["--serve=planets"], {}, 2, "expected a comma-separated list of webhooks and dashboard"),
+        (["--serve="], {}, 2, "expected a comma-separated list of webhooks and dashboard"),
         (
             ["--host=empty..label"],
             {"service_token": "t"},
@@ -79,5 +79,5 @@ def test_dashboard_on_a_non_loopback_host_prints_a_warning(
     monkeypatch.setattr("orderwright.entrypoints.web.role.web_role", lambda *_, **__: role)
     monkeypatch.setattr("orderwright.entrypoints.cli.web.serve", lambda _cli, _name, make, **_: make(None, None) and 0)
     stderr = CliRunner().invoke(app, ["web", "--serve=pages", f"--host={host}"]).stderr
-    assert f"pages for people: http://{host}/" in stderr
-    assert ("whoever comes from there has to sign in" in stderr) is warns
+    assert f"dashboard URL: http://{host}/" in stderr
+    assert ("Remote users must sign in" in stderr) is warns

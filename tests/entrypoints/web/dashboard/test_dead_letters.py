@@ -25,7 +25,7 @@ def test_dead_letter_page_previews_and_performs_a_retry(shop: PostgresShop, admi
     create_dead_letters(shop, outside.AssessRisk, Poison("nonsense"), "o1")
     assert "nonsense" in admin.page("/dead-letters").text
     assert "No dead letters match" in admin.page("/dead-letters?q=step%3Dcapture").text
-    assert "there is no such field" in admin.page("/dead-letters?q=colour%3Dred", 409).text
+    assert "unknown field" in admin.page("/dead-letters?q=colour%3Dred", 409).text
     page = admin.page("/dead-letter/1").text
     assert "A retry would try again to assess the fraud risk" in page
     assert "would make the request AssessRisk" in page

@@ -71,20 +71,18 @@ def test_order_page_shows_the_blocking_reason(shop: PostgresShop, admin: Browser
     shop.wake(shop.worker(), "dead")
     drive(shop, lambda: bool(shop.store.dead_letters()))
     page = admin.page("/order/dead").text
-    assert "It stands still: to assess the fraud risk has failed once" in page
+    assert "Blocked: failed once to assess the fraud risk" in page
     assert "nonsense" in page
-    assert "It is about to assess the fraud risk" in admin.page("/order/new").text
+    assert "Queued: the next free worker will assess the fraud risk" in admin.page("/order/new").text
     shop.store.sql("UPDATE step_runs SET due_at = due_at - interval '1 h'")
-    assert (
-        "It has waited for 1 h to assess the fraud risk, and no worker has taken it on" in admin.page("/order/new").text
-    )
+    assert "Waiting for 1 h to assess the fraud risk: no worker has claimed the job" in admin.page("/order/new").text
 
 
 def test_order_page_shows_an_open_circuit_breaker(shop: PostgresShop, runtime: Runtime, admin: Browser) -> None:
     shop.place("o1")
     runtime.breaking.control().force("risk", State.OPEN, lasting=None, who="cli:ada", why="they called")
     page = admin.page("/order/o1").text
-    assert "It waits to assess the fraud risk: the risk service is left alone" in page
+    assert "Waiting to assess the fraud risk: the circuit breaker for the risk service is open" in page
     assert "they called" in page
 
 
@@ -101,7 +99,7 @@ def test_hold_and_release_record_actor_and_note(shop: PostgresShop, admin: Brows
     assert "The order is on hold." in admin.follow(held)
     placed = last_event(shop, "o1", "HoldPlaced")
     assert (placed.reason, placed.by, placed.note) == ("INCORRECT_ADDRESS", "web", "no such street")
-    assert "It is held (incorrect address)" in admin.page("/order/o1").text
+    assert "On hold (incorrect address)" in admin.page("/order/o1").text
     assert "The order is released." in admin.follow(admin.submit("/order/o1", "/release/", note="asked"))
     assert last_event(shop, "o1", "HoldReleased").by == "web"
 
@@ -114,7 +112,7 @@ def test_holds_can_expire_and_are_released_individually(shop: PostgresShop, admi
     assert timedelta(days=1.9) < until - shop.store.now() < timedelta(days=2.1)
     assert admin.submit("/order/o1", "/hold/", reason="OTHER", days="-1").status_code == 409
     assert "This hold is released" in admin.follow(admin.submit("/order/o1", "/release/", reason="OTHER"))
-    assert "It is held (incorrect address)" in admin.page("/order/o1").text
+    assert "On hold (incorrect address)" in admin.page("/order/o1").text
 
 
 def test_operator_records_a_lost_parcel(shop: PostgresShop, admin: Browser) -> None:
@@ -143,7 +141,7 @@ def test_paid_order_can_be_refunded_by_amount_or_line(shop: PostgresShop, admin:
     shop.worker()
     drive(shop, lambda: shop.closed("o1"), woken=True)
     page = admin.page("/order/o1").text
-    assert "It has ended" in page
+    assert "Finished (" in page
     assert "email sent: parcel 1 shipped" in page
     rejected = admin.submit("/order/o1", "/refund/", scope="amount", amount="many")
     assert rejected.status_code == 409
@@ -169,7 +167,7 @@ def test_unpaid_parcel_can_be_marked_paid_elsewhere(
     shop.place("o1")
     shop.worker()
     drive(shop, lambda: "CaptureFailed" in shop.names("o1"), woken=True)
-    assert "Something was sent and is not paid" in admin.get("/order/o1").text.partition('class="status ')[2][:300]
+    assert "Shipped but not paid" in admin.get("/order/o1").text.partition('class="status ')[2][:300]
     assert "Recorded as paid elsewhere. Effect: settle EUR 44.99." in admin.follow(
         admin.submit("/order/o1", "/collect/", resolution="elsewhere", note="a transfer")
     )

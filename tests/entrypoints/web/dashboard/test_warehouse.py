@@ -36,7 +36,7 @@ def test_shipped_parcel_is_removed_from_the_pick_list(shop: PostgresShop, packer
     assert "Oslo" not in listed
     assert "Totals by SKU" in listed
     assert "6 cup" in " ".join(listed.split()), "two orders of three"
-    assert "The warehouse has to send parcel 1" in packer.page("/order/o1").text
+    assert "Waiting for the warehouse to ship parcel 1" in packer.page("/order/o1").text
     shipped = packer.submit("/warehouse", "/shipped/1/o1", carrier="UPS", tracking="1Z 999")
     assert "Parcel 1 of order o1 has shipped." in packer.follow(shipped)
     assert shop.view("o1").fulfillments[1].handed_over
