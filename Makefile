@@ -93,8 +93,8 @@ migration: venv-dev ## make the next migration from the changed files of migrati
 	@$(BIN)/python -m tools.migration "$(NAME)"
 
 .PHONY: reference
-reference: venv-dev ## write the tables of docs/reference/order-schema.md from the schema of orders
-	@$(BIN)/python -m tools.order_reference
+reference: venv-dev ## regenerate the CLI, Python API, event and order references
+	@$(BIN)/python -m tools.reference
 
 .PHONY: screenshots
 screenshots: venv-dev ## regenerate the README screenshots (needs Chromium)

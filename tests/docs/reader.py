@@ -1,6 +1,6 @@
-"""A reader who types every command of a page, in order, and whose installation must be afterwards as it was before.
+"""Run documented CLI commands and check that they restore the state they change.
 
-Commands run in this process, since one of its own takes each a second. Only what ends in `&` gets one.
+Commands run in-process to avoid startup time. Only commands that end in `&` get a subprocess.
 """
 
 import json
@@ -23,35 +23,35 @@ from tests.docs.page import Page
 from tests.waiting import await_that
 
 PROGRAM = Path(sys.executable).with_name("orderwright")
-WAY_S = 60.0
+TIMEOUT_S = 60.0
 
 
 class Reader:
-    """In a folder of their own, with a database."""
+    """A minimal shell with its own working directory and database."""
 
-    def __init__(self, folder: Path, database: str, patch: pytest.MonkeyPatch) -> None:
-        self._folder = folder
+    def __init__(self, directory: Path, database: str, patch: pytest.MonkeyPatch) -> None:
+        self._directory = directory
         self._database = database
         self._patch = patch
         self._roles: list[subprocess.Popen[bytes]] = []
-        patch.chdir(folder)
+        patch.chdir(directory)
         patch.setenv("DATABASE_URL", database)
-        # logs would go on to a stream that ends with its call
+        # Otherwise, logging would keep a stream that CliRunner closes after each command.
         patch.setattr("orderwright.application.support.logs.configure", lambda **_: None)
 
     def read(self, *pages: Page) -> str:
-        """Do what they say; returns what was printed."""
-        said = ""
+        """Run all shell blocks of the pages and return their output."""
+        output = ""
         for page in pages:
-            page.write_files(self._folder)
-            said += self.type("".join(page.blocks("sh")))
-        return said
+            page.write_files(self._directory)
+            output += self.type("".join(page.blocks("sh")))
+        return output
 
     def type(self, block: str) -> str:
-        """Each line has to succeed, unless it says `|| true`."""
-        return "".join(self._type(shlex.split(line, comments=True)) for line in block.splitlines())
+        """Run each line and assert that it succeeds, unless it ends in `|| true`."""
+        return "".join(self._run_line(shlex.split(line, comments=True)) for line in block.splitlines())
 
-    def _type(self, words: list[str]) -> str:
+    def _run_line(self, words: list[str]) -> str:
         match words:
             case ["orderwright", *arguments, "&"]:
                 self._start(arguments)
@@ -66,52 +66,52 @@ class Reader:
             case ["kill", "$(jobs", "-p)"]:
                 self.end()
             case _:
-                assert not words, f"the reader cannot type {shlex.join(words)}"
+                assert not words, f"unsupported command: {shlex.join(words)}"
         return ""
 
     def _start(self, arguments: list[str]) -> None:
-        """People wait until it runs, which its heartbeat shows; only the simulator has none."""
-        beats = self._folder / f"role-{len(self._roles)}"
-        beats.mkdir()
-        environment = {**os.environ, "ORDERWRIGHT_RUNTIME_DIR": str(beats)}
+        """Start a role and wait for its heartbeat. The simulator has no heartbeat."""
+        runtime_dir = self._directory / f"role-{len(self._roles)}"
+        runtime_dir.mkdir()
+        environment = {**os.environ, "ORDERWRIGHT_RUNTIME_DIR": str(runtime_dir)}
         self._roles.append(subprocess.Popen([PROGRAM, *arguments], env=environment, stderr=subprocess.DEVNULL))
-        await_that(lambda: arguments[0] == "simulator" or any(beats.iterdir()), within_s=WAY_S)
+        await_that(lambda: arguments[0] == "simulator" or any(runtime_dir.iterdir()), within_s=TIMEOUT_S)
 
     def call(self, *arguments: str) -> tuple[int, str, str]:
-        """Exit code, output and messages."""
-        done = CliRunner().invoke(app, arguments)
-        if done.exception is not None and not isinstance(done.exception, SystemExit):
-            raise done.exception
-        return done.exit_code, done.stdout, done.stderr
+        """Run one command and return its exit code, stdout and stderr."""
+        result = CliRunner().invoke(app, arguments)
+        if result.exception is not None and not isinstance(result.exception, SystemExit):
+            raise result.exception
+        return result.exit_code, result.stdout, result.stderr
 
     def json(self, *arguments: str) -> Any:
         return json.loads(self.type(shlex.join(["orderwright", *arguments, "--json"])))
 
     def end(self) -> None:
-        """All that was started ends well when it is asked to."""
+        """Stop the background processes and assert that they exit cleanly."""
         for role in self._roles:
             role.terminate()
-        codes = [role.wait(WAY_S) for role in self._roles]
+        codes = [role.wait(TIMEOUT_S) for role in self._roles]
         self._roles.clear()
         assert not any(codes), codes
 
     def leave(self) -> None:
-        """Whatever still runs is of no use to anybody."""
+        """Kill any remaining background processes."""
         for role in self._roles:
             role.kill()
-            role.wait(WAY_S)
+            role.wait(TIMEOUT_S)
 
     @contextmanager
     def leaves_all_as_it_was(self) -> Iterator[None]:
-        """Settings, pauses, breakers, holds, partitions and running roles."""
+        """Assert that the block leaves settings, breakers, holds, partitions and running roles unchanged."""
         before, roles = self._state(), len(self._roles)
         yield
-        until = time.monotonic() + WAY_S
-        while (after := self._state()) != before and time.monotonic() < until:
+        deadline = time.monotonic() + TIMEOUT_S
+        while (after := self._state()) != before and time.monotonic() < deadline:
             pass  # a breaker closes when the next orders are served
         changed = {name: (before[name], after[name]) for name in before if before[name] != after[name]}
         assert not changed, changed
-        assert len(self._roles) == roles, "not all that was started was stopped"
+        assert len(self._roles) == roles, "background processes were left running"
 
     def _state(self) -> dict[str, Any]:
         with psycopg.connect(self._database) as connection:
@@ -126,11 +126,11 @@ class Reader:
 
 
 @contextmanager
-def reader(folder: Path, database: str) -> Iterator[Reader]:
-    """One who leaves no process behind."""
+def reader(directory: Path, database: str) -> Iterator[Reader]:
+    """Yield a command runner and kill its background processes on exit."""
     with pytest.MonkeyPatch.context() as patch:
-        someone = Reader(folder, database, patch)
+        runner = Reader(directory, database, patch)
         try:
-            yield someone
+            yield runner
         finally:
-            someone.leave()
+            runner.leave()

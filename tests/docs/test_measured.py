@@ -1,9 +1,9 @@
-"""One command renews the figures of the manual."""
+"""Test how benchmark results are aggregated and written to the benchmarks page."""
 
 from benchmarks.figures import PAGE, Figure, renewed, rows, text
 
 
-def test_new_figures_take_the_place_of_the_old_ones_and_nothing_else_changes() -> None:
+def test_update_replaces_only_the_results_table() -> None:
     page = PAGE.read_text(encoding="utf-8")
     first = renewed(page, ["machine: one"], rows([Figure(name="flow", value=1234.5, unit="orders/s")]))
     second = renewed(first, ["machine: two"], rows([Figure(name="flow", value=0.5, unit="orders/s")]))

@@ -1,4 +1,4 @@
-"""`docs/how-to/submit-from-python.md` is true: its examples run as one program, and each error of its table is met where the table says."""
+"""Run the examples of the Python submission guide and trigger each documented exception."""
 
 import re
 from collections.abc import Callable, Mapping
@@ -18,7 +18,7 @@ PAGE = Page("docs/how-to/submit-from-python.md")
 
 
 @pytest.fixture(autouse=True)
-def _shop(tmp_path: Path, database: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def _environment(tmp_path: Path, database: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("DATABASE_URL", database)
 
@@ -29,7 +29,7 @@ def placed(dsn: str) -> list[str]:
     return [stream.removeprefix("order-") for (stream,) in rows]
 
 
-def test_the_examples_run_as_one_program(database: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_examples_run_as_one_program(database: str, capsys: pytest.CaptureFixture[str]) -> None:
     names: dict[str, Callable[[OrderProducer, bytes], bool]] = {}
     exec("\n".join(PAGE.blocks("python")), names)
     known, new, refused = capsys.readouterr().out.splitlines()
@@ -41,7 +41,7 @@ def test_the_examples_run_as_one_program(database: str, capsys: pytest.CaptureFi
     assert placed(database) == ["SHOP-1", "SHOP-2", "SHOP-4"]
 
 
-def test_many_orders_are_submitted_as_their_outcomes_are_read(database: str) -> None:
+def test_submit_many_is_lazy(database: str) -> None:
     with OrderProducer.connect() as producer:
         outcomes = producer.submit_many(document(order_id=f"P-{number}") for number in range(150))
         assert placed(database) == []
@@ -54,13 +54,13 @@ def submit(url: str | None = None, **changes: object) -> None:
         producer.submit(document(**changes))
 
 
-def submit_to_a_closed_intake(folder: Path, database: str) -> None:
-    with reader(folder, database) as someone:
-        someone.type("orderwright settings set intake_open=false --reason stocktaking")
+def submit_to_a_closed_intake(directory: Path, database: str) -> None:
+    with reader(directory, database) as runner:
+        runner.type("orderwright settings set intake_open=false --reason stocktaking")
         submit()
 
 
-MET: Mapping[str, Callable[[Path, str], None]] = {
+TRIGGERS: Mapping[str, Callable[[Path, str], None]] = {
     "Refusal": lambda *_: submit(total=1),
     "IntakeClosed": submit_to_a_closed_intake,
     "StoreUnavailable": lambda *_: submit(f"postgresql://shop@127.0.0.1:{lasting_port()}/shop"),
@@ -70,17 +70,19 @@ MET: Mapping[str, Callable[[Path, str], None]] = {
 }
 
 
-def test_the_table_has_every_error_that_the_package_offers() -> None:
-    told = set(re.findall(r"^\| `([A-Z]\w+)` \|", PAGE.text, re.MULTILINE))
-    offered = {name for name in orderwright.__all__ if isinstance(getattr(orderwright, name), type)}
-    errors = {name for name in offered if issubclass(getattr(orderwright, name), OrderwrightError)}
-    assert told == set(MET) == errors - {"OrderwrightError", "Transient", "CommandRefused"}  # the last is `OrderDesk`'s
+def test_error_table_lists_every_exported_exception() -> None:
+    documented = set(re.findall(r"^\| `([A-Z]\w+)` \|", PAGE.text, re.MULTILINE))
+    exported = {name for name in orderwright.__all__ if isinstance(getattr(orderwright, name), type)}
+    errors = {name for name in exported if issubclass(getattr(orderwright, name), OrderwrightError)}
+    assert (
+        documented == set(TRIGGERS) == errors - {"OrderwrightError", "Transient", "CommandRefused"}
+    )  # the last is `OrderDesk`'s
 
 
-@pytest.mark.parametrize("name", MET)
-def test_an_error_is_met_where_the_table_says(name: str, tmp_path: Path, database: str) -> None:
+@pytest.mark.parametrize("name", TRIGGERS)
+def test_documented_cause_raises_the_exception(name: str, tmp_path: Path, database: str) -> None:
     error = getattr(orderwright, name)
-    with pytest.raises(error) as met:
-        MET[name](tmp_path, database)
-    assert isinstance(met.value, Transient) == (name not in {"Refusal", "Misconfigured"})
+    with pytest.raises(error) as raised:
+        TRIGGERS[name](tmp_path, database)
+    assert isinstance(raised.value, Transient) == (name not in {"Refusal", "Misconfigured"})
     assert placed(database) == []

@@ -1,6 +1,8 @@
-"""The README is run as it stands: its files are written, its commands typed in order, by a newcomer in an empty folder."""
+"""Run the README's quick start and the tutorial in an empty directory."""
 
 import re
+import shlex
+import sys
 from pathlib import Path
 
 import pytest
@@ -8,28 +10,42 @@ import pytest
 from tests.docs.page import ROOT, Page, type_in
 
 README = Page("README.md")
-EVERYTHING = "orderwright dev\n"
-UNTIL_CLOSED = """
-for attempt in $(seq 150); do
-    orderwright orders show WEB-1001 --output json 2>/dev/null | grep -q OrderClosed && break
-    read -t 0.4 <> <(:) || true
-done
-orderwright orders show WEB-1001 --output json | grep -q OrderClosed
+TUTORIAL = Page("docs/tutorial.md")
+SHELL_FUNCTIONS = f"""
+python() {{ {shlex.quote(sys.executable)} "$@"; }}
+await_event() {{
+    for attempt in $(seq 60); do
+        orderwright orders show "$1" --json | grep -qw "$2" && return
+    done
+    return 1
+}}
 """
 
 
-def script() -> str:
-    """All blocks of commands but those that install. What runs until Ctrl-C has a terminal of its own."""
-    blocks = [block for block in README.blocks("sh") if "make " not in block and "pip install" not in block]
-    assert EVERYTHING in blocks
-    return "\n".join([block.replace(EVERYTHING, f"{EVERYTHING.strip()} &\n") for block in blocks] + [UNTIL_CLOSED])
-
-
 @pytest.mark.e2e
-def test_every_command_of_the_readme_works_in_the_order_it_stands_there(tmp_path: Path) -> None:
-    README.write_files(tmp_path)
-    done = type_in(script(), tmp_path, within_s=240)
-    assert "WEB-1001" in done.stdout
+def test_quick_start_and_tutorial_work_as_written(tmp_path: Path) -> None:
+    [example] = README.blocks("python")
+    (tmp_path / "first_order.py").write_text(example, encoding="utf-8")
+    TUTORIAL.write_files(tmp_path)
+    _install, start, first_order = README.chapter("Quick start")
+    tutorial_start, submit, cancel, receive, refund = TUTORIAL.blocks("sh")
+    assert tutorial_start == start
+    script = [
+        SHELL_FUNCTIONS,
+        f"{start.strip()} &",
+        first_order,
+        "await_event WEB-1001 OrderClosed",
+        submit,
+        "await_event WEB-1002 FulfillmentPlanned",
+        cancel,
+        "await_event WEB-1002 LinesCancelled",
+        receive,
+        "await_event WEB-1002 OrderClosed",
+        refund,
+    ]
+    result = type_in("\n".join(script), tmp_path, within_s=240)
+    assert "EUR 24.90" in result.stdout
+    assert "EUR 4.90" in result.stdout
     assert (tmp_path / ".orderwright").is_dir()
 
 

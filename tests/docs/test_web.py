@@ -1,4 +1,4 @@
-"""The page about hooks: its commands are typed as they stand."""
+"""Run the commands of the webhook guide and check its list of Stripe events."""
 
 import os
 import re
@@ -21,14 +21,14 @@ def free_port() -> str:
         return str(probe.getsockname()[1])
 
 
-def test_a_service_says_look_again_as_the_page_shows_it(tmp_path: Path, database: str) -> None:
+def test_documented_webhook_request_is_accepted(tmp_path: Path, database: str) -> None:
     if not (shutil.which("openssl") and shutil.which("curl")):
         pytest.skip("openssl or curl is not installed")
-    (start, tell), port = PAGE.blocks("sh"), free_port()
+    (start, send), port = PAGE.blocks("sh"), free_port()
     start = start.splitlines()[-1]
     wait = "until curl -sf http://127.0.0.1:8080/healthz; do sleep 0.1; done"
-    script = f"{start} &\n{wait}\n{tell}\norderwright doctor || true".replace("8080", port)
-    said = type_in(
+    script = f"{start} &\n{wait}\n{send}\norderwright doctor || true".replace("8080", port)
+    result = type_in(
         script,
         tmp_path,
         DATABASE_URL=database,
@@ -36,16 +36,16 @@ def test_a_service_says_look_again_as_the_page_shows_it(tmp_path: Path, database
         ORDERWRIGHT_SERVICE_TOKEN="shared with the warehouse",
         PYTHONWARNINGS=os.environ.get("PYTHONWARNINGS", ""),
     )
-    assert "kept" in said.stdout
-    assert "1 in the last day" in said.stdout
+    assert "kept" in result.stdout
+    assert "1 in the last day" in result.stdout
 
 
-def test_every_event_that_the_page_names_is_heard() -> None:
+def test_every_documented_stripe_event_is_handled() -> None:
     rows = re.findall(r"^\| (`[a-z_]+\..*?) \|", PAGE.text, re.MULTILINE)
-    told = [name for row in rows for name in re.findall(r"`([\w.]+)`", row)]
-    assert len(told) == 12
-    for name in told:
-        kind = told[0].rpartition(".")[0] + name if name.startswith(".") else name
-        thing = b'{"id": "x_1", "metadata": {"orderwright_order": "o1"}}'
-        assert hint_of(b'{"id": "evt_1", "type": "%s", "data": {"object": %s}}' % (kind.encode(), thing)), kind
+    documented = [name for row in rows for name in re.findall(r"`([\w.]+)`", row)]
+    assert len(documented) == 12
+    for name in documented:
+        kind = documented[0].rpartition(".")[0] + name if name.startswith(".") else name
+        stripe_object = b'{"id": "x_1", "metadata": {"orderwright_order": "o1"}}'
+        assert hint_of(b'{"id": "evt_1", "type": "%s", "data": {"object": %s}}' % (kind.encode(), stripe_object)), kind
     assert VERSION in PAGE.text

@@ -1,0 +1,1 @@
+"""Generate the pages in docs/reference from the code. Run `make reference`."""

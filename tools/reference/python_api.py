@@ -1,0 +1,70 @@
+"""Generate the Python API reference from the exports of the public modules."""
+
+import inspect
+from collections.abc import Callable
+from dataclasses import is_dataclass
+from enum import Enum
+
+from msgspec import Struct
+
+import orderwright
+from orderwright import commands
+from tools.reference.markdown import code_list, field_doc, literal, prose, table, type_name
+
+LINE_LENGTH = 100
+
+
+def blocks() -> list[str]:
+    result = []
+    for module in (orderwright, commands):
+        names = module.__all__
+        result += [f"## {module.__name__}", ", ".join(f"[{name}](#{name.lower()})" for name in names)]
+        for name in names:
+            result += [f"### {name}", *_describe(getattr(module, name))]
+    return result
+
+
+def _describe(cls: object) -> list[str]:
+    if not isinstance(cls, type):
+        return [f"Type alias for `{type_name(cls)}`."]
+    result = [prose(cls.__doc__)]
+    if issubclass(cls, Enum):
+        return [*result, f"Members: {code_list(member.name for member in cls)}."]
+    if issubclass(cls, Exception):
+        return [*result, f"Inherits from {code_list(base.__name__ for base in cls.__bases__)}."]
+    if is_dataclass(cls) or issubclass(cls, Struct):
+        rows = [(f"`{name}`", doc) for name in inspect.signature(cls).parameters if (doc := field_doc(cls, name))]
+        result += [_signature(cls), table(("Field", "Description"), rows)]
+    if issubclass(cls, commands.Command):
+        return result  # only the command handler calls a command's methods
+    return result + _members(cls)
+
+
+def _members(cls: type) -> list[str]:
+    result = []
+    for name in vars(cls):
+        if name.startswith("_"):
+            continue
+        member = getattr(cls, name)
+        if inspect.isroutine(member):
+            result += [f"#### {cls.__name__}.{name}", _signature(member), prose(member.__doc__)]
+        elif isinstance(member, property):
+            result += [f"#### {cls.__name__}.{name}", "Property.", prose(member.__doc__)]
+    return result
+
+
+def _signature(function: Callable[..., object]) -> str:
+    signature = inspect.signature(function)
+    parts = []
+    for name, parameter in signature.parameters.items():
+        if parameter.kind is parameter.KEYWORD_ONLY and "*" not in parts:
+            parts.append("*")
+        if name != "self":
+            stars = {parameter.VAR_POSITIONAL: "*", parameter.VAR_KEYWORD: "**"}.get(parameter.kind, "")
+            default = "" if parameter.default is parameter.empty else f" = {literal(parameter.default)}"
+            parts.append(f"{stars}{name}: {type_name(parameter.annotation)}{default}")
+    arguments = ", ".join(parts)
+    if len(arguments) > LINE_LENGTH:
+        arguments = "".join(f"\n    {part}," for part in parts) + "\n"
+    returns = "" if isinstance(function, type) else f" -> {type_name(signature.return_annotation)}"
+    return f"```text\n{function.__name__}({arguments}){returns}\n```"
