@@ -1,7 +1,7 @@
-"""A tree of our own processes: started, watched, started again when they die, ended in good order.
+"""A process supervisor that starts, restarts and stops the child processes of `dev` and `demo`.
 
-Each child has a session of its own, so that Ctrl-C reaches the supervisor alone, which then ends the children one stage after the
-other; and each holds the end of a pipe from the supervisor, so that none outlives a supervisor that was killed.
+Each child runs in its own session, so Ctrl-C reaches only the supervisor, which then stops the children in stages. Each
+child also watches a pipe from the supervisor, and exits if the supervisor is killed.
 """
 
 import os
@@ -18,14 +18,18 @@ from typing import IO
 
 from orderwright.application.support.backoff import Backoff
 
-LOOK_S = 0.2
-HEAL_EVERY_S = 1.0
-WELL_AFTER_S = 30.0
+POLL_INTERVAL_S = 0.2
+RECOVERY_INTERVAL_S = 1.0
+BACKOFF_RESET_S = 30.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Child:
-    """What to run: the arguments of `orderwright`, or who tells them at each start. Children of a lower stage are ended first."""
+    """The specification of a child process.
+
+    `arguments` holds the arguments to `orderwright`, or a function that returns them at each start. Children with a
+    lower `stage` are stopped first.
+    """
 
     name: str
     arguments: Sequence[str] | Callable[[], Sequence[str]]
@@ -33,19 +37,19 @@ class Child:
 
 
 @dataclass(slots=True)
-class _Running:
+class _RunningChild:
     child: Child
     process: subprocess.Popen[bytes]
-    since: float = field(default_factory=time.monotonic)
+    started_at: float = field(default_factory=time.monotonic)
     backoff: Backoff = field(default_factory=lambda: Backoff(0.5, 5.0))
-    again_at: float | None = None
+    restart_at: float | None = None
 
 
 class Supervisor:
-    """Start children, `close` at the end.
+    """Runs child processes until `close` is called, restarting them with backoff.
 
-    `environment` is all that they get; what is put there later is for those that are started later. `heal` is called every second and may bring back what is no child; True says that it did.
-    `tell` hears of everything that a person should know.
+    `environment` is the children's entire environment; changes apply to later starts. `recover_database` is called
+    every second and returns True if it restarted the database. `notify` receives messages for the user.
     """
 
     def __init__(
@@ -53,135 +57,135 @@ class Supervisor:
         environment: Mapping[str, str],
         *,
         logs: Path | None = None,
-        heal: Callable[[], bool] = lambda: False,
-        tell: Callable[[str], object] = lambda _: None,
+        recover_database: Callable[[], bool] = lambda: False,
+        notify: Callable[[str], object] = lambda _: None,
         grace_s: float = 20.0,
     ) -> None:
         self.environment = {**environment, "PYTHONPATH": _import_path()}
         self._logs = logs
-        self._heal = heal
-        self._tell = tell
+        self._recover_database = recover_database
+        self._notify = notify
         self._grace_s = grace_s
         self._lock = threading.Lock()
-        self._running: dict[str, _Running] = {}
+        self._running: dict[str, _RunningChild] = {}
         self._closing = threading.Event()
-        self._watcher = threading.Thread(target=self._watch, name="tree", daemon=True)
+        self._monitor_thread = threading.Thread(target=self._monitor, name="tree", daemon=True)
         self.restarts = 0
 
     def start(self, child: Child) -> None:
-        """Start a child and look after it."""
+        """Start and monitor a child process."""
         with self._lock:
-            self._running[child.name] = _Running(child, self._spawn(child))
-            if not self._watcher.is_alive() and not self._closing.is_set():
-                self._watcher.start()
+            self._running[child.name] = _RunningChild(child, self._spawn(child))
+            if not self._monitor_thread.is_alive() and not self._closing.is_set():
+                self._monitor_thread.start()
 
     def pids(self) -> dict[str, int]:
-        """Who runs under which pid."""
+        """Return the process ID of each child by name."""
         with self._lock:
             return {name: running.process.pid for name, running in self._running.items()}
 
     def close(self) -> bool:
-        """End all, stage by stage; True if none had to be killed."""
+        """Stop all children, stage by stage. Return True if none had to be killed."""
         self._closing.set()
-        if self._watcher.is_alive():
-            self._watcher.join(self._grace_s)
+        if self._monitor_thread.is_alive():
+            self._monitor_thread.join(self._grace_s)
         deadline = time.monotonic() + self._grace_s
         with self._lock:
             stages = sorted({running.child.stage for running in self._running.values()})
-            well = True
+            graceful = True
             for stage in stages:
-                some = [running.process for running in self._running.values() if running.child.stage == stage]
-                well = _end(some, deadline) and well
-        return well
+                processes = [running.process for running in self._running.values() if running.child.stage == stage]
+                graceful = _terminate(processes, deadline) and graceful
+        return graceful
 
     def _spawn(self, child: Child) -> subprocess.Popen[bytes]:
         arguments = child.arguments() if callable(child.arguments) else child.arguments
         command = [sys.executable, "-P", "-m", "orderwright", *arguments, "--with-parent"]
-        with self._log_of(child) as out:
+        with self._open_log(child) as out:
             return subprocess.Popen(
                 command, env=self.environment, stdin=subprocess.PIPE, stdout=out, stderr=out, start_new_session=True
             )
 
-    def _log_of(self, child: Child) -> IO[bytes]:
+    def _open_log(self, child: Child) -> IO[bytes]:
         if self._logs is None:
             return os.fdopen(os.dup(2), "ab")
         self._logs.mkdir(parents=True, exist_ok=True)
         return (self._logs / f"{child.name}.log").open("ab")
 
-    def _watch(self) -> None:
-        healed_at = 0.0
-        while not self._closing.wait(LOOK_S):
-            if time.monotonic() - healed_at >= HEAL_EVERY_S:
-                self._heal_quietly()
-                healed_at = time.monotonic()
+    def _monitor(self) -> None:
+        checked_at = 0.0
+        while not self._closing.wait(POLL_INTERVAL_S):
+            if time.monotonic() - checked_at >= RECOVERY_INTERVAL_S:
+                self._check_database()
+                checked_at = time.monotonic()
             with self._lock:
                 for running in self._running.values():
-                    self._look_after(running)
+                    self._restart_if_exited(running)
 
-    def _heal_quietly(self) -> None:
+    def _check_database(self) -> None:
         try:
-            if self._heal():
-                self._tell("the database had died and runs again")
+            if self._recover_database():
+                self._notify("restarted the database after it stopped unexpectedly")
         except Exception as error:  # noqa: BLE001 - it is tried again in a second
-            self._tell(f"the database does not start: {error}")
+            self._notify(f"cannot restart the database: {error}")
 
-    def _look_after(self, running: _Running) -> None:
+    def _restart_if_exited(self, running: _RunningChild) -> None:
         code = running.process.poll()
         now = time.monotonic()
         if code is None:
-            if now - running.since > WELL_AFTER_S:
+            if now - running.started_at > BACKOFF_RESET_S:
                 running.backoff.reset()
             return
-        if running.again_at is None:
+        if running.restart_at is None:
             pause_s = running.backoff.next_pause()
-            running.again_at = now + pause_s
-            self._tell(f"{running.child.name} ended with {code} and is started again in {pause_s:.1f} s")
-        elif now >= running.again_at:
-            running.process, running.since, running.again_at = self._spawn(running.child), now, None
+            running.restart_at = now + pause_s
+            self._notify(f"{running.child.name} exited with code {code}; restarting in {pause_s:.1f} s")
+        elif now >= running.restart_at:
+            running.process, running.started_at, running.restart_at = self._spawn(running.child), now, None
             self.restarts += 1
 
 
-def free_port(wish: int = 0) -> int:
-    """A port of 127.0.0.1 that is free just now, if possible this one; for a child that must keep it when it is started again."""
+def free_port(preferred: int = 0) -> int:
+    """Return a currently free port on 127.0.0.1, `preferred` if possible, for a child to keep across restarts."""
     with socket.socket() as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # who was here a moment ago may come back
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # allow a port in TIME_WAIT
         try:
-            probe.bind(("127.0.0.1", wish))
+            probe.bind(("127.0.0.1", preferred))
         except OSError:
             probe.bind(("127.0.0.1", 0))
         return int(probe.getsockname()[1])
 
 
-def children(workers: int, *, watch: bool = False) -> list[Child]:
-    """The processes of a whole installation but the outside world; those who make work are ended first. `watch`: somebody is to be told of troubles."""
+def children(workers: int, *, alerts: bool = False) -> list[Child]:
+    """Return the pipeline's processes, without the simulator. Those that produce work are stopped first."""
     return [
         Child(name="relay", arguments=["relay"]),
         Child(name="intake", arguments=["intake"]),
         *(Child(name=f"worker-{number}", arguments=["worker"]) for number in range(1, workers + 1)),
         Child(name="projector", arguments=["projector"], stage=1),
-        Child(name="keeper", arguments=["keeper"], stage=1),
-        *([Child(name="watch", arguments=["watch"], stage=1)] if watch else []),
+        Child(name="dlq-consumer", arguments=["dlq-consumer"], stage=1),
+        *([Child(name="alerts", arguments=["alerts"], stage=1)] if alerts else []),
     ]
 
 
-def _end(processes: Sequence[subprocess.Popen[bytes]], deadline: float) -> bool:
+def _terminate(processes: Sequence[subprocess.Popen[bytes]], deadline: float) -> bool:
     for process in processes:
         with suppress(ProcessLookupError):
             process.terminate()
-    well = True
+    graceful = True
     for process in processes:
         try:
             process.wait(max(0.1, deadline - time.monotonic()))
         except subprocess.TimeoutExpired:
             process.kill()
             process.wait(10)
-            well = False
+            graceful = False
         if process.stdin is not None:
             process.stdin.close()
-    return well
+    return graceful
 
 
 def _import_path() -> str:
-    """Where this very program was imported from, for children that are told not to look into the current folder."""
-    here = str(Path(__file__).absolute().parents[2])
-    return os.pathsep.join(filter(None, (here, os.environ.get("PYTHONPATH"))))
+    """Return a PYTHONPATH that includes this package, because children run with `-P` (no current directory)."""
+    root = str(Path(__file__).absolute().parents[2])
+    return os.pathsep.join(filter(None, (root, os.environ.get("PYTHONPATH"))))

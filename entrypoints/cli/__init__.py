@@ -1,8 +1,9 @@
-"""The command line: `orderwright`, or `python -m orderwright`.
+"""The command-line interface: `orderwright`, or `python -m orderwright`.
 
-Standard output carries data only, standard error messages. Exit codes: 0 ok, 1 failed, 2 usage, 3 refused (a precondition or a
-confirmation is missing), 4 partial, 5 a dependency is unreachable, 130 interrupted. Modules here import little at their top, so
-that `--help` and completion are quick; each command imports what it needs when it runs.
+Data goes to standard output and messages go to standard error. Exit codes: 0 success, 1 failure, 2 usage error, 3
+rejected (missing precondition or confirmation), 4 partial success, 5 dependency unreachable, 130 interrupted.
+
+Commands import their dependencies lazily, to keep `--help` and shell completion fast.
 """
 
 import os
@@ -12,10 +13,10 @@ import sys
 
 def main() -> None:
     """Run one command and exit with its code."""
-    _fill_closed_streams()
+    _reopen_closed_streams()
     if sys.argv[1:2] == ["health"] and sys.argv[2:3] in (["live"], ["ready"]) and not {"-h", "--help"} & {*sys.argv}:
-        sys.exit(_health())  # asked every few seconds: nothing else is imported for it
-    _arm_fail_points()
+        sys.exit(_health())  # probes run every few seconds, so skip all other imports
+    _enable_failpoints()
     signal.signal(signal.SIGTERM, _terminate)
     try:
         from orderwright.entrypoints.cli.registry import app
@@ -26,13 +27,13 @@ def main() -> None:
 
 
 def _health() -> int:
-    from orderwright.application.support.health import main as answer
+    from orderwright.application.support.health import main as check_health
 
-    return answer(sys.argv[2:])
+    return check_health(sys.argv[2:])
 
 
-def _arm_fail_points() -> None:
-    """In a process that was started as a test, and in no other; see `application.support.failpoints`."""
+def _enable_failpoints() -> None:
+    """Enable fault injection, in test mode only. See `application.support.failpoints`."""
     if "--test-mode" in sys.argv:
         sys.argv.remove("--test-mode")
         os.environ["ORDERWRIGHT_TEST_MODE"] = "1"
@@ -50,11 +51,11 @@ def _terminate(number: int, _frame: object) -> None:
     raise SystemExit(128 + number)
 
 
-def _fill_closed_streams() -> None:
-    """A closed standard stream would give its number to the next file or socket that is opened, and get its data."""
-    for number in (0, 1, 2):
+def _reopen_closed_streams() -> None:
+    """Point closed standard streams at /dev/null, so that no file or socket reuses their descriptors."""
+    for descriptor in (0, 1, 2):
         try:
-            os.fstat(number)
+            os.fstat(descriptor)
         except OSError:
             os.open(os.devnull, os.O_WRONLY)
     if sys.stdout is None:

@@ -10,7 +10,7 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 Reason = Annotated[str, typer.Option("--reason", help="an explanation, stored with the change")]
 
 
-def person() -> str:
+def current_actor() -> str:
     """Return the actor name of the logged-in user."""
     try:
         return f"cli:{getpass.getuser()}"
@@ -28,5 +28,5 @@ def note(text: str, option: str = "--note") -> str:
 def required_reason(reason: str) -> str:
     """Validate `--reason`. Raises `Usage` if it is empty."""
     if not reason.strip():
-        raise Usage("--reason is missing: say why; it is stored with the change")
+        raise Usage("--reason is required; it is stored with the change")
     return note(reason.strip(), "--reason")

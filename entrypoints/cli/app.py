@@ -1,4 +1,4 @@
-"""The root that commands are registered at; `entrypoints.cli.registry` brings them all in."""
+"""The root Typer application. `entrypoints.cli.registry` loads its commands."""
 
 from typing import Annotated
 
@@ -6,7 +6,7 @@ import typer
 
 from orderwright.entrypoints.cli.aliases import canonical_name
 
-HELP = "Takes orders from acceptance to delivery: event sourced on PostgreSQL, safe against a kill at any instruction."
+HELP = "Crash-safe order fulfillment from acceptance to delivery, event-sourced on PostgreSQL."
 
 app = typer.Typer(
     help=HELP,
@@ -16,8 +16,8 @@ app = typer.Typer(
 )
 
 
-def _say_version(wanted: bool) -> None:
-    if wanted:
+def _print_version(requested: bool) -> None:
+    if requested:
         from importlib.metadata import version
 
         typer.echo(f"orderwright {version('orderwright')}")
@@ -28,14 +28,14 @@ def _say_version(wanted: bool) -> None:
 def root(
     *,
     version: Annotated[
-        bool, typer.Option("--version", callback=_say_version, is_eager=True, help="Say which release this is.")
+        bool, typer.Option("--version", callback=_say_version, is_eager=True, help="Show the version and exit.")
     ] = False,
 ) -> None:
-    """What stands before the first command."""
+    """Declare the options that precede the command name."""
 
 
-def group(name: str, about: str) -> typer.Typer:
-    """A command with commands of its own."""
-    made = typer.Typer(help=about, no_args_is_help=True)
-    app.add_typer(made, name=name)
-    return made
+def group(name: str, description: str) -> typer.Typer:
+    """Register and return a command group."""
+    subcommands = typer.Typer(help=description, no_args_is_help=True)
+    app.add_typer(subcommands, name=name)
+    return subcommands

@@ -1,4 +1,4 @@
-"""`orderwright breakers`: which outside services are called now, and deciding about it."""
+"""`orderwright breakers`: inspect and override the circuit breakers of external services."""
 
 import re
 from dataclasses import asdict
@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from orderwright.entrypoints.cli.actor import Reason, person, required_reason
+from orderwright.entrypoints.cli.actor import Reason, current_actor, required_reason
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
@@ -16,90 +16,104 @@ if TYPE_CHECKING:
     from orderwright.application.breakers.control import BreakerView
     from orderwright.application.breakers.model import State
 
-app = group("breakers", "Which outside services are called now, and deciding about it.")
+app = group("breakers", "Inspect and override the circuit breakers of external services.")
 
-LISTED = ["dependency", "state", "since", "why", "failure_rate", "permits_out", "waiting", "next_probe", "held_until"]
-RECORDED = ["at", "dependency", "before", "after", "why", "who", "process"]
-UNITS = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
-LONGEST = timedelta(days=365)
+LIST_COLUMNS = [
+    "dependency",
+    "state",
+    "since",
+    "why",
+    "failure_rate",
+    "permits_out",
+    "waiting",
+    "next_probe",
+    "held_until",
+]
+HISTORY_COLUMNS = ["at", "dependency", "before", "after", "why", "who", "process"]
+UNIT_SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
+MAX_DURATION = timedelta(days=365)
 
-Name = Annotated[str, typer.Argument(metavar="NAME", help="risk, payment, carrier or mail")]
-Lasting = Annotated[
+Name = Annotated[str, typer.Argument(metavar="NAME", help="risk, payment, carrier, warehouse or mail")]
+Duration = Annotated[
     str | None,
-    typer.Option("--for", help="for so long, like 90s, 10m or 2h (default: until `auto`)", show_default=False),
+    typer.Option("--for", help="duration, such as 90s, 10m or 2h (default: until `breakers auto`)", show_default=False),
 ]
 
 
 @command(app, "list", data=True)
 def list_breakers(cli: Cli) -> None:
-    """List every breaker: its state, since when and why, and what waits for it."""
+    """List each circuit breaker with its state, its last change and the number of waiting jobs."""
     with cli.runtime() as runtime:
-        found = runtime.breaking.control().view()
-    cli.rows([_in_words(one) if cli.form == "table" else asdict(one) for one in found], LISTED)
+        breakers = runtime.breaking.control().view()
+    cli.rows(
+        [_table_row(breaker) if cli.output_format == "table" else asdict(breaker) for breaker in breakers], LIST_COLUMNS
+    )
 
 
 @command(app, "history", data=True)
 def history(
     cli: Cli,
-    name: Annotated[str | None, typer.Argument(metavar="[NAME]", help="only of this service")] = None,
-    limit: Annotated[int, typer.Option(help="at most so many", min=1, max=100_000)] = 50,
+    name: Annotated[str | None, typer.Argument(metavar="[NAME]", help="filter by service")] = None,
+    limit: Annotated[int, typer.Option(help="maximum number of changes", min=1, max=100_000)] = 50,
 ) -> None:
-    """List the recorded changes, the latest first: when, why, and who wanted them."""
+    """List circuit breaker state changes with their time, reason and actor, newest first."""
     with cli.runtime() as runtime:
-        rows = [asdict(one) for one in runtime.breaking.control().history(name, limit)]
-    cli.rows(rows, RECORDED, empty="no breaker has ever changed")
+        rows = [asdict(change) for change in runtime.breaking.control().history(name, limit)]
+    cli.rows(rows, RECORDED, empty="no circuit breaker changes recorded")
 
 
 @command(app, "open")
-def open_breaker(cli: Cli, name: Name, reason: Reason, lasting: Lasting = None) -> None:
-    """Stop all calls to a service; what needs it waits and loses no attempt."""
+def open_breaker(cli: Cli, name: Name, reason: Reason, period: Duration = None) -> None:
+    """Force a circuit breaker open. Jobs that need the service wait without using retry attempts."""
     from orderwright.application.breakers.model import State
 
-    _force(cli, name, State.OPEN, reason, lasting)
+    _force(cli, name, State.OPEN, reason, period)
 
 
 @command(app, "close")
-def close_breaker(cli: Cli, name: Name, reason: Reason, lasting: Lasting = None) -> None:
-    """Let all calls to a service through, whatever comes of them."""
+def close_breaker(cli: Cli, name: Name, reason: Reason, period: Duration = None) -> None:
+    """Force a circuit breaker closed, allowing all calls even if they fail."""
     from orderwright.application.breakers.model import State
 
-    _force(cli, name, State.CLOSED, reason, lasting)
+    _force(cli, name, State.CLOSED, reason, period)
 
 
 @command(app, "auto")
 def auto(cli: Cli, name: Name, reason: Reason) -> None:
-    """Let the breaker decide by itself again; what was open is probed at once."""
+    """Return a circuit breaker to automatic mode. An open breaker probes its service immediately."""
     _force(cli, name, None, reason, None)
 
 
-def _force(cli: Cli, name: str, to: "State | None", reason: str, lasting: str | None) -> None:
-    why = required_reason(reason)
-    duration = _duration(lasting) if lasting else None
+def _force(cli: Cli, name: str, state: "State | None", reason: str, period: str | None) -> None:
+    explanation = required_reason(reason)
+    duration = _parse_duration(period) if period else None
     with cli.runtime() as runtime:
-        changes = runtime.breaking.control().force(name, to, lasting=duration, who=person(), why=why)
+        changes = runtime.breaking.control().force(name, state, lasting=duration, who=current_actor(), why=explanation)
     if not changes:
-        cli.say(f"{name}: it decides by itself already")
-    elif to is None:
-        cli.say(f"{name}: decides by itself again, now {_state(changes[-1].after)}")
+        cli.echo(f"{name}: already in automatic mode")
+    elif state is None:
+        cli.echo(f"{name}: back in automatic mode, now {_state_label(changes[-1].after)}")
     else:
-        cli.say(f"{name}: forced {_state(to)} {f'for {lasting}' if lasting else f'until `breakers auto {name}`'}")
+        cli.echo(
+            f"{name}: forced {_state_label(state)} {f'for {period}' if period else f'until `breakers auto {name}`'}"
+        )
 
 
-def _duration(text: str) -> timedelta:
-    found = re.fullmatch(r"([0-9]{1,7})([smhd])", text.strip())
-    duration = timedelta(seconds=int(found[1]) * UNITS[found[2]]) if found else timedelta(0)
-    if not timedelta(0) < duration <= LONGEST:
-        raise Usage("--for: a number and s, m, h or d, like 90s, 10m or 2h; a year at most")
+def _parse_duration(text: str) -> timedelta:
+    match = re.fullmatch(r"([0-9]{1,7})([smhd])", text.strip())
+    duration = timedelta(seconds=int(match[1]) * UNIT_SECONDS[match[2]]) if match else timedelta(0)
+    if not timedelta(0) < duration <= MAX_DURATION:
+        raise Usage("--for {text!r}: expected a duration of up to a year, such as 90s, 10m, 2h or 1d")
     return duration
 
 
-def _in_words(view: "BreakerView") -> dict[str, Any]:
+def _table_row(view: "BreakerView") -> dict[str, Any]:
     row = asdict(view)
-    row["state"] = f"{_state(view.state)} (forced)" if view.forced else _state(view.state)
+    row["state"] = f"{_state_label(view.state)} (forced)" if view.forced else _state_label(view.state)
     row["failure_rate"] = None if view.failure_rate is None else f"{view.failure_rate:.0%}"
     row["why"] = view.why or None
     return row
 
 
-def _state(state: "State") -> str:
+def _state_label(state: "State") -> str:
     return state.value.replace("_", "-")

@@ -1,4 +1,4 @@
-"""`orderwright broker`: the queues themselves."""
+"""`orderwright broker`: create and check the message broker's queues."""
 
 from dataclasses import asdict
 from pathlib import Path
@@ -10,7 +10,7 @@ from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED
 
-app = group("broker", "The broker: make its queues, check them, print definitions for RabbitMQ.")
+app = group("broker", "Create and check message queues, and export RabbitMQ definitions.")
 
 
 @command(app, "setup", data=True)
@@ -18,42 +18,47 @@ def setup(
     cli: Cli,
     *,
     wait: Annotated[
-        float, typer.Option("--wait", min=0.0, help="seconds to wait for a broker that is not there yet")
+        float, typer.Option("--wait", min=0.0, help="seconds to wait for the broker to become available")
     ] = 0,
 ) -> None:
-    """Make the queues that are missing. What is there stays as it is, so it can be run as often as one likes."""
+    """Create missing queues. Existing queues are unchanged, so this is safe to repeat."""
     with cli.runtime() as runtime:
-        made = runtime.broker_admin.setup(wait)
-    cli.rows([{"queue": queue, "was": "made" if new else "there"} for queue, new in made], ["queue", "was"])
+        queues = runtime.broker_admin.setup(wait)
+    cli.rows([{"queue": queue, "was": "made" if created else "there"} for queue, created in queues], ["queue", "was"])
 
 
 @command(app, "check", data=True)
 def check(cli: Cli) -> int:
-    """Check nodes, queues and their arguments, and send a message the way of a dead letter.
+    """Check nodes, queues and queue arguments, and test dead-letter routing with a message.
 
-    On RabbitMQ, use a user who may declare the queues. Exit code 1 if something is wrong.
+    On RabbitMQ, connect as a user with permission to declare the queues. Exits with code 1 if a check fails.
     """
     with cli.runtime() as runtime:
-        found = list(runtime.broker_admin.check())
-    cli.rows([asdict(one) for one in found], ["state", "what", "why", "fix"])
-    return FAILED if any(one.state == "fail" for one in found) else 0
+        findings = list(runtime.broker_admin.check())
+    cli.rows([asdict(finding) for finding in findings], ["state", "what", "why", "fix"])
+    return FAILED if any(finding.state == "fail" for finding in findings) else 0
 
 
 @command(app, "definitions")
 def definitions(
     _cli: Cli,
     *,
-    vhost: Annotated[str, typer.Option("--vhost", help="the virtual host that is ours")] = "orderwright",
-    nodes: Annotated[int, typer.Option("--nodes", min=1, max=9, help="how many nodes keep every message")] = 3,
-    max_length: Annotated[int, typer.Option("--max-length", min=100, help="messages until a queue refuses")] = 100_000,
+    vhost: Annotated[str, typer.Option("--vhost", help="RabbitMQ virtual host to define")] = "orderwright",
+    nodes: Annotated[int, typer.Option("--nodes", min=1, max=9, help="number of replicas of each queue")] = 3,
+    max_length: Annotated[int, typer.Option("--max-length", min=100, help="queue capacity, in messages")] = 100_000,
     passwords: Annotated[
         Path | None,
-        typer.Option("--passwords", exists=True, dir_okay=False, help="`role password` a line; none: no users"),
+        typer.Option(
+            "--passwords",
+            exists=True,
+            dir_okay=False,
+            help="file with one `role password` pair per line; if omitted, no users are defined",
+        ),
     ] = None,
 ) -> None:
-    """Print what `rabbitmqctl import_definitions` needs: virtual host, queues, policies and a user a role with its rights.
+    """Print the virtual host, queues, policies and per-role users for `rabbitmqctl import_definitions`.
 
-    The management plugin is not needed. Only hashes of the passwords are printed.
+    The management plugin is not required. Passwords are printed only as hashes.
     """
     from orderwright.entrypoints.bootstrap import broker_definitions
     from orderwright.entrypoints.cli.output import emit_object

@@ -47,11 +47,11 @@ def execute_rows(
                 notable = dry_run or not result.applied or result.effect.other_orders
                 message = describe(result, duplicate) if notable else ""
             if message and (dry_run or (messages := messages + 1) <= MAX_MESSAGES):
-                cli.say(f"{row.place}: {message}")
+                cli.echo(f"{row.place}: {message}")
             show(number, len(rows))
     if messages > MAX_MESSAGES:
-        cli.say(f"... and {messages - MAX_MESSAGES} more lines")
-    cli.say(f"{'dry run: ' if dry_run else ''}{succeeded} of {len(rows)} {summary}")
+        cli.echo(f"... and {messages - MAX_MESSAGES} more lines")
+    cli.echo(f"{'dry run: ' if dry_run else ''}{succeeded} of {len(rows)} {summary}")
     if succeeded == len(rows):
         return OK
     return PARTIAL if succeeded else REFUSED

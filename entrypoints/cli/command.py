@@ -1,8 +1,7 @@
-"""How a command is made: a function that gets a `Cli` first, and the options that all commands share.
+"""The `command` decorator and the `Cli` context that every CLI command receives.
 
-`command` gives the function a signature with the shared options added, runs it inside the error boundary, and makes its return value
-the exit code. So every command has the same `--data-dir`, `--config` and `--output`, in any place after its name, and none can end
-in a traceback for an error that was raised on purpose.
+The decorator adds shared options such as `--data-dir`, `--config` and `--output`, uses the function's return value as
+the exit code, and reports expected errors without a traceback.
 """
 
 import functools
@@ -33,40 +32,42 @@ PANEL = "Settings"
 PASSWORD = re.compile(r"//[^@;]*:[^@;]+@|password\s*=\s*\S", re.IGNORECASE)
 
 
-def setting(name: str, kind: type, about: str, env: str) -> Any:  # noqa: ANN401 - an annotation for typer
-    """The annotation of an option that is a setting; where it is not given, the environment and the file decide."""
-    option = typer.Option(name, help=f"{about} (env {env})", rich_help_panel=PANEL, show_default=False)
+def setting(name: str, kind: type, description: str, env: str) -> Any:  # noqa: ANN401 - an annotation for typer
+    """Build the annotation of an option that overrides a setting from the environment or the settings file."""
+    option = typer.Option(name, help=f"{description} (env {env})", rich_help_panel=PANEL, show_default=False)
     return Annotated[kind | None, option]
 
 
-AtLeast = Annotated[int, typer.Option("--min-position", help="wait until the read model reaches this position", min=0)]
+MinPosition = Annotated[
+    int, typer.Option("--min-position", help="wait for the read model to reach this event position", min=0)
+]
 
-SHARED: dict[str, Any] = {
-    "data_dir": setting("--data-dir", Path, "folder of the embedded server", "ORDERWRIGHT_DATA_DIR"),
-    "database_url": setting("--database-url", str, "use this PostgreSQL instead", "DATABASE_URL"),
-    "broker_url": setting("--broker-url", str, "pgmq://, amqp://, memory://", "ORDERWRIGHT_BROKER_URL"),
+SHARED_OPTIONS: dict[str, Any] = {
+    "data_dir": setting("--data-dir", Path, "data directory of the embedded database", "ORDERWRIGHT_DATA_DIR"),
+    "database_url": setting("--database-url", str, "URL of an external PostgreSQL database", "DATABASE_URL"),
+    "broker_url": setting("--broker-url", str, "broker URL: pgmq://, amqp:// or memory://", "ORDERWRIGHT_BROKER_URL"),
     "log_level": setting("--log-level", str, "debug, info, warning, error", "ORDERWRIGHT_LOG_LEVEL"),
     "log_format": setting("--log-format", str, "auto, pretty, json", "ORDERWRIGHT_LOG_FORMAT"),
 }
-GATEWAY: dict[str, Any] = {
-    "gateway_url": setting("--gateway-url", str, "the outside world's base URL", "ORDERWRIGHT_GATEWAY_URL"),
+GATEWAY_OPTIONS: dict[str, Any] = {
+    "gateway_url": setting("--gateway-url", str, "base URL of the external services", "ORDERWRIGHT_GATEWAY_URL"),
 }
 CONFIG: dict[str, Any] = {
     "config": setting("--config", Path, "settings file instead of orderwright.toml", "ORDERWRIGHT_CONFIG")
 }
 OUTPUT: dict[str, Any] = {
-    "output": Annotated[Format, typer.Option("--output", "-o", help="how data is written to standard output")],
-    "json": Annotated[bool, typer.Option("--json", help="the same as --output json")],
+    "output": Annotated[Format, typer.Option("--output", "-o", help="output format")],
+    "json": Annotated[bool, typer.Option("--json", help="shorthand for --output json")],
 }
 
 
 @dataclass(kw_only=True)
 class Cli:
-    """What a command works with: the settings, the runtime, and the two ways to speak."""
+    """The context of a CLI command: settings, runtime and output helpers."""
 
     flags: dict[str, Any] = field(default_factory=dict)
     config: Path | None = None
-    form: Format = "table"
+    output_format: Format = "table"
     has_result: bool = False
 
     @cached_property
@@ -83,7 +84,7 @@ class Cli:
 
     @contextmanager
     def runtime(self) -> "Iterator[Runtime]":
-        """The composition root, closed at the end; logging is set up first."""
+        """Configure logging, then open the runtime for the duration of the block."""
         self.start_logging()
         from orderwright.entrypoints.bootstrap import Runtime
 
@@ -91,41 +92,44 @@ class Cli:
             yield runtime
 
     def start_logging(self) -> None:
-        """To standard error: pretty on a terminal, else JSON. Who waits there for a result sees warnings only, unless a level was set."""
+        """Log to standard error: human-readable on a terminal, JSON otherwise.
+
+        On a terminal, commands that print data default to the warning level.
+        """
         from orderwright.application.settings.model import misspelt
         from orderwright.application.support import logs
 
-        for name, meant in misspelt().items():
-            self.say(f"orderwright: nothing reads {name}; did you mean {meant}?")
+        for name, suggestion in misspelt().items():
+            self.echo(f"orderwright: unknown environment variable {name}; did you mean {suggestion}?")
         settings, origins = self.loaded
-        seen = sys.stderr.isatty()
-        pretty = settings.log_format == "pretty" or (settings.log_format == "auto" and seen)
-        is_quiet = self.has_result and seen and origins["log_level"] == "default"
+        is_terminal = sys.stderr.isatty()
+        pretty = settings.log_format == "pretty" or (settings.log_format == "auto" and is_terminal)
+        is_quiet = self.has_result and is_terminal and origins["log_level"] == "default"
         logs.configure(pretty=pretty, level="warning" if is_quiet else settings.log_level)
 
     def log_quietly(self) -> None:
-        """Errors only: what happens is shown in another way."""
+        """Log errors only, for commands that display their own progress."""
         from orderwright.application.support import logs
 
         logs.configure(pretty=sys.stderr.isatty(), level="error")
 
-    def rows(self, rows: "Iterable[Row]", columns: "Sequence[str]", *, empty: str = "nothing there") -> int:
-        """Data: many of a kind; returns how many."""
-        return emit_rows(rows, columns, self.form, empty=empty)
+    def rows(self, rows: "Iterable[Row]", columns: "Sequence[str]", *, empty: str = "no results") -> int:
+        """Write rows to standard output and return their count."""
+        return emit_rows(rows, columns, self.output_format, empty=empty)
 
     def object(self, value: Row) -> None:
-        """Data: one thing."""
-        emit_object(value, self.form)
+        """Write one object to standard output."""
+        emit_object(value, self.output_format)
 
     @staticmethod
-    def say(message: str) -> None:
-        """A message, never data."""
+    def echo(message: str) -> None:
+        """Write a message to standard error, with control characters escaped."""
         from orderwright.application.support.logs import printable
 
         sys.stderr.write("\n".join(printable(line) for line in message.split("\n")) + "\n")
 
 
-Body = Callable[..., int | None]
+CommandFunction = Callable[..., int | None]
 
 
 def command(
@@ -135,85 +139,91 @@ def command(
     data: bool = False,
     settings: Mapping[str, Any] | None = None,
     context: dict[str, Any] | None = None,
-) -> Callable[[Body], Body]:
-    """Register a function as a command; `data` adds --output, `settings` more options that are settings. `context`: see click."""
+) -> Callable[[CommandFunction], CommandFunction]:
+    """Register a function as a CLI command.
 
-    def register(body: Body) -> Body:
+    `data` adds --output and --json. `settings` adds options that override settings. `context` is passed to Typer as
+    `context_settings`.
+    """
+
+    def register(function: CommandFunction) -> CommandFunction:
         app.command(name, context_settings=context)(
-            _wrapped(body, OUTPUT if data else {}, {**(settings or {}), **SHARED})
+            _with_shared_options(function, OUTPUT if data else {}, {**(settings or {}), **SHARED_OPTIONS})
         )
-        return body
+        return function
 
     return register
 
 
-def _wrapped(body: Body, output: Mapping[str, Any], settings: Mapping[str, Any]) -> Callable[..., None]:
-    own = list(inspect.signature(body, eval_str=True).parameters.values())[1:]
+def _with_shared_options(
+    function: CommandFunction, output: Mapping[str, Any], settings: Mapping[str, Any]
+) -> Callable[..., None]:
+    declared = list(inspect.signature(function, eval_str=True).parameters.values())[1:]
     defaults: dict[str, Any] = {"output": "table", "json": False}
 
-    @functools.wraps(body)
+    @functools.wraps(function)
     def run(**values: Any) -> None:  # noqa: ANN401 - whatever typer parsed
         flags = {name: str(value) for name in settings if (value := values.pop(name)) is not None}
-        asked: Format = values.pop("output", "table")
-        form: Format = "json" if values.pop("json", False) else asked
-        cli = Cli(flags=flags, config=values.pop("config"), form=form, has_result=bool(output))
+        requested: Format = values.pop("output", "table")
+        output_format: Format = "json" if values.pop("json", False) else requested
+        cli = Cli(flags=flags, config=values.pop("config"), output_format=output_format, has_result=bool(output))
 
-        def checked() -> int | None:
-            _refuse_passwords(flags)
-            return body(cli, **values)
+        def validate_and_run() -> int | None:
+            _reject_passwords(flags)
+            return function(cli, **values)
 
-        _bounded(checked)
+        _run_and_exit(validate_and_run)
 
-    parameters = [parameter.replace(kind=inspect.Parameter.KEYWORD_ONLY) for parameter in own]
+    parameters = [parameter.replace(kind=inspect.Parameter.KEYWORD_ONLY) for parameter in declared]
     parameters += [
         inspect.Parameter(key, inspect.Parameter.KEYWORD_ONLY, default=defaults.get(key), annotation=annotation)
         for key, annotation in {**output, **settings, **CONFIG}.items()
     ]
     run.__dict__["__signature__"] = inspect.Signature(parameters)
     run.__annotations__ = {parameter.name: parameter.annotation for parameter in parameters}
-    del run.__dict__["__wrapped__"]  # or typer would read the signature of `body`
+    del run.__dict__["__wrapped__"]  # otherwise Typer reads the signature of `function`
     return run
 
 
-def _refuse_passwords(flags: Mapping[str, str]) -> None:
-    """Everybody on this machine can read the arguments of a process."""
-    places = {
-        "database_url": "DATABASE_URL, or DATABASE_URL_FILE to a file with the URL, or name a passfile= in it",
-        "broker_url": "ORDERWRIGHT_BROKER_URL, or ORDERWRIGHT_BROKER_URL_FILE to a file with the URL",
+def _reject_passwords(flags: Mapping[str, str]) -> None:
+    """Reject URLs that contain a password, because other local users can read process arguments."""
+    alternatives = {
+        "database_url": "DATABASE_URL or DATABASE_URL_FILE instead, or use passfile= in the URL",
+        "broker_url": "ORDERWRIGHT_BROKER_URL or ORDERWRIGHT_BROKER_URL_FILE instead",
     }
-    for name, place in places.items():
+    for name, alternative in alternatives.items():
         if PASSWORD.search(flags.get(name, "")):
             option = f"--{name.replace('_', '-')}"
             raise exit_codes.Usage(
-                f"{option} has a password in it, and everybody on this machine can read the command line; set {place}"
+                f"{option} contains a password, which other local users can see in the process list; set {alternative}"
             )
 
 
-def _bounded(body: Callable[[], int | None]) -> None:
-    """Run; what was raised on purpose becomes a sentence and a code."""
+def _run_and_exit(function: Callable[[], int | None]) -> None:
+    """Run a command and exit, converting expected errors to a message and an exit code."""
     try:
-        code = body() or 0
+        code = function() or 0
         sys.stdout.flush()
     except OrderwrightError as error:
-        Cli.say(f"orderwright: {exit_codes.sentence(error)}")
+        Cli.echo(f"orderwright: {exit_codes.error_message(error)}")
         code = exit_codes.exit_code(error)
     except BrokenPipeError:
-        _write_to_nobody()
+        _discard_stdout()
         code = exit_codes.OK
     except OSError as error:
-        Cli.say(f"orderwright: {exit_codes.sentence(error)}")
+        Cli.echo(f"orderwright: {exit_codes.error_message(error)}")
         code = exit_codes.FAILED
     except RuntimeError as error:
-        if not exit_codes.is_lack_of_threads(error):
+        if not exit_codes.is_thread_limit_error(error):
             raise
-        Cli.say(f"orderwright: {exit_codes.sentence(error)}")
+        Cli.echo(f"orderwright: {exit_codes.error_message(error)}")
         code = exit_codes.FAILED
     except KeyboardInterrupt:
-        Cli.say("interrupted")
+        Cli.echo("interrupted")
         code = exit_codes.INTERRUPTED
     raise typer.Exit(code)
 
 
-def _write_to_nobody() -> None:
-    """A reader that has seen enough (`| head`) is no failure; what is still buffered must not fail again at the exit."""
+def _discard_stdout() -> None:
+    """Redirect standard output to /dev/null after a broken pipe (`| head`), so that the final flush succeeds."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

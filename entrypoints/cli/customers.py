@@ -1,4 +1,4 @@
-"""`orderwright customers`: what is known of people, and how it is forgotten; the keys that seal it."""
+"""`orderwright customers`: export, erase and encrypt personal data."""
 
 import sys
 from typing import TYPE_CHECKING, Annotated
@@ -7,7 +7,7 @@ import typer
 
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, command
-from orderwright.entrypoints.cli.dlq_bulk import person_for
+from orderwright.entrypoints.cli.dlq_bulk import current_operator
 from orderwright.entrypoints.cli.exit_codes import INTERRUPTED, PARTIAL, Usage
 from orderwright.entrypoints.cli.ids import parse_id
 from orderwright.entrypoints.cli.progress import progress
@@ -18,85 +18,86 @@ if TYPE_CHECKING:
     from orderwright.application.privacy.key_lookup import Found
     from orderwright.entrypoints.bootstrap import Runtime
 
-app = group("customers", "What is known of people, and how it is forgotten; the keys that seal it.")
+app = group("customers", "Export or erase personal data (GDPR), and manage its encryption.")
 
-CustomerId = Annotated[str | None, typer.Argument(metavar="ID", help="the shop's own id of the customer")]
-Email = Annotated[str | None, typer.Option(help="whoever ordered with this address", show_default=False)]
-Guest = Annotated[str | None, typer.Option("--order", help="the guest who placed this order", show_default=False)]
+CustomerId = Annotated[str | None, typer.Argument(metavar="ID", help="the shop's customer ID")]
+Email = Annotated[str | None, typer.Option(help="select the customer by email address", show_default=False)]
+Guest = Annotated[str | None, typer.Option("--order", help="select a guest by order ID", show_default=False)]
 
-LAW = """Amounts, articles and countries of the orders stay, so that money and stock add up. Invoices and whatever else the law makes a shop keep are in
-your accounts, not here: this command does not touch them. Backups hold the person until they expire (docs/operations/personal-data.md)."""
+RETENTION_NOTICE = (
+    "Order amounts, SKUs and countries are retained, so that payments and stock still reconcile.\n"
+    "Invoices and other legally required records in your accounting system are not affected.\n"
+    "Backups contain the personal data until they expire (docs/operations/personal-data.md)."
+)
 
 
 @command(app, "erase")
-def forget(  # noqa: PLR0913 - one option each
+def erase(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
     customer_id: CustomerId = None,
     email: Email = None,
     order: Guest = None,
-    again: Annotated[
-        bool, typer.Option("--again", help="everybody on the list of the forgotten, after a backup was restored")
-    ] = False,
-    reason: Annotated[str, typer.Option(help="why; it is kept, so without names (required)")] = "",
-    yes: Annotated[bool, typer.Option("--yes", help="do not ask")] = False,
+    again: Annotated[bool, typer.Option("--again", help="repeat all logged erasures after restoring a backup")] = False,
+    reason: Annotated[str, typer.Option(help="an explanation (required); it is retained, so omit names")] = "",
+    yes: Annotated[bool, typer.Option("--yes", help="skip the confirmation prompt")] = False,
 ) -> int:
-    """Make everything that is personal unreadable for ever: names, addresses, notes, messages. Nobody can take that back.
+    """Permanently erase a customer's names, addresses, notes and messages. This cannot be undone.
 
-    Refused while an order of the person is open.
+    The command is rejected while the customer has an open order.
     """
-    person = person_for("forgotten before" if again and not reason else reason)
+    operator = current_operator("forgotten before" if again and not reason else reason)
     with cli.runtime() as runtime:
-        act = runtime.customers.forget(runtime.review(), person)
+        eraser = runtime.customers.forget(runtime.review(), operator)
         if again:
-            return _forget_again(cli, runtime, act, yes=yes)
-        found = _found(runtime, customer_id, email, order)
-        orders = act.check(found.owners) if found.owners else 0
-        _confirm(f"everything about this person, with {orders} orders", found.words[0], yes=yes)
-        done = act(found)
-    if not (done.keys or done.letters):
-        cli.say("nothing is known of this person (any more)")
+            return _erase_again(cli, runtime, eraser, yes=yes)
+        customer = _find_customer(runtime, customer_id, email, order)
+        orders = eraser.check(customer.owners) if customer.owners else 0
+        _confirm(f"this customer's personal data in {orders} orders", customer.words[0], yes=yes)
+        result = eraser(customer)
+    if not (result.keys or result.letters):
+        cli.echo("no personal data found for this customer; it may already be erased")
         return 0
-    cli.say(f"forgotten: {orders} orders and {done.letters} dead letters are unreadable from now on")
-    if done.open_letters:
-        cli.say(f"{done.open_letters} of these letters waited for a decision, and are discarded")
-    cli.say(LAW)
+    cli.echo(f"erased the personal data in {orders} orders and {result.letters} dead letters")
+    if result.open_letters:
+        cli.echo(f"{result.open_letters} of these dead letters were open and have been discarded")
+    cli.echo(RETENTION_NOTICE)
     return 0
 
 
-def _forget_again(cli: Cli, runtime: "Runtime", act: "Eraser", *, yes: bool) -> int:
+def _erase_again(cli: Cli, runtime: "Runtime", eraser: "Eraser", *, yes: bool) -> int:
     from orderwright.domain.errors import CommandRefused
 
-    found = list(runtime.customers.returned())
-    if not found:
-        cli.say("nobody who was forgotten is known here")
+    customers = list(runtime.customers.returned())
+    if not customers:
+        cli.echo("no previously erased customers found in this database")
         return 0
-    _confirm(f"everything about {len(found)} people who were forgotten before", str(len(found)), yes=yes)
-    refused = 0
-    for one in found:
+    _confirm(f"the personal data of {len(customers)} previously erased customers", str(len(customers)), yes=yes)
+    rejected = 0
+    for customer in customers:
         try:
-            act(one)
+            eraser(customer)
         except CommandRefused as error:
-            refused += 1
-            cli.say(str(error))
-    cli.say(f"{len(found) - refused} people are forgotten again" + (f", {refused} are not" if refused else ""))
-    return PARTIAL if refused else 0
+            rejected += 1
+            cli.echo(str(error))
+    cli.echo(f"{len(customers) - rejected} customers erased again" + (f", {rejected} rejected" if rejected else ""))
+    return PARTIAL if rejected else 0
 
 
 @command(app, "export")
 def export(cli: Cli, *, customer_id: CustomerId = None, email: Email = None, order: Guest = None) -> None:
-    """Write everything about a person as one JSON document: orders, notes, messages. For somebody who asks what is known of him."""
+    """Export a customer's orders, notes and messages as JSON, for a data subject access request."""
     from orderwright.entrypoints.cli.output import to_json
 
     with cli.runtime() as runtime:
-        found = _found(runtime, customer_id, email, order)
-        document = runtime.customers.export().document(found)
+        customer = _find_customer(runtime, customer_id, email, order)
+        document = runtime.customers.export().document(customer)
     print(to_json(document))
 
 
 @command(app, "master-key")
 def master_key(_cli: Cli) -> None:
-    """Print a new master key. Keep it where the database's backups are not."""
+    """Generate and print a master key. Store it separately from database backups."""
     import secrets
 
     print(secrets.token_urlsafe(32))
@@ -104,34 +105,40 @@ def master_key(_cli: Cli) -> None:
 
 @command(app, "rewrap")
 def rewrap(cli: Cli) -> int:
-    """Wrap all keys with the current master key, so that the former one can go. Everything runs on; whoever is stopped says it again."""
+    """Re-encrypt all customer keys with the current master key, so that the previous one can be retired.
+
+    No downtime is needed. Rerun the command if it is interrupted.
+    """
     with cli.runtime() as runtime, stopping() as stopper, progress("keys") as show:
-        done = runtime.customers.rewrap(on_progress=show, stopping=stopper.is_set)
-    cli.say(f"{done} keys were wrapped anew")
+        count = runtime.customers.rewrap(on_progress=show, stopping=stopper.is_set)
+    cli.echo(f"{count} keys re-encrypted")
     if stopper.is_set():
-        cli.say("stopped; the same command goes on")
+        cli.echo("interrupted; rerun the command to continue")
         return INTERRUPTED
-    cli.say("the former master key is needed no more, except for backups that are older")
+    cli.echo("the previous master key is now needed only to restore older backups")
     return 0
 
 
 @command(app, "encrypt")
-def seal(cli: Cli) -> int:
-    """Seal the orders, notes and dead letters that earlier releases stored in plain text. For the owner of the database, while everything runs."""
-    with cli.runtime() as runtime, stopping() as stopper, progress("sealed") as show:
-        done, is_left = runtime.customers.seal(on_progress=show, stopping=stopper.is_set)
-    cli.say(f"{done} events, notes and dead letters were sealed")
+def encrypt(cli: Cli) -> int:
+    """Encrypt the orders, notes and dead letters that earlier releases stored in plain text.
+
+    Run this as the database owner. No downtime is needed.
+    """
+    with cli.runtime() as runtime, stopping() as stopper, progress("encrypted") as show:
+        count, incomplete = runtime.customers.seal(on_progress=show, stopping=stopper.is_set)
+    cli.echo(f"{count} events, notes and dead letters encrypted")
     if stopper.is_set():
-        cli.say("stopped; the same command goes on")
+        cli.echo("interrupted; rerun the command to continue")
         return INTERRUPTED
-    if is_left:
-        cli.say("some are newer than the read model order_summary: say it again once a projector has caught up")
+    if incomplete:
+        cli.echo("some orders are not in the order_summary read model yet; rerun once the projector has caught up")
         return PARTIAL
-    cli.say("nothing is left in plain text; what older backups hold: docs/operations/personal-data.md")
+    cli.echo("nothing is left in plain text; for older backups, see docs/operations/personal-data.md")
     return 0
 
 
-def _found(runtime: "Runtime", customer_id: str | None, email: str | None, order: str | None) -> "Found":
+def _find_customer(runtime: "Runtime", customer_id: str | None, email: str | None, order: str | None) -> "Found":
     finder = runtime.customers.finder()
     match customer_id, email, order:
         case str(name), None, None:
@@ -141,13 +148,14 @@ def _found(runtime: "Runtime", customer_id: str | None, email: str | None, order
         case None, None, str(key):
             return finder.guest(parse_id(key, "--order"))
         case _:
-            raise Usage("name one person: by ID, --email or --order")
+            raise Usage("specify exactly one of ID, --email or --order")
 
 
-def _confirm(what: str, word: str, *, yes: bool) -> None:
+def _confirm(description: str, confirmation: str, *, yes: bool) -> None:
     if yes:
         return
     if not sys.stdin.isatty():
-        raise Usage(f"this would erase {what}; say --yes")
-    if typer.prompt(f"this will erase {what}, for ever; type {word} to go on", err=True) != word:
-        raise Usage("that was not it; nothing was done")
+        raise Usage(f"this would erase {description}; pass --yes to confirm")
+    prompt = f"this will permanently erase {description}; type {confirmation} to continue"
+    if typer.prompt(prompt, err=True) != confirmation:
+        raise Usage("the confirmation did not match; nothing was changed")

@@ -1,4 +1,4 @@
-"""`orderwright demo`: real orders carried to their end by several processes, and the books compared."""
+"""`orderwright demo`: process sample orders end to end and reconcile the totals."""
 
 import shlex
 import sys
@@ -19,100 +19,100 @@ if TYPE_CHECKING:
 
 
 class PaymentService(StrEnum):
-    """Who takes the money in the demonstration."""
+    """The payment gateway that the demo uses."""
 
     SIMULATOR = "simulator"
     STRIPE = "stripe"
 
 
-SEED = 20  # NW-10248, the first order of all, is held, released, declined, tried again and delivered
-FOLDER = Path(".orderwright/demo")
-OF_ITS_OWN = ("database_url", "broker_url")
+SEED = 20  # with this seed, the first order (NW-10248) is held, released, declined, retried and delivered
+DEFAULT_DATA_DIR = Path(".orderwright/demo")
+UNSUPPORTED_FLAGS = ("database_url", "broker_url")
 
 
 @command(app, "demo", data=True)
 def demo(
     cli: Cli,
-    workers: Annotated[int, typer.Option(help="worker processes", min=1, max=32)] = 3,
-    seed: Annotated[int, typer.Option(help="decides every chance of the outside world")] = SEED,
-    rate: Annotated[float, typer.Option(help="orders submitted a second", min=1)] = 200.0,
+    workers: Annotated[int, typer.Option(help="number of worker processes", min=1, max=32)] = 3,
+    seed: Annotated[int, typer.Option(help="random seed of the simulator")] = SEED,
+    rate: Annotated[float, typer.Option(help="orders submitted per second", min=1)] = 200.0,
     payment_service: Annotated[
-        PaymentService, typer.Option(help="stripe: a stand-in of it plays the payment gateway")
+        PaymentService, typer.Option(help="payment gateway; stripe uses a local fake of the Stripe API")
     ] = PaymentService.SIMULATOR,
-    timeout: Annotated[float, typer.Option(help="seconds until it is given up", min=5)] = 120.0,
+    timeout: Annotated[float, typer.Option(help="maximum run time in seconds", min=5)] = 120.0,
 ) -> int:
-    """Carry the 830 orders of the Northwind sample to their end, with declines, holds, lost answers and empty shelves.
+    """Process the 830 Northwind sample orders, with declines, holds, lost responses and stock shortages.
 
-    Exit code 0 only if every order ended and the sums of money are the same in our events and in the outside world's books.
+    Exits with code 0 only if every order finishes and the payment totals match the gateway's ledger.
     """
-    if (given := [name for name in OF_ITS_OWN if name in cli.flags]) or cli.config:
+    if (given := [name for name in UNSUPPORTED_FLAGS if name in cli.flags]) or cli.config:
         raise Usage(
-            f"the demo has a database and settings of its own: leave out --{(given or ['config'])[0].replace('_', '-')}"
+            f"the demo uses its own database and settings; remove --{(given or ['config'])[0].replace('_', '-')}"
         )
-    from orderwright.entrypoints.demo.data_directory import fresh_folder
-    from orderwright.entrypoints.demo.progress import show_for
-    from orderwright.entrypoints.demo.run import Interrupted, Options, Run
+    from orderwright.entrypoints.demo.data_directory import fresh_demo_directory
+    from orderwright.entrypoints.demo.progress import create_display
+    from orderwright.entrypoints.demo.run import DemoRun, Interrupted, Options
 
     cli.log_quietly()
-    folder = Path(cli.flags.get("data_dir", FOLDER))
+    directory = Path(cli.flags.get("data_dir", DEFAULT_DATA_DIR))
     options = Options(
-        workers=workers, seed=seed, rate=rate, patience_s=timeout, stripe=payment_service is PaymentService.STRIPE
+        workers=workers, seed=seed, rate=rate, timeout_s=timeout, stripe=payment_service is PaymentService.STRIPE
     )
-    with stopping() as stopper, fresh_folder(folder), show_for(sys.stderr.isatty()) as show:
-        run = Run(folder, options, show, stopper)
+    with stopping() as stopper, fresh_demo_directory(directory), create_display(sys.stderr.isatty()) as display:
+        run = DemoRun(directory, options, display, stopper)
         try:
-            summary = run.play()
+            summary = run.execute()
         except Interrupted:
-            cli.say("stopping every process ...")
+            cli.echo("stopping all processes ...")
             return INTERRUPTED
         finally:
             run.close()
-    _tell(cli, summary, folder)
+    _report(cli, summary, directory)
     return FAILED if summary.problems() else 0
 
 
-def _tell(cli: Cli, summary: "Summary", folder: Path) -> None:
-    if cli.form != "table":
+def _report(cli: Cli, summary: "Summary", directory: Path) -> None:
+    if cli.output_format != "table":
         cli.object(summary.as_json())
     else:
-        _print(summary)
+        _print_summary(summary)
     for problem in summary.problems():
-        cli.say(f"NOT AS IT MUST BE: {problem}")
-    cli.say(_next_steps(folder))
+        cli.echo(f"CHECK FAILED: {problem}")
+    cli.echo(_next_steps(directory))
 
 
-def _print(summary: "Summary") -> None:
+def _print_summary(summary: "Summary") -> None:
     rows = [("ORDER", "PAYMENT", "FULFILLMENT", "ORDERS")]
-    rows += [(*axes, str(count)) for axes, count in sorted(summary.axes.items(), key=lambda item: -item[1])]
+    rows += [(*statuses, str(count)) for statuses, count in sorted(summary.axes.items(), key=lambda item: -item[1])]
     for order, payment, fulfillment, count in rows:
         print(f"{order:21}{payment:19}{fulfillment:14}{count:>7}")
-    print(f"\n{'MONEY':21}{'our events':>18}{'outside world':>18}")
+    print(f"\n{'MONEY':21}{'event store':>18}{'gateway':>18}")
     for kind, sums in summary.ours.items():
         for currency, amount in sums.items():
-            theirs = summary.theirs.get(kind, {}).get(currency, 0)
-            same = "equal" if amount == theirs else "DIFFERENT"
-            print(f"{kind + ' ' + currency:21}{amount / 100:>18,.2f}{theirs / 100:>18,.2f}  {same}")
+            external = summary.theirs.get(kind, {}).get(currency, 0)
+            comparison = "equal" if amount == external else "DIFFERENT"
+            print(f"{kind + ' ' + currency:21}{amount / 100:>18,.2f}{external / 100:>18,.2f}  {comparison}")
     stock = summary.stock
     print(
-        f"\nstock     {stock['received']:,} units received = {stock['on hand']:,} on hand + {stock['shipped']:,} shipped"
-        f" + {stock['missed']:,} that were not on the shelf"
+        f"\nstock     {stock['received']:,} units received = {stock['on hand']:,} on hand"
+        f" + {stock['shipped']:,} shipped + {stock['missed']:,} missing"
     )
-    print("parcels   " + ", ".join(f"{count} {what}" for what, count in summary.parcels.items()))
-    print("people    " + ", ".join(f"{count} {what}" for what, count in summary.people.items()))
-    print(f"outside   {sum(summary.faults.values())} injected faults (lost answers, errors), all healed")
+    print("parcels   " + ", ".join(f"{count} {label}" for label, count in summary.parcels.items()))
+    print("actions   " + ", ".join(f"{count} {label}" for label, count in summary.people.items()))
+    print(f"faults    {sum(summary.faults.values())} injected (lost responses, errors), all recovered")
     print(f"events    {summary.events:,}")
     print(
-        f"speed     {summary.ended} orders in {summary.seconds:.1f} s, {summary.ended / summary.seconds:.0f} a second"
+        f"speed     {summary.ended} orders in {summary.seconds:.1f} s, {summary.ended / summary.seconds:.0f} per second"
     )
 
 
-def _next_steps(folder: Path) -> str:
-    called = program()
-    where = f"--data-dir {shlex.quote(str(folder))}"
+def _next_steps(directory: Path) -> str:
+    executable = program()
+    data_dir_option = f"--data-dir {shlex.quote(str(directory))}"
     return (
-        "\nLook further (the database starts by itself):\n"
-        f"  {called} orders show NW-10248 {where}\n"
-        f"  {called} orders list --stage cancelled {where}\n"
-        f"  {called} stock show {where}\n"
-        f"  {called} doctor {where}"
+        "\nExplore the results (the database starts automatically):\n"
+        f"  {executable} orders show NW-10248 {data_dir_option}\n"
+        f"  {executable} orders list --stage cancelled {data_dir_option}\n"
+        f"  {executable} stock show {data_dir_option}\n"
+        f"  {executable} doctor {data_dir_option}"
     )

@@ -1,6 +1,7 @@
-"""`orderwright dlq list|groups|show|export`: look at dead letters. What is done about them is in `dlq_decide`.
+"""`orderwright dlq list|groups|show|export`: inspect dead letters. See `dlq_actions` for changing them.
 
-Lists never show a message's body; `show` shows its beginning with every control character written out, and `export` writes it as base64.
+Lists omit message bodies. `show` prints the start of the body with control characters escaped, and `export` encodes it
+as base64.
 """
 
 import base64
@@ -21,73 +22,83 @@ if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager
     from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter
 
-app = group("dlq", "Dead letters: runs and messages that a person has to decide about.")
+app = group("dlq", "Inspect, retry and discard failed jobs and messages in the dead-letter queue.")
 
 FILTER_HELP = (
-    "which letters, all terms must hold: step=capture,void reason~timeout since=2h order=A-1 state=open|any group=1f2e3d4c "
-    "kind=message queue=ow_orders cause=OutcomeUnknown until=30m id=7; = and != compare, ~ and !~ look inside"
+    "filter terms, all of which must match: step=capture,void reason~timeout since=2h order=A-1 state=open|any "
+    "group=1f2e3d4c kind=message queue=ow_orders cause=OutcomeUnknown until=30m id=7; "
+    "= and != test equality, ~ and !~ test for a substring"
 )
-Wanted = Annotated[list[str] | None, typer.Argument(metavar="[FILTER]...", help=FILTER_HELP, show_default=False)]
-LetterId = Annotated[int, typer.Argument(metavar="LETTER", help="the id that `dlq list` shows", min=1)]
+FilterTerms = Annotated[list[str] | None, typer.Argument(metavar="[FILTER]...", help=FILTER_HELP, show_default=False)]
+DeadLetterId = Annotated[int, typer.Argument(metavar="ID", help="dead letter ID, as shown by `dlq list`", min=1)]
 
-LISTED = ["id", "state", "kind", "where", "order_id", "attempts", "deaths", "group", "died_at", "reason"]
-GROUPED = ["group", "letters", "where", "cause", "first_died_at", "died_at", "example"]
-PAGE = 500
-SHOWN = 2_000
+LIST_COLUMNS = ["id", "state", "kind", "where", "order_id", "attempts", "deaths", "group", "died_at", "reason"]
+GROUP_COLUMNS = ["group", "letters", "where", "cause", "first_died_at", "died_at", "example"]
+PAGE_SIZE = 500
+BODY_PREVIEW_BYTES = 2_000
 
 
 @command(app, "list", data=True)
-def list_letters(
+def list_dead_letters(
     cli: Cli,
-    wanted: Wanted = None,
-    limit: Annotated[int, typer.Option(help="at most so many", min=1)] = 100,
-    before: Annotated[int, typer.Option(help="only letters with a lower id: the next page", min=0)] = 0,
+    terms: FilterTerms = None,
+    limit: Annotated[int, typer.Option(help="maximum number of dead letters", min=1)] = 100,
+    before: Annotated[int, typer.Option(help="only IDs below this one, for pagination", min=0)] = 0,
 ) -> None:
-    """List dead letters, the newest first; open ones unless the filter names a state."""
+    """List dead letters, newest first. Shows only open ones unless the filter specifies a state."""
     with cli.runtime() as runtime:
-        review, matching = runtime.review(), parsed(wanted)
-        if cli.form == "jsonl":
-            cli.rows((row(letter) for letter in pages(review, matching, limit, before)), LISTED)
+        manager, criteria = runtime.review(), build_filter(terms)
+        if cli.output_format == "jsonl":
+            cli.rows(
+                (dead_letter_row(record) for record in iter_dead_letters(manager, criteria, limit, before)),
+                LIST_COLUMNS,
+            )
             return
-        found = list(pages(review, matching, limit, before))
-        total = review.count(matching) if len(found) == limit else len(found)
+        records = list(iter_dead_letters(manager, criteria, limit, before))
+        total = manager.count(criteria) if len(records) == limit else len(records)
         unpaid = runtime.queries.orders.any_unpaid()
-    cli.rows([row(letter) for letter in found], LISTED, empty="no dead letters")
+    cli.rows([dead_letter_row(record) for record in records], LIST_COLUMNS, empty="no dead letters")
     if unpaid:
-        cli.say("beside these, orders were sent and are not paid: orderwright orders list --payment unpaid")
-    if total > len(found):
-        cli.say(f"{len(found)} of {total}; the next page: --before {found[-1].id}, or `dlq groups` for an overview")
+        cli.echo("some shipped orders are also unpaid; see orderwright orders list --payment unpaid")
+    if total > len(records):
+        cli.echo(f"{len(records)} of {total}; next page: --before {records[-1].id}, or `dlq groups` for an overview")
 
 
 @command(app, "groups", data=True)
 def groups(
-    cli: Cli, wanted: Wanted = None, limit: Annotated[int, typer.Option(help="at most so many", min=1)] = 50
+    cli: Cli, wanted: Wanted = None, limit: Annotated[int, typer.Option(help="maximum number of groups", min=1)] = 50
 ) -> None:
-    """Count dead letters by cause: the class of the error, its words without ids and numbers, and the step or queue."""
+    """Count dead letters by error class, error message (ignoring IDs and numbers), and step or queue."""
     with cli.runtime() as runtime:
-        found = runtime.review().groups(parsed(wanted), limit=limit)
-    rows = [{**asdict(one), "where": one.place} for one in found]
-    cli.rows(rows, GROUPED, empty="no dead letters")
-    if found and cli.form == "table":
-        cli.say(f"one group: `orderwright dlq list group={found[0].group}`")
+        records = runtime.review().groups(build_filter(terms), limit=limit)
+    rows = [{**asdict(entry), "where": entry.place} for entry in records]
+    cli.rows(rows, GROUP_COLUMNS, empty="no dead letters")
+    if records and cli.output_format == "table":
+        cli.echo(f"to list a group: `orderwright dlq list group={records[0].group}`")
 
 
 @command(app, "show", data=True)
-def show(cli: Cli, letter_id: LetterId) -> None:
-    """Show all about one letter: what happened, who decided what, and what a retry would do."""
+def show(cli: Cli, letter_id: DeadLetterId) -> None:
+    """Show a dead letter's error, its history and a preview of a retry."""
     with cli.runtime() as runtime:
         detail = runtime.queries.dead_letter.get(letter_id, personal_data=True)
-    letter, foreseen, advice = detail.record, detail.retry, detail.advice
+    record, retry_preview, advice = detail.record, detail.retry, detail.advice
     history = [entry._asdict() for entry in detail.history]
-    full = {**row(letter), **_whole(letter), "retry_would": asdict(foreseen), "history": history, "advice": advice}
-    if cli.form != "table":
-        cli.object(full)
+    fields = {
+        **dead_letter_row(record),
+        **_message_fields(record),
+        "retry_would": asdict(retry_preview),
+        "history": history,
+        "advice": advice,
+    }
+    if cli.output_format != "table":
+        cli.object(fields)
         return
-    cli.object({key: value for key, value in full.items() if key not in {"retry_would", "history", "advice"}})
-    print("\nA RETRY WOULD")
-    cli.object({key: value for key, value in asdict(foreseen).items() if value not in ("", (), None)})
+    cli.object({key: value for key, value in fields.items() if key not in {"retry_would", "history", "advice"}})
+    print("\nRETRY PREVIEW")
+    cli.object({key: value for key, value in asdict(retry_preview).items() if value not in ("", (), None)})
     if history:
-        print("\nWHAT WAS DECIDED")
+        print("\nHISTORY")
         cli.rows(history, ["at", "type", "by", "note"])
     if advice:
         print(f"\nWHAT TO DO\n{advice}")
@@ -96,82 +107,82 @@ def show(cli: Cli, letter_id: LetterId) -> None:
 @command(app, "export")
 def export(
     cli: Cli,
-    wanted: Wanted = None,
-    limit: Annotated[int | None, typer.Option(help="at most so many", min=1, show_default=False)] = None,
+    terms: FilterTerms = None,
+    limit: Annotated[int | None, typer.Option(help="maximum number of dead letters", min=1, show_default=False)] = None,
 ) -> None:
-    """Write letters as JSON lines to standard output, bodies as base64. They may hold names and addresses of customers."""
+    """Export dead letters as JSON Lines with base64 bodies. The output may contain customer names and addresses."""
     from orderwright.entrypoints.cli.output import to_json
 
-    cli.say("note: bodies and labels may hold personal data; keep the file as you keep your orders")
+    cli.echo("note: bodies and headers may contain personal data; store the export securely")
     count = 0
     with cli.runtime() as runtime:
-        review = runtime.review()
-        for letter in pages(review, parsed(wanted), limit, 0, oldest=True):
-            [whole] = review.letters.get([letter.id])
-            print(to_json({**row(whole), **_whole(whole, encoded=True)}))
+        manager = runtime.review()
+        for record in iter_dead_letters(manager, build_filter(terms), limit, 0, oldest=True):
+            [full_record] = manager.letters.get([record.id])
+            print(to_json({**dead_letter_row(full_record), **_message_fields(full_record, encoded=True)}))
             count += 1
-    cli.say(f"{count} letters")
+    cli.echo(f"{count} dead letters")
 
 
-def parsed(wanted: list[str] | None, state: "DeadLetterState | None" = None) -> "Filter":
-    """The filter that the words make together; open letters unless they name a state."""
+def build_filter(terms: list[str] | None, state: "DeadLetterState | None" = None) -> "Filter":
+    """Parse filter terms. Unless they specify a state, match `state` (by default, open)."""
     from orderwright.application.dead_letters.filters import BadFilter, parse_filter
     from orderwright.application.ports.dead_letters import DeadLetterState
 
     try:
-        return parse_filter(" ".join(wanted or []), now=datetime.now(UTC), state=state or DeadLetterState.OPEN)
-    except BadFilter as bad:
-        raise Usage(str(bad)) from None
+        return parse_filter(" ".join(terms or []), now=datetime.now(UTC), state=state or DeadLetterState.OPEN)
+    except BadFilter as error:
+        raise Usage(str(error)) from None
 
 
-def pages(
-    review: "DeadLetterManager", wanted: "Filter", limit: int | None, after: int, *, oldest: bool = False
+def iter_dead_letters(
+    manager: "DeadLetterManager", criteria: "Filter", limit: int | None, after: int, *, oldest: bool = False
 ) -> "Iterator[DeadLetterRecord]":
-    """Letters page by page, so that tens of thousands need no memory."""
-    left = limit
-    while left is None or left > 0:
-        page = review.page(wanted, after=after, limit=min(PAGE, left or PAGE), newest=not oldest)
+    """Yield matching dead letters, fetching one page at a time to bound memory use."""
+    remaining = limit
+    while remaining is None or remaining > 0:
+        page = manager.page(criteria, after=after, limit=min(PAGE_SIZE, remaining or PAGE_SIZE), newest=not oldest)
         yield from page
-        if len(page) < min(PAGE, left or PAGE):
+        if len(page) < min(PAGE_SIZE, remaining or PAGE_SIZE):
             return
         after = page[-1].id
-        left = left if left is None else left - len(page)
+        remaining = remaining if remaining is None else remaining - len(page)
 
 
-def row(letter: "DeadLetterRecord") -> dict[str, Any]:
-    """A letter as plain data, without its body."""
-    run = letter.run
+def dead_letter_row(record: "DeadLetterRecord") -> dict[str, Any]:
+    """Convert a dead letter to an output row, without its body."""
+    run = record.run
     return {
-        "id": letter.id,
-        "state": letter.state.value,
-        "kind": letter.kind,
-        "where": letter.place,
+        "id": record.id,
+        "state": record.state.value,
+        "kind": record.kind,
+        "where": record.place,
         "order_id": decode_id(run.order_id) if run else None,
         "step": run.step.value if run else None,
         "part": run.part if run else None,
         "ordinal": run.ordinal if run else None,
-        "attempts": letter.attempts,
-        "deaths": letter.deaths,
-        "reason": letter.reason,
-        "cause": letter.cause,
-        "group": letter.group,
-        "origin": letter.origin,
-        "size": letter.size,
-        "first_tried_at": letter.first_tried_at,
-        "first_died_at": letter.first_died_at,
-        "died_at": letter.died_at,
-        "original_of": letter.original_of,
-        "noted_by": letter.noted_by,
-        "noted_at": letter.noted_at,
-        "noted_reason": letter.noted_reason,
+        "attempts": record.attempts,
+        "deaths": record.deaths,
+        "reason": record.reason,
+        "cause": record.cause,
+        "group": record.group,
+        "origin": record.origin,
+        "size": record.size,
+        "first_tried_at": record.first_tried_at,
+        "first_died_at": record.first_died_at,
+        "died_at": record.died_at,
+        "original_of": record.original_of,
+        "noted_by": record.noted_by,
+        "noted_at": record.noted_at,
+        "noted_reason": record.noted_reason,
     }
 
 
-def _whole(letter: "DeadLetterRecord", *, encoded: bool = False) -> dict[str, Any]:
-    if letter.run is not None:
+def _message_fields(record: "DeadLetterRecord", *, encoded: bool = False) -> dict[str, Any]:
+    if record.run is not None:
         return {}
-    body = letter.body or b""
-    labels = {"message_id": letter.message_id, "sha256": letter.sha256, "headers": dict(letter.headers)}
+    body = record.body or b""
+    metadata = {"message_id": record.message_id, "sha256": record.sha256, "headers": dict(record.headers)}
     if encoded:
-        return {**labels, "body_base64": base64.b64encode(body).decode(), "body_is_whole": letter.is_whole}
-    return {**labels, "body": body[:SHOWN].decode("utf-8", "backslashreplace")}
+        return {**metadata, "body_base64": base64.b64encode(body).decode(), "body_is_whole": record.is_whole}
+    return {**metadata, "body": body[:BODY_PREVIEW_BYTES].decode("utf-8", "backslashreplace")}

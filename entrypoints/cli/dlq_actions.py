@@ -1,6 +1,6 @@
-"""`orderwright dlq retry|discard|restore|edit|conclude`: decide about dead letters. Every decision says why and is kept as an event.
+"""`orderwright dlq retry|discard|restore|edit|resolve`: operator actions on dead letters.
 
-What the first three have in common, being decisions about many, is in `dlq_bulk`.
+Each action requires a reason and is stored as an event. `dlq_bulk` implements the bulk options of the first three.
 """
 
 import os
@@ -15,59 +15,77 @@ from typing import Annotated
 import typer
 
 from orderwright.entrypoints.cli.command import Cli, command
-from orderwright.entrypoints.cli.dlq import LetterId, app, pages, parsed
-from orderwright.entrypoints.cli.dlq_bulk import REFUSED_SHOWN, Asked, Reason, bulk, change, person_for, tell
+from orderwright.entrypoints.cli.dlq import DeadLetterId, app, build_filter, iter_dead_letters
+from orderwright.entrypoints.cli.dlq_bulk import (
+    MAX_SHOWN,
+    BulkOptions,
+    Reason,
+    apply_action,
+    bulk_command,
+    current_operator,
+    report_outcomes,
+)
 from orderwright.entrypoints.cli.exit_codes import OK, REFUSED, Usage
 from orderwright.entrypoints.cli.output import cell
 
-FORESEEN = ["letter", "subject", "would_run", "outlook", "request", "key", "inquires_first", "wants"]
-_MOST = 4 * 1024 * 1024
+PREVIEW_COLUMNS = ["letter", "subject", "would_run", "outlook", "request", "key", "inquires_first", "wants"]
+_MAX_BODY_BYTES = 4 * 1024 * 1024
 
 
-@bulk("retry")
-def retry(cli: Cli, asked: Asked) -> int:
-    """Give runs back to their orders and messages to the queues that they came from."""
-    if asked.dry_run:
-        return _foresee(cli, asked)
-    return change(cli, "retry", lambda review, ids, who: review.retry(ids, who), asked)
+@bulk_command("retry")
+def retry(cli: Cli, options: BulkOptions) -> int:
+    """Retry dead letters: requeue failed jobs, and republish messages to their original queues."""
+    if options.dry_run:
+        return _preview_retry(cli, options)
+    return apply_action(cli, "retry", lambda manager, ids, operator: manager.retry(ids, operator), options)
 
 
-@bulk("discard")
-def discard(cli: Cli, asked: Asked) -> int:
-    """Say that nothing will be done about letters. They stay, and `restore` takes it back."""
-    return change(cli, "discard", lambda review, ids, who: review.discard(ids, who), asked)
+@bulk_command("discard")
+def discard(cli: Cli, options: BulkOptions) -> int:
+    """Mark dead letters as discarded. They are retained, and `dlq restore` reopens them."""
+    return apply_action(cli, "discard", lambda manager, ids, operator: manager.discard(ids, operator), options)
 
 
-@bulk("restore")
-def restore(cli: Cli, asked: Asked) -> int:
-    """Take a discard back."""
+@bulk_command("restore")
+def restore(cli: Cli, options: BulkOptions) -> int:
+    """Reopen discarded dead letters."""
     from orderwright.application.ports.dead_letters import DeadLetterState
 
-    return change(cli, "restore", lambda review, ids, who: review.restore(ids, who), asked, DeadLetterState.DISCARDED)
+    return apply_action(
+        cli,
+        "restore",
+        lambda manager, ids, operator: manager.restore(ids, operator),
+        options,
+        DeadLetterState.DISCARDED,
+    )
 
 
 @command(app, "resolve")
-def conclude(
+def resolve(
     cli: Cli,
     *,
-    letter_id: LetterId,
+    letter_id: DeadLetterId,
     happened: Annotated[
         bool | None,
-        typer.Option("--happened/--did-not-happen", help="what the other side's books say", show_default=False),
+        typer.Option(
+            "--happened/--did-not-happen",
+            help="whether the external service performed the operation",
+            show_default=False,
+        ),
     ] = None,
-    reference: Annotated[str, typer.Option(help="what the other side calls it, if it happened")] = "",
-    taken: Annotated[
-        bool, typer.Option("--captured", help="of an authorization: the money is not only reserved, it was taken")
+    reference: Annotated[str, typer.Option(help="the external service's ID of the operation, with --happened")] = "",
+    captured: Annotated[
+        bool, typer.Option("--captured", help="for an authorization: the payment was also captured")
     ] = False,
     reason: Reason = "",
 ) -> int:
-    """Record what you found out about an operation whose outcome nobody knew: it happened, or it did not."""
+    """Resolve an operation with an unknown outcome, after checking the external service's records."""
     if happened is None:
-        raise Usage("say what you found out: --happened with --reference, or --did-not-happen")
-    who = person_for(reason)
+        raise Usage("specify either --happened with --reference, or --did-not-happen")
+    operator = current_operator(reason)
     with cli.runtime() as runtime:
-        outcome = runtime.review().conclude(letter_id, happened, reference, who, taken=taken)
-    cli.say(f"letter {letter_id}: {cell(outcome.words)}")
+        outcome = runtime.review().conclude(letter_id, happened, reference, operator, taken=captured)
+    cli.echo(f"dead letter {letter_id}: {cell(outcome.words)}")
     return OK if outcome.done else REFUSED
 
 
@@ -75,55 +93,59 @@ def conclude(
 def edit(
     cli: Cli,
     *,
-    letter_id: LetterId,
-    file: Annotated[Path | None, typer.Option(help="the new body; - is standard input", show_default=False)] = None,
+    letter_id: DeadLetterId,
+    file: Annotated[
+        Path | None, typer.Option(help="file with the new body; - is standard input", show_default=False)
+    ] = None,
     reason: Reason = "",
-    then_retry: Annotated[bool, typer.Option("--retry", help="send the copy at once")] = False,
+    then_retry: Annotated[bool, typer.Option("--retry", help="retry the edited copy immediately")] = False,
 ) -> int:
-    """Make a copy of a message with another body: in $EDITOR, from a file or from standard input.
+    """Create an edited copy of a dead-lettered message, using $EDITOR, a file or standard input.
 
-    It must be what its queue takes, or nothing is changed. The original stays as it came; the copy is linked to it.
+    The new body must be valid for its queue. The original is retained, and the copy links to it.
     """
-    who = person_for(reason)
+    operator = current_operator(reason)
     with cli.runtime() as runtime:
-        review = runtime.review()
-        body = _new_body(review.letter(letter_id).body or b"", file)
+        manager = runtime.review()
+        body = _new_body(manager.letter(letter_id).body or b"", file)
         if body is None:
-            cli.say("nothing was changed")
+            cli.echo("nothing was changed")
             return OK
-        copy = review.edit(letter_id, body, who)
-        cli.say(f"letter {copy} is the edited copy of {letter_id}")
+        copy_id = manager.edit(letter_id, body, operator)
+        cli.echo(f"dead letter {copy_id} is the edited copy of {letter_id}")
         if not then_retry:
-            cli.say(f"send it: orderwright dlq retry {copy} --reason {shlex.quote(reason)}")
+            cli.echo(f"to retry it: orderwright dlq retry {copy_id} --reason {shlex.quote(reason)}")
             return OK
-        return tell(cli, review.retry([copy], who))
+        return report_outcomes(cli, manager.retry([copy_id], operator))
 
 
-def _foresee(cli: Cli, asked: Asked) -> int:
+def _preview_retry(cli: Cli, options: BulkOptions) -> int:
     with cli.runtime() as runtime:
-        review = runtime.review()
-        if asked.everything:
+        manager = runtime.review()
+        if options.all_matching:
             ids = [
-                letter.id
-                for letter in pages(review, parsed(asked.chosen), asked.limit or REFUSED_SHOWN, 0, oldest=True)
+                record.id
+                for record in iter_dead_letters(
+                    manager, build_filter(options.selection), options.limit or MAX_SHOWN, 0, oldest=True
+                )
             ]
-            total = review.count(parsed(asked.chosen))
+            total = manager.count(build_filter(options.selection))
         else:
-            ids = asked.ids()
+            ids = options.ids()
             total = len(ids)
-        found = review.foresee(ids)
-    cli.rows([asdict(one) for one in found], FORESEEN, empty="no letters match")
-    cli.say(f"nothing was done; shown are {len(found)} of {total} letters")
+        previews = manager.foresee(ids)
+    cli.rows([asdict(preview) for preview in previews], PREVIEW_COLUMNS, empty="no dead letters match")
+    cli.echo(f"dry run: showing {len(previews)} of {total} dead letters")
     return OK
 
 
 def _new_body(old: bytes, file: Path | None) -> bytes | None:
     if file is not None:
-        return sys.stdin.buffer.read(_MOST) if str(file) == "-" else file.read_bytes()[:_MOST]
+        return sys.stdin.buffer.read(_MAX_BODY_BYTES) if str(file) == "-" else file.read_bytes()[:_MAX_BODY_BYTES]
     if not sys.stdin.isatty():
-        raise Usage("there is no terminal for an editor: use --file, with - for standard input")
-    with tempfile.TemporaryDirectory() as folder:
-        path = Path(folder, "message.json")
+        raise Usage("cannot open an editor without a terminal; use --file, with - for standard input")
+    with tempfile.TemporaryDirectory() as directory:
+        path = Path(directory, "message.json")
         path.write_bytes(old)
         _open_editor(path)
         new = path.read_bytes()
@@ -131,6 +153,6 @@ def _new_body(old: bytes, file: Path | None) -> bytes | None:
 
 
 def _open_editor(path: Path) -> None:
-    words = shlex.split(os.environ.get("VISUAL") or os.environ.get("EDITOR") or "vi")
-    if subprocess.call([*words, str(path)]) != 0:
-        raise Usage(f"{words[0]} ended with an error; nothing was changed")
+    editor = shlex.split(os.environ.get("VISUAL") or os.environ.get("EDITOR") or "vi")
+    if subprocess.call([*editor, str(path)]) != 0:
+        raise Usage(f"the editor {editor[0]} exited with an error; nothing was changed")

@@ -1,7 +1,7 @@
-"""Decisions about many dead letters: the options that they share, and how they are carried out.
+"""Options and execution shared by the bulk dead-letter commands `retry`, `discard` and `restore`.
 
-`retry`, `discard` and `restore` take ids, or a filter with `--all-matching`. A bulk decision goes at `--rate`, shows how far it is, stops
-cleanly at the first Ctrl-C and then says how many were done and how to go on.
+Each accepts IDs, or a filter with `--all-matching`. A bulk action is throttled by `--rate` and shows progress. On
+Ctrl-C it stops cleanly and prints the number processed and the command to resume.
 """
 
 import inspect
@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from orderwright.entrypoints.cli.actor import person, required_reason
+from orderwright.entrypoints.cli.actor import current_actor, required_reason
 from orderwright.entrypoints.cli.command import Cli, command
-from orderwright.entrypoints.cli.dlq import FILTER_HELP, app, pages, parsed, row
+from orderwright.entrypoints.cli.dlq import FILTER_HELP, app, build_filter, dead_letter_row, iter_dead_letters
 from orderwright.entrypoints.cli.exit_codes import FAILED, INTERRUPTED, OK, PARTIAL, REFUSED, Usage
 from orderwright.entrypoints.cli.output import cell
 from orderwright.entrypoints.cli.progress import progress
@@ -26,32 +26,35 @@ if TYPE_CHECKING:
     from orderwright.application.dead_letters.decision import Operator
     from orderwright.application.ports.dead_letters import DeadLetterState
 
-Chosen = Annotated[
-    list[str] | None, typer.Argument(metavar="LETTER... | FILTER...", help=f"ids; or {FILTER_HELP}", show_default=False)
+Selection = Annotated[
+    list[str] | None,
+    typer.Argument(metavar="ID... | FILTER...", help=f"dead letter IDs; or {FILTER_HELP}", show_default=False),
 ]
 Reason = Annotated[
-    str, typer.Option("--reason", help="why, for those who come after you (required)", show_default=False)
+    str, typer.Option("--reason", help="an explanation, stored with the change (required)", show_default=False)
 ]
-All = Annotated[bool, typer.Option("--all-matching", help="all letters that match the filter, not only named ones")]
-Limit = Annotated[int | None, typer.Option(help="with --all-matching: at most so many", min=1, show_default=False)]
+All = Annotated[bool, typer.Option("--all-matching", help="select dead letters by filter instead of by ID")]
+Limit = Annotated[
+    int | None, typer.Option(help="with --all-matching: maximum number to process", min=1, show_default=False)
+]
 Rate = Annotated[
-    str | None, typer.Option(help="with --all-matching: so many, as in 50/s or 600/min", show_default=False)
+    str | None, typer.Option(help="with --all-matching: rate limit, such as 50/s or 600/min", show_default=False)
 ]
-DryRun = Annotated[bool, typer.Option("--dry-run", help="say what would happen, and do nothing")]
-Yes = Annotated[bool, typer.Option("--yes", help="do not ask before a bulk decision")]
+DryRun = Annotated[bool, typer.Option("--dry-run", help="show the effect without changing anything")]
+Yes = Annotated[bool, typer.Option("--yes", help="skip the confirmation prompt")]
 
 
-Decide = Callable[["DeadLetterManager", Sequence[int], "Operator"], "list[Outcome]"]
-REFUSED_SHOWN = 20
+Action = Callable[["DeadLetterManager", Sequence[int], "Operator"], "list[Outcome]"]
+MAX_SHOWN = 20
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Asked:
-    """What a decision about many was asked with."""
+class BulkOptions:
+    """The command-line options of a bulk action."""
 
-    chosen: list[str]
+    selection: list[str]
     reason: str
-    everything: bool
+    all_matching: bool
     limit: int | None
     rate_text: str | None
     dry_run: bool
@@ -59,28 +62,28 @@ class Asked:
 
     @property
     def rate(self) -> float | None:
-        """Letters a second. Raises `Usage`."""
-        return per_second(self.rate_text)
+        """The rate limit in dead letters per second. Raises `Usage` if it is invalid."""
+        return parse_rate(self.rate_text)
 
     def ids(self) -> list[int]:
-        """The named letters."""
-        return ids_of(self.chosen)
+        """Parse the selection as dead letter IDs."""
+        return parse_ids(self.selection)
 
     def command(self, verb: str) -> str:
-        """The command that goes on."""
-        words = ["orderwright", "dlq", verb, "--all-matching", *self.chosen, "--reason", self.reason]
-        words += ["--rate", self.rate_text] if self.rate_text else []
-        return shlex.join(words)
+        """Return the shell command that resumes an interrupted action."""
+        arguments = ["orderwright", "dlq", verb, "--all-matching", *self.selection, "--reason", self.reason]
+        arguments += ["--rate", self.rate_text] if self.rate_text else []
+        return shlex.join(arguments)
 
 
-def bulk(verb: str) -> Callable[[Callable[[Cli, Asked], int]], None]:
-    """Register a decision about many as `dlq VERB`, with the options of `_asked`."""
+def bulk_command(verb: str) -> Callable[[Callable[[Cli, BulkOptions], int]], None]:
+    """Register a bulk action as `dlq VERB`, with the options of `_parse_options`."""
 
-    def register(body: Callable[[Cli, Asked], int]) -> None:
+    def register(body: Callable[[Cli, BulkOptions], int]) -> None:
         def run(cli: Cli, **options: Any) -> int:  # noqa: ANN401 - whatever typer parsed
-            return body(cli, _asked(**options))
+            return body(cli, _parse_options(**options))
 
-        shared = inspect.signature(_asked).parameters.values()
+        shared = inspect.signature(_parse_options).parameters.values()
         first = inspect.Parameter("cli", inspect.Parameter.POSITIONAL_ONLY, annotation=Cli)
         run.__dict__["__signature__"] = inspect.Signature([first, *shared])
         run.__doc__ = body.__doc__
@@ -89,21 +92,21 @@ def bulk(verb: str) -> Callable[[Callable[[Cli, Asked], int]], None]:
     return register
 
 
-def _asked(  # noqa: PLR0913 - one option each
+def _parse_options(  # noqa: PLR0913 - one parameter per option
     *,
-    chosen: Chosen = None,
+    selection: Selection = None,
     reason: Reason = "",
     all_matching: All = False,
     limit: Limit = None,
     rate: Rate = None,
     dry_run: DryRun = False,
     yes: Yes = False,
-) -> Asked:
-    per_second(rate)
-    return Asked(
-        chosen=chosen or [],
+) -> BulkOptions:
+    parse_rate(rate)
+    return BulkOptions(
+        selection=selection or [],
         reason=reason,
-        everything=all_matching,
+        all_matching=all_matching,
         limit=limit,
         rate_text=rate,
         dry_run=dry_run,
@@ -111,93 +114,95 @@ def _asked(  # noqa: PLR0913 - one option each
     )
 
 
-def ids_of(chosen: Sequence[str]) -> list[int]:
-    """Ids, and nothing else. Raises `Usage`."""
-    if not chosen:
-        raise Usage("name letters by their ids, or choose them by a filter with --all-matching")
-    for one in chosen:
-        if not (one.isascii() and one.isdecimal() and len(one) <= 15):
-            raise Usage(f"{cell(one)[:40]!r} is no id; to choose by a filter, add --all-matching")
-    return [int(one) for one in chosen]
+def parse_ids(selection: Sequence[str]) -> list[int]:
+    """Parse dead letter IDs. Raises `Usage` if there are none or one is invalid."""
+    if not selection:
+        raise Usage("specify dead letter IDs, or a filter with --all-matching")
+    for text in selection:
+        if not (text.isascii() and text.isdecimal() and len(text) <= 15):
+            raise Usage(f"{cell(text)[:40]!r} is not a dead letter ID; to use a filter, add --all-matching")
+    return [int(text) for text in selection]
 
 
-def per_second(rate: str | None) -> float | None:
-    """`50/s`, `600/min` or `50`. Raises `Usage`."""
+def parse_rate(rate: str | None) -> float | None:
+    """Convert `50/s`, `600/min` or `50` to a rate per second. Raises `Usage` if it is invalid."""
     if rate is None:
         return None
     number, _, unit = rate.partition("/")
-    sizes = {"": 1.0, "s": 1.0, "min": 60.0, "m": 60.0, "h": 3600.0}
+    unit_seconds = {"": 1.0, "s": 1.0, "min": 60.0, "m": 60.0, "h": 3600.0}
     try:
-        value = float(number) / sizes[unit]
+        value = float(number) / unit_seconds[unit]
     except (ValueError, KeyError):
         value = 0.0
     if not 0.0001 <= value <= 100_000:
-        raise Usage(f"--rate {cell(rate)[:40]!r}: write it as 50/s, 600/min or 100/h")
+        raise Usage(f"--rate {cell(rate)[:40]!r}: expected a rate such as 50/s, 600/min or 100/h")
     return value
 
 
-def change(cli: Cli, verb: str, decide: Decide, asked: Asked, state: "DeadLetterState | None" = None) -> int:
-    """Carry out a decision, or only say what it would concern."""
-    if asked.dry_run:
-        return _count(cli, verb, asked, state)
-    who = person_for(asked.reason)
-    if not asked.everything:
-        if asked.limit or asked.rate:
-            raise Usage("--limit and --rate belong to --all-matching")
-        ids = asked.ids()
+def apply_action(
+    cli: Cli, verb: str, action: Action, options: BulkOptions, state: "DeadLetterState | None" = None
+) -> int:
+    """Apply or preview an action on the selected dead letters, and return the exit code."""
+    if options.dry_run:
+        return _preview(cli, verb, options, state)
+    operator = current_operator(options.reason)
+    if not options.all_matching:
+        if options.limit or options.rate:
+            raise Usage("--limit and --rate require --all-matching")
+        ids = options.ids()
         with cli.runtime() as runtime:
-            return tell(cli, decide(runtime.review(), ids, who))
-    wanted = parsed(asked.chosen, state)
+            return report_outcomes(cli, action(runtime.review(), ids, operator))
+    criteria = build_filter(options.selection, state)
     with cli.runtime() as runtime:
-        review = runtime.review()
-        total = review.count(wanted)
+        manager = runtime.review()
+        total = manager.count(criteria)
         if not total:
-            cli.say("no letters match")
+            cli.echo("no dead letters match")
             return OK
-        _confirm(verb, min(total, asked.limit or total), yes=asked.yes)
-        tally = _drive(verb, lambda ids: decide(review, ids, who), review, asked, state)
-    return _report(cli, verb, asked, tally)
+        _confirm(verb, min(total, options.limit or total), yes=options.yes)
+        tally = _run_redrive(verb, lambda ids: action(manager, ids, operator), manager, options, state)
+    return _report(cli, verb, options, tally)
 
 
-def _drive(
+def _run_redrive(
     verb: str,
-    decide: "Callable[[Sequence[int]], list[Outcome]]",
-    review: "DeadLetterManager",
-    asked: Asked,
+    action: "Callable[[Sequence[int]], list[Outcome]]",
+    manager: "DeadLetterManager",
+    options: BulkOptions,
     state: "DeadLetterState | None",
 ) -> "Tally":
     from orderwright.application.dead_letters import Redrive
 
     with stopping() as stopper, progress(f"{verb}") as show:
-        drive = Redrive(
-            pages=review,
-            decide=decide,
+        redrive = Redrive(
+            pages=manager,
+            decide=action,
             wait=stopper.wait,
-            rate=asked.rate,
-            limit=asked.limit,
+            rate=options.rate,
+            limit=options.limit,
             on_progress=show,
         )
-        return drive.run(parsed(asked.chosen, state), review.now())
+        return redrive.run(build_filter(options.selection, state), manager.now())
 
 
-def _report(cli: Cli, verb: str, asked: Asked, tally: "Tally") -> int:
-    for outcome in tally.refused[:REFUSED_SHOWN]:
-        cli.say(f"letter {outcome.letter}: {cell(outcome.words)}")
-    if tally.not_done > REFUSED_SHOWN:
-        cli.say(f"... and {tally.not_done - REFUSED_SHOWN} more that were not done")
-    cli.say(f"{verb}: {tally.done} of {tally.total} letters done, {tally.not_done} not done")
+def _report(cli: Cli, verb: str, options: BulkOptions, tally: "Tally") -> int:
+    for outcome in tally.refused[:MAX_SHOWN]:
+        cli.echo(f"dead letter {outcome.letter}: {cell(outcome.words)}")
+    if tally.not_done > MAX_SHOWN:
+        cli.echo(f"... and {tally.not_done - MAX_SHOWN} more skipped")
+    cli.echo(f"{verb}: {tally.done} of {tally.total} dead letters processed, {tally.not_done} skipped")
     if tally.stopped:
-        cli.say(f"stopped; to go on: {asked.command(verb)}")
+        cli.echo(f"interrupted; to resume: {options.command(verb)}")
         return INTERRUPTED
     if tally.not_done:
         return PARTIAL if tally.done else FAILED
     return OK
 
 
-def tell(cli: Cli, outcomes: "Sequence[Outcome]") -> int:
-    """What became of each letter, and the exit code."""
+def report_outcomes(cli: Cli, outcomes: "Sequence[Outcome]") -> int:
+    """Print the outcome for each dead letter and return the exit code."""
     for outcome in outcomes:
-        cli.say(f"letter {outcome.letter}: {cell(outcome.words)}")
+        cli.echo(f"dead letter {outcome.letter}: {cell(outcome.words)}")
     done = sum(outcome.done for outcome in outcomes)
     return OK if done == len(outcomes) else (PARTIAL if done else REFUSED)
 
@@ -206,30 +211,32 @@ def _confirm(verb: str, count: int, *, yes: bool) -> None:
     if yes:
         return
     if not sys.stdin.isatty():
-        raise Usage(f"this would {verb} {count} letters; say --yes, or look first with --dry-run")
-    if typer.prompt(f"this will {verb} {count} letters; type the number to go on", err=True) != str(count):
-        raise Usage("that was not the number; nothing was done")
+        raise Usage(f"this would {verb} {count} dead letters; pass --yes to confirm, or --dry-run to preview")
+    if typer.prompt(f"this will {verb} {count} dead letters; type the number to continue", err=True) != str(count):
+        raise Usage("the confirmation did not match; nothing was changed")
 
 
-def _count(cli: Cli, verb: str, asked: Asked, state: "DeadLetterState | None") -> int:
+def _preview(cli: Cli, verb: str, options: BulkOptions, state: "DeadLetterState | None") -> int:
     with cli.runtime() as runtime:
-        review = runtime.review()
-        if not asked.everything:
-            found = review.letters.get(asked.ids())
-            total = len(found)
+        manager = runtime.review()
+        if not options.all_matching:
+            records = manager.letters.get(options.ids())
+            total = len(records)
         else:
-            wanted = parsed(asked.chosen, state)
-            total = min(review.count(wanted), asked.limit or 2**62)
-            found = list(pages(review, wanted, min(total, REFUSED_SHOWN) or 1, 0, oldest=True))
+            criteria = build_filter(options.selection, state)
+            total = min(manager.count(criteria), options.limit or 2**62)
+            records = list(iter_dead_letters(manager, criteria, min(total, MAX_SHOWN) or 1, 0, oldest=True))
     cli.rows(
-        [row(letter) for letter in found], ["id", "state", "where", "order_id", "reason"], empty="no letters match"
+        [dead_letter_row(record) for record in records],
+        ["id", "state", "where", "order_id", "reason"],
+        empty="no dead letters match",
     )
-    cli.say(f"nothing was done; `{verb}` would concern {total} letters")
+    cli.echo(f"dry run: would {verb} {total} dead letters")
     return OK
 
 
-def person_for(reason: str) -> "Operator":
-    """Who decides, and why. Raises `Usage` without a reason."""
+def current_operator(reason: str) -> "Operator":
+    """Return the current user as an operator with this reason. Raises `Usage` if the reason is empty."""
     from orderwright.application.dead_letters.decision import Operator
 
-    return Operator(by=person(), reason=required_reason(reason))
+    return Operator(by=current_actor(), reason=required_reason(reason))

@@ -1,4 +1,4 @@
-"""`orderwright doctor`: says whether this installation is well."""
+"""`orderwright doctor`: run diagnostic checks on the installation."""
 
 from dataclasses import asdict, replace
 from typing import Annotated
@@ -6,22 +6,22 @@ from typing import Annotated
 import typer
 
 from orderwright.entrypoints.cli.app import app
-from orderwright.entrypoints.cli.command import GATEWAY, Cli, command
+from orderwright.entrypoints.cli.command import GATEWAY_OPTIONS, Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED
 from orderwright.entrypoints.cli.progress import progress
 
 
-@command(app, "doctor", data=True, settings=GATEWAY)
+@command(app, "doctor", data=True, settings=GATEWAY_OPTIONS)
 def doctor(
     cli: Cli,
     *,
     verify_all: Annotated[
-        bool, typer.Option("--verify-all", help="read every event as well, and compare all books with each other")
+        bool, typer.Option("--verify-all", help="also read every event and cross-check all records")
     ] = False,
 ) -> int:
-    """Check the installation; each finding comes with the promise it is about and the command that mends it.
+    """Check the installation. Each finding names the affected guarantee and a suggested fix.
 
-    Exit code 1 if a check fails.
+    Exits with code 1 if a check fails.
     """
     from orderwright.application.doctor import examine
     from orderwright.application.doctor.findings import check_title
@@ -29,7 +29,7 @@ def doctor(
 
     with cli.runtime() as runtime, progress("reading events") as show:
         findings = list(examine(health_checks(runtime, verify_all=verify_all, on_progress=show)))
-    if cli.form == "table":
+    if cli.output_format == "table":
         findings = [replace(finding, check=check_title(finding.check)) for finding in findings]
     cli.rows([asdict(finding) for finding in findings], ["state", "check", "promise", "why", "fix"])
     return FAILED if any(finding.state == "fail" for finding in findings) else 0

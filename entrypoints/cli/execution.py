@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from orderwright.domain.keys import decode_id
-from orderwright.entrypoints.cli.actor import person
+from orderwright.entrypoints.cli.actor import current_actor
 from orderwright.entrypoints.cli.command import Cli
 from orderwright.entrypoints.cli.exit_codes import OK, REFUSED, Usage
 from orderwright.entrypoints.cli.ids import parse_id
@@ -43,7 +43,7 @@ def parse_lines(options: list[str] | None) -> list[tuple[int, int]] | None:
 def execute(cli: Cli, command: "OrderCommand", *, key: str, dry_run: bool) -> int:
     """Run a command, print its result and return the exit code."""
     with cli.runtime() as runtime:
-        result = runtime.handler(dry_run=dry_run).execute(command, actor=person(), key=key, dry_run=dry_run)
+        result = runtime.handler(dry_run=dry_run).execute(command, actor=current_actor(), key=key, dry_run=dry_run)
     return report(cli, command.order_id, result, dry_run=dry_run)
 
 
@@ -53,7 +53,7 @@ def report(cli: Cli, subject: str, result: "CommandResult", *, dry_run: bool, du
         subject += f" parcel {result.effect.parcel}"
     if result.effect.refund_number:
         subject += f": refund {result.effect.refund_number}"
-    cli.say(f"{'dry run: ' if dry_run else ''}{subject}: {describe(result, duplicate)}")
+    cli.echo(f"{'dry run: ' if dry_run else ''}{subject}: {describe(result, duplicate)}")
     return REFUSED if result.status == "too_late" else OK
 
 
@@ -62,7 +62,7 @@ def describe(result: "CommandResult", duplicate: str = "") -> str:
     events = ", ".join(dict.fromkeys(result.events))
     match result.status:
         case "too_late":
-            reason = result.refusal or "the carrier has everything; a return is offered"
+            reason = result.refusal or "everything has already shipped; a return is offered"
             return f"too late, {reason}" + (f" ({events})" if events else "")
         case "duplicate":
             text = duplicate or "already done with this key, nothing to do"
@@ -73,5 +73,5 @@ def describe(result: "CommandResult", duplicate: str = "") -> str:
     if result.effect.unbilled:
         text += "; correct the stock (orderwright stock adjust) and recall the parcel"
     if result.awaited:
-        text += f"; waits for the outcome of {', '.join(result.awaited)}"
+        text += f"; waiting for the outcome of {', '.join(result.awaited)}"
     return text

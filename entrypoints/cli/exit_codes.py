@@ -1,4 +1,4 @@
-"""From an error to an exit code and one clear sentence. Only defects of our own keep their traceback."""
+"""Map expected errors to exit codes and one-line messages. Only bugs produce a traceback."""
 
 from orderwright.application.ports.settings_store import StaleVersion
 from orderwright.domain.errors import (
@@ -14,11 +14,11 @@ OK, FAILED, USAGE, REFUSED, PARTIAL, UNREACHABLE, INTERRUPTED = 0, 1, 2, 3, 4, 5
 
 
 class Usage(OrderwrightError):
-    """An argument that cannot be used; the message says which and why."""
+    """An invalid command-line argument."""
 
 
 def exit_code(error: OrderwrightError) -> int:
-    """The documented code of an error."""
+    """Return the documented exit code for an error."""
     match error:
         case StoreUnavailable() | BrokerUnavailable() | Unavailable():
             return UNREACHABLE
@@ -30,18 +30,18 @@ def exit_code(error: OrderwrightError) -> int:
             return FAILED
 
 
-def sentence(error: BaseException) -> str:
-    """What is told to a person."""
+def error_message(error: BaseException) -> str:
+    """Return the user-facing message for an error."""
     if isinstance(error, StoreUnavailable):
         return f"{error.reason}; see `orderwright doctor`"
     if isinstance(error, OSError):
-        place = f"{error.filename}: " if error.filename else ""
-        return f"{place}{error.strerror or error}"
-    if is_lack_of_threads(error):
-        return "the system gives this process no more threads; raise the limit (ulimit -u, TasksMax= of a unit, pids of a container)"
+        prefix = f"{error.filename}: " if error.filename else ""
+        return f"{prefix}{error.strerror or error}"
+    if is_thread_limit_error(error):
+        return "cannot start a thread; raise the limit (ulimit -u, systemd TasksMax= or the container's pids limit)"
     return str(error)
 
 
-def is_lack_of_threads(error: BaseException | None) -> bool:
-    """The system would not start another thread; Python has no class of its own for that."""
+def is_thread_limit_error(error: BaseException | None) -> bool:
+    """Return whether a thread failed to start. Python has no dedicated exception class for this."""
     return isinstance(error, RuntimeError) and str(error) == "can't start new thread"

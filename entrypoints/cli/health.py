@@ -1,4 +1,7 @@
-"""`orderwright health`: for the probes of containers. `entrypoints.cli.main` answers it before this module is even imported."""
+"""`orderwright health`: liveness and readiness probes for containers.
+
+For speed, `entrypoints.cli.main` normally runs the probe without importing this module.
+"""
 
 from pathlib import Path
 from typing import Annotated
@@ -8,27 +11,25 @@ import typer
 from orderwright.application.support import health
 from orderwright.entrypoints.cli.app import group
 
-app = group(
-    "health", "Ask the heartbeat of a role whether it is alive and ready; reads one file and connects to nothing."
-)
+app = group("health", "Liveness and readiness probes. They read a heartbeat file and open no connections.")
 
-Folder = Annotated[
+RuntimeDir = Annotated[
     Path | None,
-    typer.Option("--runtime-dir", help=f"where the heartbeat is (env {health.VARIABLE})", show_default=False),
+    typer.Option("--runtime-dir", help=f"heartbeat directory (env {health.VARIABLE})", show_default=False),
 ]
 
 
 @app.command("live")
-def live(runtime_dir: Folder = None) -> None:
-    """Exit with 0 while the role's loop turns, else with 1."""
-    _ask("live", runtime_dir)
+def live(runtime_dir: RuntimeDir = None) -> None:
+    """Exit with code 0 if the process's main loop is running, otherwise 1."""
+    _run_probe("live", runtime_dir)
 
 
 @app.command("ready")
-def ready(runtime_dir: Folder = None) -> None:
-    """Exit with 0 if the role has lately reached what it needs, else with 1."""
-    _ask("ready", runtime_dir)
+def ready(runtime_dir: RuntimeDir = None) -> None:
+    """Exit with code 0 if the process recently reached its dependencies, otherwise 1."""
+    _run_probe("ready", runtime_dir)
 
 
-def _ask(question: str, folder: Path | None) -> None:
-    raise typer.Exit(health.main([question, *(["--runtime-dir", str(folder)] if folder else [])]))
+def _run_probe(probe: str, directory: Path | None) -> None:
+    raise typer.Exit(health.main([probe, *(["--runtime-dir", str(directory)] if directory else [])]))

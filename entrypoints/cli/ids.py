@@ -1,4 +1,4 @@
-"""Keys at the command line: typed as the shop writes them, shown as they were typed."""
+"""Validate IDs given on the command line and encode them for storage."""
 
 from unicodedata import normalize
 
@@ -8,13 +8,13 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 
 
 def parse_id(text: str, name: str) -> str:
-    """The inner form of the key that was given as `name`. Raises `Usage`."""
+    """Validate and encode an ID. Raises `Usage`, naming the argument `name`."""
     try:
         return keys.encode_id(keys.checked(text, name))
-    except CommandRefused as refused:
-        raise Usage(str(refused)) from None
+    except CommandRefused as error:
+        raise Usage(str(error)) from None
 
 
-def beginning(text: str) -> str:
-    """The inner form of the first characters of a key."""
+def encode_prefix(text: str) -> str:
+    """Encode the start of an ID for a prefix search."""
     return keys.encode_id(normalize("NFC", text[: keys.LONGEST]))

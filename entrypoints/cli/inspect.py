@@ -1,4 +1,4 @@
-"""Commands that only look: `config show`, `schemas export`."""
+"""Commands that need no database: `config show` and `schemas export`."""
 
 from pathlib import Path
 from typing import Annotated
@@ -8,34 +8,34 @@ import typer
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, command
 
-config = group("config", "The settings that are in force. Connects to nothing.")
-schemas = group("schemas", "JSON Schemas of what goes in and what is stored. Connects to nothing.")
+config = group("config", "Show the startup configuration. Works offline.")
+schemas = group("schemas", "Export JSON Schemas of orders and events. Works offline.")
 
 
 @command(config, "show", data=True)
 def show(
-    cli: Cli, *, origin: Annotated[bool, typer.Option("--origin", help="say where each value comes from")] = False
+    cli: Cli, *, origin: Annotated[bool, typer.Option("--origin", help="show the source of each value")] = False
 ) -> None:
     """Show every setting; secrets are masked."""
     from orderwright.application.settings.model import with_aliases
 
     settings, origins = cli.loaded
     values = settings.model_dump(mode="json")
-    if cli.form != "table":
+    if cli.output_format != "table":
         values, origins = with_aliases(values), with_aliases(origins)
-    if cli.form != "table" and not origin:
+    if cli.output_format != "table" and not origin:
         cli.object(values)
         return
     rows = [{"setting": name, "value": value, "origin": origins[name]} for name, value in values.items()]
     cli.rows(rows, ["setting", "value", "origin"] if origin else ["setting", "value"])
-    if cli.form == "table":
-        cli.say("some of these may be overridden while the program runs: `orderwright settings get`")
+    if cli.output_format == "table":
+        cli.echo("live settings may override some of these values; see `orderwright settings get`")
 
 
 @command(schemas, "export")
-def export(cli: Cli, folder: Annotated[Path, typer.Argument(help="where to write them")] = Path("schemas")) -> None:
-    """Write the schema of an order, and one of every event that is stored."""
+def export(cli: Cli, directory: Annotated[Path, typer.Argument(help="output directory")] = Path("schemas")) -> None:
+    """Write the JSON Schemas of an order submission and of every stored event."""
     from orderwright.entrypoints.bootstrap import export_schemas
 
-    for path in export_schemas(folder):
-        cli.say(f"wrote {path}")
+    for path in export_schemas(directory):
+        cli.echo(f"wrote {path}")

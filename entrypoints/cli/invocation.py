@@ -1,4 +1,4 @@
-"""How this program was called, so that the commands it prints can be pasted."""
+"""Detect how the CLI was invoked, so that suggested commands can be pasted into a shell."""
 
 import os
 import shlex
@@ -8,14 +8,14 @@ from shutil import which
 
 
 def program() -> str:
-    """`orderwright` where that is this very program, else the way to it."""
+    """Return `orderwright` if PATH resolves it to this program, otherwise an explicit command."""
     name = Path(sys.argv[0])
     if name.name == "__main__.py":
-        return f"{_near(sys.executable)} -m workers"
-    found = which("orderwright")
-    return "orderwright" if found and Path(found).samefile(name) else _near(str(name))
+        return f"{_short_path(sys.executable)} -m orderwright"
+    on_path = which("orderwright")
+    return "orderwright" if on_path and Path(on_path).samefile(name) else _short_path(str(name))
 
 
-def _near(path: str) -> str:
+def _short_path(path: str) -> str:
     relative = os.path.relpath(path)
     return shlex.quote(path if relative.startswith("..") else relative)

@@ -1,19 +1,19 @@
-"""`orderwright leases`: who has which named work to itself, and for how long."""
+"""`orderwright leases`: show lease owners and expiry times."""
 
 from dataclasses import asdict
 
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, command
 
-app = group("leases", "Leases: which process has which named work to itself.")
+app = group("leases", "Show which processes hold leases on exclusive tasks.")
 
 COLUMNS = ["name", "state", "holder", "epoch", "since", "expires_at", "beacon"]
 
 
 @command(app, "list", data=True)
 def list_leases(cli: Cli) -> None:
-    """List every lease that somebody has or had and did not give back; `free` ones can be taken at once."""
+    """List all unreleased leases. Those marked `free` can be acquired immediately."""
     with cli.runtime() as runtime:
-        found = runtime.coordination.held()
-    rows = [{**asdict(one), "state": "held" if one.held else "free"} for one in found]
-    cli.rows(rows, COLUMNS, empty="nobody holds a lease")
+        leases = runtime.coordination.held()
+    rows = [{**asdict(lease), "state": "held" if lease.held else "free"} for lease in leases]
+    cli.rows(rows, COLUMNS, empty="no leases are held")

@@ -1,4 +1,4 @@
-"""`orderwright migrate`: the schema of the database."""
+"""`orderwright migrate`: manage database schema migrations and privileges."""
 
 from dataclasses import asdict
 from typing import Annotated
@@ -9,20 +9,20 @@ from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 
-app = group("migrate", "Bring the database to the schema of this version, or see where it stands.")
+app = group("migrate", "Apply and inspect database schema migrations.")
 
 
 @command(app, "up")
 def up(cli: Cli) -> None:
-    """Apply what is pending. Two at once are safe; a second run finds nothing to do."""
+    """Apply pending migrations. Safe to repeat or to run concurrently."""
     with cli.runtime() as runtime:
-        done = runtime.maintenance.migrations().up(on_progress=lambda name: cli.say(f"applied {name}"))
-    cli.say(f"{len(done)} applied" if done else "nothing to do: the database is up to date")
+        applied = runtime.maintenance.migrations().up(on_progress=lambda name: cli.echo(f"applied {name}"))
+    cli.echo(f"{len(applied)} applied" if applied else "nothing to do: the database is up to date")
 
 
 @command(app, "status", data=True)
 def status(cli: Cli) -> None:
-    """List what is applied and what is pending."""
+    """List applied and pending migrations."""
     with cli.runtime() as runtime:
         lines = runtime.maintenance.migrations().status()
     cli.rows([asdict(line) for line in lines], ["version", "name", "state", "applied_at"])
@@ -30,17 +30,17 @@ def status(cli: Cli) -> None:
 
 @command(app, "check")
 def check(cli: Cli) -> int:
-    """Exit with 0 if nothing is pending, else with 1; for scripts."""
+    """Exit with code 1 if migrations are pending, otherwise 0."""
     with cli.runtime() as runtime:
         pending = runtime.maintenance.migrations().check()
     for name in pending:
-        cli.say(f"pending: {name}")
+        cli.echo(f"pending: {name}")
     return FAILED if pending else 0
 
 
 @command(app, "wait")
-def wait(cli: Cli, timeout: Annotated[float, typer.Option(help="seconds until it is given up", min=0)] = 60.0) -> None:
-    """Wait until the database answers and nothing is pending; for containers that start together."""
+def wait(cli: Cli, timeout: Annotated[float, typer.Option(help="maximum wait in seconds", min=0)] = 60.0) -> None:
+    """Wait until the database is reachable and fully migrated. Useful at container startup."""
     with cli.runtime() as runtime:
         runtime.maintenance.migrations().wait(timeout_s=timeout)
 
@@ -55,30 +55,33 @@ def sql(_cli: Cli) -> None:
 
 
 @command(app, "grants")
-def grants(  # noqa: PLR0913 - one option each
+def grants(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
-    writer: Annotated[str | None, typer.Option(help="role of intake, workers, relay, keeper")] = None,
-    projector: Annotated[str | None, typer.Option(help="role of the projectors")] = None,
-    reader: Annotated[str | None, typer.Option(help="role that only reads")] = None,
+    writer: Annotated[str | None, typer.Option(help="role for intake, workers, relay and dlq-consumer")] = None,
+    projector: Annotated[str | None, typer.Option(help="role for projectors")] = None,
+    reader: Annotated[str | None, typer.Option(help="read-only role")] = None,
     keys: Annotated[
-        str | None, typer.Option(help="role of ORDERWRIGHT_KEYS_URL, which takes the keys of people from the writer")
+        str | None, typer.Option(help="role in ORDERWRIGHT_KEYS_URL; the writer then loses access to customer keys")
     ] = None,
-    broker: Annotated[str | None, typer.Option(help="role of the queues behind pgmq://")] = None,
+    broker: Annotated[str | None, typer.Option(help="role for the pgmq:// queues")] = None,
     sql_only: Annotated[bool, typer.Option("--sql", help="print the statements instead of executing them")] = False,
 ) -> int:
-    """Give existing database roles the least rights they need, and take away others. Run it as the owner, after each `migrate up`."""
-    given = {"writer": writer, "projector": projector, "reader": reader, "keys": keys, "broker": broker}
-    names = {kind: name for kind, name in given.items() if name}
+    """Grant existing database roles the minimum privileges they need, and revoke all others.
+
+    Run this as the database owner after each `migrate up`.
+    """
+    roles = {"writer": writer, "projector": projector, "reader": reader, "keys": keys, "broker": broker}
+    names = {kind: name for kind, name in roles.items() if name}
     if not names:
-        raise Usage("name at least one role: --writer, --projector, --reader, --keys, --broker")
+        raise Usage("specify at least one role: --writer, --projector, --reader, --keys, --broker")
     with cli.runtime() as runtime:
         migrations = runtime.maintenance.migrations()
         if sql_only:
             print(migrations.grants_script(names), end="")
             return 0
-        left = migrations.grant(names)
-    cli.say(f"granted to {', '.join(names.values())}")
-    for statement in left:
-        cli.say(f"not ours to do, ask an administrator: {statement}")
+        remaining = migrations.grant(names)
+    cli.echo(f"granted to {', '.join(names.values())}")
+    for statement in remaining:
+        cli.echo(f"insufficient privileges; ask a database administrator to run: {statement}")
     return 0

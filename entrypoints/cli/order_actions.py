@@ -1,4 +1,4 @@
-"""`orderwright orders cancel|hold|release|change|collect|parcel`."""
+"""CLI commands that change an order: `orderwright orders cancel|hold|release|change|collect|parcel`."""
 
 import shlex
 import sys
@@ -13,8 +13,8 @@ import typer
 from orderwright.domain.keys import decode_id, encode_id
 from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.process.runs import RunKey
+from orderwright.entrypoints.cli.actor import current_actor
 from orderwright.entrypoints.cli.actor import note as parse_note
-from orderwright.entrypoints.cli.actor import person
 from orderwright.entrypoints.cli.bulk import execute_rows
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.execution import DryRun, Key, Note, checked_id, execute, parse_lines, report
@@ -48,10 +48,10 @@ class OutcomeChoice(StrEnum):
 
 
 @command(app, "cancel")
-def cancel(  # noqa: PLR0913 - one option each
+def cancel(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
-    order_id: Annotated[str | None, typer.Argument(metavar="ORDER")] = None,
+    order_id: Annotated[str | None, typer.Argument(metavar="ORDER", help="order ID; omit with --file")] = None,
     line: Annotated[
         list[str] | None,
         typer.Option(help="only these units: 2:1 is one unit of line 2 (lines count from 1); may be repeated"),
@@ -81,9 +81,9 @@ def cancel(  # noqa: PLR0913 - one option each
     with cli.runtime() as runtime:
         handler, encoded = runtime.handler(), encode_id(request.order_id)
         before = handler.known(encoded).view.order.cancellations
-        result = handler.execute(request, actor=person(), key=key)
+        result = handler.execute(request, actor=current_actor(), key=key)
         if result.applied:
-            return _await_end(cli, handler, encoded, before)
+            return _wait_for_cancellation(cli, handler, encoded, before)
     return report(cli, request.order_id, result, dry_run=False)
 
 
@@ -101,40 +101,40 @@ def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str, *, key: 
             request = CancelOrder(
                 decode_id(row.order_id), lines=row.lines or None, reason=row.reason or reason, note=row.note or note
             )
-            return handler.execute(request, actor=person(), key=key, dry_run=dry_run)
+            return handler.execute(request, actor=current_actor(), key=key, dry_run=dry_run)
 
         return execute_rows(cli, rows, cancel_row, summary="cancellations requested", dry_run=dry_run)
 
 
-def _await_end(cli: Cli, handler: "CommandHandler", key: str, before: int) -> int:
+def _wait_for_cancellation(cli: Cli, handler: "CommandHandler", order_id: str, before: int) -> int:
     """Poll until the cancellation completes. `before` is the number of cancellations completed earlier."""
     next_at = time.monotonic() + REPORT_INTERVAL_S
-    while (order := (known := handler.known(key)).view.order).cancelling:
+    while (order := (loaded := handler.known(order_id)).view.order).cancelling:
         if time.monotonic() > next_at:
-            cli.say(f"{decode_id(key)}: waits for {_awaited(key, known.view)}")
+            cli.echo(f"{decode_id(order_id)}: waiting for {_describe_wait(order_id, loaded.view)}")
             next_at = time.monotonic() + REPORT_INTERVAL_S
         time.sleep(POLL_INTERVAL_S)
     if order.cancellations == before:
-        cli.say(f"{decode_id(key)}: too late, the carrier has it; a return is offered")
+        cli.echo(f"{decode_id(order_id)}: too late, already shipped; a return is offered")
         return REFUSED
-    gone = ", ".join(f"{units.quantity} of {decode_id(units.sku)}" for units in order.cancelled)
-    cli.say(f"{decode_id(key)}: cancelled, in all {gone}")
+    cancelled = ", ".join(f"{units.quantity} of {decode_id(units.sku)}" for units in order.cancelled)
+    cli.echo(f"{decode_id(order_id)}: cancelled {cancelled} in total")
     return 0
 
 
-def _awaited(key: str, view: "OrderView") -> str:
+def _describe_wait(order_id: str, view: "OrderView") -> str:
     """Describe what the cancellation is waiting for."""
     from orderwright.domain.process import awaited, is_open
 
     for step, part, ordinal in view.process.failed:
         if is_open(view, RunKey(view.order_id, step, part, ordinal)):
-            known = f"the outcome of `{step}` is unknown"
-            return f"you: {known}. See orderwright dlq list {shlex.quote(f'order={decode_id(key)}')}"
+            term = shlex.quote(f"order={decode_id(order_id)}")
+            return f"an operator: the outcome of `{step}` is unknown. See orderwright dlq list {term}"
     return f"the outcome of {', '.join(awaited(view)) or 'a worker'}"
 
 
 @command(app, "hold")
-def hold(  # noqa: PLR0913 - one option each
+def hold(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
     order_id: OrderId,
@@ -175,7 +175,7 @@ def release(
 
 
 @command(app, "change")
-def change(  # noqa: PLR0913 - one option each
+def change(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
     order_id: OrderId,
@@ -238,7 +238,7 @@ def parcel(
     cli: Cli,
     *,
     order_id: OrderId,
-    number: Annotated[int, typer.Argument(metavar="PARCEL", help="its number in `orders show`", min=1)],
+    number: Annotated[int, typer.Argument(metavar="PARCEL", help="parcel number in `orders show`", min=1)],
     outcome: Annotated[OutcomeChoice, typer.Argument(help="what happened to the parcel")],
     key: Key = "",
     dry_run: DryRun = False,

@@ -1,10 +1,9 @@
-"""Data on standard output: tables for people, JSON for programs.
+"""Write command output as tables, JSON or JSON Lines.
 
-What comes from outside (names, notes, reasons of refusals) is shown with its control and text-direction characters written out: it can
-neither move the cursor nor forge a line. On a terminal, columns in which nothing stands are left out; elsewhere tables have neither
-frames nor a width.
+Control and bidirectional characters are escaped, so untrusted text cannot move the cursor or forge a line. On a
+terminal, empty columns are omitted. Redirected tables have no borders or width limit.
 
-Rows are written while they come, so a long list needs no memory: a table a block at a time.
+Rows are streamed (tables in blocks) to bound memory use.
 """
 
 import re
@@ -21,24 +20,26 @@ Format = Literal["table", "json", "jsonl"]
 Row = Mapping[str, Any]
 
 _UNSAFE = re.compile("[\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]")
-_BLOCK = 1000
+_BLOCK_ROWS = 1000
 
 
-def emit_rows(rows: Iterable[Row], columns: Sequence[str], form: Format, *, empty: str = "nothing there") -> int:
-    """A table of these columns, or all keys of every row as JSON; returns how many rows there were."""
-    if form == "table":
-        return _table(iter(rows), columns, empty)
-    number = 0
-    for number, row in enumerate(rows, 1):
-        sys.stdout.write(to_json(row) + "\n" if form == "jsonl" else ("[" if number == 1 else ",") + to_json(row))
-    if form == "json":
-        _write("]" if number else "[]")
-    return number
+def emit_rows(rows: Iterable[Row], columns: Sequence[str], output_format: Format, *, empty: str = "no results") -> int:
+    """Write `columns` as a table, or complete rows as JSON. Return the row count."""
+    if output_format == "table":
+        return _write_table(iter(rows), columns, empty)
+    count = 0
+    for count, row in enumerate(rows, 1):
+        sys.stdout.write(
+            to_json(row) + "\n" if output_format == "jsonl" else ("[" if count == 1 else ",") + to_json(row)
+        )
+    if output_format == "json":
+        _write("]" if count else "[]")
+    return count
 
 
-def emit_object(value: Row, form: Format) -> None:
-    """One object: key and value a line, or JSON."""
-    if form == "table":
+def emit_object(value: Row, output_format: Format) -> None:
+    """Write an object as one key and value per line, or as JSON."""
+    if output_format == "table":
         width = max((len(key) for key in value), default=0)
         for key, item in value.items():
             _write(f"{key.ljust(width)}  {cell(item)}")
@@ -47,15 +48,15 @@ def emit_object(value: Row, form: Format) -> None:
 
 
 def to_json(value: object) -> str:
-    """One line of JSON that does nothing to a terminal."""
+    """Serialize a value as one line of JSON, with terminal control characters escaped."""
     import orjson
 
-    text = orjson.dumps(value, default=_plain, option=orjson.OPT_UTC_Z | orjson.OPT_NON_STR_KEYS).decode()
-    return _UNSAFE.sub(lambda found: f"\\u{ord(found[0]):04x}", text)
+    text = orjson.dumps(value, default=_json_default, option=orjson.OPT_UTC_Z | orjson.OPT_NON_STR_KEYS).decode()
+    return _UNSAFE.sub(lambda match: f"\\u{ord(match[0]):04x}", text)
 
 
 def cell(value: object) -> str:
-    """One value for people."""
+    """Format a value for a table cell."""
     from orderwright.application.support.logs import printable
 
     match value:
@@ -64,7 +65,7 @@ def cell(value: object) -> str:
         case bool():
             return "yes" if value else "no"
         case datetime():
-            return ago(value)
+            return relative_time(value)
         case list() | tuple() | set() | frozenset():
             return ", ".join(map(cell, value)) or "-"
         case Mapping():
@@ -73,8 +74,8 @@ def cell(value: object) -> str:
             return printable(str(value))
 
 
-def ago(at: datetime, now: datetime | None = None) -> str:
-    """`3 min ago`, `in 2 h`."""
+def relative_time(at: datetime, now: datetime | None = None) -> str:
+    """Format a relative time, such as `3 min ago` or `in 2 h`."""
     seconds = ((now or datetime.now(UTC)) - at).total_seconds()
     for size, unit in ((86_400, "d"), (3_600, "h"), (60, "min"), (1, "s")):
         if abs(seconds) >= size:
@@ -83,7 +84,7 @@ def ago(at: datetime, now: datetime | None = None) -> str:
     return "now"
 
 
-def _plain(value: object) -> object:
+def _json_default(value: object) -> object:
     if is_dataclass(value) and not isinstance(value, type):
         return asdict(value)
     if isinstance(value, Struct):
@@ -95,37 +96,37 @@ def _write(line: str) -> None:
     sys.stdout.write(line + "\n")
 
 
-def _table(rows: Iterator[Row], columns: Sequence[str], empty: str) -> int:
-    """On a terminal each block has its headings; elsewhere only the first, and a column never gets narrower."""
+def _write_table(rows: Iterator[Row], columns: Sequence[str], empty: str) -> int:
+    """Write rows in blocks. A terminal gets a header per block; redirected output gets one, and columns only widen."""
     widths = {column: len(column) for column in columns}
-    number = 0
-    while block := list(islice(rows, _BLOCK)):
+    count = 0
+    while block := list(islice(rows, _BLOCK_ROWS)):
         if sys.stdout.isatty():
-            _framed(block, columns)
+            _write_rich_table(block, columns)
         else:
-            _plain_lines(block, widths, is_first=not number)
-        number += len(block)
-    if not number:
+            _write_plain_table(block, widths, is_first=not count)
+        count += len(block)
+    if not count:
         sys.stderr.write(empty + "\n")
-    return number
+    return count
 
 
-def _framed(rows: Sequence[Row], columns: Sequence[str]) -> None:
+def _write_rich_table(rows: Sequence[Row], columns: Sequence[str]) -> None:
     from rich.box import SIMPLE_HEAD
     from rich.console import Console
     from rich.table import Table
     from rich.text import Text
 
     table = Table(box=SIMPLE_HEAD, show_edge=False, padding=(0, 1, 0, 0))
-    shown = [column for column in columns if any(cell(row.get(column)) not in {"", "-"} for row in rows)]
-    for column in shown:
+    visible = [column for column in columns if any(cell(row.get(column)) not in {"", "-"} for row in rows)]
+    for column in visible:
         table.add_column(_title(column), justify="right" if _is_numeric(column, rows) else "left", overflow="fold")
     for row in rows:
-        table.add_row(*(Text(cell(row.get(column))) for column in shown))
+        table.add_row(*(Text(cell(row.get(column))) for column in visible))
     Console(highlight=False, markup=False, emoji=False).print(table)
 
 
-def _plain_lines(rows: Sequence[Row], widths: dict[str, int], *, is_first: bool) -> None:
+def _write_plain_table(rows: Sequence[Row], widths: dict[str, int], *, is_first: bool) -> None:
     from rich.cells import cell_len
 
     numeric = {column for column in widths if _is_numeric(column, rows)}

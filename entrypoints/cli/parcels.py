@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 app = group("parcels", "List parcels to pick, and report shipments.")
 
-Number = Annotated[int, typer.Option("--parcel", help="its number in the list; needed if the order has several", min=1)]
+Number = Annotated[int, typer.Option("--parcel", help="parcel number; required if the order has several", min=1)]
 COLUMNS = ["order_id", "parcel", "warehouse", "goods", "to", "service", "tracking", "due"]
 
 
@@ -31,22 +31,22 @@ def list_parcels(
     """List the parcels to pick and ship, oldest first."""
     del to_pick
     with cli.runtime() as runtime:
-        found = runtime.queries.pick_list.waiting(warehouse=warehouse, limit=limit, personal_data=True)
-        rows = (_row(one, cli.form == "table") for one in found)
-        shown = cli.rows(rows, COLUMNS, empty="nothing to pick")
-    if shown == limit:
-        cli.say(f"the first {limit}; --limit shows more")
+        entries = runtime.queries.pick_list.waiting(warehouse=warehouse, limit=limit, personal_data=True)
+        rows = (_row(entry, cli.output_format == "table") for entry in entries)
+        count = cli.rows(rows, COLUMNS, empty="nothing to pick")
+    if count == limit:
+        cli.echo(f"showing the first {limit}; --limit shows more")
 
 
-def _row(one: "PickListEntry", in_words: bool) -> dict[str, Any]:
-    due = f"{one.due.astimezone(UTC):%Y-%m-%dT%H:%M}Z" if one.due else ""
-    row = {**one._asdict(), "due": due}
-    if in_words:
-        goods = ", ".join(f"{quantity} x {sku}" for _, sku, _, quantity in one.goods)
-        return {**row, "goods": goods, "to": _address(one.to)}
-    goods_ = [dict(zip(("line", "sku", "name", "quantity"), some, strict=True)) for some in one.goods]
-    to = {name: getattr(one.to, name) for name in one.to.__struct_fields__} if one.to else None
-    return {**row, "goods": goods_, "to": to}
+def _row(entry: "PickListEntry", for_table: bool) -> dict[str, Any]:
+    due = f"{entry.due.astimezone(UTC):%Y-%m-%dT%H:%M}Z" if entry.due else ""
+    row = {**entry._asdict(), "due": due}
+    if for_table:
+        goods = ", ".join(f"{quantity} x {sku}" for _, sku, _, quantity in entry.goods)
+        return {**row, "goods": goods, "to": _address(entry.to)}
+    items = [dict(zip(("line", "sku", "name", "quantity"), item, strict=True)) for item in entry.goods]
+    to = {name: getattr(entry.to, name) for name in entry.to.__struct_fields__} if entry.to else None
+    return {**row, "goods": items, "to": to}
 
 
 def _address(to: "Address | None") -> str:
@@ -57,7 +57,7 @@ def _address(to: "Address | None") -> str:
 
 
 @command(app, "shipped")
-def shipped(  # noqa: PLR0913 - one option each
+def shipped(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
     order_id: OrderId,

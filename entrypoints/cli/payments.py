@@ -5,8 +5,8 @@ from typing import Annotated
 import typer
 
 from orderwright.domain.payment.events import RefundReason
+from orderwright.entrypoints.cli.actor import current_actor
 from orderwright.entrypoints.cli.actor import note as parse_note
-from orderwright.entrypoints.cli.actor import person
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.execution import DryRun, Key, Note, checked_id, execute, parse_lines, report
@@ -18,19 +18,19 @@ app = group("payments", "Refund customers.")
 
 
 @command(app, "refund")
-def refund(  # noqa: PLR0913 - one option each
+def refund(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
     order_id: OrderId,
     line: Annotated[
         list[str] | None,
-        typer.Option(help="these units: 2:1 is one unit of line 2 (lines count from 1); may be repeated"),
+        typer.Option(help="units to refund: 2:1 is one unit of line 2 (lines count from 1); may be repeated"),
     ] = None,
-    shipping: Annotated[bool, typer.Option("--shipping", help="the shipping, alone or with lines")] = False,
+    shipping: Annotated[bool, typer.Option("--shipping", help="refund shipping, alone or with --line")] = False,
     amount: Annotated[
-        str | None, typer.Option(help="an amount: 5.00, or 500 in minor units", show_default=False)
+        str | None, typer.Option(help="amount to refund: 5.00, or 500 in minor units", show_default=False)
     ] = None,
-    everything: Annotated[bool, typer.Option("--all", help="all that was paid and is not refunded yet")] = False,
+    everything: Annotated[bool, typer.Option("--all", help="refund the entire remaining paid amount")] = False,
     reason: Annotated[RefundReason, typer.Option(help="the reason for the refund")] = RefundReason.GOODWILL,
     note: Note = "",
     key: Key = "",
@@ -41,14 +41,14 @@ def refund(  # noqa: PLR0913 - one option each
     from orderwright.application.submission import parse_amount
 
     if sum([bool(line or shipping), amount is not None, everything]) != 1:
-        raise Usage("say what to refund: --line 2:1, --shipping, --amount 5.00, or --all")
+        raise Usage("specify what to refund: --line 2:1, --shipping, --amount 5.00, or --all")
     lines, note, encoded = parse_lines(line), parse_note(note), parse_id(order_id, "ORDER")
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=dry_run)
         minor_units = None if amount is None else parse_amount(amount, handler.currency(encoded), "--amount")
         request = RefundOrder(order_id, lines=lines, shipping=shipping, amount=minor_units, reason=reason, note=note)
-        result = handler.execute(request, actor=person(), key=key, dry_run=dry_run)
-    return report(cli, request.order_id, result, dry_run=dry_run, duplicate=f"refunded before with the key {key}")
+        result = handler.execute(request, actor=current_actor(), key=key, dry_run=dry_run)
+    return report(cli, request.order_id, result, dry_run=dry_run, duplicate=f"already refunded with the key {key}")
 
 
 @command(app, "withdraw")
@@ -56,7 +56,7 @@ def withdraw(
     cli: Cli,
     *,
     order_id: OrderId,
-    number: Annotated[int, typer.Argument(metavar="REFUND", help="its number in `orders show`", min=1)],
+    number: Annotated[int, typer.Argument(metavar="REFUND", help="refund number in `orders show`", min=1)],
     note: Note = "",
     key: Key = "",
     dry_run: DryRun = False,
@@ -69,7 +69,7 @@ def withdraw(
 
 
 @command(app, "refund-failed")
-def bounced(
+def refund_failed(
     cli: Cli,
     *,
     order_id: OrderId,

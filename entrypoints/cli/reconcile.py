@@ -1,4 +1,4 @@
-"""`orderwright reconcile`: our events against the gateway's books and the stock."""
+"""`orderwright reconcile`: compare recorded events with the payment gateway's ledger and stock counts."""
 
 from dataclasses import asdict
 from datetime import timedelta
@@ -10,7 +10,7 @@ import typer
 
 from orderwright.application.queries.labels import format_money
 from orderwright.entrypoints.cli.app import app
-from orderwright.entrypoints.cli.command import GATEWAY, Cli, command
+from orderwright.entrypoints.cli.command import GATEWAY_OPTIONS, Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED
 from orderwright.entrypoints.cli.progress import progress
 
@@ -24,45 +24,43 @@ if TYPE_CHECKING:
 COLUMNS = ["kind", "order_id", "subject", "here", "there"]
 
 
-@command(app, "reconcile", data=True, settings=GATEWAY)
+@command(app, "reconcile", data=True, settings=GATEWAY_OPTIONS)
 def reconcile(
     cli: Cli,
     statement: Annotated[
         Path | None,
-        typer.Option(
-            help="the gateway's books as a file instead of over HTTP: JSON, or Stripe's CSV of payments", exists=True
-        ),
+        typer.Option(help="read the gateway's ledger from a file (JSON or Stripe payments CSV)", exists=True),
     ] = None,
     count: Annotated[
         Path | None, typer.Option(help="counted stock to compare with: CSV of warehouse,sku,on_hand", exists=True)
     ] = None,
     timeout: Annotated[
-        float, typer.Option(help="seconds that an operation may be under way before it is a difference", min=0)
+        float, typer.Option(help="seconds before an unfinished operation counts as a difference", min=0)
     ] = 300,
-    limit: Annotated[int, typer.Option(help="list at most so many", min=1)] = 1000,
+    limit: Annotated[int, typer.Option(help="maximum number of differences to list", min=1)] = 1000,
 ) -> int:
-    """Compare money with the payment gateway and allocations with the orders. Exit code 1 if anything differs."""
+    """Reconcile payments with the gateway, and stock allocations with orders. Exits with code 1 on any difference."""
     with cli.runtime() as runtime:
-        counted = _counted(cli, count) if count else None
-        sums: list[str] = []
+        counted = _read_stock_count(cli, count) if count else None
+        summary_lines: list[str] = []
         if count and not statement and not runtime.gateway.books_url:
-            cli.say("the books of payments are not named (--statement): the stock is compared, money is not")
+            cli.echo("no payment ledger available: comparing stock only; pass --statement to compare payments")
             money: Iterator[Difference] = iter(())
         elif statement and (export := runtime.gateway.export(statement)):
-            money = _export(runtime, export, sums)
+            money = _compare_export(runtime, export, summary_lines)
         else:
-            money = _money(runtime, statement, timedelta(seconds=timeout), sums)
-        found = Listed(chain(money, _goods(runtime, counted)))
-        cli.rows((asdict(one) for one in found.first(limit)), COLUMNS, empty="no differences")
-        for line in sums:
-            cli.say(line)
-    if found.number > limit:
-        cli.say(f"{limit} of {found.number}; --limit shows more")
-    return FAILED if found.number else 0
+            money = _compare_payments(runtime, statement, timedelta(seconds=timeout), summary_lines)
+        differences = DifferenceCounter(chain(money, _compare_stock(runtime, counted)))
+        cli.rows((asdict(difference) for difference in differences.first(limit)), COLUMNS, empty="no differences")
+        for line in summary_lines:
+            cli.echo(line)
+    if differences.number > limit:
+        cli.echo(f"{limit} of {differences.number}; --limit shows more")
+    return FAILED if differences.number else 0
 
 
-class Listed:
-    """Hands out the first differences and only counts the others."""
+class DifferenceCounter:
+    """Counts all differences while yielding only the first ones."""
 
     def __init__(self, differences: "Iterator[Difference]") -> None:
         self._differences = differences
@@ -75,37 +73,42 @@ class Listed:
                 yield difference
 
 
-def _money(runtime: "Runtime", statement: Path | None, timeout: timedelta, sums: list[str]) -> "Iterator[Difference]":
-    """The differences; then the sums are complete, too."""
+def _compare_payments(
+    runtime: "Runtime", statement: Path | None, timeout: timedelta, summary_lines: list[str]
+) -> "Iterator[Difference]":
+    """Yield payment differences, then append the totals to `summary_lines`."""
     with progress("reading payments") as show:
         money = runtime.queries.reconciliation.statement(runtime.gateway.books(statement), timeout, show)
         yield from money.compare()
     for operation, currency in sorted({*money.here, *money.there}):
-        here, there = money.here[operation, currency], money.there[operation, currency]
-        sums.append(
-            f"{operation}: here {format_money(here, currency)}, at the gateway {format_money(there, currency)}"
-            + ("" if here == there else f", difference {format_money(there - here, currency)}")
+        recorded, external = money.here[operation, currency], money.there[operation, currency]
+        summary_lines.append(
+            f"{operation}: recorded {format_money(recorded, currency)}, "
+            f"at the gateway {format_money(external, currency)}"
+            + ("" if recorded == external else f", difference {format_money(external - recorded, currency)}")
         )
 
 
-def _export(runtime: "Runtime", export: "Iterator[ExportedPayment]", sums: list[str]) -> "Iterator[Difference]":
+def _compare_export(
+    runtime: "Runtime", export: "Iterator[ExportedPayment]", summary_lines: list[str]
+) -> "Iterator[Difference]":
 
     with progress("reading payments") as show:
-        compared = runtime.queries.reconciliation.export(export, show)
-        yield from compared.compare()
-    sums.append(f"{compared.compared} payments of the export compared")
+        comparison = runtime.queries.reconciliation.export(export, show)
+        yield from comparison.compare()
+    summary_lines.append(f"{comparison.compared} payments of the export compared")
 
 
-def _counted(cli: Cli, path: Path) -> "Mapping[str, int]":
+def _read_stock_count(cli: Cli, path: Path) -> "Mapping[str, int]":
     from orderwright.application.reconcile.stock_count import read_count
 
     count = read_count(path)
     for remark in count.remarks:
-        cli.say(remark)
+        cli.echo(remark)
     return count.units
 
 
-def _goods(runtime: "Runtime", counted: "Mapping[str, int] | None") -> "Iterator[Difference]":
+def _compare_stock(runtime: "Runtime", counted: "Mapping[str, int] | None") -> "Iterator[Difference]":
 
     with progress("reading events") as show:
         yield from runtime.queries.reconciliation.stock(counted, show)

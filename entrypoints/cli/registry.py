@@ -1,36 +1,5 @@
-"""All commands, registered by importing their modules, and their places in `--help`."""
+"""Import all command modules and assign each command to a section of `--help`."""
 
-from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module registers its commands
-    breakers,
-    broker,
-    customers,
-    demo,
-    dev,
-    dlq,
-    dlq_actions,
-    doctor,
-    health,
-    inspect,
-    leases,
-    migrate,
-    order_actions,
-    orders,
-    parcels,
-    payments,
-    projections,
-    reconcile,
-    replay,
-    roles,
-    services,
-    settings,
-    simulator,
-    stock,
-    submit,
-    users,
-    watch,
-    web,
-    work,
-)
 from orderwright.entrypoints.cli.app import app
 
 __all__ = ["app"]

@@ -1,4 +1,4 @@
-"""`orderwright replay`: read models made anew from the events."""
+"""`orderwright replay`: rebuild or verify read models from the event log."""
 
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Annotated
@@ -18,16 +18,16 @@ if TYPE_CHECKING:
 @command(app, "replay", data=True)
 def replay(
     cli: Cli,
-    names: Annotated[
-        list[str] | None, typer.Argument(help="which projections; without a name all", metavar="NAME")
-    ] = None,
+    names: Annotated[list[str] | None, typer.Argument(help="projection names (default: all)", metavar="NAME")] = None,
     *,
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="only say what would be read and written")] = False,
-    verify: Annotated[bool, typer.Option("--verify", help="only compare what is stored with a fresh fold")] = False,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="show what would be rebuilt")] = False,
+    verify: Annotated[
+        bool, typer.Option("--verify", help="compare read models with the events, without rebuilding")
+    ] = False,
 ) -> int:
-    """Rebuild read models from the first event, beside the old ones, and switch when they have caught up.
+    """Rebuild read models in shadow tables, and switch to them once they have caught up.
 
-    Nothing that anybody reads changes before the switch, and no side effect is repeated: read models have none.
+    Readers see no change until the switch. A replay repeats no side effects, such as payments or emails.
     """
     with cli.runtime() as runtime:
         projections = runtime.maintenance.projections()
@@ -37,25 +37,28 @@ def replay(
 
 
 def _dry_run(cli: Cli, projections: "Projections", names: list[str] | None) -> int:
-    cli.rows([asdict(one) for one in projections.status(names)], ["name", "position", "head", "state", "rebuilds"])
-    cli.say("nothing was done; a replay reads every event up to the head and writes these read models anew")
+    cli.rows(
+        [asdict(projection) for projection in projections.status(names)],
+        ["name", "position", "head", "state", "rebuilds"],
+    )
+    cli.echo("dry run: a replay would rebuild these read models from all events")
     return 0
 
 
 def _verify(cli: Cli, projections: "Projections", names: list[str] | None) -> int:
-    with progress("folding events") as show:
-        found = projections.verify(names, on_progress=show)
-    rows = [asdict(difference) for difference in found]
-    cli.rows(rows, ["projection", "table", "side", "row"], empty="every row is what the events say")
-    return FAILED if found else 0
+    with progress("verifying read models") as show:
+        differences = projections.verify(names, on_progress=show)
+    rows = [asdict(difference) for difference in differences]
+    cli.rows(rows, ["projection", "table", "side", "row"], empty="all rows match the events")
+    return FAILED if differences else 0
 
 
 def _replay(cli: Cli, projections: "Projections", names: list[str] | None) -> int:
     with stopping() as stopper, progress("replaying events") as show:
         outcomes = projections.replay(names, on_progress=show, stopping=stopper.is_set).run()
     if outcomes is None:
-        cli.say("interrupted: nothing was switched, the old read models are in place")
+        cli.echo("interrupted: nothing was switched, the old read models are in place")
         return INTERRUPTED
-    cli.rows([asdict(one) for one in outcomes], ["name", "position", "rows", "reason"])
-    failed = [one for one in outcomes if one.reason]
+    cli.rows([asdict(projection) for projection in outcomes], ["name", "position", "rows", "reason"])
+    failed = [projection for projection in outcomes if projection.reason]
     return 0 if not failed else (FAILED if len(failed) == len(outcomes) else PARTIAL)

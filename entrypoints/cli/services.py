@@ -1,4 +1,4 @@
-"""`orderwright services`: whether a service keeps its promises, and the protocol for services of one's own."""
+"""`orderwright services`: conformance checks and the OpenAPI specification for custom services."""
 
 import sys
 from dataclasses import asdict
@@ -8,7 +8,7 @@ import typer
 
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.cli.app import group
-from orderwright.entrypoints.cli.command import GATEWAY, Cli, command
+from orderwright.entrypoints.cli.command import GATEWAY_OPTIONS, Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED
 from orderwright.entrypoints.cli.ids import parse_id
 
@@ -17,42 +17,42 @@ if TYPE_CHECKING:
 
     from orderwright.application.conformance import CheckResult
 
-app = group("services", "Services of your own: see whether they keep their promises, print the protocol.")
+app = group("services", "Run conformance checks on a custom service, or print its OpenAPI specification.")
 
 Name = Literal["payment", "carrier", "warehouse", "mail", "risk"]
 
 
-@command(app, "check", data=True, settings=GATEWAY)
-def check(  # noqa: PLR0913 - one option each
+@command(app, "check", data=True, settings=GATEWAY_OPTIONS)
+def check(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     name: Annotated[Name, typer.Argument(help="payment, carrier, warehouse, mail or risk", show_default=False)],
     service: Annotated[
-        str, typer.Argument(help="https://... or package.module:factory, instead of the one in the settings")
+        str, typer.Argument(help="https://... or package.module:factory (default: the configured service)")
     ] = "",
     *,
     sandbox: Annotated[
-        bool, typer.Option("--sandbox", help="yes, it is one: nothing that it does is real, though it does not say so")
+        bool, typer.Option("--sandbox", help="confirm that the service is a sandbox if it does not report test mode")
     ] = False,
-    token: Annotated[str, typer.Option(help="payment: one that is paid, as orders have it")] = "tok_visa",  # noqa: S107 - the card of nobody
-    declined: Annotated[str, typer.Option(help="payment: one that is declined")] = "",
-    currency: Annotated[str, typer.Option(help="payment, risk: what it deals in")] = "EUR",
-    sku: Annotated[str, typer.Option(help="warehouse: an article that is there")] = "CHECK",
-    email: Annotated[str, typer.Option(help="mail: who gets the letters, if it writes to addresses")] = "",
-    timeout: Annotated[float, typer.Option(help="seconds that a decision may be pending", min=0)] = 30,
+    token: Annotated[str, typer.Option(help="payment: a token that will be approved")] = "tok_visa",  # noqa: S107 - test card
+    declined: Annotated[str, typer.Option(help="payment: a token that will be declined")] = "",
+    currency: Annotated[str, typer.Option(help="payment, risk: the currency to use")] = "EUR",
+    sku: Annotated[str, typer.Option(help="warehouse: a SKU that is in stock")] = "CHECK",
+    email: Annotated[str, typer.Option(help="mail: recipient of test emails, if the service needs one")] = "",
+    timeout: Annotated[float, typer.Option(help="seconds to wait for a pending result", min=0)] = 30,
 ) -> int:
-    """Ask a service in test mode for what the pipeline asks for, and say which promises it keeps.
+    """Send test requests to a service and report which of the required guarantees it meets.
 
-    Exit code 1 if it breaks one. Only services that say that they are in test mode are asked, unless you say so.
+    The service must report test mode, unless you pass --sandbox. Exits with code 1 if a check fails.
     """
     from orderwright.application.conformance import PROMISES, CheckRunner, examine
 
     if service:
         cli.flags[f"{name}_service"] = service
     with cli.runtime() as runtime:
-        outside = runtime.gateway.alone(name)
-        _refuse_live(runtime.gateway.mode(name), is_test=sandbox)
-        trial = CheckRunner(
-            outside=outside,
+        gateway = runtime.gateway.alone(name)
+        _require_test_mode(runtime.gateway.mode(name), is_test=sandbox)
+        runner = CheckRunner(
+            outside=gateway,
             stranger=runtime.gateway.stranger(name),
             token=token,
             declined=declined,
@@ -64,20 +64,20 @@ def check(  # noqa: PLR0913 - one option each
             patience_s=timeout,
         )
         states: set[str] = set()
-        found = _noted(examine(PROMISES[name], trial), states)
-        if cli.form == "table":
-            _tell(found)
+        results = _collect_states(examine(PROMISES[name], runner), states)
+        if cli.output_format == "table":
+            _print_results(results)
         else:
-            cli.rows(map(asdict, found), [])
+            cli.rows(map(asdict, results), [])
     return FAILED if "fail" in states else 0
 
 
 @command(app, "openapi")
 def openapi(
     _cli: Cli,
-    name: Annotated[Name | None, typer.Argument(help="this service alone", show_default=False)] = None,
+    name: Annotated[Name | None, typer.Argument(help="service to describe (default: all)", show_default=False)] = None,
 ) -> None:
-    """Print what a service of your own is asked over HTTP, and what it may answer, as an OpenAPI 3.1 document."""
+    """Print the OpenAPI 3.1 specification that a custom HTTP service must implement."""
     import json
 
     from orderwright.entrypoints.bootstrap import service_protocol
@@ -85,26 +85,28 @@ def openapi(
     typer.echo(json.dumps(service_protocol(name or ""), indent=2))
 
 
-def _refuse_live(mode: str, *, is_test: bool) -> None:
+def _require_test_mode(mode: str, *, is_test: bool) -> None:
     if mode == "live":
-        raise Misconfigured("this service is in live mode, and the check would move real money or goods: name another")
+        raise Misconfigured("this service is in live mode, so checks would move real money or goods; use a sandbox")
     if mode != "test" and not is_test:
-        raise Misconfigured("this service does not say that it is in test mode; if it is, say --sandbox")
+        raise Misconfigured("this service does not report test mode; if it is a sandbox, pass --sandbox")
 
 
-def _noted(found: "Iterable[CheckResult]", states: set[str]) -> "Iterator[CheckResult]":
-    for one in found:
-        states.add(one.state)
-        yield one
+def _collect_states(results: "Iterable[CheckResult]", states: set[str]) -> "Iterator[CheckResult]":
+    for result in results:
+        states.add(result.state)
+        yield result
 
 
-def _tell(found: "Iterable[CheckResult]") -> None:
-    """Each as soon as it is known; what is broken with its reasons below."""
+def _print_results(results: "Iterable[CheckResult]") -> None:
+    """Print each result as it arrives, followed by its details."""
     from orderwright.application.support.logs import printable
 
-    for one in found:
-        reasons = {"expected": one.expected, "came": one.came} if one.state == "fail" else {"why": one.came}
-        lines = [f"{one.state:<6}{one.promise}"]
+    for result in results:
+        reasons = (
+            {"expected": result.expected, "actual": result.came} if result.state == "fail" else {"reason": result.came}
+        )
+        lines = [f"{result.state:<6}{result.promise}"]
         lines += [f"      {name + ':':<10}{text}" for name, text in reasons.items() if text]
         sys.stdout.write("".join(printable(line) + "\n" for line in lines))
         sys.stdout.flush()

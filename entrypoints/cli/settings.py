@@ -1,4 +1,4 @@
-"""`orderwright settings`: what changes while the program runs, by whom and why."""
+"""`orderwright settings`: view, change and roll back live settings."""
 
 from functools import partial
 from itertools import takewhile
@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from orderwright.entrypoints.cli.actor import Reason, person, required_reason
+from orderwright.entrypoints.cli.actor import Reason, current_actor, required_reason
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
@@ -17,41 +17,47 @@ if TYPE_CHECKING:
     from orderwright.application.ports.settings_store import Change
     from orderwright.application.settings.editor import Difference, Edit
 
-app = group("settings", "Settings that change while the program runs: look, set, take back.")
+app = group("settings", "View, change and roll back live settings, which apply without a restart.")
 
-LISTED = ["setting", "value", "origin", "version", "by", "since", "why"]
-RECORDED = ["version", "at", "who", "why", "changed"]
-DIFFERENT = ["setting", "before", "after"]
+LIST_COLUMNS = ["setting", "value", "origin", "version", "by", "since", "why"]
+HISTORY_COLUMNS = ["version", "at", "who", "why", "changed"]
+DIFF_COLUMNS = ["setting", "before", "after"]
 
 Expect = Annotated[
     int | None,
-    typer.Option("--expect", help="only if this version is still in force", min=0, show_default=False),
+    typer.Option("--expect", help="apply only if this is still the current version", min=0, show_default=False),
 ]
-DryRun = Annotated[bool, typer.Option("--dry-run", help="check it and show what would change; nothing is stored")]
+DryRun = Annotated[bool, typer.Option("--dry-run", help="validate and show the change without storing it")]
 Version = Annotated[
-    int, typer.Argument(metavar="VERSION", help="as `settings history` shows it; 0: nothing set", min=0)
+    int, typer.Argument(metavar="VERSION", help="version from `settings history`; 0 means no overrides", min=0)
 ]
 
 
 @command(app, "get", data=True)
-def get(cli: Cli, name: Annotated[str | None, typer.Argument(metavar="[NAME]", help="only this one")] = None) -> None:
-    """Show every setting that may change: its value, where it comes from, and who set it when and why."""
+def get(
+    cli: Cli, name: Annotated[str | None, typer.Argument(metavar="[NAME]", help="setting name (default: all)")] = None
+) -> None:
+    """Show each live setting with its value, source and last change."""
     from orderwright.application.settings.live import known_names
 
     names = known_names()
     if name is not None and name not in names:
-        raise Usage(f"there is no live setting {name!r}; there are {', '.join(names)}")
+        raise Usage(f"unknown live setting {name!r}; choose from {', '.join(names)}")
     with cli.runtime() as runtime:
-        changes = runtime.live.changes()
-        now = changes.now()
-        values, found = runtime.live.effective(now).shown(), changes.origins(now)
-    rows = [_row(cli, one, values[one], found.get(one)) for one in names if name in (None, one)]
+        editor = runtime.live.changes()
+        current = editor.now()
+        values, origins = runtime.live.effective(current).shown(), editor.origins(current)
+    rows = [
+        _setting_row(cli, setting, values[setting], origins.get(setting))
+        for setting in names
+        if name in (None, setting)
+    ]
     if name is not None:
         cli.object(rows[0])
         return
-    cli.rows(rows, LISTED)
-    if cli.form == "table":
-        cli.say(f"version {now.version}; without a version: as a process is told at its start, here shown for this one")
+    cli.rows(rows, LIST_COLUMNS)
+    if cli.output_format == "table":
+        cli.echo(f"version {current.version}; rows without a version show this process's startup configuration")
 
 
 @command(app, "set", data=True)
@@ -59,17 +65,19 @@ def set_values(
     cli: Cli,
     assignments: Annotated[
         list[str],
-        typer.Argument(metavar="NAME=VALUE...", help="e.g. paused=label,capture batch=100 rates.payment=20"),
+        typer.Argument(
+            metavar="NAME=VALUE...", help="new values, such as paused=label,capture batch=100 rates.payment=20"
+        ),
     ],
     reason: Reason,
     expect: Expect = None,
     *,
     dry_run: DryRun = False,
 ) -> None:
-    """Change settings everywhere, within a second. All at once or none."""
+    """Change settings atomically. All processes apply them within a second."""
     from orderwright.application.settings.editor import assign
 
-    pairs = [_pair(text) for text in assignments]
+    pairs = [_parse_assignment(text) for text in assignments]
 
     def edit(values: Any) -> Any:  # noqa: ANN401 - a JSON document
         for name, text in pairs:
@@ -82,13 +90,13 @@ def set_values(
 @command(app, "unset", data=True)
 def unset(
     cli: Cli,
-    names: Annotated[list[str], typer.Argument(metavar="NAME...", help="e.g. paused rates.payment")],
+    names: Annotated[list[str], typer.Argument(metavar="NAME...", help="setting names, such as paused rates.payment")],
     reason: Reason,
     expect: Expect = None,
     *,
     dry_run: DryRun = False,
 ) -> None:
-    """Let settings be as each process was told at its start again."""
+    """Remove overrides, so that each process uses its startup configuration again."""
     from orderwright.application.settings.editor import remove
 
     def edit(values: Any) -> Any:  # noqa: ANN401 - a JSON document
@@ -101,7 +109,7 @@ def unset(
 
 @command(app, "rollback", data=True)
 def rollback(cli: Cli, version: Version, reason: Reason, expect: Expect = None, *, dry_run: DryRun = False) -> None:
-    """Put the values of an old version in force again, as a new version."""
+    """Restore the values of an earlier version, as a new version."""
     with cli.runtime() as runtime:
         old = runtime.live.changes().at(version)
     _change(cli, lambda _: old.values, reason, expect, dry_run=dry_run)
@@ -109,110 +117,115 @@ def rollback(cli: Cli, version: Version, reason: Reason, expect: Expect = None, 
 
 @command(app, "restore", data=True)
 def restore(cli: Cli, reason: Reason) -> None:
-    """Put in force again what this host has kept, after etcd was wiped or set back. Run it where the newest version was in force."""
-    why = required_reason(reason)
+    """Restore settings from this host's cache after etcd was wiped or rolled back.
+
+    Run this on a host that had received the latest version.
+    """
+    explanation = required_reason(reason)
     with cli.runtime() as runtime:
-        revision = runtime.live.restore(who=person(), why=why)
+        revision = runtime.live.restore(who=current_actor(), why=explanation)
     cli.object({"version": revision.version, "values": revision.values})
 
 
 @command(app, "history", data=True)
 def history(
     cli: Cli,
-    limit: Annotated[int, typer.Option(help="at most so many", min=1, max=100_000)] = 50,
-    before: Annotated[int | None, typer.Option(help="only older than this version: the next page", min=1)] = None,
+    limit: Annotated[int, typer.Option(help="maximum number of changes", min=1, max=100_000)] = 50,
+    before: Annotated[int | None, typer.Option(help="only versions below this one, for pagination", min=1)] = None,
 ) -> None:
-    """List the changes, the latest first: who made them, when, why, and what they changed."""
+    """List settings changes with their author, time and reason, newest first."""
     with cli.runtime() as runtime:
-        rows = [_recorded(cli, *one) for one in runtime.live.changes().history(limit, before)]
-    cli.rows(rows, RECORDED, empty="nothing was ever set")
+        rows = [_history_row(cli, *entry) for entry in runtime.live.changes().history(limit, before)]
+    cli.rows(rows, RECORDED, empty="no settings changes recorded")
 
 
 @command(app, "diff", data=True)
 def diff(
     cli: Cli,
-    first: Annotated[int | None, typer.Argument(metavar="[V1]", help="a version; 0: nothing set", min=0)] = None,
+    first: Annotated[
+        int | None, typer.Argument(metavar="[V1]", help="base version; 0 means no overrides", min=0)
+    ] = None,
     second: Annotated[
-        int | None, typer.Argument(metavar="[V2]", help="another; without it what is in force", min=0)
+        int | None, typer.Argument(metavar="[V2]", help="version to compare (default: current)", min=0)
     ] = None,
 ) -> None:
-    """Show how two versions differ; without any, what is set now."""
+    """Compare two versions. Without arguments, show the current overrides."""
     from orderwright.application.settings.editor import differences
 
     with cli.runtime() as runtime:
-        changes = runtime.live.changes()
-        before = changes.at(first or 0)
-        after = changes.now() if second is None else changes.at(second)
-    cli.rows(_rows(differences(before.values, after.values)), DIFFERENT, empty="no difference")
+        editor = runtime.live.changes()
+        before = editor.at(first or 0)
+        after = editor.now() if second is None else editor.at(second)
+    cli.rows(_diff_rows(differences(before.values, after.values)), DIFF_COLUMNS, empty="no difference")
 
 
 @command(app, "watch", data=True)
 def watch(
     cli: Cli,
-    until: Annotated[int | None, typer.Option("--until", help="end when this version is in force", min=1)] = None,
+    until: Annotated[int | None, typer.Option("--until", help="exit once this version is reached", min=1)] = None,
 ) -> None:
-    """Show changes as they come, beginning with what is in force; ends with Ctrl-C."""
+    """Print the current version and each later change, until Ctrl-C."""
     from orderwright.entrypoints.cli.output import to_json
 
     with cli.runtime() as runtime:
-        changes, next_revision = runtime.live.changes(), runtime.live.subscribe()
-        seen = max(0, changes.now().version - 1)
-        while until is None or seen < until:
-            revision = next_revision(seen, 5.0)
+        editor, next_revision = runtime.live.changes(), runtime.live.subscribe()
+        last_version = max(0, editor.now().version - 1)
+        while until is None or last_version < until:
+            revision = next_revision(last_version, 5.0)
             if revision is None:
                 continue
-            found = changes.history(revision.version - seen, revision.version + 1)
-            new = takewhile(partial(_is_newer, seen), found)
+            entries = editor.history(revision.version - last_version, revision.version + 1)
+            new = takewhile(partial(_is_newer, last_version), entries)
             for change, changed in reversed(list(new)):
-                row = _recorded(cli, change, changed)
+                row = _history_row(cli, change, changed)
                 line = f"version {change.version} by {change.who}: {row['changed']} ({change.why})"
-                print(line if cli.form == "table" else to_json(row), flush=True)
-            seen = revision.version
+                print(line if cli.output_format == "table" else to_json(row), flush=True)
+            last_version = revision.version
 
 
 def _change(cli: Cli, edit: "Edit", reason: str, expect: int | None, *, dry_run: bool) -> None:
     from orderwright.application.settings.editor import differences
 
-    why = required_reason(reason)
+    explanation = required_reason(reason)
     with cli.runtime() as runtime:
-        changes = runtime.live.changes()
+        editor = runtime.live.changes()
         if dry_run:
-            before, values = changes.foresee(edit)
-            found, version = differences(before.values, values), before.version
+            before, values = editor.foresee(edit)
+            changed, version = differences(before.values, values), before.version
         else:
-            before, after = changes.change(edit, who=person(), why=why, expect=expect)
-            found, version = differences(before.values, after.values), after.version
-    if cli.form == "table":
-        cli.rows(_rows(found), DIFFERENT, empty="nothing changes")
-        cli.say(f"nothing was stored; in force is version {version}" if dry_run else f"version {version} is in force")
+            before, after = editor.change(edit, who=current_actor(), why=explanation, expect=expect)
+            changed, version = differences(before.values, after.values), after.version
+    if cli.output_format == "table":
+        cli.rows(_diff_rows(changed), DIFF_COLUMNS, empty="nothing changes")
+        cli.echo(f"dry run: version {version} remains active" if dry_run else f"version {version} is active")
     else:
-        cli.object({"version": version, "stored": not dry_run and bool(found), "changed": _rows(found)})
+        cli.object({"version": version, "stored": not dry_run and bool(changed), "changed": _diff_rows(changed)})
 
 
-def _is_newer(than: int, one: "tuple[Change, Sequence[Difference]]") -> bool:
-    return one[0].version > than
+def _is_newer(version: int, entry: "tuple[Change, Sequence[Difference]]") -> bool:
+    return entry[0].version > version
 
 
-def _pair(text: str) -> tuple[str, str]:
+def _parse_assignment(text: str) -> tuple[str, str]:
     name, equals, value = text.partition("=")
     if not equals or not name.strip():
-        raise Usage(f"{text!r}: write NAME=VALUE")
+        raise Usage(f"{text!r}: expected NAME=VALUE")
     return name.strip(), value.strip()
 
 
-def _row(cli: Cli, name: str, value: object, change: "Change | None") -> dict[str, Any]:
+def _setting_row(cli: Cli, name: str, value: object, change: "Change | None") -> dict[str, Any]:
     set_by = {"version": change.version, "by": change.who, "since": change.at, "why": change.why} if change else {}
     origin = "live" if change else cli.loaded[1].get(name, "default")
-    return {"setting": name, "value": value, "origin": origin, **dict.fromkeys(LISTED[3:]), **set_by}
+    return {"setting": name, "value": value, "origin": origin, **dict.fromkeys(LIST_COLUMNS[3:]), **set_by}
 
 
-def _recorded(cli: Cli, change: "Change", changed: "Sequence[Difference]") -> dict[str, Any]:
+def _history_row(cli: Cli, change: "Change", changed: "Sequence[Difference]") -> dict[str, Any]:
     from orderwright.application.settings.editor import told
 
-    what: object = told(changed) if cli.form == "table" else _rows(changed)
-    row = {"version": change.version, "at": change.at, "who": change.who, "why": change.why, "changed": what}
-    return row if cli.form == "table" else {**row, "values": change.values}
+    description: object = told(changed) if cli.output_format == "table" else _diff_rows(changed)
+    row = {"version": change.version, "at": change.at, "who": change.who, "why": change.why, "changed": description}
+    return row if cli.output_format == "table" else {**row, "values": change.values}
 
 
-def _rows(found: "Sequence[Difference]") -> list[dict[str, Any]]:
-    return [{"setting": one.name, "before": one.before, "after": one.after} for one in found]
+def _diff_rows(changed: "Sequence[Difference]") -> list[dict[str, Any]]:
+    return [{"setting": entry.name, "before": entry.before, "after": entry.after} for entry in changed]

@@ -1,10 +1,10 @@
-"""SIGTERM and SIGINT for long-running roles: the first asks the role to stop, the second ends the process at once.
+"""Graceful shutdown: the first SIGTERM or SIGINT requests a stop, and the second exits immediately.
 
-A Python signal handler runs in the main thread between two instructions, where taking a lock may wait for ever for the very code it
-interrupts. So the handlers do nothing; the interpreter writes the signal's number to a socket, and a thread that reads it acts.
+A Python signal handler interrupts the main thread, so taking a lock in it can deadlock. The handlers are therefore
+empty, and a thread reads the signal numbers from the interpreter's wakeup socket.
 
-That thread does nothing that could wait: the role is asked to stop, and the log is written, by another one. So the second signal is heard
-even if nobody reads the log. Both run from the beginning, because later the system may have no thread to give.
+A second thread runs the stop callbacks and logs, so that a blocked log cannot delay the second signal. Both threads
+start up front, because the process may later reach its thread limit.
 """
 
 import os
@@ -19,7 +19,7 @@ STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
 
 
 class Stopper:
-    """Remembers that the process was asked to stop, and passes it on."""
+    """A shutdown flag with callbacks."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -27,23 +27,23 @@ class Stopper:
         self._stopped = threading.Event()
 
     def is_set(self) -> bool:
-        """The process was asked to stop."""
+        """Return whether shutdown was requested."""
         return self._stopped.is_set()
 
     def wait(self, timeout_s: float) -> bool:
-        """Wait to be asked; True if that has happened."""
+        """Wait for a shutdown request. Return False on timeout."""
         return self._stopped.wait(timeout_s)
 
     def on_stop(self, callback: Callable[[], object]) -> None:
-        """Call it when the process is asked to stop: at once if it has been already."""
+        """Register a shutdown callback. It runs immediately if shutdown was already requested."""
         with self._lock:
             self._callbacks.append(callback)
-            late = self._stopped.is_set()
-        if late:
+            already_stopped = self._stopped.is_set()
+        if already_stopped:
             callback()
 
     def stop(self) -> None:
-        """Ask. An error in one callback keeps no other from being called."""
+        """Request shutdown and run every callback, even if one raises."""
         with self._lock:
             self._stopped.set()
             callbacks = list(self._callbacks)
@@ -54,16 +54,17 @@ class Stopper:
 
 @contextmanager
 def stopping() -> Iterator[Stopper]:
-    """Signals set the stopper while the block runs; the second one ends the process."""
+    """Yield a `Stopper` that the first signal sets. A second signal exits the process."""
     stopper = Stopper()
     reader, writer = socket.socketpair()
     writer.setblocking(False)
     old_wakeup = signal.set_wakeup_fd(writer.fileno(), warn_on_full_buffer=False)
-    old_handlers = {number: signal.signal(number, lambda *_: None) for number in STOP_SIGNALS}  # now none is lost
-    first: SimpleQueue[int] = SimpleQueue()
+    # Install the handlers after the wakeup socket, so that no signal is lost.
+    old_handlers = {number: signal.signal(number, lambda *_: None) for number in STOP_SIGNALS}
+    first_signal: SimpleQueue[int] = SimpleQueue()
     try:
-        threading.Thread(target=_watch, args=(reader, first), name="signals", daemon=True).start()
-        threading.Thread(target=_stop, args=(stopper, first), name="stopping", daemon=True).start()
+        threading.Thread(target=_read_signals, args=(reader, first_signal), name="signals", daemon=True).start()
+        threading.Thread(target=_stop_on_signal, args=(stopper, first_signal), name="stopping", daemon=True).start()
         yield stopper
     finally:
         signal.set_wakeup_fd(old_wakeup)
@@ -73,31 +74,31 @@ def stopping() -> Iterator[Stopper]:
 
 
 def stop_with_parent() -> None:
-    """Ask this process to stop when the standard input ends: whoever holds its other end is gone."""
-    threading.Thread(target=_await_parent, name="parent", daemon=True).start()
+    """Request shutdown when standard input closes, which means that the parent process has exited."""
+    threading.Thread(target=_wait_for_parent_exit, name="parent", daemon=True).start()
 
 
-def _watch(reader: socket.socket, first: SimpleQueue[int]) -> None:
-    asked = False
+def _read_signals(reader: socket.socket, first_signal: SimpleQueue[int]) -> None:
+    requested = False
     with reader:
         while numbers := reader.recv(16):
             for number in filter(STOP_SIGNALS.__contains__, numbers):
-                if asked:
+                if requested:
                     os._exit(128 + number)
-                asked = True
-                first.put(number)
-    first.put(0)
+                requested = True
+                first_signal.put(number)
+    first_signal.put(0)
 
 
-def _stop(stopper: Stopper, first: SimpleQueue[int]) -> None:
-    if number := first.get():
+def _stop_on_signal(stopper: Stopper, first_signal: SimpleQueue[int]) -> None:
+    if number := first_signal.get():
         stopper.stop()
         import structlog
 
-        structlog.get_logger().info("stopping; a second signal ends at once", signal=signal.Signals(number).name)
+        structlog.get_logger().info("stopping; a second signal exits immediately", signal=signal.Signals(number).name)
 
 
-def _await_parent() -> None:
+def _wait_for_parent_exit() -> None:
     while os.read(0, 4096):
         pass
     os.kill(os.getpid(), signal.SIGTERM)

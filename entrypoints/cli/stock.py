@@ -10,10 +10,10 @@ import typer
 from orderwright.application.csv_import import StockRow, StockTable
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.keys import decode_id
-from orderwright.entrypoints.cli.actor import Reason, person, required_reason
+from orderwright.entrypoints.cli.actor import Reason, current_actor, required_reason
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.bulk import execute_rows
-from orderwright.entrypoints.cli.command import AtLeast, Cli, command
+from orderwright.entrypoints.cli.command import Cli, MinPosition, command
 from orderwright.entrypoints.cli.execution import DryRun, Key, checked_id, report
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.ids import parse_id
@@ -27,17 +27,17 @@ app = group("stock", "Receive, adjust and show stock.")
 COLUMNS = ["warehouse", "sku", "on_hand", "allocated", "backordered", "available", "received", "shipped"]
 
 
-Warehouse = Annotated[str | None, typer.Argument(metavar="WAREHOUSE")]
-Sku = Annotated[str | None, typer.Argument(metavar="SKU")]
+Warehouse = Annotated[str | None, typer.Argument(metavar="WAREHOUSE", help="warehouse ID; omit with --file")]
+Sku = Annotated[str | None, typer.Argument(metavar="SKU", help="product SKU; omit with --file")]
 
 
 @command(app, "receive")
-def receive(  # noqa: PLR0913 - one option each
+def receive(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
     warehouse: Warehouse = None,
     sku: Sku = None,
-    quantity: Annotated[int | None, typer.Argument(min=1, max=1_000_000_000)] = None,
+    quantity: Annotated[int | None, typer.Argument(min=1, max=1_000_000_000, help="number of units received")] = None,
     delivery: Annotated[str, typer.Option(help="the delivery's ID; each delivery is counted once")],
     file: Annotated[Path | None, typer.Option(help="CSV with warehouse, sku, quantity", exists=True)] = None,
     dry_run: DryRun = False,
@@ -46,17 +46,17 @@ def receive(  # noqa: PLR0913 - one option each
     from orderwright.application.commands.stock import ReceiveStock
 
     checked_id(delivery, "--delivery")
-    duplicate = f"delivery {delivery} was counted before"
+    duplicate = f"delivery {delivery} was already recorded"
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=dry_run)
 
         def receive_row(row: StockRow) -> "CommandResult":
             request = ReceiveStock(row.warehouse, decode_id(row.sku), row.units, delivery=delivery)
-            return handler.execute(request, actor=person(), dry_run=dry_run)
+            return handler.execute(request, actor=current_actor(), dry_run=dry_run)
 
         if file is not None:
             _reject_arguments(warehouse, sku, quantity)
-            rows = _summed(_read(cli, StockTable(file, "quantity")))
+            rows = _merge_rows(_read(cli, StockTable(file, "quantity")))
             _warn_of_unknown_warehouses(cli, runtime, [row.warehouse for row in rows])
             return execute_rows(cli, rows, receive_row, summary="SKUs received", dry_run=dry_run, duplicate=duplicate)
         row = _row(warehouse, sku, quantity)
@@ -64,17 +64,17 @@ def receive(  # noqa: PLR0913 - one option each
         result = receive_row(row)
     if dry_run or not result.applied:
         return report(cli, f"{sku} at {warehouse}", result, dry_run=dry_run, duplicate=duplicate)
-    cli.say(f"received {quantity} of {sku} at {warehouse}")
+    cli.echo(f"received {quantity} of {sku} at {warehouse}")
     return 0
 
 
 @command(app, "adjust", context={"ignore_unknown_options": True})
-def adjust(  # noqa: PLR0913 - one option each
+def adjust(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
     warehouse: Warehouse = None,
     sku: Sku = None,
-    quantity: Annotated[int | None, typer.Argument(help="-3: three are gone; 2: two were found")] = None,
+    quantity: Annotated[int | None, typer.Argument(help="change in units: negative if lost, positive if found")] = None,
     reason: Reason = "",
     file: Annotated[
         Path | None, typer.Option(help="CSV with warehouse, sku, quantity, and reason", exists=True)
@@ -95,12 +95,12 @@ def adjust(  # noqa: PLR0913 - one option each
         def adjust_row(row: StockRow) -> "CommandResult":
             explanation = required_reason(row.said.get("reason") or reason)
             request = AdjustStock(row.warehouse, decode_id(row.sku), row.units, reason=explanation)
-            return handler.execute(request, actor=person(), key=key, dry_run=dry_run)
+            return handler.execute(request, actor=current_actor(), key=key, dry_run=dry_run)
 
         if file is None:
             return report(cli, f"{sku} at {warehouse}", adjust_row(_row(warehouse, sku, quantity)), dry_run=dry_run)
         _reject_arguments(warehouse, sku, quantity)
-        rows = _summed(_read(cli, StockTable(file, "quantity", ("reason",), signed=True)))
+        rows = _merge_rows(_read(cli, StockTable(file, "quantity", ("reason",), signed=True)))
         for row in rows:  # before anything is booked
             required_reason(row.said["reason"] or reason)
         return execute_rows(cli, rows, adjust_row, summary="SKUs adjusted", dry_run=dry_run)
@@ -108,7 +108,7 @@ def adjust(  # noqa: PLR0913 - one option each
 
 def _row(warehouse: str | None, sku: str | None, quantity: int | None) -> StockRow:
     if warehouse is None or sku is None or quantity is None:
-        raise Usage("name WAREHOUSE SKU QUANTITY, or --file")
+        raise Usage("specify WAREHOUSE SKU QUANTITY, or --file")
     return StockRow("", _checked_warehouse(warehouse), parse_id(sku, "SKU"), quantity, {})
 
 
@@ -121,26 +121,26 @@ def _read(cli: Cli, table: StockTable) -> list[StockRow]:
     """Read and check the whole file before any row is booked."""
     rows = list(table)
     for remark in table.remarks:
-        cli.say(remark)
+        cli.echo(remark)
     for row in rows:
         _checked_warehouse(row.warehouse, f"{row.place}: warehouse")
     return rows
 
 
-def _summed(rows: Iterable[StockRow]) -> list[StockRow]:
+def _merge_rows(rows: Iterable[StockRow]) -> list[StockRow]:
     """Merge the rows of the same warehouse and SKU."""
-    found: dict[tuple[str, str], StockRow] = {}
+    merged: dict[tuple[str, str], StockRow] = {}
     for row in rows:
         key = (row.warehouse, row.sku)
-        found[key] = found[key]._replace(units=found[key].units + row.units) if key in found else row
-    return list(found.values())
+        merged[key] = merged[key]._replace(units=merged[key].units + row.units) if key in merged else row
+    return list(merged.values())
 
 
 def _warn_of_unknown_warehouses(cli: Cli, runtime: "Runtime", warehouses: Iterable[str]) -> None:
-    known = [place.id for place in runtime.settings.warehouses]
+    configured = [warehouse.id for warehouse in runtime.settings.warehouses]
     for warehouse in dict.fromkeys(warehouses):
-        if warehouse not in known:
-            cli.say(f"warehouse {warehouse} is not in the settings ({', '.join(known)}): nothing is sent from it yet")
+        if warehouse not in configured:
+            cli.echo(f"warehouse {warehouse} is not in the settings ({', '.join(configured)}), so it cannot ship yet")
 
 
 @command(app, "show", data=True)
@@ -148,14 +148,14 @@ def show(
     cli: Cli,
     sku: Annotated[str | None, typer.Option(help="only this SKU")] = None,
     warehouse: Annotated[str | None, typer.Option(help="only this warehouse")] = None,
-    at_least: AtLeast = 0,
+    at_least: MinPosition = 0,
 ) -> None:
     """Show the stock on hand, allocated and available per warehouse and SKU."""
     with cli.runtime() as runtime:
         rows = runtime.queries.stock.levels(
             sku=parse_id(sku, "--sku") if sku else None, warehouse=warehouse, at_least=at_least
         )
-    cli.rows([asdict(row) for row in rows], COLUMNS, empty="no stock (or the projector has not seen it yet)")
+    cli.rows([asdict(row) for row in rows], COLUMNS, empty="no stock (or the projector has not caught up yet)")
 
 
 def _checked_warehouse(warehouse: str, name: str = "WAREHOUSE") -> str:

@@ -1,4 +1,4 @@
-"""`orderwright submit`: a file of orders, streamed in."""
+"""`orderwright submit`: stream orders from a file or standard input."""
 
 import fcntl
 import os
@@ -27,10 +27,10 @@ if TYPE_CHECKING:
     from orderwright.application.intake.submit import SubmitSettings
     from orderwright.application.intake.submit_report import RefusedLine, SubmitReport
 
-LINE_EVERY_S = 5.0
-LARGE = 1_000_000
+REPORT_INTERVAL_S = 5.0
+PARALLEL_MIN_BYTES = 1_000_000
 
-Show = Callable[["SubmitReport"], None]
+ProgressCallback = Callable[["SubmitReport"], None]
 
 
 @command(app, "submit", data=True)
@@ -39,20 +39,18 @@ def submit(
     file: Annotated[
         str,
         typer.Argument(
-            help="orders as JSON: one a line, an array, or written over many lines; - reads the standard input",
+            help="orders as JSON Lines, a JSON array or multi-line JSON; - is standard input",
             metavar="FILE|-",
         ),
     ],
-    rate: Annotated[float | None, typer.Option(help="at most so many orders a second", min=0.01)] = None,
-    rejects: Annotated[Path | None, typer.Option(help="where refused lines go, as JSON lines")] = None,
-    batch: Annotated[int, typer.Option(help="orders in one transaction", min=1, max=5000)] = 500,
-    encoding: Annotated[
-        str | None, typer.Option(help="the file's code page, if it is no Unicode: cp1252 for Western Europe")
-    ] = None,
+    rate: Annotated[float | None, typer.Option(help="maximum orders per second", min=0.01)] = None,
+    rejects: Annotated[Path | None, typer.Option(help="file to write rejected orders to, as JSON Lines")] = None,
+    batch: Annotated[int, typer.Option(help="orders per transaction", min=1, max=5000)] = 500,
+    encoding: Annotated[str | None, typer.Option(help="encoding of a non-Unicode file, such as cp1252")] = None,
 ) -> int:
-    """Submit orders. Running it again is safe: orders are known by their own keys.
+    """Submit orders from a file. Safe to repeat, because orders are deduplicated by ID.
 
-    Exit code 0: all accepted, 4: some, 1: none, 5: the database cannot be reached, 130: interrupted.
+    Exit codes: 0 all accepted, 4 some accepted, 1 none accepted, 5 database unreachable, 130 interrupted.
     """
     from orderwright.application.intake.parallel import submit_side_by_side
     from orderwright.application.intake.submit import SubmitSettings, submit_lines
@@ -61,29 +59,34 @@ def submit(
 
     _check_encoding(encoding)
     settings = SubmitSettings(batch=batch, rate=rate, encoding=encoding)
-    with _opened(file) as source, cli.runtime() as runtime, _rejects(rejects, file) as refused, ExitStack() as opened:
+    with (
+        _open_source(file) as source,
+        cli.runtime() as runtime,
+        _open_rejects(rejects, file) as rejects_file,
+        ExitStack() as stack,
+    ):
         tune_gc()
-        helpers = opened.enter_context(_helpers(cli, settings)) if _is_large(source) and rate is None else None
+        pool = stack.enter_context(_process_pool(cli, settings)) if _is_large(source) and rate is None else None
         intake = roles.intake(runtime, actor="cli")
         stop = threading.Event()
         with stopping() as stopper, _progress(source) as show:
             stopper.on_stop(stop.set)
-            if helpers is None:
-                report = submit_lines(source, intake, settings, rejects=refused, on_progress=show, stop=stop)
+            if pool is None:
+                report = submit_lines(source, intake, settings, rejects=rejects_file, on_progress=show, stop=stop)
             else:
-                report = submit_side_by_side(source, helpers, rejects=refused, on_progress=show, stop=stop)
+                report = submit_side_by_side(source, pool, rejects=rejects_file, on_progress=show, stop=stop)
         if report.accepted and runtime.settings.replica_url:
-            cli.say(f"to see them in lists of the replica: --min-position {runtime.queries.event_log.head()}")
-    _tell(cli, report, rejects)
+            cli.echo(f"to list these orders from the replica, pass --min-position {runtime.queries.event_log.head()}")
+    _print_report(cli, report, rejects)
     return exit_code(report)
 
 
 def _is_large(source: "FileIO") -> bool:
-    """So large that more processes are sooner done."""
-    return (_size(source) or 0) >= LARGE
+    """Return whether the file is large enough to benefit from parallel processing."""
+    return (_size(source) or 0) >= PARALLEL_MIN_BYTES
 
 
-def _helpers(cli: Cli, settings: "SubmitSettings") -> "AbstractContextManager[ProcessPool | None]":
+def _process_pool(cli: Cli, settings: "SubmitSettings") -> "AbstractContextManager[ProcessPool | None]":
     from orderwright.application.intake.parallel import ProcessPool, how_many
     from orderwright.entrypoints.bootstrap import Runtime, roles
 
@@ -102,15 +105,15 @@ def _check_encoding(name: str | None) -> None:
     try:
         "".encode(name or "utf-8")
     except (LookupError, ValueError):
-        raise Usage(f"--encoding: there is no code page {name!r}; common are cp1252, cp1250 and latin-1") from None
+        raise Usage(f"--encoding: unknown encoding {name!r}; common ones are cp1252, cp1250 and latin-1") from None
 
 
 @contextmanager
-def _opened(name: str) -> "Iterator[FileIO]":
+def _open_source(name: str) -> "Iterator[FileIO]":
     from orderwright.application.intake.sources import UnreadableSourceError, open_source
 
     if name == "-" and fcntl.fcntl(0, fcntl.F_GETFL) & os.O_ACCMODE == os.O_WRONLY:  # see `entrypoints.cli`
-        raise Usage("the standard input is closed; name a file")
+        raise Usage("standard input is closed; specify a file")
     try:
         source = open_source(name)
     except UnreadableSourceError as error:
@@ -120,62 +123,62 @@ def _opened(name: str) -> "Iterator[FileIO]":
 
 
 @contextmanager
-def _rejects(path: Path | None, source: str) -> "Iterator[BinaryIO | None]":
+def _open_rejects(path: Path | None, source: str) -> "Iterator[BinaryIO | None]":
     if path is None:
         yield None
         return
     if source != "-" and path.exists() and path.samefile(source):
-        raise Usage("--rejects names the very file that is read; give another one")
+        raise Usage("--rejects would overwrite the input file; choose another path")
     with path.open("wb") as file:
         yield file
 
 
-def _tell(cli: Cli, report: "SubmitReport", rejects: Path | None) -> None:
+def _print_report(cli: Cli, report: "SubmitReport", rejects: Path | None) -> None:
     from orderwright.application.submission import NOT_UTF8
 
     for line in report.first_refused:
-        cli.say(_sentence(line))
+        cli.echo(_format_rejection(line))
     for line in report.first_differing:
-        cli.say(f"line {line.line} ({line.order_id}): was accepted before with other content, and stays as it is")
+        cli.echo(f"line {line.line} ({line.order_id}): ID already accepted with different content; order unchanged")
     if more := report.refused + report.differing - len(report.first_refused) - len(report.first_differing):
-        rest = "all of them are in " + str(rejects) if rejects else "--rejects FILE keeps them all"
-        cli.say(f"... and {more} more refused lines; {rest}")
+        rest = f"see {rejects} for all of them" if rejects else "use --rejects FILE to save them all"
+        cli.echo(f"... and {more} more rejected lines; {rest}")
     if any(error.reason == NOT_UTF8 for line in report.first_refused for error in line.errors):
-        cli.say("if you know the file's code page, say it: --encoding cp1252 for one from Windows in Western Europe")
+        cli.echo("specify the file's encoding, such as --encoding cp1252 for Western European Windows files")
     if report.unknown:
-        cli.say(f"{report.unknown} orders got no answer: submit the file again, what was accepted is known")
+        cli.echo(f"{report.unknown} orders got no response; submit the file again (duplicates are skipped)")
     if report.stopped:
-        cli.say(f"stopped: {report.stopped}")
+        cli.echo(f"stopped: {report.stopped}")
     if report.interrupted:
-        cli.say(f"interrupted: {report.accepted} orders were accepted; submit the file again to go on")
+        cli.echo(f"interrupted: {report.accepted} orders were accepted; submit the file again to continue")
     names = ("read", "accepted", "already_known", "differing", "refused", "unknown")
     cli.object({name: getattr(report, name) for name in names})
 
 
-def _sentence(line: "RefusedLine") -> str:
+def _format_rejection(line: "RefusedLine") -> str:
     order = f" ({line.order_id})" if line.order_id else ""
     return f"line {line.line}{order}: " + "; ".join(f"{error.field} {error.reason}" for error in line.errors)
 
 
 def _progress(source: "FileIO") -> "nullcontext[Show] | _Bar":
-    return _Bar(source) if sys.stderr.isatty() else nullcontext(_Lines().show)
+    return _BarProgress(source) if sys.stderr.isatty() else nullcontext(_LineProgress().show)
 
 
-class _Lines:
-    """A plain line every few seconds."""
+class _LineProgress:
+    """Prints a progress line every few seconds."""
 
     def __init__(self) -> None:
-        self._next = time.monotonic() + LINE_EVERY_S
+        self._next_report_at = time.monotonic() + REPORT_INTERVAL_S
 
     def show(self, report: "SubmitReport") -> None:
-        if time.monotonic() >= self._next:
-            self._next += LINE_EVERY_S
-            refused = report.refused + report.differing
-            Cli.say(f"{report.accepted} accepted, {report.already_known} known, {refused} refused")
+        if time.monotonic() >= self._next_report_at:
+            self._next_report_at += REPORT_INTERVAL_S
+            rejected = report.refused + report.differing
+            Cli.echo(f"{report.accepted} accepted, {report.already_known} duplicates, {rejected} rejected")
 
 
-class _Bar:
-    """A bar on a terminal; log lines appear above it."""
+class _BarProgress:
+    """A terminal progress bar. Log lines appear above it."""
 
     def __init__(self, source: "FileIO") -> None:
         from rich.console import Console
@@ -184,9 +187,9 @@ class _Bar:
         columns = (BarColumn(), TextColumn("{task.description}"), TimeElapsedColumn())
         self._bar = Progress(*columns, console=Console(stderr=True, markup=False), transient=True)
         self._task = self._bar.add_task("reading", total=_size(source))
-        self._begun = time.monotonic()
+        self._started_at = time.monotonic()
 
-    def __enter__(self) -> Show:
+    def __enter__(self) -> ProgressCallback:
         self._bar.start()
         return self._show
 
@@ -194,8 +197,8 @@ class _Bar:
         self._bar.stop()
 
     def _show(self, report: "SubmitReport") -> None:
-        rate = (report.accepted + report.already_known) / max(0.001, time.monotonic() - self._begun)
-        text = f"{report.accepted:,} accepted  {report.refused + report.differing:,} refused  {rate:,.0f}/s"
+        rate = (report.accepted + report.already_known) / max(0.001, time.monotonic() - self._started_at)
+        text = f"{report.accepted:,} accepted  {report.refused + report.differing:,} rejected  {rate:,.0f}/s"
         self._bar.update(self._task, completed=report.bytes_read, description=text)
 
 

@@ -1,6 +1,6 @@
-"""While a role runs, a thread that ends by an error ends the process: half a process is a zombie that looks alive to everybody.
+"""Exit the process when a thread raises an unhandled exception, so that a broken process does not look healthy.
 
-Nothing is tidied up on purpose. What the process held is taken over as after any crash, and whoever started it sees that it has failed.
+Cleanup is skipped deliberately. Normal crash recovery takes over the work, and the supervisor sees a failure.
 """
 
 import os
@@ -8,26 +8,26 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from orderwright.entrypoints.cli.exit_codes import FAILED, is_lack_of_threads, sentence
+from orderwright.entrypoints.cli.exit_codes import FAILED, error_message, is_thread_limit_error
 
 
 @contextmanager
-def all_or_nothing() -> Iterator[None]:
-    """End the process at once when one of its threads dies inside the block."""
-    before, threading.excepthook = threading.excepthook, _end
+def exit_on_thread_error() -> Iterator[None]:
+    """Exit immediately if any thread raises an unhandled exception while the block runs."""
+    previous_hook, threading.excepthook = threading.excepthook, _log_and_exit
     try:
         yield
     finally:
-        threading.excepthook = before
+        threading.excepthook = previous_hook
 
 
-def _end(died: threading.ExceptHookArgs) -> None:
-    name = died.thread.name if died.thread else "?"
+def _log_and_exit(failure: threading.ExceptHookArgs) -> None:
+    name = failure.thread.name if failure.thread else "?"
     try:
         import structlog  # late, so that `--help` starts fast
 
-        error = died.exc_value
-        told = {"reason": sentence(error)} if error and is_lack_of_threads(error) else {"exc_info": error}
-        structlog.get_logger().critical("a thread has ended, and with it the process", thread=name, **told)
+        error = failure.exc_value
+        fields = {"reason": error_message(error)} if error and is_thread_limit_error(error) else {"exc_info": error}
+        structlog.get_logger().critical("unhandled exception in a thread; exiting", thread=name, **fields)
     finally:
         os._exit(FAILED)

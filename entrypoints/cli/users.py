@@ -1,4 +1,4 @@
-"""`orderwright users`: who may open the pages, and what they may do there."""
+"""`orderwright users`: manage dashboard users and their roles."""
 
 import re
 import sys
@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from orderwright.domain.errors import CommandRefused
-from orderwright.entrypoints.cli.actor import person
+from orderwright.entrypoints.cli.actor import current_actor
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
@@ -17,10 +17,14 @@ if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Runtime
     from orderwright.entrypoints.bootstrap.web_users import WebUsers
 
-app = group("users", "Who may open the pages, and what they may do there.")
+app = group("users", "Manage dashboard users and their roles.")
 
-Name = Annotated[str, typer.Argument(metavar="NAME", help="as events will call him")]
-May = Annotated[Role, typer.Option("--role", help="what he may do")]
+Name = Annotated[str, typer.Argument(metavar="NAME", help="username, recorded as the actor in events")]
+ROLE_HELP = (
+    "look: read-only, without personal data; operate: also personal data and actions; "
+    "administer: also bulk actions and the audit log"
+)
+RoleOption = Annotated[Role, typer.Option("--role", help=ROLE_HELP)]
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.@-]{0,63}")
 
 
@@ -28,64 +32,62 @@ _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.@-]{0,63}")
 def add(
     cli: Cli,
     name: Name,
-    role: May = Role.LOOK,
+    role: RoleOption = Role.LOOK,
     *,
-    no_password: Annotated[bool, typer.Option("--no-password", help="a proxy signs him in")] = False,
+    no_password: Annotated[bool, typer.Option("--no-password", help="authenticate through a reverse proxy")] = False,
 ) -> None:
-    """Let somebody in. The password is asked for, or read from standard input."""
+    """Add a user. Prompts for the password, or reads it from standard input."""
     if not _NAME.fullmatch(name):
-        raise Usage("NAME: 1 to 64 letters, digits, and . _ @ -")
-    password = None if no_password else _password(name)
+        raise Usage("NAME must consist of 1 to 64 letters, digits or . _ @ - and start with a letter or digit")
+    password = None if no_password else _read_password_hash(name)
     with cli.runtime() as runtime:
         if not _users(runtime).add(name, role.value, password):
-            raise CommandRefused(f"there is a user {name} already")
-        _record(runtime, name, f"may {role.value}")
-    cli.say(f"{name} may {role.value}")
+            raise CommandRefused(f"user {name} already exists")
+        _audit(runtime, name, f"may {role.value}")
+    cli.echo(f"added user {name} with role {role.value}")
 
 
 @command(app, "list", data=True)
 def list_users(cli: Cli) -> None:
-    """List everybody, and what they may do."""
+    """List users and their roles."""
     with cli.runtime() as runtime:
         rows = [user._asdict() for user in _users(runtime).all()]
     cli.rows(
         rows,
         ["name", "role", "has_password", "made_at"],
-        empty="no users: the pages open only at the address that orderwright web prints",
+        empty="no users: the dashboard is accessible only through the link that orderwright web prints",
     )
 
 
 @command(app, "remove")
 def remove(cli: Cli, name: Name) -> None:
-    """Let somebody in no more; he is signed out at once."""
+    """Remove a user and end their sessions immediately."""
     with cli.runtime() as runtime:
         users = _users(runtime)
-        _known(name, found=users.remove(name))
-        _record(runtime, name, "removed")
+        _require_user(name, found=users.remove(name))
+        _audit(runtime, name, "removed")
         if users.is_empty():
-            cli.say(
-                "that was the last one: from its next start, orderwright web prints an address at which everything may be done"
-            )
-    cli.say(f"{name} is removed")
+            cli.echo("no users remain: at its next start, orderwright web will print a link that grants admin access")
+    cli.echo(f"removed user {name}")
 
 
 @command(app, "password")
 def password(cli: Cli, name: Name) -> None:
-    """Give somebody another password; he is signed out everywhere."""
-    stored = _password(name)
+    """Change a user's password and end all their sessions."""
+    password_hash = _read_password_hash(name)
     with cli.runtime() as runtime:
-        _known(name, found=_users(runtime).set_password(name, stored))
-        _record(runtime, name, "another password")
-    cli.say(f"{name} has a new password")
+        _require_user(name, found=_users(runtime).set_password(name, password_hash))
+        _audit(runtime, name, "another password")
+    cli.echo(f"{name} has a new password")
 
 
 @command(app, "role")
-def role_of(cli: Cli, name: Name, role: Annotated[Role, typer.Argument(help="what he may do from now on")]) -> None:
-    """Say what somebody may do."""
+def set_role(cli: Cli, name: Name, role: Annotated[Role, typer.Argument(help=ROLE_HELP)]) -> None:
+    """Change a user's role."""
     with cli.runtime() as runtime:
-        _known(name, found=_users(runtime).set_role(name, role.value))
-        _record(runtime, name, f"may {role.value}")
-    cli.say(f"{name} may {role.value}")
+        _require_user(name, found=_users(runtime).set_role(name, role.value))
+        _audit(runtime, name, f"may {role.value}")
+    cli.echo(f"user {name} now has role {role.value}")
 
 
 def _users(runtime: "Runtime") -> "WebUsers":
@@ -94,24 +96,24 @@ def _users(runtime: "Runtime") -> "WebUsers":
     return web_users(runtime)
 
 
-def _record(runtime: "Runtime", name: str, what: str) -> None:
-    """With the openings of personal data, which depend on it."""
-    _users(runtime).note_openings(person(), [f"user {name}: {what}"])
+def _audit(runtime: "Runtime", name: str, change: str) -> None:
+    """Record an account change in the data access log, because it affects who can read personal data."""
+    _users(runtime).note_openings(current_actor(), [f"user {name}: {change}"])
 
 
-def _known(name: str, *, found: bool) -> None:
+def _require_user(name: str, *, found: bool) -> None:
     if not found:
-        raise CommandRefused(f"there is no user {name}")
+        raise CommandRefused(f"user {name} does not exist; see `orderwright users list`")
 
 
-def _password(name: str) -> str:
-    """As it is stored."""
+def _read_password_hash(name: str) -> str:
+    """Read a password from the terminal or standard input, and return its hash."""
     try:
         from orderwright.entrypoints.web.dashboard.passwords import hashed
     except ModuleNotFoundError as missing:
         raise Usage(f"passwords need {missing.name}: pip install 'orderwright[web]'") from None
     if sys.stdin.isatty():
-        typed = typer.prompt("Password", hide_input=True, confirmation_prompt=True, err=True)
+        plaintext = typer.prompt("Password", hide_input=True, confirmation_prompt=True, err=True)
     else:
-        typed = sys.stdin.readline().rstrip("\r\n")
-    return hashed(typed, name)
+        plaintext = sys.stdin.readline().rstrip("\r\n")
+    return hashed(plaintext, name)

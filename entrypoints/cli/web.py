@@ -10,7 +10,7 @@ from orderwright.entrypoints.cli.aliases import canonical_name
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import Usage
-from orderwright.entrypoints.cli.roles import WORKER, Role, WithParent, serve
+from orderwright.entrypoints.cli.roles import WORKER_OPTIONS, Role, WithParent, serve
 
 if TYPE_CHECKING:
     from orderwright.application.support.health import HeartbeatPort
@@ -23,7 +23,7 @@ EXPOSURE_WARNING = (
 )
 
 
-@command(app, "web", settings={"grace_s": WORKER["grace_s"]})
+@command(app, "web", settings={"grace_s": WORKER_OPTIONS["grace_s"]})
 def web(
     cli: Cli,
     components: Annotated[
@@ -51,15 +51,15 @@ def web(
     def create_role(runtime: "Runtime", heartbeat: "HeartbeatPort") -> Role:
         role = web_role(runtime, names, address, pulse=heartbeat)
         for url in role.first_pages():
-            cli.say(f"dashboard URL: {url}")
+            cli.echo(f"dashboard URL: {url}")
             if not is_loopback(host):
-                cli.say(EXPOSURE_WARNING)
+                cli.echo(EXPOSURE_WARNING)
         return role
 
     return serve(cli, "web", create_role, with_parent=with_parent)
 
 
-def has_packages() -> bool:
+def has_web_extra() -> bool:
     """Return whether the `web` extra is installed."""
     from importlib.util import find_spec
 
@@ -67,5 +67,5 @@ def has_packages() -> bool:
 
 
 def _require_packages() -> None:
-    if not has_packages():
+    if not has_web_extra():
         raise Misconfigured("orderwright web needs more packages: pip install 'orderwright[web]'")

@@ -1,1 +1,1 @@
-"""A shop's program and the two ways in for its orders: through the database or through the broker."""
+"""The Python client API: submit orders, and run commands on orders and stock."""

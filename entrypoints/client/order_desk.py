@@ -36,7 +36,19 @@ class OrderDesk:
 
     @classmethod
     def connect(cls, url: str | None = None, *, by: str = "program") -> Self:
-        """Connect to a `postgresql://` URL, or to the database in the settings."""
+        """Connect to the database.
+
+        Args:
+            url: A `postgresql://` URL. Defaults to the database in the settings.
+            by: The actor to record in events and the audit log.
+
+        Returns:
+            A client. Close it, or use it in a `with` statement.
+
+        Raises:
+            Misconfigured: The settings are invalid.
+            StoreUnavailable: The database is unreachable.
+        """
         from orderwright.application.settings.model import load
         from orderwright.entrypoints.bootstrap import Runtime
 
@@ -48,16 +60,43 @@ class OrderDesk:
             raise
 
     def execute(self, command: Command, *, key: str = "", dry_run: bool = False) -> CommandResult:
-        """Run a command from `orderwright.commands` and return its status and effect.
+        """Run a command.
 
-        With `dry_run`, nothing is written. Raises `KeyConflict` if `key` was used for a different request.
+        Args:
+            command: A command from `orderwright.commands`.
+            key: An idempotency key. Repeating the request with the same key has no effect.
+            dry_run: Compute the result without writing anything.
+
+        Returns:
+            The command's status and effect.
+
+        Raises:
+            KeyConflict: `key` was already used for a different request.
+            CommandRefused: An argument is invalid, or a business rule forbids the command.
+            StoreUnavailable: The database did not respond. Retry with the same key.
         """
         return self._handler.execute(command, actor=self._by, key=str(key or ""), dry_run=dry_run)
 
     def cancel(
         self, order_id: str, *, lines: Lines | None = None, reason: str = "customer", note: str = "", key: str = ""
     ) -> bool:
-        """Cancel all unshipped units, or those in `lines`. Use `execute` to tell "too late" from a duplicate."""
+        """Request cancellation of an order's unshipped units.
+
+        Args:
+            order_id: The shop's order ID.
+            lines: Quantities by line number (from 1), such as `{2: 1}`. Defaults to all unshipped units.
+            reason: A `CancelReason` value.
+            note: An explanation, stored in the order's history.
+            key: An idempotency key. Repeating the request with the same key has no effect.
+
+        Returns:
+            True if applied. False if it was a duplicate, changed nothing or came too late; `execute` distinguishes
+                these.
+
+        Raises:
+            CommandRefused: An argument is invalid, or the order's state does not allow the command.
+            StoreUnavailable: The database did not respond. Retry with the same key.
+        """
         result = self.execute(
             CancelOrder(order_id, lines=lines, reason=one_of(CancelReason, reason), note=note), key=key
         )
@@ -66,12 +105,40 @@ class OrderDesk:
         return result.applied
 
     def hold(self, order_id: str, *, reason: str = "OTHER", note: str = "", key: str = "") -> bool:
-        """Stop the order from shipping until the hold is released."""
+        """Stop an order from shipping until the hold is released.
+
+        Args:
+            order_id: The shop's order ID.
+            reason: A `HoldReason` value.
+            note: An explanation, stored in the order's history.
+            key: An idempotency key. Repeating the request with the same key has no effect.
+
+        Returns:
+            True if applied. False if it was a duplicate or changed nothing.
+
+        Raises:
+            CommandRefused: An argument is invalid, or the order's state does not allow the command.
+            StoreUnavailable: The database did not respond. Retry with the same key.
+        """
         command = HoldOrder(order_id, reason=one_of(HoldReason, reason), note=note)
         return self.execute(command, key=key).applied
 
     def release(self, order_id: str, *, reason: str | None = None, note: str = "", key: str = "") -> bool:
-        """Release the hold with this reason, or all holds."""
+        """Release one or all holds on an order.
+
+        Args:
+            order_id: The shop's order ID.
+            reason: The `HoldReason` value of the hold to release. Defaults to all holds.
+            note: An explanation, stored in the order's history.
+            key: An idempotency key. Repeating the request with the same key has no effect.
+
+        Returns:
+            True if applied. False if it was a duplicate or changed nothing.
+
+        Raises:
+            CommandRefused: An argument is invalid, or the order's state does not allow the command.
+            StoreUnavailable: The database did not respond. Retry with the same key.
+        """
         command = ReleaseOrder(order_id, reason=one_of(HoldReason, reason) if reason else None, note=note)
         return self.execute(command, key=key).applied
 
@@ -86,7 +153,26 @@ class OrderDesk:
         note: str = "",
         key: str = "",
     ) -> bool:
-        """Refund units, the shipping, or an amount in minor units. With none of them, refund all that is left."""
+        """Request a refund, which a worker then sends to the payment gateway.
+
+        Without `lines`, `shipping` or `amount`, the entire remaining paid amount is refunded.
+
+        Args:
+            order_id: The shop's order ID.
+            lines: Quantities to refund by line number (from 1), such as `{2: 1}`.
+            shipping: Refund the shipping cost, alone or with `lines`.
+            amount: An amount in minor units, instead of `lines` and `shipping`.
+            reason: A `RefundReason` value.
+            note: An explanation, stored in the order's history.
+            key: An idempotency key. Repeating the request with the same key has no effect.
+
+        Returns:
+            True if applied. False if it was a duplicate or changed nothing.
+
+        Raises:
+            CommandRefused: An argument is invalid, or the order's state does not allow the command.
+            StoreUnavailable: The database did not respond. Retry with the same key.
+        """
         command = RefundOrder(
             order_id, lines=lines, shipping=shipping, amount=amount, reason=one_of(RefundReason, reason), note=note
         )
@@ -102,16 +188,47 @@ class OrderDesk:
         lines: Lines | None = None,
         key: str = "",
     ) -> bool:
-        """Report that a parcel has shipped, or only the units in `lines`."""
+        """Report that a parcel has shipped.
+
+        Args:
+            order_id: The shop's order ID.
+            parcel: The parcel's number within the order.
+            tracking: The tracking number, if it differs from the label's.
+            carrier: The carrier's name.
+            lines: Shipped quantities by line number (from 1). Defaults to the whole parcel.
+            key: An idempotency key. Repeating the request with the same key has no effect.
+
+        Returns:
+            True if applied. False if it was a duplicate or changed nothing.
+
+        Raises:
+            CommandRefused: An argument is invalid, or the order's state does not allow the command.
+            StoreUnavailable: The database did not respond. Retry with the same key.
+        """
         command = ShipParcel(order_id, parcel=parcel, tracking=tracking, carrier=carrier, lines=lines)
         return self.execute(command, key=key).applied
 
     def short(self, order_id: str, parcel: int, lines: Lines, *, key: str = "") -> bool:
-        """Report units of a parcel as missing from the shelf."""
+        """Report a short pick. Replans the missing units and writes off all unallocated stock of their SKUs.
+
+        Args:
+            order_id: The shop's order ID.
+            parcel: The parcel's number within the order.
+            lines: Missing quantities by line number (from 1).
+            key: An idempotency key. Repeating the request with the same key has no effect.
+
+        Returns:
+            True if applied. False if it was a duplicate or changed nothing.
+
+        Raises:
+            CommandRefused: An argument is invalid, or the order's state does not allow the command.
+            StoreUnavailable: The database did not respond. Retry with the same key.
+        """
         command = ReportShortPick(order_id, parcel=parcel, lines=lines)
         return self.execute(command, key=key).applied
 
     def close(self) -> None:
+        """Close the client's connections."""
         self._runtime.close()
 
     def __enter__(self) -> Self:

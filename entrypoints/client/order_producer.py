@@ -1,10 +1,10 @@
-"""Submitting orders from a Python program, through the database or through the broker.
+"""Submit orders from a Python program, through the database or the message broker.
 
     with OrderProducer.connect() as producer:
         order_id = producer.submit({...})
 
-Every order is checked here first, by the very gate that it will meet, so a refusal needs no round trip. Whatever goes wrong on the way,
-submitting the same order again is safe.
+Orders are validated locally with the intake's rules, so an invalid order needs no round trip. Resubmitting the same
+order is safe after any error.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -14,40 +14,74 @@ from typing import Any, Self
 
 from orderwright.application.intake.accept import Outcome, Refused
 from orderwright.application.submission import Refusal, encode_order, parse_order
-from orderwright.entrypoints.client.transports import Transport, open_door
+from orderwright.entrypoints.client.transports import Transport, open_transport
 
 Document = Mapping[str, Any] | bytes | str
 
-BATCH = 100
+BATCH_SIZE = 100
 BATCH_BYTES = 4_000_000
 
 
 class OrderProducer:
-    """Use it in a `with` statement; it may be shared between threads."""
+    """A thread-safe client for submitting orders. Create it with `connect`, and use it in a `with` statement."""
 
     def __init__(self, door: Transport) -> None:
-        self._door = door
+        self._transport = door
 
     @classmethod
     def connect(cls, url: str | None = None) -> Self:
-        """To a database (`postgresql://`) or a broker (`amqp://`, `pgmq://`); without a URL, to the database of the settings."""
-        return cls(open_door(url))
+        """Connect to the database or the message broker.
+
+        Args:
+            url: A database URL (`postgresql://`) or broker URL (`amqp://`, `amqps://`, `pgmq://`). Defaults to the
+                database in the settings.
+
+        Returns:
+            A producer. Close it, or use it in a `with` statement.
+
+        Raises:
+            Misconfigured: The settings are invalid.
+            StoreUnavailable: The database is unreachable.
+        """
+        return cls(open_transport(url))
 
     def submit(self, order: Document) -> str:
-        """The order's id, when it is stored. Raises `Refusal` with every fault."""
+        """Submit an order and wait until it is stored.
+
+        Args:
+            order: The order as a mapping, or as JSON text or bytes.
+
+        Returns:
+            The order ID, also if the same order was accepted earlier.
+
+        Raises:
+            Refusal: The order was rejected. Its `errors` attribute lists every problem.
+            Transient: The database, broker or intake is unavailable or did not respond. Resubmitting is safe.
+        """
         outcome = self._submit([order])[0]
         if isinstance(outcome, Refused):
             raise Refusal(outcome.errors, order_id=outcome.order_id)
         return outcome.order_id
 
     def submit_many(self, orders: Iterable[Document]) -> Iterator[Outcome]:
-        """The outcome of each order, in their order, a hundred orders at a time."""
-        rest = iter(orders)
-        while batch := list(islice(rest, BATCH)):
+        """Submit orders in batches of 100. Orders are sent only as the returned iterator is consumed.
+
+        Args:
+            orders: The orders, each as a mapping, or as JSON text or bytes.
+
+        Returns:
+            An iterator with one `Accepted`, `AlreadyKnown` or `Refused` per order, in input order.
+
+        Raises:
+            Transient: The database, broker or intake is unavailable or did not respond. Resubmitting is safe.
+        """
+        remaining = iter(orders)
+        while batch := list(islice(remaining, BATCH_SIZE)):
             yield from self._submit(batch)
 
     def close(self) -> None:
-        self._door.close()
+        """Close the producer's connections."""
+        self._transport.close()
 
     def __enter__(self) -> Self:
         return self
@@ -58,26 +92,26 @@ class OrderProducer:
         self.close()
 
     def _submit(self, orders: Sequence[Document]) -> Sequence[Outcome]:
-        judged = [_judge(order) for order in orders]
-        good = [document for document in judged if isinstance(document, bytes)]
-        outcomes = iter([outcome for part in _parts(good) for outcome in self._door.submit(part)])
-        return [next(outcomes) if isinstance(document, bytes) else document for document in judged]
+        validated = [_validate(order) for order in orders]
+        valid = [document for document in validated if isinstance(document, bytes)]
+        outcomes = iter([outcome for chunk in _split_by_size(valid) for outcome in self._transport.submit(chunk)])
+        return [next(outcomes) if isinstance(document, bytes) else document for document in validated]
 
 
-def _parts(documents: Sequence[bytes]) -> Iterator[Sequence[bytes]]:
-    """As many at once as are answered in time, however long they are."""
-    part: list[bytes] = []
+def _split_by_size(documents: Sequence[bytes]) -> Iterator[Sequence[bytes]]:
+    """Split documents into chunks of about `BATCH_BYTES`, so that large orders do not cause a timeout."""
+    chunk: list[bytes] = []
     for document in documents:
-        if part and sum(map(len, part)) + len(document) > BATCH_BYTES:
-            yield part
-            part = []
-        part.append(document)
-    if part:
-        yield part
+        if chunk and sum(map(len, chunk)) + len(document) > BATCH_BYTES:
+            yield chunk
+            chunk = []
+        chunk.append(document)
+    if chunk:
+        yield chunk
 
 
-def _judge(order: Document) -> bytes | Refused:
-    """The order's document, or why it is refused."""
+def _validate(order: Document) -> bytes | Refused:
+    """Return the order as JSON, or its validation errors."""
     try:
         document = encode_order(order) if isinstance(order, Mapping) else _bytes(order)
         parse_order(document)

@@ -1,6 +1,6 @@
-"""The ways in for a program of one's own: straight into the database, or through the broker with an answer.
+"""Transports for `OrderProducer`: direct database writes, or request and reply over the message broker.
 
-Both give the same promise: an outcome for every document, or an error after which submitting again is safe. No wait is without an end.
+Both return one outcome per order, or raise an error after which resubmitting is safe. Every wait has a timeout.
 """
 
 import threading
@@ -28,11 +28,11 @@ from orderwright.domain.errors import BrokerUnavailable, OutcomeUnknown, StoreUn
 if TYPE_CHECKING:
     from orderwright.entrypoints import bootstrap
 
-BROKERS = ("amqp", "amqps", "pgmq")
+BROKER_SCHEMES = ("amqp", "amqps", "pgmq")
 
 
 class Transport(Protocol):
-    """A way in. `submit` returns one outcome a document; `OutcomeUnknown` and `StoreUnavailable` mean that there was no answer."""
+    """Submits order documents. Raises `OutcomeUnknown` or `StoreUnavailable` if there is no response."""
 
     def submit(self, documents: Sequence[bytes]) -> Sequence[Outcome]: ...
 
@@ -40,48 +40,48 @@ class Transport(Protocol):
 
 
 class Acceptor(Protocol):
-    """What the direct way needs of the intake."""
+    """The part of the intake interface that `DatabaseTransport` uses."""
 
     def accept(self, batch: Sequence[OrderSubmission]) -> Sequence[Outcome]: ...
 
 
-def open_door(url: str | None = None) -> Transport:
-    """To a database (`postgresql://`) or a broker (`amqp://`, `amqps://`, `pgmq://`); without a URL, to the database of the settings."""
+def open_transport(url: str | None = None) -> Transport:
+    """Open the transport for a database or broker URL. Defaults to the database in the settings."""
     from orderwright.application.settings.model import load
     from orderwright.entrypoints import bootstrap
 
-    is_broker = url is not None and urlsplit(url).scheme in BROKERS
+    is_broker = url is not None and urlsplit(url).scheme in BROKER_SCHEMES
     runtime = bootstrap.Runtime(load({"broker_url" if is_broker else "database_url": url})[0])
     try:
         if is_broker:
-            return _through_the_broker(runtime)
+            return _open_broker_transport(runtime)
         return DatabaseTransport(bootstrap.roles.intake(runtime, actor="producer"), runtime.close)
     except BaseException:
         runtime.close()
         raise
 
 
-def _through_the_broker(runtime: "bootstrap.Runtime") -> Transport:
+def _open_broker_transport(runtime: "bootstrap.Runtime") -> Transport:
     broker = runtime.messaging.broker()
     reply_to = f"{TEMPORARY_REPLIES}{uuid4().hex[:24]}"
     publisher = broker.publisher()
-    with suppress(BrokerUnavailable):  # it is declared again with every connection
+    with suppress(BrokerUnavailable):  # the queues are redeclared on every connection
         publisher.declare([INTAKE_QUEUE, reply_to])
-    answers = broker.consumer([reply_to], on_unreadable=lambda inbound, _: inbound.settle())
-    return BrokerTransport(publisher, answers, reply_to, on_close=runtime.close)
+    replies = broker.consumer([reply_to], on_unreadable=lambda inbound, _: inbound.settle())
+    return BrokerTransport(publisher, replies, reply_to, on_close=runtime.close)
 
 
 class DatabaseTransport:
-    """Into the database, by an intake in this process."""
+    """Writes orders to the database through an in-process intake."""
 
     def __init__(self, intake: Acceptor, close: Callable[[], None], *, patience_s: float = 10.0) -> None:
         self._intake = intake
-        self._patience_s = patience_s
+        self._timeout_s = patience_s
         self.close = close
 
     def submit(self, documents: Sequence[bytes]) -> Sequence[Outcome]:
         orders = [parse_order(document) for document in documents]
-        backoff = Backoff(within_s=self._patience_s)
+        backoff = Backoff(within_s=self._timeout_s)
         while True:
             try:
                 return self._intake.accept(orders)
@@ -92,12 +92,12 @@ class DatabaseTransport:
 
 
 class BrokerTransport:
-    """Through the broker's intake queue, with a queue of its own for the answers."""
+    """Publishes orders to the intake queue and reads the outcomes from a private reply queue."""
 
     def __init__(
         self,
         publisher: Publisher,
-        answers: Consumer,
+        replies: Consumer,
         reply_to: str,
         *,
         timeout_s: float = 10.0,
@@ -105,60 +105,60 @@ class BrokerTransport:
     ) -> None:
         self._on_close = on_close
         self._publisher = publisher
-        self._answers = answers
+        self._replies = replies
         self._reply_to = reply_to
         self._timeout_s = timeout_s
-        self._waiting: dict[str, _Waiting] = {}
-        answers.start(self._on_answer)
+        self._pending: dict[str, _PendingRequest] = {}
+        replies.start(self._on_reply)
 
     def submit(self, documents: Sequence[bytes]) -> Sequence[Outcome]:
-        waiting = [self._send(document) for document in documents]
+        pending = [self._register(document) for document in documents]
         try:
-            self._publisher.publish([one.message for one in waiting])
-            until = time.monotonic() + self._timeout_s
-            return [one.outcome(until) for one in waiting]
+            self._publisher.publish([request.message for request in pending])
+            deadline = time.monotonic() + self._timeout_s
+            return [request.outcome(deadline) for request in pending]
         finally:
-            for one in waiting:
-                self._waiting.pop(one.label, None)
+            for request in pending:
+                self._pending.pop(request.correlation_id, None)
 
     def close(self) -> None:
-        self._answers.stop(3.0)
-        with suppress(BrokerUnavailable):  # then it vanishes later, for want of a reader
+        self._replies.stop(3.0)
+        with suppress(BrokerUnavailable):  # an unused reply queue expires later
             self._publisher.drop(self._reply_to)
         self._publisher.close()
         self._on_close()
 
-    def _send(self, document: bytes) -> "_Waiting":
-        label = uuid4().hex
-        message = Outbound(queue=INTAKE_QUEUE, body=document, correlation_id=label, reply_to=self._reply_to)
-        waiting = self._waiting[label] = _Waiting(label, message)
-        return waiting
+    def _register(self, document: bytes) -> "_PendingRequest":
+        correlation_id = uuid4().hex
+        message = Outbound(queue=INTAKE_QUEUE, body=document, correlation_id=correlation_id, reply_to=self._reply_to)
+        pending = self._pending[correlation_id] = _PendingRequest(correlation_id, message)
+        return pending
 
-    def _on_answer(self, inbound: Inbound) -> None:
-        """Answers that nobody waits for any more are let go."""
-        waiting = self._waiting.get(inbound.correlation_id or "")
-        if waiting is not None:
-            waiting.answer(inbound.body)
+    def _on_reply(self, inbound: Inbound) -> None:
+        """Deliver a reply to its pending request. Late replies are acknowledged and dropped."""
+        pending = self._pending.get(inbound.correlation_id or "")
+        if pending is not None:
+            pending.set_reply(inbound.body)
         inbound.settle()
 
 
-class _Waiting:
-    """An order on its way and the answer to it."""
+class _PendingRequest:
+    """A submitted order that is waiting for its reply."""
 
-    def __init__(self, label: str, message: Outbound) -> None:
-        self.label = label
+    def __init__(self, correlation_id: str, message: Outbound) -> None:
+        self.correlation_id = correlation_id
         self.message = message
-        self._answered = threading.Event()
+        self._replied = threading.Event()
         self._body = b""
 
-    def answer(self, body: bytes) -> None:
+    def set_reply(self, body: bytes) -> None:
         self._body = body
-        self._answered.set()
+        self._replied.set()
 
-    def outcome(self, until: float) -> Outcome:
-        if not self._answered.wait(max(0.0, until - time.monotonic())):
-            raise OutcomeUnknown("no answer from the intake; submit the order again, that is safe")
+    def outcome(self, deadline: float) -> Outcome:
+        if not self._replied.wait(max(0.0, deadline - time.monotonic())):
+            raise OutcomeUnknown("no response from the intake; it is safe to submit the order again")
         try:
             return decode_outcome(self._body)
         except UndecodableMessage as error:
-            raise OutcomeUnknown("the answer cannot be read; submit the order again, that is safe") from error
+            raise OutcomeUnknown("cannot decode the intake's response; it is safe to submit the order again") from error

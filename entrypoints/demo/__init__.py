@@ -1,1 +1,1 @@
-"""The demonstration: real orders, and what it takes to play them."""
+"""The demo: sample orders, a scenario and the code that runs it."""

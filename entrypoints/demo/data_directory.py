@@ -1,6 +1,7 @@
-"""The demonstration's own folder: fresh at every run, and nobody else's.
+"""Reset and lock the data directories of `demo` and `dev`.
 
-It is known by a mark. A folder without it is left alone, whatever it holds; in one with it only what a run makes is removed.
+A marker file identifies a demo directory. A reset removes only files that the demo generates, and never touches a
+non-empty directory without the marker.
 """
 
 import fcntl
@@ -13,11 +14,11 @@ from pathlib import Path
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import stop_left_behind
 
-LEAVING_S = 20.0
-MARK = "demo.lock"
-SERVER = "postgres"
-MADE = (
-    SERVER,
+EXIT_TIMEOUT_S = 20.0
+MARKER_FILE = "demo.lock"
+POSTGRES_DIR = "postgres"
+GENERATED_PATHS = (
+    POSTGRES_DIR,
     "logs",
     "ledger.db",
     "ledger.db-wal",
@@ -29,56 +30,56 @@ MADE = (
 
 
 @contextmanager
-def fresh_folder(folder: Path) -> Iterator[Path]:
-    """The folder, emptied, and locked against a second run while the block runs."""
-    _refuse_strangers(folder)
-    folder.mkdir(parents=True, exist_ok=True)
-    with (folder / MARK).open("ab") as mark, (folder / "users.lock").open("ab") as users:
-        if not _lock(mark.fileno()):
-            raise Misconfigured(f"a demo runs in {folder} already: end it, or choose another --data-dir")
-        if not _wait_for(users.fileno()):
-            raise Misconfigured(f"another program uses {folder}: end it, or choose another --data-dir")
-        stop_left_behind(folder / SERVER)
-        for name in MADE:
-            _remove(folder / name)
+def fresh_demo_directory(directory: Path) -> Iterator[Path]:
+    """Reset the directory, and lock it against other demo runs for the duration of the block."""
+    _require_demo_directory(directory)
+    directory.mkdir(parents=True, exist_ok=True)
+    with (directory / MARKER_FILE).open("ab") as marker, (directory / "users.lock").open("ab") as users:
+        if not _try_lock(marker.fileno()):
+            raise Misconfigured(f"a demo is already running in {directory}: stop it, or choose another --data-dir")
+        if not _wait_for_lock(users.fileno()):
+            raise Misconfigured(f"another program is using {directory}: stop it, or choose another --data-dir")
+        stop_left_behind(directory / POSTGRES_DIR)
+        for name in GENERATED_PATHS:
+            _remove(directory / name)
         fcntl.flock(users.fileno(), fcntl.LOCK_UN)
-        yield folder
+        yield directory
 
 
 @contextmanager
-def alone_in(folder: Path) -> Iterator[None]:
-    """Keep a second `dev`, and one beside a demo, out of the folder while the block runs."""
-    folder.mkdir(parents=True, exist_ok=True)
-    with (folder / "dev.lock").open("ab") as own:
-        if not _lock(own.fileno()):
-            raise Misconfigured(f"dev runs in {folder} already: end it, or choose another --data-dir")
-        if (folder / MARK).exists():
-            with (folder / MARK).open("ab") as mark:
-                if not _lock(mark.fileno()):
-                    raise Misconfigured(f"a demo runs in {folder}: end it, or choose another --data-dir")
+def lock_dev_directory(directory: Path) -> Iterator[None]:
+    """Lock the directory for `dev`. Raises `Misconfigured` if another `dev` or a demo is using it."""
+    directory.mkdir(parents=True, exist_ok=True)
+    with (directory / "dev.lock").open("ab") as dev_lock:
+        if not _try_lock(dev_lock.fileno()):
+            raise Misconfigured(f"dev is already running in {directory}: stop it, or choose another --data-dir")
+        if (directory / MARKER_FILE).exists():
+            with (directory / MARKER_FILE).open("ab") as marker:
+                if not _try_lock(marker.fileno()):
+                    raise Misconfigured(f"a demo is running in {directory}: stop it, or choose another --data-dir")
         yield
 
 
-def _refuse_strangers(folder: Path) -> None:
-    if folder.exists() and not folder.is_dir():
-        raise Misconfigured(f"{folder} is no folder: choose another --data-dir")
-    if folder.exists() and not (folder / MARK).exists() and any(folder.iterdir()):
+def _require_demo_directory(directory: Path) -> None:
+    if directory.exists() and not directory.is_dir():
+        raise Misconfigured(f"{directory} is not a directory: choose another --data-dir")
+    if directory.exists() and not (directory / MARKER_FILE).exists() and any(directory.iterdir()):
         raise Misconfigured(
-            f"{folder} holds something else than a demo, and a demo empties its folder: choose another one"
+            f"{directory} contains non-demo files, and the demo resets its directory: choose another --data-dir"
         )
 
 
-def _wait_for(descriptor: int) -> bool:
-    """The processes of a run that was killed notice it, and need a moment to end."""
-    deadline = time.monotonic() + LEAVING_S
-    while not _lock(descriptor):
+def _wait_for_lock(descriptor: int) -> bool:
+    """Wait for a file lock, giving the child processes of a killed run time to exit. Return False on timeout."""
+    deadline = time.monotonic() + EXIT_TIMEOUT_S
+    while not _try_lock(descriptor):
         if time.monotonic() > deadline:
             return False
         time.sleep(0.1)
     return True
 
 
-def _lock(descriptor: int) -> bool:
+def _try_lock(descriptor: int) -> bool:
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:

@@ -1,7 +1,7 @@
-"""The demonstration's orders: what the Northwind sample database recorded from 1996 to 1998, as submissions of today.
+"""Convert the Northwind sample database (1996 to 1998) to order submissions for the demo.
 
-The source has prices as decimals and discounts as fractions, and names no currency: amounts become cents of US dollars, each line
-rounded half up after its discount. The source's licence is in `data/northwind/NOTICE.md`.
+The source has decimal prices, fractional discounts and no currency. Amounts are converted to US cents, with each line
+rounded half up after its discount. See `data/northwind/NOTICE.md` for the license.
 """
 
 from collections import Counter
@@ -42,7 +42,7 @@ _COUNTRIES = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StockReceipt:
-    """So many units of an article are there."""
+    """The initial stock of one SKU."""
 
     sku: str
     name: str
@@ -50,28 +50,28 @@ class StockReceipt:
 
 
 def order_lines() -> Iterator[bytes]:
-    """The 830 orders, each as the JSON line that a shop would submit."""
+    """Yield the 830 orders as JSON documents."""
     return (orjson.dumps(order) for order in submissions())
 
 
 def submissions() -> Iterator[dict[str, Any]]:
-    """The same as dictionaries."""
+    """Yield the 830 orders as dictionaries."""
     return map(_submission, _records("orders.jsonl"))
 
 
 def stock_receipts() -> Iterator[StockReceipt]:
-    """The 77 products with what was in stock when the source was recorded; far less than all orders together need."""
+    """Yield the recorded stock of the 77 products, which is far less than the orders need."""
     for product in _records("products.jsonl"):
         yield StockReceipt(sku=_sku(product["product_id"]), name=product["name"], units=product["units_in_stock"])
 
 
 def demand(orders: Iterable[Mapping[str, Any]]) -> Counter[str]:
-    """The units that some submissions ask for, by SKU."""
-    wanted: Counter[str] = Counter()
+    """Return the total ordered quantity per SKU."""
+    units: Counter[str] = Counter()
     for order in orders:
         for line in order["lines"]:
-            wanted[line["sku"]] += line["quantity"]
-    return wanted
+            units[line["sku"]] += line["quantity"]
+    return units
 
 
 def _records(name: str) -> Iterator[Any]:
@@ -104,11 +104,17 @@ def _line(line: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def _ship_to(place: Mapping[str, Any]) -> dict[str, Any]:
-    """Without the region or postal code that the source does not have."""
-    optional = {name: place[name] for name in ("region", "postal_code") if place[name]}
-    country = _COUNTRIES[place["country"]]
-    return {"name": place["name"], "street": place["address"], "city": place["city"], **optional, "country": country}
+def _ship_to(address: Mapping[str, Any]) -> dict[str, Any]:
+    """Convert an address, omitting an empty region or postal code."""
+    optional = {name: address[name] for name in ("region", "postal_code") if address[name]}
+    country = _COUNTRIES[address["country"]]
+    return {
+        "name": address["name"],
+        "street": address["address"],
+        "city": address["city"],
+        **optional,
+        "country": country,
+    }
 
 
 def _sku(product_id: int) -> str:

@@ -1,4 +1,4 @@
-"""How a run is shown while it goes on: a live picture on a terminal, a plain line every few seconds elsewhere. Messages stay visible."""
+"""Display demo progress: a live chart on a terminal, otherwise a line every few seconds."""
 
 import sys
 import time
@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, Protocol, Self
 if TYPE_CHECKING:
     from rich.console import RenderableType
 
-LINE_EVERY_S = 2.0
-WIDTH = 30
+REPORT_INTERVAL_S = 2.0
+BAR_WIDTH = 30
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Picture:
-    """One moment. Money in minor units of one currency."""
+class ProgressSnapshot:
+    """The demo's progress at one point in time. `captured` is in US cents."""
 
     seconds: float
     orders: int
@@ -26,26 +26,26 @@ class Picture:
     processes: int = 0
 
     def line(self) -> str:
-        """All of it in a line."""
-        busy = ", ".join(f"{count} {stage}" for stage, count in self.stages.items() if count) or "nothing yet"
+        """Format the snapshot as one line."""
+        stages = ", ".join(f"{count} {stage}" for stage, count in self.stages.items() if count) or "nothing yet"
         rate = self.ended / max(self.seconds, 0.001)
         money = f"USD {self.captured / 100:,.2f} captured"
-        return f"{self.seconds:5.1f} s  {self.ended}/{self.orders} ended ({rate:.0f}/s)  {money}  {busy}"
+        return f"{self.seconds:5.1f} s  {self.ended}/{self.orders} finished ({rate:.0f}/s)  {money}  {stages}"
 
 
-class Show(AbstractContextManager["Show"], Protocol):
-    """Where the run is shown."""
+class Display(AbstractContextManager["Display"], Protocol):
+    """A display for the demo's messages and progress."""
 
-    def say(self, message: str) -> None: ...
+    def echo(self, message: str) -> None: ...
 
-    def update(self, picture: Picture) -> None: ...
+    def update(self, snapshot: ProgressSnapshot) -> None: ...
 
 
-class PlainShow:
-    """Lines on standard error."""
+class PlainDisplay:
+    """Writes progress lines to standard error."""
 
     def __init__(self) -> None:
-        self._next = 0.0
+        self._next_report_at = 0.0
 
     def __enter__(self) -> Self:
         return self
@@ -53,19 +53,18 @@ class PlainShow:
     def __exit__(self, *_: object) -> None:
         sys.stderr.flush()
 
-    def say(self, message: str) -> None:
-        """A message of its own."""
+    def echo(self, message: str) -> None:
         sys.stderr.write(f"{message}\n")
 
-    def update(self, picture: Picture) -> None:
-        """Now and then."""
-        if time.monotonic() >= self._next:
-            self._next = time.monotonic() + LINE_EVERY_S
-            self.say(picture.line())
+    def update(self, snapshot: ProgressSnapshot) -> None:
+        """Print the snapshot, at most once per `REPORT_INTERVAL_S`."""
+        if time.monotonic() >= self._next_report_at:
+            self._next_report_at = time.monotonic() + REPORT_INTERVAL_S
+            self.echo(snapshot.line())
 
 
-class LiveShow:
-    """A picture that is drawn again and again, with the messages above it."""
+class LiveDisplay:
+    """Redraws a progress chart in place, with messages above it."""
 
     def __init__(self) -> None:
         from rich.console import Console
@@ -81,21 +80,19 @@ class LiveShow:
     def __exit__(self, *_: object) -> None:
         self._live.stop()
 
-    def say(self, message: str) -> None:
-        """Above the picture."""
+    def echo(self, message: str) -> None:
         self._console.print(message)
 
-    def update(self, picture: Picture) -> None:
-        """Draw it."""
-        self._live.update(_drawn(picture))
+    def update(self, snapshot: ProgressSnapshot) -> None:
+        self._live.update(_render(snapshot))
 
 
-def show_for(terminal: bool) -> Show:  # noqa: FBT001 - the one thing it decides by
-    """The right one."""
-    return LiveShow() if terminal else PlainShow()
+def create_display(terminal: bool) -> Display:  # noqa: FBT001 - the only argument
+    """Return a live display for a terminal, otherwise a plain one."""
+    return LiveDisplay() if terminal else PlainDisplay()
 
 
-def _drawn(picture: Picture) -> "RenderableType":
+def _render(snapshot: ProgressSnapshot) -> "RenderableType":
     from rich.progress_bar import ProgressBar
     from rich.table import Table
 
@@ -103,13 +100,13 @@ def _drawn(picture: Picture) -> "RenderableType":
     table.add_column(justify="right", style="bold")
     table.add_column(justify="right")
     table.add_column()
-    for stage, count in picture.stages.items():
+    for stage, count in snapshot.stages.items():
         table.add_row(
-            stage.replace("_", " "), str(count), ProgressBar(total=picture.orders, completed=count, width=WIDTH)
+            stage.replace("_", " "), str(count), ProgressBar(total=snapshot.orders, completed=count, width=BAR_WIDTH)
         )
-    rate = picture.ended / max(picture.seconds, 0.001)
+    rate = snapshot.ended / max(snapshot.seconds, 0.001)
     table.add_row("", "", "")
-    table.add_row("ended", f"{picture.ended}/{picture.orders}", f"{rate:.0f} orders/s, {picture.seconds:.0f} s")
-    table.add_row("captured", "USD", f"{picture.captured / 100:,.2f}")
-    table.add_row("processes", str(picture.processes), "")
+    table.add_row("finished", f"{snapshot.ended}/{snapshot.orders}", f"{rate:.0f} orders/s, {snapshot.seconds:.0f} s")
+    table.add_row("captured", "USD", f"{snapshot.captured / 100:,.2f}")
+    table.add_row("processes", str(snapshot.processes), "")
     return table

@@ -1,4 +1,4 @@
-"""One run of the demonstration, from an empty folder to the summary."""
+"""Run the demo: start the processes, submit the orders and build the summary."""
 
 import os
 import threading
@@ -15,20 +15,20 @@ from orderwright.application.intake.submit import SubmitSettings, submit_lines
 from orderwright.domain.errors import OrderwrightError, StoreUnavailable, Unavailable
 from orderwright.entrypoints.bootstrap import Runtime, roles, settings_of
 from orderwright.entrypoints.demo import northwind, scenario, summary
-from orderwright.entrypoints.demo.progress import Picture, Show
-from orderwright.entrypoints.demo.simulated_users import People
+from orderwright.entrypoints.demo.progress import Display, ProgressSnapshot
+from orderwright.entrypoints.demo.simulated_users import SimulatedUsers
 from orderwright.entrypoints.demo.simulator_ledger import ledger_summary
 from orderwright.entrypoints.demo.stripe_checkout import Checkout
 from orderwright.entrypoints.supervisor import Child, Supervisor, children, free_port
 
-TICK_S = 0.25
-START_S = 60.0
+POLL_INTERVAL_S = 0.25
+START_TIMEOUT_S = 60.0
 SECOND_DELIVERY_AFTER_S = 4.0
-ENDED = ("cancelled", "closed")
+FINAL_STAGES = ("cancelled", "closed")
 
 
-class Stop(Protocol):
-    """Somebody may want the run to end."""
+class StopSignal(Protocol):
+    """A shutdown request flag."""
 
     def is_set(self) -> bool: ...
 
@@ -37,178 +37,180 @@ class Stop(Protocol):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Options:
-    """`rate`: orders submitted a second; `patience_s`: after that it is over, ended or not."""
+    """Demo options. `rate` is in orders per second. The run stops after `timeout_s`, even if orders are open."""
 
     workers: int = 3
     seed: int = 20
     rate: float = 200.0
-    patience_s: float = 120.0
+    timeout_s: float = 120.0
     stripe: bool = False
 
 
 class Interrupted(OrderwrightError):
-    """The run was stopped by a person."""
+    """The user interrupted the demo."""
 
 
-class Run:
-    """`play` does it all; `close` ends every process."""
+class DemoRun:
+    """One run of the demo. Call `execute`, then `close`."""
 
-    def __init__(self, folder: Path, options: Options, show: Show, stop: Stop) -> None:
-        self._folder = folder
+    def __init__(self, directory: Path, options: Options, display: Display, stop: StopSignal) -> None:
+        self._directory = directory
         self._options = options
-        self._show = show
+        self._display = display
         self._stop = stop
-        self._open = ExitStack()
-        self._checkout = self._open.enter_context(Checkout()) if options.stripe else None
+        self._resources = ExitStack()
+        self._checkout = self._resources.enter_context(Checkout()) if options.stripe else None
         orders = northwind.submissions()
-        self._orders = [self._checkout.sold(order) if self._checkout else order for order in orders]
+        self._orders = [self._checkout.with_saved_card(order) if self._checkout else order for order in orders]
         self._lines = [orjson.dumps(order) for order in self._orders]
         self._failure: str | None = None
 
     def close(self) -> None:
-        """End every process, the database last."""
-        self._open.close()
+        """Stop all processes, and the database last."""
+        self._resources.close()
 
-    def play(self) -> summary.Summary:
-        """The whole run. Raises `Interrupted` when it was stopped."""
-        (self._folder / "orderwright.toml").write_text(scenario.settings_file(str(self._folder.resolve())))
-        runtime = self._open.enter_context(Runtime(settings_of(self._folder / "orderwright.toml")))
-        self._tree = Supervisor(
-            _environment(self._folder),
-            logs=self._folder / "logs",
-            heal=runtime.maintenance.restart_embedded_database,
-            tell=self._show.say,
+    def execute(self) -> summary.Summary:
+        """Run the demo and return its summary. Raises `Interrupted` if the user stops it."""
+        (self._directory / "orderwright.toml").write_text(scenario.settings_file(str(self._directory.resolve())))
+        runtime = self._resources.enter_context(Runtime(settings_of(self._directory / "orderwright.toml")))
+        self._supervisor = Supervisor(
+            _environment(self._directory),
+            logs=self._directory / "logs",
+            recover_database=runtime.maintenance.restart_embedded_database,
+            notify=self._display.echo,
             grace_s=15.0,
         )
-        self._open.callback(self._tree.close)
+        self._resources.callback(self._supervisor.close)
         self._start(runtime)
-        begun = time.monotonic()
-        people = People(runtime)
-        units = people.deliver(scenario.first_delivery(self._orders), 1)
-        self._show.say(f"{units:,} units of {len(list(northwind.stock_receipts()))} products are in two warehouses")
-        self._shop = threading.Thread(target=self._bounded, args=(runtime, people), name="shop", daemon=True)
-        self._shop.start()
-        self._live(runtime, people, begun)
-        return self._sum_up(runtime, people, time.monotonic() - begun)
+        started_at = time.monotonic()
+        users = SimulatedUsers(runtime)
+        units = users.deliver(scenario.first_delivery(self._orders), 1)
+        self._display.echo(
+            f"stocked two warehouses with {units:,} units of {len(list(northwind.stock_receipts()))} SKUs"
+        )
+        self._shop_thread = threading.Thread(target=self._run_shop, args=(runtime, users), name="shop", daemon=True)
+        self._shop_thread.start()
+        self._run_until_finished(runtime, users, started_at)
+        return self._summarize(runtime, users, time.monotonic() - started_at)
 
     def _start(self, runtime: Runtime) -> None:
-        port_file = self._folder / "simulator.port"
+        port_file = self._directory / "simulator.port"
         arguments = ["simulator", "--port", str(free_port()), "--port-file", str(port_file)]
         arguments += ["--seed", str(self._options.seed)]
-        self._tree.start(Child(name="simulator", arguments=[*arguments, "--behaviour", scenario.BEHAVIOUR], stage=2))
-        self._show.say("starting PostgreSQL, the simulated outside world and the workers ...")
+        self._supervisor.start(
+            Child(name="simulator", arguments=[*arguments, "--behaviour", scenario.BEHAVIOUR], stage=2)
+        )
+        self._display.echo("starting PostgreSQL, the simulator and the workers ...")
         runtime.maintenance.require_schema()
-        self._until(port_file.exists, "the simulator did not start")
+        self._wait_until(port_file.exists, "the simulator did not start")
         self.url = f"http://127.0.0.1:{port_file.read_text().strip()}"
-        self._tree.environment |= {"ORDERWRIGHT_GATEWAY_URL": self.url, "ORDERWRIGHT_WAREHOUSE_SERVICE": self.url}
+        self._supervisor.environment |= {"ORDERWRIGHT_GATEWAY_URL": self.url, "ORDERWRIGHT_WAREHOUSE_SERVICE": self.url}
         if self._checkout:
-            self._tree.environment |= self._checkout.settings()
+            self._supervisor.environment |= self._checkout.settings()
         for child in children(self._options.workers):
-            self._tree.start(child)
+            self._supervisor.start(child)
 
-    def _bounded(self, runtime: Runtime, people: People) -> None:
+    def _run_shop(self, runtime: Runtime, users: SimulatedUsers) -> None:
         try:
-            self._submit(runtime, people)
+            self._submit(runtime, users)
             if not self._stop.wait(SECOND_DELIVERY_AFTER_S):
                 waiting = runtime.queries.orders.counts()["backordered"]
-                units = people.deliver(scenario.second_delivery(self._orders), 2)
-                self._show.say(f"a lorry has brought {units:,} units; {waiting} orders were waiting for goods")
+                units = users.deliver(scenario.second_delivery(self._orders), 2)
+                self._display.echo(f"restocked {units:,} units; {waiting} orders were backordered")
         except OrderwrightError as error:
-            self._failure = f"the shop had to close: {error}"
+            self._failure = f"the simulated shop failed: {error}"
 
-    def _submit(self, runtime: Runtime, people: People) -> None:
-        """The shop submits everything, and a few buyers change their minds at once."""
-        fickle = [order["order_id"] for place, order in enumerate(self._orders) if scenario.changes_mind(place)]
-        gone: set[str] = set()
+    def _submit(self, runtime: Runtime, users: SimulatedUsers) -> None:
+        """Submit all orders, and cancel a few immediately on behalf of their customers."""
+        to_cancel = [order["order_id"] for index, order in enumerate(self._orders) if scenario.customer_cancels(index)]
+        cancelled: set[str] = set()
 
-        def change_minds(read: int) -> None:
-            now = [order_id for order_id in fickle[: read // scenario.CANCEL_EVERY] if order_id not in gone]
-            gone.update(now)
-            people.change_mind(now)
+        def cancel_submitted(read: int) -> None:
+            due = [order_id for order_id in to_cancel[: read // scenario.CANCEL_EVERY] if order_id not in cancelled]
+            cancelled.update(due)
+            users.cancel_orders(due)
 
         report = submit_lines(
             iter(self._lines),
             roles.intake(runtime, "demo"),
             SubmitSettings(rate=self._options.rate, batch=50),
-            on_progress=lambda report: change_minds(report.read),
+            on_progress=lambda report: cancel_submitted(report.read),
         )
         if report.accepted != len(self._lines):
             self._failure = f"only {report.accepted} of {len(self._lines)} orders were accepted"
 
-    def _live(self, runtime: Runtime, people: People, begun: float) -> None:
-        """Until every order has ended, who wants money back has it, and nothing is left to do."""
-        deadline, refunded = begun + self._options.patience_s, False
+    def _run_until_finished(self, runtime: Runtime, users: SimulatedUsers, started_at: float) -> None:
+        """Simulate user actions until all orders have finished, refunds are paid and the pipeline is idle."""
+        deadline, refunded = started_at + self._options.timeout_s, False
         while time.monotonic() < deadline and self._failure is None:
-            if self._stop.wait(TICK_S):
+            if self._stop.wait(POLL_INTERVAL_S):
                 raise Interrupted("the demo was stopped")
             with suppress(StoreUnavailable):
-                picture = self._picture(runtime, begun)
-                self._show.update(picture)
-                people.decide()
-                if self._shop.is_alive():
+                snapshot = self._snapshot(runtime, started_at)
+                self._display.update(snapshot)
+                users.review_holds()
+                if self._shop_thread.is_alive():
                     continue
-                people.order_what_is_missing()
-                if picture.ended == picture.orders and _quiet(runtime):
+                users.restock_backorders()
+                if snapshot.ended == snapshot.orders and _is_idle(runtime):
                     if refunded:
                         return
-                    people.give_money_back(
-                        order["order_id"]
-                        for place, order in enumerate(self._orders)
-                        if scenario.wants_money_back(place)
+                    users.refund_orders(
+                        order["order_id"] for index, order in enumerate(self._orders) if scenario.requests_refund(index)
                     )
                     refunded = True
 
-    def _picture(self, runtime: Runtime, begun: float) -> Picture:
+    def _snapshot(self, runtime: Runtime, started_at: float) -> ProgressSnapshot:
         stages = runtime.queries.orders.counts()
-        return Picture(
-            seconds=time.monotonic() - begun,
+        return ProgressSnapshot(
+            seconds=time.monotonic() - started_at,
             orders=len(self._orders),
-            ended=sum(stages.get(stage, 0) for stage in ENDED),
+            ended=sum(stages.get(stage, 0) for stage in FINAL_STAGES),
             stages=stages,
             captured=sum(total.captured for total in runtime.queries.orders.totals()),
-            processes=len(self._tree.pids()) + 1,
+            processes=len(self._supervisor.pids()) + 1,
         )
 
-    def _sum_up(self, runtime: Runtime, people: People, seconds: float) -> summary.Summary:
+    def _summarize(self, runtime: Runtime, users: SimulatedUsers, seconds: float) -> summary.Summary:
         if self._failure:
             raise Unavailable(self._failure)
         totals = runtime.queries.orders.totals()
-        axes = {(total.outcome or "open", total.payment, total.fulfillment): total.orders for total in totals}
-        theirs = ledger_summary(self.url) | (self._checkout.sums() if self._checkout else {})
+        status_counts = {(total.outcome or "open", total.payment, total.fulfillment): total.orders for total in totals}
+        ledger = ledger_summary(self.url) | (self._checkout.sums() if self._checkout else {})
         return summary.Summary(
             orders=len(self._orders),
             ended=sum(total.orders for total in totals if total.outcome),
-            axes=axes,
-            ours=summary.money(runtime.queries.event_log),
-            theirs={kind: theirs[kind] for kind in ("authorized", "captured", "voided", "refunded")},
+            axes=status_counts,
+            ours=summary.payment_totals(runtime.queries.event_log),
+            theirs={kind: ledger[kind] for kind in ("authorized", "captured", "voided", "refunded")},
             stock=summary.stock(runtime.queries.event_log),
-            parcels=summary.parcels(runtime.queries.event_log),
-            people=people.done,
-            faults=theirs["faults"],
+            parcels=summary.parcel_totals(runtime.queries.event_log),
+            people=users.action_counts,
+            faults=ledger["faults"],
             events=runtime.queries.event_count(),
-            restarts=self._tree.restarts,
+            restarts=self._supervisor.restarts,
             seconds=seconds,
         )
 
-    def _until(self, condition: Callable[[], bool], otherwise: str) -> None:
-        deadline = time.monotonic() + START_S
+    def _wait_until(self, condition: Callable[[], bool], timeout_message: str) -> None:
+        deadline = time.monotonic() + START_TIMEOUT_S
         while not condition():
             if self._stop.wait(0.05):
                 raise Interrupted("the demo was stopped")
             if time.monotonic() > deadline:
-                raise Unavailable(f"{otherwise}; see {self._folder / 'logs'}")
+                raise Unavailable(f"{timeout_message}; see {self._directory / 'logs'}")
 
 
-def _quiet(runtime: Runtime) -> bool:
-    """Nothing is due or running, and the read models have seen it all."""
-    work = runtime.queries.jobs.counts()
-    return not (work.due + work.later + work.running) and all(
-        not one.lag_events for one in runtime.queries.projection_status()
+def _is_idle(runtime: Runtime) -> bool:
+    """Return whether no jobs are pending and all read models have caught up."""
+    jobs = runtime.queries.jobs.counts()
+    return not (jobs.due + jobs.later + jobs.running) and all(
+        not projection.lag_events for projection in runtime.queries.projection_status()
     )
 
 
-def _environment(folder: Path) -> dict[str, str]:
-    """Nothing of the user's own settings: the demonstration must not touch anybody's database."""
-    foreign = ("ORDERWRIGHT_", "PG", "DATABASE_URL")
-    kept: Mapping[str, Any] = {name: value for name, value in os.environ.items() if not name.startswith(foreign)}
-    return {**kept, "ORDERWRIGHT_CONFIG": str((folder / "orderwright.toml").resolve())}
+def _environment(directory: Path) -> dict[str, str]:
+    """Return the child environment without the user's settings, so that the demo cannot reach a real database."""
+    excluded = ("ORDERWRIGHT_", "PG", "DATABASE_URL")
+    inherited: Mapping[str, Any] = {name: value for name, value in os.environ.items() if not name.startswith(excluded)}
+    return {**inherited, "ORDERWRIGHT_CONFIG": str((directory / "orderwright.toml").resolve())}

@@ -1,6 +1,6 @@
-"""What happens in the demonstration: where the goods are, how the outside world behaves, what the people decide.
+"""The demo scenario: stock deliveries, simulator behavior and user decisions.
 
-Everything is drawn from the order's id or its place in the file, so each run tells the same story; only its timing differs.
+Decisions derive from an order's ID or index, so runs differ only in timing.
 """
 
 import json
@@ -19,7 +19,7 @@ SECOND_SHARE = 0.4
 CANCEL_EVERY = 97
 REFUND_EVERY = 41
 
-# Short timers, so that what takes days takes seconds here.
+# Shortened timers, so that waits of days take seconds.
 SETTINGS: Mapping[str, Any] = {
     "payment_update_timeout_s": 6.0,
     "backorder_recheck_s": 2.0,
@@ -56,7 +56,7 @@ Delivery = Mapping[tuple[str, str], int]
 
 
 def settings_file(data_dir: str) -> str:
-    """The settings of the demonstration's processes as TOML."""
+    """Return the demo's settings as TOML."""
     lines = [
         f"data_dir = {json.dumps(data_dir)}",
         *(f"{name} = {json.dumps(value)}" for name, value in SETTINGS.items()),
@@ -67,43 +67,43 @@ def settings_file(data_dir: str) -> str:
 
 
 def first_delivery(orders: Iterable[Mapping[str, Any]]) -> Delivery:
-    """Too little on purpose: the later orders have to wait."""
-    return _share(orders, FIRST_SHARE)
+    """Return the initial stock, which is deliberately too small so that later orders are backordered."""
+    return _share_of_demand(orders, FIRST_SHARE)
 
 
 def second_delivery(orders: Iterable[Mapping[str, Any]]) -> Delivery:
-    """Enough for everybody."""
-    return _share(orders, SECOND_SHARE)
+    """Return a delivery that covers the remaining demand."""
+    return _share_of_demand(orders, SECOND_SHARE)
 
 
-def changes_mind(place: int) -> bool:
-    """The customer of this order cancels right after submitting it."""
-    return place % CANCEL_EVERY == CANCEL_EVERY - 1
+def customer_cancels(index: int) -> bool:
+    """Return whether the customer cancels this order right after submitting it."""
+    return index % CANCEL_EVERY == CANCEL_EVERY - 1
 
 
-def wants_money_back(place: int) -> bool:
-    """The customer of this order is not content with what he got."""
-    return place % REFUND_EVERY == REFUND_EVERY - 1
+def requests_refund(index: int) -> bool:
+    """Return whether the customer requests a refund for this order."""
+    return index % REFUND_EVERY == REFUND_EVERY - 1
 
 
-def decides(order_id: str, hold: str) -> str:
-    """What a person does about a held order: `release`, `cancel`, or `wait` for the time to run out."""
-    chance = crc32(f"{hold} {order_id}".encode()) % 100
+def hold_action(order_id: str, hold: str) -> str:
+    """Return the operator's action on a held order: `release`, `cancel`, or `wait` until the hold expires."""
+    percentile = crc32(f"{hold} {order_id}".encode()) % 100
     match hold:
         case "HIGH_RISK_OF_FRAUD":
-            return "release" if chance < 70 else "cancel"
+            return "release" if percentile < 70 else "cancel"
         case "AWAITING_PAYMENT":
-            return "release" if chance < 75 else "wait"
+            return "release" if percentile < 75 else "wait"
         case "INCORRECT_ADDRESS":
             return "cancel"
         case _:
             return "release"
 
 
-def _share(orders: Iterable[Mapping[str, Any]], share: float) -> Delivery:
-    wanted: Counter[tuple[str, str]] = Counter()
+def _share_of_demand(orders: Iterable[Mapping[str, Any]], share: float) -> Delivery:
+    demand: Counter[tuple[str, str]] = Counter()
     for order in orders:
         warehouse = SEATTLE if order["ship_to"]["country"] in AMERICAS else ROTTERDAM
         for line in order["lines"]:
-            wanted[warehouse, line["sku"]] += line["quantity"]
-    return {place: max(1, round(units * share)) for place, units in sorted(wanted.items())}
+            demand[warehouse, line["sku"]] += line["quantity"]
+    return {key: max(1, round(units * share)) for key, units in sorted(demand.items())}

@@ -1,4 +1,4 @@
-"""The books of the simulator, as its own summary tells them."""
+"""Fetch the simulator's ledger summary."""
 
 import json
 from typing import Any
@@ -11,10 +11,10 @@ TIMEOUT_S = 10.0
 
 
 def ledger_summary(url: str) -> dict[str, Any]:
-    """Sums and counts of everything that was done there."""
+    """Return the totals and counts of all operations that the simulator performed."""
     try:
-        with urlopen(f"{url}/ledger/summary", timeout=TIMEOUT_S) as answer:  # noqa: S310 - our own http:// address
-            summary: dict[str, Any] = json.load(answer)
+        with urlopen(f"{url}/ledger/summary", timeout=TIMEOUT_S) as response:  # noqa: S310 - our own http:// address
+            summary: dict[str, Any] = json.load(response)
             return summary
     except (URLError, OSError) as error:
-        raise Unavailable(f"the simulator does not answer: {error}") from None
+        raise Unavailable(f"cannot reach the simulator: {error}") from None

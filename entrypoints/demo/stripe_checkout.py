@@ -1,4 +1,4 @@
-"""The demonstration's shop with Stripe: a stand-in of it in this process, and customers whose cards the checkout has stored."""
+"""A simulated shop checkout for the demo, which saves customers' cards in an in-process fake of Stripe."""
 
 import json
 from collections import Counter
@@ -9,11 +9,11 @@ from urllib.parse import urlencode
 
 from orderwright.entrypoints.bootstrap.fake_stripe import Request, StripeServer
 
-SECRET_KEY = "sk_test_demonstration"  # noqa: S105 - the stand-in takes any
+SECRET_KEY = "sk_test_demonstration"  # noqa: S105 - the fake accepts any key
 
 
 class Checkout:
-    """Use it in a `with` statement."""
+    """A context manager that runs the fake Stripe server."""
 
     def __init__(self) -> None:
         self._server = StripeServer()
@@ -27,21 +27,21 @@ class Checkout:
         self._server.server_close()
 
     def settings(self) -> Mapping[str, str]:
-        """For the workers."""
+        """Return the environment variables that point workers at the fake."""
         return {
             "ORDERWRIGHT_PAYMENT_SERVICE": "stripe",
             "ORDERWRIGHT_STRIPE_SECRET_KEY": SECRET_KEY,
             "ORDERWRIGHT_STRIPE_URL": self._server.url,
         }
 
-    def sold(self, order: Mapping[str, Any]) -> dict[str, Any]:
-        """The order with the means of payment that its customer has left."""
+    def with_saved_card(self, order: Mapping[str, Any]) -> dict[str, Any]:
+        """Create a customer with a saved card, and return the order with its payment token."""
         customer = self._post("customers", {"name": order["ship_to"]["name"]})["id"]
         card = self._post("payment_methods/pm_card_visa/attach", {"customer": customer})["id"]
         return {**order, "payment": {"token": f"{customer}/{card}"}}
 
     def sums(self) -> dict[str, dict[str, int]]:
-        """Its books in the words of ours, in minor units by currency."""
+        """Return the authorized, captured, voided and refunded totals per currency, in minor units."""
         sums = {kind: Counter[str]() for kind in ("authorized", "captured", "voided", "refunded")}
         for intent in self._server.site.all("payment_intent"):
             currency = intent["currency"].upper()
@@ -52,11 +52,11 @@ class Checkout:
         for refund in self._server.site.all("refund"):
             sums["refunded"][refund["currency"].upper()] += refund["amount"] if refund["status"] == "succeeded" else 0
         return {
-            kind: {currency: amount for currency, amount in found.items() if amount} for kind, found in sums.items()
+            kind: {currency: amount for currency, amount in totals.items() if amount} for kind, totals in sums.items()
         }
 
     def _post(self, path: str, fields: Mapping[str, str]) -> dict[str, Any]:
         headers = {"authorization": f"Bearer {SECRET_KEY}"}
         request = Request(method="POST", path=f"/v1/{path}", form=urlencode(fields), headers=headers)
-        answer: dict[str, Any] = json.loads(self._server.site.answer(request).body)
-        return answer
+        response: dict[str, Any] = json.loads(self._server.site.answer(request).body)
+        return response

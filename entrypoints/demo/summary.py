@@ -1,4 +1,4 @@
-"""What a run came to: our books, made from the events alone, beside those of the outside world. They must agree to the cent."""
+"""Compute the demo's totals from events, and check that they match the payment gateway's ledger exactly."""
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
@@ -10,84 +10,89 @@ from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
 
-Sums = Mapping[str, int]
+Totals = Mapping[str, int]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Summary:
-    """`axes`: (order, payment, fulfillment) to the number of orders; money by kind and currency, in minor units."""
+    """The result of a demo run.
+
+    `axes` counts orders by (order, payment, fulfillment) status. `ours` (from events) and `theirs` (from the gateway)
+    hold payment totals by operation and currency, in minor units.
+    """
 
     orders: int
     ended: int
     axes: Mapping[tuple[str, str, str], int]
-    ours: Mapping[str, Sums]
-    theirs: Mapping[str, Sums]
-    stock: Sums
-    parcels: Sums
-    people: Sums
-    faults: Sums
+    ours: Mapping[str, Totals]
+    theirs: Mapping[str, Totals]
+    stock: Totals
+    parcels: Totals
+    people: Totals
+    faults: Totals
     events: int
     restarts: int
     seconds: float
 
     def problems(self) -> list[str]:
-        """Everything that is not as it must be; nothing, if all is well."""
-        found = [] if self.ended == self.orders else [f"{self.orders - self.ended} orders did not come to an end"]
+        """Return a message for each failed consistency check."""
+        problems = [] if self.ended == self.orders else [f"{self.orders - self.ended} orders did not finish"]
         for kind, sums in self.ours.items():
             if dict(sums) != dict(self.theirs.get(kind, {})):
-                found.append(f"{kind}: we have {dict(sums)}, the outside world has {dict(self.theirs.get(kind, {}))}")
+                problems.append(f"{kind}: recorded {dict(sums)}, at the gateway {dict(self.theirs.get(kind, {}))}")
         stock = self.stock
         if stock["received"] != stock["on hand"] + stock["shipped"] + stock["missed"]:
-            found.append(
-                f"stock: {stock['received']} received, but {stock['on hand']} on hand, {stock['shipped']} shipped and {stock['missed']} missed"
+            problems.append(
+                f"stock: {stock['received']} received, but {stock['on hand']} on hand, "
+                f"{stock['shipped']} shipped and {stock['missed']} missing"
             )
         if stock["allocated"] or stock["backordered"]:
-            found.append(
+            problems.append(
                 f"stock: {stock['allocated']} units allocated and {stock['backordered']} backordered at the end"
             )
-        return found
+        return problems
 
     def as_json(self) -> dict[str, Any]:
-        """For programs."""
+        """Return the summary in the shape of the JSON output."""
         axes = [
             {"order": order, "payment": payment, "fulfillment": fulfillment, "orders": count}
             for (order, payment, fulfillment), count in self.axes.items()
         ]
-        plain = {name: getattr(self, name) for name in ("orders", "ended", "events", "restarts", "seconds")}
-        books = {"ours": self.ours, "theirs": self.theirs, "stock": self.stock, "parcels": self.parcels}
+        counts = {name: getattr(self, name) for name in ("orders", "ended", "events", "restarts", "seconds")}
+        totals = {"ours": self.ours, "theirs": self.theirs, "stock": self.stock, "parcels": self.parcels}
         return {
-            **plain,
+            **counts,
             "axes": axes,
-            **books,
+            **totals,
             "people": self.people,
             "faults": self.faults,
             "problems": self.problems(),
         }
 
 
-def money(store: Reader) -> dict[str, Sums]:
-    """Authorized, captured, voided and refunded by currency, from the events of all payments."""
+def payment_totals(store: Reader) -> dict[str, Totals]:
+    """Sum the authorized, captured, voided and refunded amounts per currency from payment events."""
     sums: dict[str, Counter[str]] = {kind: Counter() for kind in ("authorized", "captured", "voided", "refunded")}
-    for recorded in _all(store, "payment"):
+    for recorded in _read_category(store, "payment"):
         match recorded.event:
             case payments.Authorized(amount=amount):
                 sums["authorized"][amount.currency] += amount.amount
             case payments.Captured(amount=amount):
                 sums["captured"][amount.currency] += amount.amount
-            case payments.Voided(amount=amount, reference=reference) if reference:  # else it was free with the capture
+            case payments.Voided(amount=amount, reference=reference) if reference:  # otherwise the capture released it
                 sums["voided"][amount.currency] += amount.amount
             case payments.Refunded(amount=amount):
                 sums["refunded"][amount.currency] += amount.amount
             case _:
                 pass
-    return {kind: {currency: amount for currency, amount in found.items() if amount} for kind, found in sums.items()}
+    return {kind: {currency: amount for currency, amount in totals.items() if amount} for kind, totals in sums.items()}
 
 
-def stock(store: Reader) -> Sums:
-    """Units received, shipped, missed on the shelves, on hand, allocated and backordered, from the events of all stocks."""
+def stock(store: Reader) -> Totals:
+    """Count received, shipped, missing, on-hand, allocated and backordered units from stock events."""
     streams: dict[str, list[Any]] = {}
     moved: Counter[str] = Counter({"received": 0, "shipped": 0, "missed": 0})
-    for recorded in _all(store, "stock"):
+    for recorded in _read_category(store, "stock"):
         streams.setdefault(recorded.stream, []).append(recorded.event)
         match recorded.event:
             case stocks.StockReceived(quantity=quantity):
@@ -107,18 +112,18 @@ def stock(store: Reader) -> Sums:
     }
 
 
-def parcels(store: Reader) -> Sums:
-    """How many were sent and how many picks were short, from the events of all fulfillments; and how many orders came in several parcels."""
+def parcel_totals(store: Reader) -> Totals:
+    """Count shipped parcels, short picks and split orders from fulfillment events."""
     sent: Counter[str] = Counter()
     short = 0
-    for recorded in _all(store, "fulfillment"):
+    for recorded in _read_category(store, "fulfillment"):
         if isinstance(recorded.event, fulfillments.HandedOver):
             sent[recorded.stream.partition("-")[2].partition("+")[0]] += 1
         short += isinstance(recorded.event, fulfillments.ShortPicked)
     return {"sent": sent.total(), "short picks": short, "split orders": sum(count > 1 for count in sent.values())}
 
 
-def _all(store: Reader, category: str) -> Iterator[RecordedEvent]:
+def _read_category(store: Reader, category: str) -> Iterator[RecordedEvent]:
     position = 0
     while page := store.read_all(after=position, limit=5000, category=category):
         yield from page

@@ -1,14 +1,14 @@
-"""Orderwright, as a shop's program uses it.
+"""The public Python API of Orderwright.
 
     from orderwright import OrderProducer
 
     with OrderProducer.connect() as producer:
         order_id = producer.submit({...})
 
-Nothing is loaded before it is asked for, so importing this package costs next to nothing.
+Exports are loaded on first use, so importing this package is fast.
 """
 
-# Type checkers know this name and take it for true; importing `typing` would cost more than all else here.
+# Type checkers treat this name as true. Defining it here avoids the cost of importing `typing`.
 TYPE_CHECKING = False
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ __all__ = [
     "Transient",
 ]
 
-_HOMES = {
+_EXPORTS_BY_MODULE = {
     "domain.errors": (
         *("BrokerUnavailable", "CommandRefused", "IntakeClosed", "Misconfigured", "OrderwrightError", "OutcomeUnknown"),
         *("StoreUnavailable", "Transient"),
@@ -61,10 +61,10 @@ _HOMES = {
 def __getattr__(name: str) -> object:
     from importlib import import_module
 
-    for home, names in _HOMES.items():
+    for module, names in _EXPORTS_BY_MODULE.items():
         if name in names:
-            found = globals()[name] = getattr(import_module(f"{__name__}.{home}"), name)
-            return found
+            value = globals()[name] = getattr(import_module(f"{__name__}.{module}"), name)
+            return value
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 

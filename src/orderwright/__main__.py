@@ -1,4 +1,4 @@
-"""`python -m orderwright` is `orderwright`, also where the console script is not installed."""
+"""Run the CLI as `python -m orderwright`, which works without the console script."""
 
 from orderwright.entrypoints.cli import main
 

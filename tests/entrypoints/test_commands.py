@@ -11,7 +11,7 @@ from orderwright import commands as c
 from orderwright.application.settings.model import load
 from orderwright.domain.process import Policy
 from orderwright.entrypoints.bootstrap import Runtime
-from orderwright.entrypoints.cli.actor import person
+from orderwright.entrypoints.cli.actor import current_actor
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard import application
 from tests.entrypoints.web.dashboard.browser import Browser
@@ -230,4 +230,4 @@ def test_file_previews_write_nothing_and_match_the_real_run(shop, database, cli,
     assert (shop.stock("cup").on_hand, shop.stock("pot").on_hand) == (2, 125)
     catch_up(database)
     log = shop.store.sql("SELECT who, type FROM decisions_v1 WHERE who <> 'test' ORDER BY position")
-    assert log == [(person(), "StockReceived"), (person(), "StockAdjusted")]
+    assert log == [(current_actor(), "StockReceived"), (current_actor(), "StockAdjusted")]

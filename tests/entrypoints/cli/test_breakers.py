@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 from typer.testing import CliRunner
 
-from orderwright.entrypoints.cli.breakers import _duration
+from orderwright.entrypoints.cli.breakers import _parse_duration
 from orderwright.entrypoints.cli.exit_codes import USAGE, Usage
 from orderwright.entrypoints.cli.registry import app
 
@@ -28,10 +28,10 @@ def test_a_decision_needs_a_reason_and_a_time_that_can_be_understood(arguments: 
     ("text", "seconds"), [("90s", 90), ("10m", 600), ("2h", 7200), (" 1d", 86_400)], ids=["s", "m", "h", "d"]
 )
 def test_times_are_written_as_people_write_them(text: str, seconds: int) -> None:
-    assert _duration(text) == timedelta(seconds=seconds)
+    assert _parse_duration(text) == timedelta(seconds=seconds)
 
 
 @pytest.mark.parametrize("text", ["0s", "-5m", "10", "m", "1.5h", "400d", "99999999s", "5 m", "1w"])
 def test_no_other_time_is_guessed_at(text: str) -> None:
     with pytest.raises(Usage):
-        _duration(text)
+        _parse_duration(text)

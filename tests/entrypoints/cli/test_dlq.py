@@ -12,7 +12,7 @@ import pytest
 from typer.testing import CliRunner, Result
 
 from orderwright.application.ports.dead_letters import Message
-from orderwright.entrypoints.cli.dlq_bulk import per_second
+from orderwright.entrypoints.cli.dlq_bulk import parse_rate
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.registry import app
 from orderwright.infrastructure.messaging.broker import connect
@@ -188,10 +188,10 @@ def test_an_export_is_whole_and_says_that_it_is_personal(desk: Desk) -> None:
     ("text", "rate"), [("50/s", 50.0), ("600/min", 10.0), ("3600/h", 1.0), ("7", 7.0), (None, None)]
 )
 def test_a_rate_is_letters_a_second(text: str | None, rate: float | None) -> None:
-    assert per_second(text) == rate
+    assert parse_rate(text) == rate
 
 
 @pytest.mark.parametrize("text", ["", "0", "-1/s", "nan", "inf/s", "5/fortnight", "1e9"])
 def test_a_rate_that_is_none_is_refused(text: str) -> None:
     with pytest.raises(Usage):
-        per_second(text)
+        parse_rate(text)

@@ -12,7 +12,7 @@ from orderwright.domain.errors import (
     Unavailable,
     VersionConflict,
 )
-from orderwright.entrypoints.cli.exit_codes import Usage, exit_code, sentence
+from orderwright.entrypoints.cli.exit_codes import Usage, error_message, exit_code
 
 
 @pytest.mark.parametrize(
@@ -33,4 +33,4 @@ def test_every_error_has_its_documented_code(error: OrderwrightError, code: int)
 
 
 def test_an_error_of_the_system_names_the_file() -> None:
-    assert sentence(PermissionError(13, "Permission denied", "x.jsonl")) == "x.jsonl: Permission denied"
+    assert error_message(PermissionError(13, "Permission denied", "x.jsonl")) == "x.jsonl: Permission denied"

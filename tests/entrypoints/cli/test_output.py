@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from orderwright.entrypoints.cli.command import Cli
-from orderwright.entrypoints.cli.output import ago, cell, emit_object, emit_rows, to_json
+from orderwright.entrypoints.cli.output import cell, emit_object, emit_rows, relative_time, to_json
 
 NASTY = "a\x1b[31m\x07\x9b31m\u202egpj.exe\r\n[bold]\u2066\u200fé"
 ROWS = [{"id": 1, "name": NASTY, "tags": ["x", "y"], "none": None}]
@@ -103,7 +103,7 @@ def test_times_are_utc_in_json() -> None:
 )
 def test_people_read_relative_times(seconds: int, text: str) -> None:
     now = datetime(2026, 1, 1, tzinfo=UTC)
-    assert ago(now - timedelta(seconds=seconds), now) == text
+    assert relative_time(now - timedelta(seconds=seconds), now) == text
 
 
 def test_lists_and_nothing_are_shown_as_words() -> None:

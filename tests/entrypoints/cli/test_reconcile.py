@@ -3,7 +3,7 @@
 import tracemalloc
 
 from orderwright.domain.reconciliation.ledgers import Difference
-from orderwright.entrypoints.cli.reconcile import Listed
+from orderwright.entrypoints.cli.reconcile import DifferenceCounter
 
 
 def test_differences_are_counted_and_not_kept() -> None:
@@ -11,7 +11,7 @@ def test_differences_are_counted_and_not_kept() -> None:
         Difference(kind="unknown here", order_id=f"N-{number}", subject="x" * 500, here="", there="")
         for number in range(20_000)
     )
-    listed = Listed(some)
+    listed = DifferenceCounter(some)
     tracemalloc.start()
     shown = list(listed.first(3))
     peak = tracemalloc.get_traced_memory()[1]

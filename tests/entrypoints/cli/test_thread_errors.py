@@ -11,7 +11,7 @@ from orderwright.entrypoints.cli.registry import app
 
 PROGRAM = """
 import threading
-from orderwright.entrypoints.cli.thread_errors import all_or_nothing
+from orderwright.entrypoints.cli.thread_errors import exit_on_thread_error
 
 def die():
     raise {error}("in a thread")
@@ -20,8 +20,8 @@ def run():
     threading.Thread(target=die).start()
     threading.Event().wait({patience})
 """
-DURING = PROGRAM + "\nwith all_or_nothing():\n    run()\n"
-AFTER = PROGRAM + "\nwith all_or_nothing():\n    pass\nrun()\n"
+DURING = PROGRAM + "\nwith exit_on_thread_error():\n    run()\n"
+AFTER = PROGRAM + "\nwith exit_on_thread_error():\n    pass\nrun()\n"
 
 
 def end_of(program: str, error: str, patience: float) -> "subprocess.CompletedProcess[str]":

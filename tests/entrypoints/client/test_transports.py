@@ -4,7 +4,7 @@ import pytest
 
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime, roles
-from orderwright.entrypoints.client.transports import open_door
+from orderwright.entrypoints.client.transports import open_transport
 
 
 def test_a_door_that_does_not_open_leaves_nothing_open(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -19,5 +19,5 @@ def test_a_door_that_does_not_open_leaves_nothing_open(monkeypatch: pytest.Monke
     monkeypatch.setattr(roles, "intake", refuse)
     monkeypatch.setattr(Runtime, "close", note)
     with pytest.raises(Misconfigured):
-        open_door("postgresql://127.0.0.1/shop")
+        open_transport("postgresql://127.0.0.1/shop")
     assert len(closed) == 1

@@ -1,3 +1,3 @@
-"""`from domain.errors import StoreUnavailable` and every other error, now `from orderwright import StoreUnavailable`."""
+"""Alias of `orderwright.domain.errors`. New code should import errors from `orderwright`."""
 
 from orderwright.domain.errors import *

@@ -1,4 +1,4 @@
-"""`python -m workers`, now `python -m orderwright`."""
+"""Alias of `python -m orderwright`."""
 
 from orderwright.entrypoints.cli import main
 

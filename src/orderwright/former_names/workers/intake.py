@@ -1,3 +1,3 @@
-"""`from workers.intake import Accepted` and the other outcomes, now `from orderwright import Accepted`."""
+"""Former import path of `Accepted` and the other submission outcomes. New code should import from `orderwright`."""
 
 from orderwright.application.intake.accept import *

@@ -1,3 +1,3 @@
-"""`from workers.producer import OrderProducer`, now `from orderwright import OrderProducer`."""
+"""Former import path of `OrderProducer`. New code should import it from `orderwright`."""
 
 from orderwright.entrypoints.client.order_producer import *

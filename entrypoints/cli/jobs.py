@@ -1,4 +1,4 @@
-"""`orderwright work`: the work list, which follows from the events."""
+"""`orderwright jobs`: inspect the job queue and rebuild it from events."""
 
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -14,7 +14,7 @@ from orderwright.entrypoints.cli.progress import progress
 if TYPE_CHECKING:
     from orderwright.domain.process.runs import RunRow
 
-app = group("jobs", "The work list: what is wanted, due, running or dead.")
+app = group("jobs", "Inspect, audit and rebuild the job queue.")
 
 COLUMNS = ["order_id", "step", "part", "ordinal", "state", "attempts", "due_at", "last_error"]
 
@@ -22,20 +22,20 @@ COLUMNS = ["order_id", "step", "part", "ordinal", "state", "attempts", "due_at",
 @command(app, "list", data=True)
 def list_runs(
     cli: Cli,
-    order: Annotated[str | None, typer.Option(help="only of this order")] = None,
-    state: Annotated[str | None, typer.Option(help="only ready, running or dead")] = None,
-    limit: Annotated[int, typer.Option(help="at most so many", min=1)] = 200,
+    order: Annotated[str | None, typer.Option(help="filter by order ID")] = None,
+    state: Annotated[str | None, typer.Option(help="filter by state: ready, running or dead")] = None,
+    limit: Annotated[int, typer.Option(help="maximum number of jobs", min=1)] = 200,
 ) -> None:
-    """List runs."""
+    """List scheduled, running and failed jobs."""
     with cli.runtime() as runtime:
         runs = runtime.queries.jobs.find(order_id=parse_id(order, "--order") if order else None, state=state)
-    cli.rows([run_row(run) for run in runs[:limit]], COLUMNS, empty="nothing is wanted")
+    cli.rows([run_row(run) for run in runs[:limit]], COLUMNS, empty="no jobs")
     if len(runs) > limit:
-        cli.say(f"{limit} of {len(runs)}; --limit shows more")
+        cli.echo(f"{limit} of {len(runs)}; --limit shows more")
 
 
 def run_row(run: "RunRow") -> dict[str, Any]:
-    """A run as plain data."""
+    """Convert a step run to an output row."""
     key = run.key
     identity = {"order_id": decode_id(key.order_id), "step": key.step.value, "part": key.part, "ordinal": key.ordinal}
     return {**identity, **{name: value for name, value in run._asdict().items() if name != "key"}}
@@ -43,21 +43,21 @@ def run_row(run: "RunRow") -> dict[str, Any]:
 
 @command(app, "rebuild", data=True)
 def rebuild(cli: Cli) -> None:
-    """Derive every run from the events and insert what is missing; safe while everything runs."""
+    """Recreate missing jobs from the events. Safe while workers are running."""
     from dataclasses import asdict
 
     with cli.runtime() as runtime, progress("reading events") as show:
-        done = runtime.maintenance.rebuild_job_queue(show)
-    cli.object(asdict(done))
+        result = runtime.maintenance.rebuild_job_queue(show)
+    cli.object(asdict(result))
 
 
 @command(app, "audit", data=True)
 def audit(cli: Cli) -> int:
-    """List open orders that nothing will ever move; exit code 1 if there are any."""
+    """List open orders that have no job to advance them. Exits with code 1 if there are any."""
     from dataclasses import asdict
 
     with cli.runtime() as runtime, progress("reading events") as show:
-        found = runtime.queries.jobs.stuck_orders(show)
-    rows = [asdict(one) for one in found]
-    cli.rows(rows, ["order_id", "why"], empty="every open order has something that moves it")
-    return FAILED if found else 0
+        stuck = runtime.queries.jobs.stuck_orders(show)
+    rows = [asdict(order) for order in stuck]
+    cli.rows(rows, ["order_id", "why"], empty="no stuck orders")
+    return FAILED if stuck else 0

@@ -1,0 +1,38 @@
+"""`orderwright alerts`: email operators about problems that need attention."""
+
+from typing import Annotated
+
+import typer
+
+from orderwright.entrypoints.cli.app import app
+from orderwright.entrypoints.cli.command import GATEWAY_OPTIONS, Cli, command
+from orderwright.entrypoints.cli.exit_codes import FAILED
+from orderwright.entrypoints.cli.roles import WithParent, serve
+
+
+@command(app, "alerts", settings=GATEWAY_OPTIONS)
+def alerts(
+    cli: Cli,
+    *,
+    once: Annotated[bool, typer.Option("--once", help="check once and print the daily summary; send no email")] = False,
+    with_parent: WithParent = False,
+) -> int:
+    """Email alerts and a daily summary to the addresses in alert_mail.
+
+    With --once, exits with code 1 if anything needs attention.
+    """
+    if once:
+        return _print_summary(cli)
+    from orderwright.entrypoints.bootstrap.alert_role import alert_worker
+
+    return serve(cli, "watch", alert_worker, with_parent=with_parent)
+
+
+def _print_summary(cli: Cli) -> int:
+    from orderwright.entrypoints.bootstrap.alert_role import health_scanner
+    from orderwright.workers.alerts.daily_summary import daily_letter
+
+    with cli.runtime() as runtime:
+        summary, needs_attention = daily_letter(runtime.staff, health_scanner(runtime.settings).look())
+    typer.echo(summary)
+    return FAILED if needs_attention else 0
