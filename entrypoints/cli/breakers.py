@@ -59,7 +59,7 @@ def history(
     """List circuit breaker state changes with their time, reason and actor, newest first."""
     with cli.runtime() as runtime:
         rows = [asdict(change) for change in runtime.breaking.control().history(name, limit)]
-    cli.rows(rows, RECORDED, empty="no circuit breaker changes recorded")
+    cli.rows(rows, HISTORY_COLUMNS, empty="no circuit breaker changes recorded")
 
 
 @command(app, "open")

@@ -66,7 +66,9 @@ def list_dead_letters(
 
 @command(app, "groups", data=True)
 def groups(
-    cli: Cli, wanted: Wanted = None, limit: Annotated[int, typer.Option(help="maximum number of groups", min=1)] = 50
+    cli: Cli,
+    terms: FilterTerms = None,
+    limit: Annotated[int, typer.Option(help="maximum number of groups", min=1)] = 50,
 ) -> None:
     """Count dead letters by error class, error message (ignoring IDs and numbers), and step or queue."""
     with cli.runtime() as runtime:

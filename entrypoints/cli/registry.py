@@ -1,5 +1,36 @@
 """Import all command modules and assign each command to a section of `--help`."""
 
+from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module registers its commands
+    alerts,
+    breakers,
+    broker,
+    customers,
+    demo,
+    dev,
+    dlq,
+    dlq_actions,
+    doctor,
+    health,
+    inspect,
+    jobs,
+    leases,
+    migrate,
+    order_actions,
+    orders,
+    parcels,
+    payments,
+    projections,
+    reconcile,
+    replay,
+    roles,
+    services,
+    settings,
+    simulator,
+    stock,
+    submit,
+    users,
+    web,
+)
 from orderwright.entrypoints.cli.app import app
 
 __all__ = ["app"]

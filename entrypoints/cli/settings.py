@@ -136,7 +136,7 @@ def history(
     """List settings changes with their author, time and reason, newest first."""
     with cli.runtime() as runtime:
         rows = [_history_row(cli, *entry) for entry in runtime.live.changes().history(limit, before)]
-    cli.rows(rows, RECORDED, empty="no settings changes recorded")
+    cli.rows(rows, HISTORY_COLUMNS, empty="no settings changes recorded")
 
 
 @command(app, "diff", data=True)

@@ -68,7 +68,7 @@ def _check_host(host: str, *, exposed: bool) -> None:
 
     if not exposed and not is_this_machine(host):
         raise Usage(
-            f"--host {host} lets other machines reach the simulator without authentication; pass --exposed to allow this"
+            f"--host {host} lets other machines reach the simulator without authentication; pass --exposed to allow it"
         )
 
 

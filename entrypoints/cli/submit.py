@@ -160,7 +160,7 @@ def _format_rejection(line: "RefusedLine") -> str:
     return f"line {line.line}{order}: " + "; ".join(f"{error.field} {error.reason}" for error in line.errors)
 
 
-def _progress(source: "FileIO") -> "nullcontext[Show] | _Bar":
+def _progress(source: "FileIO") -> "nullcontext[ProgressCallback] | _BarProgress":
     return _BarProgress(source) if sys.stderr.isatty() else nullcontext(_LineProgress().show)
 
 

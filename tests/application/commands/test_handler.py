@@ -29,7 +29,7 @@ def adjust(shop: PostgresShop, quantity: int, key: str = "a1") -> tuple[str, ...
     return command(shop, AdjustStock("north", "cup", quantity, reason="counted"), key)
 
 
-def test_an_order_is_cancelled_and_the_work_that_follows_is_announced(shop: PostgresShop) -> None:
+def test_cancellation_sends_wake_ups_for_follow_up_jobs(shop: PostgresShop) -> None:
     shop.place("o1")
     shop.worker()
     assert command(shop, CANCEL) == ("CancellationRequested",)
@@ -48,7 +48,7 @@ def test_a_hold_stops_the_order_and_its_release_wakes_it(shop: PostgresShop) -> 
     drive(shop, lambda: shop.closed("o1"))
 
 
-def test_a_command_that_is_repeated_does_nothing(shop: PostgresShop) -> None:
+def test_repeated_command_has_no_effect(shop: PostgresShop) -> None:
     shop.place("o1")
     assert command(shop, HOLD, "h") == ("HoldPlaced",)
     assert command(shop, RELEASE, "r") == ("HoldReleased",)
@@ -56,7 +56,7 @@ def test_a_command_that_is_repeated_does_nothing(shop: PostgresShop) -> None:
     assert shop.names("o1") == ["OrderPlaced", "HoldPlaced", "HoldReleased"]
 
 
-def test_a_repeat_is_no_refusal_even_if_the_command_could_not_be_done_again(shop: PostgresShop) -> None:
+def test_duplicate_is_not_rejected_after_the_state_has_changed(shop: PostgresShop) -> None:
     shop.receive("cup", 5)
     assert adjust(shop, -5) == ("StockAdjusted",)
     assert adjust(shop, -5) == ()
@@ -66,7 +66,7 @@ def test_a_repeat_is_no_refusal_even_if_the_command_could_not_be_done_again(shop
         adjust(shop, -5, "a2")
 
 
-def test_a_command_whose_answer_was_lost_is_done_once_when_it_is_repeated(shop: PostgresShop) -> None:
+def test_retry_after_a_lost_response_applies_once(shop: PostgresShop) -> None:
     shop.place("o1")
     shop.store.faults.of["append"] = [AFTER]
     with pytest.raises(Exception, match="lost"):
@@ -78,12 +78,12 @@ def test_a_command_whose_answer_was_lost_is_done_once_when_it_is_repeated(shop: 
     drive(shop, lambda: shop.closed("o1"))
 
 
-def test_there_is_no_order_to_change(shop: PostgresShop) -> None:
+def test_unknown_order_is_rejected(shop: PostgresShop) -> None:
     with pytest.raises(CommandRefused, match="no order"):
         command(shop, CancelOrder("nobody"))
 
 
-def test_a_command_decides_again_when_a_worker_was_faster(shop: PostgresShop) -> None:
+def test_command_is_retried_after_a_conflict_with_a_worker(shop: PostgresShop) -> None:
     shop.place("o1")
     worker = shop.worker()
     looked: list[int] = []
@@ -100,7 +100,7 @@ def test_a_command_decides_again_when_a_worker_was_faster(shop: PostgresShop) ->
     assert len(looked) == 2
 
 
-def test_what_comes_in_wakes_the_orders_that_wait_for_it_in_the_order_of_their_waiting(shop: PostgresShop) -> None:
+def test_received_stock_wakes_backorders_oldest_first(shop: PostgresShop) -> None:
     shop.worker()
     for order_id in ("o1", "o2", "o3"):
         shop.place(order_id)
@@ -116,7 +116,7 @@ def test_what_comes_in_wakes_the_orders_that_wait_for_it_in_the_order_of_their_w
     assert (shop.stock().on_hand, shop.stock().backordered, shop.stock("pot").on_hand) == (0, 0, 997)
 
 
-def test_stock_that_is_set_free_by_a_cancellation_goes_to_who_waits_for_it(shop: PostgresShop) -> None:
+def test_stock_released_by_a_cancellation_goes_to_backorders(shop: PostgresShop) -> None:
     shop.receive("pot")
     shop.receive("cup", 3)
     shop.worker()
@@ -131,7 +131,7 @@ def test_stock_that_is_set_free_by_a_cancellation_goes_to_who_waits_for_it(shop:
     assert shop.stock().on_hand == 0
 
 
-def test_who_is_served_from_a_long_queue_does_not_wake_those_behind_him_again(
+def test_filling_a_backorder_does_not_wake_later_backorders_again(
     shop: PostgresShop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The delivery woke them all; more wake-ups would grow with the square of the queue."""
@@ -147,7 +147,7 @@ def test_who_is_served_from_a_long_queue_does_not_wake_those_behind_him_again(
     assert [order_id for step, order_id in woken if step == "allocate"] == []
 
 
-def test_a_delivery_that_comes_again_with_another_quantity_is_refused(shop: PostgresShop) -> None:
+def test_repeated_delivery_with_a_different_quantity_is_rejected(shop: PostgresShop) -> None:
     assert receive(shop, 100, "truck-1") == ("StockReceived",)
     assert receive(shop, 100, "truck-1") == ()
     with pytest.raises(CommandRefused, match="with 100 units before"):
@@ -168,7 +168,7 @@ def in_trouble(shop: PostgresShop, kind: type[Request], error: Exception) -> Non
     drive(shop, lambda: [row.state for row in shop.store.runs()] == ["dead"])
 
 
-def test_an_order_in_trouble_can_be_held_and_released_and_its_dead_run_stays_dead(shop: PostgresShop) -> None:
+def test_hold_and_release_do_not_retry_a_dead_letter(shop: PostgresShop) -> None:
     in_trouble(shop, outside.AssessRisk, Poison("no"))
     assert command(shop, HOLD, "h") == ("HoldPlaced",)
     assert [row.state for row in shop.store.runs()] == ["dead"]
@@ -176,14 +176,14 @@ def test_an_order_in_trouble_can_be_held_and_released_and_its_dead_run_stays_dea
     assert [(row.key.step, row.state) for row in shop.store.runs()] == [(Step.RISK, "dead")]
 
 
-def test_an_order_in_trouble_can_be_cancelled(shop: PostgresShop) -> None:
+def test_order_with_a_dead_letter_can_be_cancelled(shop: PostgresShop) -> None:
     in_trouble(shop, outside.AssessRisk, Poison("no"))
     done = shop.handler.execute(CANCEL, key="c", actor="ada")
     assert (done.events, done.awaited) == (("CancellationRequested",), ())
     drive(shop, lambda: shop.closed("o1") and shop.at_rest())
 
 
-def test_a_cancellation_that_waits_for_an_unknown_outcome_says_so(shop: PostgresShop) -> None:
+def test_cancellation_reports_the_unknown_outcome_it_waits_for(shop: PostgresShop) -> None:
     in_trouble(shop, outside.BuyLabel, OutcomeUnknown("lost"))
     done = shop.handler.execute(CANCEL, key="c", actor="ada")
     assert (done.events, done.awaited) == (("CancellationRequested",), ("o1+1:label:1",))

@@ -17,7 +17,7 @@ WORDS = "Mrs Lovelace called"
 
 
 @pytest.mark.parametrize("command", [HoldOrder, ReleaseOrder, CancelOrder])
-def test_a_note_is_read_with_the_customers_key_alone(shop: PostgresShop, database: str, command: type) -> None:
+def test_note_can_be_decrypted_only_with_the_customer_key(shop: PostgresShop, database: str, command: type) -> None:
     safe = safe_of(shop.store)
     [key] = safe.keys_of([CustomerIdentity(customer_id="c-77")])
     person = key.seal_person(Person(ship_to=Address(name="Ada", street="1", city="Oslo", country="NO")))

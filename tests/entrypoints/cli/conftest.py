@@ -1,9 +1,9 @@
-"""Commands that are called inside the test's own process."""
+"""Fixtures for CLI commands that run in the test process."""
 
 import pytest
 
 
 @pytest.fixture(autouse=True)
-def own_logging(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A command sets up logging to a stream that is closed when the call is over; the tests after it would log to that."""
+def keep_logging_configuration(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Stop commands from directing logs to a captured stream, which is closed before later tests run."""
     monkeypatch.setattr("orderwright.application.support.logs.configure", lambda **_: None)

@@ -1,4 +1,4 @@
-"""What cannot be meant is refused before anything is connected."""
+"""`orderwright breakers` validates its arguments before connecting."""
 
 from datetime import timedelta
 
@@ -20,18 +20,18 @@ from orderwright.entrypoints.cli.registry import app
     ],
     ids=" ".join,
 )
-def test_a_decision_needs_a_reason_and_a_time_that_can_be_understood(arguments: list[str]) -> None:
+def test_override_requires_a_reason_and_a_valid_duration(arguments: list[str]) -> None:
     assert CliRunner().invoke(app, ["breakers", *arguments]).exit_code == USAGE
 
 
 @pytest.mark.parametrize(
     ("text", "seconds"), [("90s", 90), ("10m", 600), ("2h", 7200), (" 1d", 86_400)], ids=["s", "m", "h", "d"]
 )
-def test_times_are_written_as_people_write_them(text: str, seconds: int) -> None:
+def test_duration_units_are_parsed(text: str, seconds: int) -> None:
     assert _parse_duration(text) == timedelta(seconds=seconds)
 
 
 @pytest.mark.parametrize("text", ["0s", "-5m", "10", "m", "1.5h", "400d", "99999999s", "5 m", "1w"])
-def test_no_other_time_is_guessed_at(text: str) -> None:
+def test_invalid_duration_is_rejected(text: str) -> None:
     with pytest.raises(Usage):
         _parse_duration(text)

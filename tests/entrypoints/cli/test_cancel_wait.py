@@ -1,4 +1,4 @@
-"""`orders cancel --wait` says what it waits for, and above all if that is the person who reads it."""
+"""`orders cancel --wait` reports what it is waiting for, including operator action."""
 
 from orderwright.domain import payment as payments
 from orderwright.domain.process import StepFailed
@@ -7,14 +7,14 @@ from orderwright.entrypoints.cli.order_actions import _describe_wait
 from tests.domain.examples import NOON, an_order, eur
 from tests.domain.views import APPROVED, having
 
-ASKED = payments.AuthorizationStarted(key="o1:auth:1", ordinal=1, amount=eur(100), at=NOON)
+AUTHORIZATION_STARTED = payments.AuthorizationStarted(key="o1:auth:1", ordinal=1, amount=eur(100), at=NOON)
 
 
-def test_an_answer_that_is_still_to_come_is_named_by_its_key() -> None:
-    assert _describe_wait("o1", having(an_order(), APPROVED, ASKED)) == "the outcome of o1:auth:1"
+def test_pending_operation_is_reported_by_its_idempotency_key() -> None:
+    assert _describe_wait("o1", having(an_order(), APPROVED, AUTHORIZATION_STARTED)) == "the outcome of o1:auth:1"
 
 
-def test_a_dead_letter_is_named_with_the_command_that_shows_it() -> None:
+def test_dead_letter_is_reported_with_the_command_that_lists_it() -> None:
     dead = StepFailed(step=Step.AUTHORIZE, part=0, ordinal=1, attempts=8, reason="no answer", at=NOON)
-    said = "you: the outcome of `authorize` is unknown. See orderwright dlq list order=o1"
-    assert _describe_wait("o1", having(an_order(), APPROVED, ASKED, dead)) == said
+    expected = "an operator: the outcome of `authorize` is unknown. See orderwright dlq list order=o1"
+    assert _describe_wait("o1", having(an_order(), APPROVED, AUTHORIZATION_STARTED, dead)) == expected

@@ -1,4 +1,4 @@
-"""Errors become codes and sentences."""
+"""Errors map to exit codes and messages."""
 
 import pytest
 
@@ -32,5 +32,5 @@ def test_every_error_has_its_documented_code(error: OrderwrightError, code: int)
     assert exit_code(error) == code
 
 
-def test_an_error_of_the_system_names_the_file() -> None:
+def test_os_error_message_names_the_file() -> None:
     assert error_message(PermissionError(13, "Permission denied", "x.jsonl")) == "x.jsonl: Permission denied"

@@ -1,4 +1,4 @@
-"""Every command can be found, explains itself, and is quick about it."""
+"""Every CLI command is registered and documented, and `--help` avoids slow imports."""
 
 import subprocess
 import sys
@@ -32,7 +32,7 @@ GROUPS = {
     "services": {"check", "openapi"},
     "dlq": {"list", "groups", "show", "export", "retry", "discard", "restore", "edit", "resolve"},
 }
-SINGLE = {
+TOP_LEVEL_COMMANDS = {
     "reconcile",
     *("demo", "dev", "submit", "replay", "doctor"),
     *("worker", "relay", "projector", "intake", "dlq-consumer", "alerts", "web", "simulator"),
@@ -40,60 +40,70 @@ SINGLE = {
 SLOW_TO_IMPORT = ("kombu", "psycopg", "pydantic", "structlog", "orderwright.entrypoints.bootstrap", "urllib3")
 
 
-def paths(command: Any, before: tuple[str, ...] = ()) -> Iterator[tuple[str, ...]]:
-    """Every command's place in the tree."""
-    yield before
+def paths(command: Any, parent: tuple[str, ...] = ()) -> Iterator[tuple[str, ...]]:
+    """Yield the path of a command and of all its subcommands."""
+    yield parent
     for name, child in getattr(command, "commands", {}).items():
-        yield from paths(child, (*before, name))
+        yield from paths(child, (*parent, name))
 
 
 COMMAND = typer.main.get_command(app)
-EVERY = sorted(paths(COMMAND))
+ALL_PATHS = sorted(paths(COMMAND))
 
 
-def test_the_tree_of_commands_is_what_the_manual_promises() -> None:
-    assert set(EVERY) == {
+def test_command_tree_matches_the_documented_commands() -> None:
+    assert set(ALL_PATHS) == {
         (),
-        *((name,) for name in SINGLE | GROUPS.keys()),
+        *((name,) for name in TOP_LEVEL_COMMANDS | GROUPS.keys()),
         *((group, name) for group, names in GROUPS.items() for name in names),
     }
 
 
-def test_the_program_says_which_release_it_is() -> None:
-    told = subprocess.run(
+def test_version_option_prints_the_release() -> None:
+    result = subprocess.run(
         [sys.executable, "-m", "orderwright", "--version"], capture_output=True, text=True, check=True
     )
-    assert told.stdout == f"orderwright {version('orderwright')}\n"
+    assert result.stdout == f"orderwright {version('orderwright')}\n"
 
 
-def test_a_probe_explains_itself_although_it_is_answered_before_all_other_commands() -> None:
-    asked = [sys.executable, "-m", "orderwright", "health", "ready", "--help"]
-    assert "Usage: orderwright health ready" in subprocess.run(asked, capture_output=True, text=True, check=True).stdout
+def test_health_probe_help_works_despite_the_fast_path() -> None:
+    arguments = [sys.executable, "-m", "orderwright", "health", "ready", "--help"]
+    assert (
+        "Usage: orderwright health ready"
+        in subprocess.run(arguments, capture_output=True, text=True, check=True).stdout
+    )
 
 
-@pytest.mark.parametrize("path", EVERY, ids=" ".join)
-def test_every_command_explains_itself_and_lists_what_it_holds(
-    path: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
-) -> None:
+@pytest.mark.parametrize("path", ALL_PATHS, ids=" ".join)
+def test_help_lists_usage_and_subcommands(path: tuple[str, ...], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("typer.testing._get_command", lambda _: COMMAND)  # building it takes most of the time
     result = CliRunner().invoke(app, [*path, "--help"], env={"COLUMNS": "200", "TERM": "dumb"})
     assert result.exit_code == 0
     assert result.exception is None
     assert "Usage:" in result.output
-    for child in EVERY:
+    for child in ALL_PATHS:
         if child[:-1] == path and child:
             assert child[-1] in result.output
 
 
-def test_help_imports_nothing_that_is_slow() -> None:
+@pytest.mark.parametrize("path", ALL_PATHS, ids=" ".join)
+def test_every_command_option_and_argument_has_help_text(path: tuple[str, ...]) -> None:
+    command: Any = COMMAND
+    for name in path:
+        command = command.commands[name]
+    assert command.help
+    assert [parameter.name for parameter in command.params if not parameter.help] == []
+
+
+def test_help_avoids_slow_imports() -> None:
     code = (
         "import sys; sys.argv = ['orderwright', '--help']\n"
         "from orderwright.entrypoints.cli import main\n"
         "try: main()\n"
         f"finally: print([name for name in {SLOW_TO_IMPORT!r} if name in sys.modules], file=sys.stderr)"
     )
-    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=60, check=True)
-    assert done.stderr.strip() == "[]"
+    result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, timeout=60, check=True)
+    assert result.stderr.strip() == "[]"
 
 
 def test_an_unknown_command_is_a_usage_error() -> None:

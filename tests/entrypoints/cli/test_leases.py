@@ -1,4 +1,4 @@
-"""`orderwright leases list`, as a person and as a program read it."""
+"""Table and JSON output of `orderwright leases list`."""
 
 import json
 from collections.abc import Iterator
@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 from orderwright.entrypoints.cli.registry import app
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 
-TIME = timedelta(seconds=30)
+LEASE_DURATION = timedelta(seconds=30)
 
 
 @pytest.fixture
@@ -21,14 +21,14 @@ def table(database: str, monkeypatch: pytest.MonkeyPatch) -> Iterator[PostgresLe
         table.forget(beacon.holder)
 
 
-def test_people_see_who_holds_what(table: PostgresLeases) -> None:
-    assert "nobody holds a lease" in CliRunner().invoke(app, ["leases", "list"]).output
-    holder = table.enter("projector@here:1", TIME)
-    grant = table.take("projector:stock_levels", holder, TIME)
+def test_list_shows_lease_owners(table: PostgresLeases) -> None:
+    assert "no leases are held" in CliRunner().invoke(app, ["leases", "list"]).output
+    holder = table.enter("projector@here:1", LEASE_DURATION)
+    grant = table.take("projector:stock_levels", holder, LEASE_DURATION)
     assert grant is not None
-    shown = CliRunner().invoke(app, ["leases", "list", "--json"])
-    assert shown.exit_code == 0
-    [row] = json.loads(shown.stdout)
+    result = CliRunner().invoke(app, ["leases", "list", "--json"])
+    assert result.exit_code == 0
+    [row] = json.loads(result.stdout)
     assert (row["name"], row["state"], row["holder"], row["beacon"]) == (
         "projector:stock_levels",
         "held",

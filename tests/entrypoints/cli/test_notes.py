@@ -1,11 +1,11 @@
-"""Whatever is typed beside a decision keeps to the rules of an order's note, at every command that takes it."""
+"""Every `--note` and `--reason` option is validated like an order note."""
 
 import pytest
 from typer.testing import CliRunner
 
 from orderwright.entrypoints.cli.registry import app
 
-DECISIONS = [
+COMMANDS = [
     ("orders", "hold", "A-1", "--note"),
     ("orders", "release", "A-1", "--note"),
     ("orders", "cancel", "A-1", "--note"),
@@ -16,14 +16,14 @@ DECISIONS = [
 ]
 
 
-@pytest.mark.parametrize("words", DECISIONS, ids=" ".join)
-@pytest.mark.parametrize(("text", "why"), [("pays with 4111 1111 1111 1111", "card data"), ("a\x1b[2J", "control")])
-def test_what_no_note_may_hold_is_refused_in_one_sentence(
-    database: str, words: tuple[str, ...], text: str, why: str
+@pytest.mark.parametrize("arguments", COMMANDS, ids=" ".join)
+@pytest.mark.parametrize(("text", "reason"), [("pays with 4111 1111 1111 1111", "card data"), ("a\x1b[2J", "control")])
+def test_card_numbers_and_control_characters_are_rejected(
+    database: str, arguments: tuple[str, ...], text: str, reason: str
 ) -> None:
-    called = CliRunner().invoke(app, [*words, text], env={"DATABASE_URL": database})
-    assert called.exit_code == 3
-    [sentence] = called.stderr.splitlines()
-    assert sentence.startswith(f"orderwright: {words[-1]}: ")
-    assert why in sentence
-    assert "4111" not in sentence
+    result = CliRunner().invoke(app, [*arguments, text], env={"DATABASE_URL": database})
+    assert result.exit_code == 3
+    [message] = result.stderr.splitlines()
+    assert message.startswith(f"orderwright: {arguments[-1]}: ")
+    assert reason in message
+    assert "4111" not in message

@@ -1,4 +1,4 @@
-"""`orderwright orders list`, as somebody who looks for an order says it."""
+"""Filters of `orderwright orders list`."""
 
 import json
 
@@ -13,22 +13,22 @@ from tests.infrastructure.postgres.stores import safe_of
 from tests.support.shop import PostgresShop
 
 
-def listed(database: str, *arguments: str) -> list[str]:
-    """The orders, and nothing else on standard output."""
+def list_order_ids(database: str, *arguments: str) -> list[str]:
+    """Run `orders list --json` and return the order IDs."""
     result = CliRunner().invoke(app, ["orders", "list", "--json", *arguments], env={"DATABASE_URL": database})
     assert result.exit_code == 0, result.stderr
     return [row["order_id"] for row in json.loads(result.stdout)]
 
 
-def test_orders_are_found_by_article_and_by_the_exact_address(shop: PostgresShop, database: str) -> None:
+def test_orders_are_filtered_by_sku_and_exact_email(shop: PostgresShop, database: str) -> None:
     shop.place("cups", "hers")
     shop.place_lines("tea", replace(CUPS, sku="tea%2Fgreen"))
     [key] = safe_of(shop.store).keys_of([CustomerIdentity(customer_id="c-79", email="grace@example.com")])
     catch_up(database)
     shop.store.sql("UPDATE order_summary_v1 SET customer_id = %s WHERE order_id = 'hers'", key.owner)
-    assert listed(database) == ["tea", "hers", "cups"]
-    assert listed(database, "--article", "cup") == ["hers", "cups"]
-    assert listed(database, "--article", "tea/green") == ["tea"]
-    assert listed(database, "--email", "Grace@example.com") == ["hers"]
-    assert listed(database, "--email", "grace@example.com", "--article", "tea/green") == []
-    assert listed(database, "--email", "grace") == []
+    assert list_order_ids(database) == ["tea", "hers", "cups"]
+    assert list_order_ids(database, "--sku", "cup") == ["hers", "cups"]
+    assert list_order_ids(database, "--sku", "tea/green") == ["tea"]
+    assert list_order_ids(database, "--email", "Grace@example.com") == ["hers"]
+    assert list_order_ids(database, "--email", "grace@example.com", "--sku", "tea/green") == []
+    assert list_order_ids(database, "--email", "grace") == []

@@ -1,4 +1,4 @@
-"""`orderwright orders`, as an operator types it, on a real database."""
+"""`orderwright orders` against a real database."""
 
 import json
 from typing import Any
@@ -20,9 +20,9 @@ from tests.support.shop import PostgresShop, drive
 
 def call(database: str, *arguments: str) -> Result:
     environment = {"DATABASE_URL": database, "ORDERWRIGHT_LOG_LEVEL": "error"}
-    called = CliRunner().invoke(app, ["orders", *arguments], env=environment)
-    assert called.exit_code == 0, called.stderr
-    return called
+    result = CliRunner().invoke(app, ["orders", *arguments], env=environment)
+    assert result.exit_code == 0, result.stderr
+    return result
 
 
 def stuck(database: str, *filters: str) -> dict[str, Any]:
@@ -31,7 +31,7 @@ def stuck(database: str, *filters: str) -> dict[str, Any]:
     return {order["order_id"]: order["stuck"] for order in listed}
 
 
-def test_a_list_marks_what_waits_for_a_person_and_shows_it_alone_if_asked(shop: PostgresShop, database: str) -> None:
+def test_list_marks_and_filters_stuck_orders(shop: PostgresShop, database: str) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("fine", "held", "dead")
@@ -49,47 +49,48 @@ def test_a_list_marks_what_waits_for_a_person_and_shows_it_alone_if_asked(shop: 
     assert "dead letter of risk" in call(database, "list").stdout
 
 
-def test_an_order_that_nobody_plans_is_stuck(shop: PostgresShop, database: str) -> None:
+def test_order_with_overdue_allocation_is_stuck(shop: PostgresShop, database: str) -> None:
     shop.place("early", "late")
-    drive(shop, lambda: wants_a_plan(shop, "early", "late"), shop.worker(steps=set(Step) - {Step.ALLOCATE}), woken=True)
+    drive(
+        shop,
+        lambda: awaits_allocation(shop, "early", "late"),
+        shop.worker(steps=set(Step) - {Step.ALLOCATE}),
+        woken=True,
+    )
     assert stuck(database) == {"early": [], "late": []}
     shop.store.sql("UPDATE step_runs SET due_at = due_at - interval '1 h' WHERE order_id = 'early'")
     assert stuck(database, "--stuck") == {"early": ["not planned"]}
 
 
-def test_goods_that_left_while_there_was_no_authorization_are_told_to_be_unpaid(
-    shop: PostgresShop, database: str
-) -> None:
+def test_order_shipped_without_authorization_is_shown_as_unpaid(shop: PostgresShop, database: str) -> None:
     shop.receive("cup")
     shop.place_lines("o1", CUPS)
     drive(shop, lambda: "HandedOver" in shop.names("o1"), shop.worker(steps=set(Step) - {Step.CAPTURE}), woken=True)
     assert "sent, not paid" not in call(database, "show", "o1").stderr
     at, amount = shop.store.now(), shop.view("o1").payment.authorized
-    gone = (
+    void_events = (
         payments.AuthorizationExpiring(at=at),
         payments.VoidStarted(key="o1:void:1", ordinal=1, at=at),
         payments.Voided(key="o1:void:1", reference="v1", amount=amount, at=at),
     )
-    events = [("payment-o1", event) for event in gone]
+    events = [("payment-o1", event) for event in void_events]
     shop.store.append(
         [AppendRequest(lock="o1", expected={"payment-o1": 2}, events=events, meta=Meta(command_id="gone"))]
     )
     assert "sent, not paid: orderwright orders collect o1" in call(database, "show", "o1").stderr
 
 
-def wants_a_plan(shop: PostgresShop, *order_ids: str) -> bool:
+def awaits_allocation(shop: PostgresShop, *order_ids: str) -> bool:
     return {run.key.order_id for run in shop.store.runs() if run.key.step is Step.ALLOCATE} == {*order_ids}
 
 
-def test_the_data_of_events_has_keys_as_the_shop_writes_them_and_leaves_texts_alone(
-    shop: PostgresShop, database: str
-) -> None:
+def test_event_data_decodes_ids_but_not_free_text(shop: PostgresShop, database: str) -> None:
     shop.receive("cup%2FL")
     shop.place_lines("%231001", replace(CUPS, sku="cup%2FL"), note="100%25 wool")
     shop.worker()
     drive(shop, lambda: shop.closed("%231001"), woken=True)
-    shown = json.loads(call(database, "show", "#1001", "--json").stdout)
-    data = {event["type"]: event["data"] for event in shown["events"]}
+    result = json.loads(call(database, "show", "#1001", "--json").stdout)
+    data = {event["type"]: event["data"] for event in result["events"]}
     placed, created = data["OrderPlaced"], data["FulfillmentCreated"]
     assert (placed["order_id"], placed["lines"][0]["sku"], placed["person"]["note"]) == (
         "#1001",
@@ -100,11 +101,11 @@ def test_the_data_of_events_has_keys_as_the_shop_writes_them_and_leaves_texts_al
     assert data["CaptureStarted"]["key"] == "%231001+1:capture:1"  # as the gateway has it
 
 
-def test_an_order_says_in_words_what_it_waits_for(shop: PostgresShop, database: str) -> None:
+def test_show_explains_what_the_order_is_waiting_for(shop: PostgresShop, database: str) -> None:
     shop.place("A-1")
     assert "Queued: the next free worker will assess the fraud risk." in call(database, "show", "A-1").stderr
     environment = {"DATABASE_URL": database, "ORDERWRIGHT_LOG_LEVEL": "error"}
     assert CliRunner().invoke(app, ["breakers", "open", "risk", "--reason", "a test"], env=environment).exit_code == 0
-    shown = json.loads(call(database, "show", "A-1", "--json").stdout)
-    said = "Waiting to assess the fraud risk: the circuit breaker for the risk service is open (1 job waiting)."
-    assert shown["why"] == said
+    result = json.loads(call(database, "show", "A-1", "--json").stdout)
+    expected = "Waiting to assess the fraud risk: the circuit breaker for the risk service is open (1 job waiting)."
+    assert result["why"] == expected

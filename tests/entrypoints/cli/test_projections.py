@@ -1,4 +1,4 @@
-"""`orderwright projections`, as a person and as a program read it."""
+"""`orderwright projections`: status and repartitioning."""
 
 import json
 from typing import Any
@@ -27,7 +27,7 @@ def call(*arguments: str) -> tuple[int, Any, str]:
         return result.exit_code, result.stdout, result.stderr
 
 
-def test_a_single_partition_becomes_several_at_once(dsn: str) -> None:
+def test_single_partition_is_split_immediately(dsn: str) -> None:
     code, rows, _ = call("partition", "3", "stock_levels", "--json")
     assert (code, [(row["name"], row["partitions"], row["state"]) for row in rows]) == (
         0,
@@ -40,33 +40,34 @@ def test_a_single_partition_becomes_several_at_once(dsn: str) -> None:
     }
 
 
-def test_a_change_that_waits_is_shown_with_its_barrier(dsn: str) -> None:
+def test_pending_change_is_shown_with_its_barrier(dsn: str) -> None:
     partition(dsn, 3, ["stock_levels"])
     execute(dsn, "UPDATE checkpoints SET position = 5 WHERE name = 'stock_levels/1'")
-    code, _, said = call("partition", "2", "stock_levels", "--wait", "0.2")
-    assert (code, "barrier" in said) == (1, True)
+    code, _, stderr = call("partition", "2", "stock_levels", "--wait", "0.2")
+    assert (code, "barrier" in stderr) == (1, True)
     _, (row,), _ = call("status", "stock_levels", "--json")
     assert (row["state"], row["partitions"], row["wanted"], row["barrier"]) == ("repartitioning", 3, 2, 5)
     catch_up(dsn)
     assert call("partition", "2", "stock_levels", "--wait", "0.2")[0] == 0
 
 
-def test_who_asks_for_a_change_that_can_never_happen_is_told_why_and_how_to_give_it_up(dsn: str) -> None:
+def test_blocked_change_reports_the_cause_and_how_to_cancel(dsn: str) -> None:
     partition(dsn, 3, ["stock_levels"])
     execute(dsn, "UPDATE checkpoints SET position = 5 WHERE name = 'stock_levels/1'")
     execute(
         dsn,
-        "UPDATE checkpoints SET state = 'stopped', stopped_at = 6, reason = 'unknown event' WHERE name = 'stock_levels/0'",
+        "UPDATE checkpoints SET state = 'stopped', stopped_at = 6, reason = 'unknown event'"
+        " WHERE name = 'stock_levels/0'",
     )
-    _, _, said = call("partition", "2", "stock_levels")
-    assert "partition 0: unknown event" in said
-    assert "orderwright projections partition 3 stock_levels" in said
+    _, _, stderr = call("partition", "2", "stock_levels")
+    assert "partition 0: unknown event" in stderr
+    assert "orderwright projections partition 3 stock_levels" in stderr
     call("partition", "3", "stock_levels")
     _, (row,), _ = call("status", "stock_levels", "--json")
     assert row["wanted"] is None
 
 
-def test_what_cannot_be_partitioned_so_is_refused(dsn: str) -> None:
+def test_invalid_partition_count_or_projection_is_rejected(dsn: str) -> None:
     assert call("partition", "65")[0] == 2
     assert call("partition", "0")[0] == 2
     assert call("partition", "2", "nothing")[0] == 3

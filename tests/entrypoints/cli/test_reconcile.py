@@ -1,4 +1,4 @@
-"""However many differences there are, only those that are shown are kept."""
+"""`orderwright reconcile` keeps only the displayed differences in memory."""
 
 import tracemalloc
 
@@ -7,14 +7,14 @@ from orderwright.entrypoints.cli.reconcile import DifferenceCounter
 
 
 def test_differences_are_counted_and_not_kept() -> None:
-    some = (
+    differences = (
         Difference(kind="unknown here", order_id=f"N-{number}", subject="x" * 500, here="", there="")
         for number in range(20_000)
     )
-    listed = DifferenceCounter(some)
+    counter = DifferenceCounter(differences)
     tracemalloc.start()
-    shown = list(listed.first(3))
+    first = list(counter.first(3))
     peak = tracemalloc.get_traced_memory()[1]
     tracemalloc.stop()
-    assert ([one.order_id for one in shown], listed.number) == (["N-0", "N-1", "N-2"], 20_000)
+    assert ([difference.order_id for difference in first], counter.number) == (["N-0", "N-1", "N-2"], 20_000)
     assert peak < 1_000_000

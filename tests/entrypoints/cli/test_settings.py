@@ -1,4 +1,4 @@
-"""Settings on the command line: precedence, origins, refusals; nothing here connects to anything."""
+"""Precedence, origins and validation of CLI settings. These tests need no database."""
 
 import json
 from pathlib import Path
@@ -7,22 +7,22 @@ import pytest
 
 from tests.e2e.program import Program
 
-NOWHERE = "host=127.0.0.1 port=9 connect_timeout=2 password=hunter2"
+UNREACHABLE_DSN = "host=127.0.0.1 port=9 connect_timeout=2 password=hunter2"
 
 
 @pytest.fixture
 def program(tmp_path: Path) -> Program:
-    return Program(tmp_path, {"DATABASE_URL": NOWHERE})
+    return Program(tmp_path, {"DATABASE_URL": UNREACHABLE_DSN})
 
 
-def test_the_origin_of_every_value_is_told(program: Program, tmp_path: Path) -> None:
+def test_config_show_reports_the_origin_of_each_value(program: Program, tmp_path: Path) -> None:
     (tmp_path / "orderwright.toml").write_text("batch = 7\nattempts = 3\n")
     arguments = ("config", "show", "--origin", "--json", "--log-level", "debug")
-    shown = {row["setting"]: row for row in program.call(*arguments, ORDERWRIGHT_ATTEMPTS="4").json()}
-    assert (shown["batch"]["value"], shown["batch"]["origin"]) == (7, "orderwright.toml")
-    assert (shown["attempts"]["value"], shown["attempts"]["origin"]) == (4, "environment")
-    assert (shown["log_level"]["value"], shown["log_level"]["origin"]) == ("debug", "flag")
-    assert shown["lease_s"]["origin"] == "default"
+    settings = {row["setting"]: row for row in program.call(*arguments, ORDERWRIGHT_ATTEMPTS="4").json()}
+    assert (settings["batch"]["value"], settings["batch"]["origin"]) == (7, "orderwright.toml")
+    assert (settings["attempts"]["value"], settings["attempts"]["origin"]) == (4, "environment")
+    assert (settings["log_level"]["value"], settings["log_level"]["origin"]) == ("debug", "flag")
+    assert settings["lease_s"]["origin"] == "default"
 
 
 @pytest.mark.parametrize("form", ["table", "json"])
@@ -39,16 +39,16 @@ def test_secrets_are_masked(program: Program, form: str) -> None:
         ("\0", "orderwright.toml"),
     ],
 )
-def test_a_settings_file_with_a_fault_is_refused_with_the_place(
+def test_invalid_settings_file_is_rejected_with_the_location(
     program: Program, tmp_path: Path, file: str, hint: str
 ) -> None:
     (tmp_path / "orderwright.toml").write_text(file)
-    ended = program.call("config", "show")
-    assert (ended.code, ended.out) == (3, "")
-    assert hint in ended.err
+    result = program.call("config", "show")
+    assert (result.code, result.out) == (3, "")
+    assert hint in result.err
 
 
-def test_a_line_break_in_a_setting_of_the_environment_is_refused(program: Program) -> None:
+def test_line_break_in_an_environment_setting_is_rejected(program: Program) -> None:
     assert program.call("config", "show", ORDERWRIGHT_DATABASE_URL="host=x\npassword=y").code == 3
 
 
@@ -61,13 +61,13 @@ def test_a_line_break_in_a_setting_of_the_environment_is_refused(program: Progra
         (("--broker-url", "amqp://me@a/;amqp://me:hunter2@127.0.0.1/"), "ORDERWRIGHT_BROKER_URL_FILE"),
     ],
 )
-def test_a_password_on_the_command_line_is_refused_with_a_better_place_for_it(
+def test_password_on_the_command_line_is_rejected_with_an_alternative(
     program: Program, option: tuple[str, str], place: str
 ) -> None:
-    ended = program.call("config", "show", *option)
-    assert (ended.code, ended.out) == (2, "")
-    assert place in ended.err
-    assert "hunter2" not in ended.err
+    result = program.call("config", "show", *option)
+    assert (result.code, result.out) == (2, "")
+    assert place in result.err
+    assert "hunter2" not in result.err
 
 
 @pytest.mark.parametrize(
@@ -81,7 +81,7 @@ def test_a_url_without_a_password_may_be_an_option(program: Program, option: tup
     assert program.call("config", "show", *option).code == 0
 
 
-def test_an_option_value_that_looks_like_an_option_is_a_usage_error(program: Program) -> None:
+def test_option_without_a_value_is_a_usage_error(program: Program) -> None:
     assert program.call("config", "show", "--log-level").code == 2
 
 
@@ -99,7 +99,7 @@ def test_the_sql_of_all_migrations_is_printed(program: Program) -> None:
     assert "CREATE TABLE events" in program.call("migrate", "sql").out
 
 
-def test_closed_standard_streams_are_no_reason_to_fail(program: Program) -> None:
+def test_command_succeeds_with_closed_standard_streams(program: Program) -> None:
     import subprocess
 
     from tests.e2e.program import COMMAND
@@ -115,6 +115,6 @@ def test_closed_standard_streams_are_no_reason_to_fail(program: Program) -> None
 
 
 def test_a_narrow_terminal_without_colours_shows_help(program: Program) -> None:
-    ended = program.call("submit", "--help", COLUMNS="20", TERM="dumb", NO_COLOR="1")
-    assert ended.code == 0
-    assert "\x1b" not in ended.out
+    result = program.call("submit", "--help", COLUMNS="20", TERM="dumb", NO_COLOR="1")
+    assert result.code == 0
+    assert "\x1b" not in result.out

@@ -1,4 +1,4 @@
-"""Every signal is heard: the first asks the role to stop whatever the log or a callback does, the second ends the process."""
+"""The first signal requests shutdown and the second exits, even if logging or a callback blocks."""
 
 import signal
 import subprocess
@@ -12,8 +12,8 @@ import pytest
 from orderwright.entrypoints.cli.signals import Stopper
 
 ROOT = Path(__file__).parents[3]
-LIMIT_S = 30.0
-HEAD = """
+TIMEOUT_S = 30.0
+PREAMBLE = """
 import os, signal, sys
 from orderwright.entrypoints.cli.signals import stopping
 def ready():
@@ -30,14 +30,14 @@ with stopping() as stopper:
     ready()
     os._exit(0 if stopper.wait(20) else 1)
 """
-HANGS = """
+HANGING_CALLBACK = """
 import threading
 with stopping() as stopper:
     stopper.on_stop(lambda: (ready(), threading.Event().wait(20)))
     ready()
     threading.Event().wait(20)
 """
-AT_ONCE = """
+SIGNAL_DURING_SETUP = """
 install = signal.signal
 def interrupted(number, handler):
     before = install(number, handler)
@@ -62,7 +62,7 @@ with stopping() as stopper:
 
 @contextmanager
 def running(script: str) -> Iterator["subprocess.Popen[bytes]"]:
-    command = [sys.executable, "-c", HEAD + script]
+    command = [sys.executable, "-c", PREAMBLE + script]
     with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         try:
             await_ready(process)
@@ -76,27 +76,27 @@ def await_ready(process: "subprocess.Popen[bytes]") -> None:
     assert process.stderr.readline() == b"ready\n"
 
 
-@pytest.mark.parametrize("script", [FULL_LOG, NO_MORE_THREADS], ids=["nobody reads its log", "no thread is left"])
-def test_a_role_hears_of_the_signal_whatever_else_is_wrong(script: str) -> None:
+@pytest.mark.parametrize("script", [FULL_LOG, NO_MORE_THREADS], ids=["blocked log", "thread limit"])
+def test_signal_requests_shutdown_despite_resource_exhaustion(script: str) -> None:
     with running(script) as process:
         process.send_signal(signal.SIGTERM)
-        assert process.wait(LIMIT_S) == 0
+        assert process.wait(TIMEOUT_S) == 0
 
 
-def test_the_second_signal_ends_a_process_that_hangs_over_the_first() -> None:
-    with running(HANGS) as process:
+def test_second_signal_exits_a_hung_shutdown() -> None:
+    with running(HANGING_CALLBACK) as process:
         process.send_signal(signal.SIGTERM)
         await_ready(process)
         process.send_signal(signal.SIGTERM)
-        assert process.wait(LIMIT_S) == 128 + signal.SIGTERM
+        assert process.wait(TIMEOUT_S) == 128 + signal.SIGTERM
 
 
-def test_a_signal_that_comes_while_the_handlers_are_set_is_not_lost() -> None:
-    with running(AT_ONCE) as process:
-        assert process.wait(LIMIT_S) == 0
+def test_signal_during_handler_installation_is_not_lost() -> None:
+    with running(SIGNAL_DURING_SETUP) as process:
+        assert process.wait(TIMEOUT_S) == 0
 
 
-def test_an_error_in_one_callback_keeps_no_other_from_being_called() -> None:
+def test_failing_callback_does_not_skip_the_others() -> None:
     called: list[str] = []
     stopper = Stopper()
     stopper.on_stop(lambda: called.append("first"))

@@ -1,4 +1,4 @@
-"""Threads that die or cannot be had: the process says so and ends, and does not go on as half of itself."""
+"""The process reports an error and exits if a thread crashes or cannot start."""
 
 import subprocess
 import sys
@@ -18,34 +18,34 @@ def die():
 
 def run():
     threading.Thread(target=die).start()
-    threading.Event().wait({patience})
+    threading.Event().wait({timeout})
 """
 DURING = PROGRAM + "\nwith exit_on_thread_error():\n    run()\n"
 AFTER = PROGRAM + "\nwith exit_on_thread_error():\n    pass\nrun()\n"
 
 
-def end_of(program: str, error: str, patience: float) -> "subprocess.CompletedProcess[str]":
-    command = [sys.executable, "-c", program.format(error=error, patience=patience)]
+def run_script(program: str, error: str, timeout: float) -> "subprocess.CompletedProcess[str]":
+    command = [sys.executable, "-c", program.format(error=error, timeout=timeout)]
     return subprocess.run(command, check=False, capture_output=True, text=True, timeout=60)
 
 
 @pytest.mark.parametrize("error", ["KeyError", "SystemExit"])
-def test_a_thread_that_dies_takes_its_process_with_it(error: str) -> None:
-    died = end_of(DURING, error, patience=50)
-    assert died.returncode == 1
-    assert "in a thread" in died.stdout + died.stderr
+def test_unhandled_thread_exception_exits_the_process(error: str) -> None:
+    result = run_script(DURING, error, timeout=50)
+    assert result.returncode == 1
+    assert "in a thread" in result.stdout + result.stderr
 
 
-def test_a_thread_that_dies_when_the_role_is_over_changes_nothing() -> None:
-    assert end_of(AFTER, "KeyError", patience=0.1).returncode == 0
+def test_thread_exception_after_the_block_does_not_exit() -> None:
+    assert run_script(AFTER, "KeyError", timeout=0.1).returncode == 0
 
 
-def test_a_system_that_gives_no_thread_is_told_in_one_sentence(database: str) -> None:
-    before = threading.stack_size(1 << 47)  # more than there are addresses
+def test_thread_limit_is_reported_on_one_line(database: str) -> None:
+    before = threading.stack_size(1 << 47)  # larger than the address space
     try:
-        called = CliRunner().invoke(app, ["orders", "list"], env={"DATABASE_URL": database})
+        result = CliRunner().invoke(app, ["orders", "list"], env={"DATABASE_URL": database})
     finally:
         threading.stack_size(before)
-    assert called.exit_code == 1
-    assert called.stderr.startswith("orderwright: the system gives this process no more threads")
-    assert called.stderr.count("\n") == 1
+    assert result.exit_code == 1
+    assert result.stderr.startswith("orderwright: cannot start a thread")
+    assert result.stderr.count("\n") == 1

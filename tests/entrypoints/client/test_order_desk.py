@@ -1,4 +1,4 @@
-"""A program decides about orders as people do at the command line."""
+"""Order commands through the `OrderDesk` Python client."""
 
 import pytest
 
@@ -6,7 +6,7 @@ from orderwright import CommandRefused, OrderDesk, OrderProducer
 from tests.corpus import document
 
 
-def test_a_program_holds_releases_and_cancels_each_once(database: str) -> None:
+def test_hold_release_and_cancel_are_idempotent(database: str) -> None:
     with OrderProducer.connect(database) as producer:
         producer.submit(document(order_id="#1001"))
     with OrderDesk.connect(database, by="shop") as desk:
@@ -17,7 +17,7 @@ def test_a_program_holds_releases_and_cancels_each_once(database: str) -> None:
         assert not desk.cancel("#1001", lines={1: 1}, key="k2")
 
 
-def test_a_program_is_told_why_something_cannot_be(database: str) -> None:
+def test_rejected_command_raises_with_the_reason(database: str) -> None:
     with OrderProducer.connect(database) as producer:
         producer.submit(document(order_id="1"))
     with OrderDesk.connect(database) as desk:
@@ -31,7 +31,7 @@ def test_a_program_is_told_why_something_cannot_be(database: str) -> None:
             desk.cancel("2")
 
 
-def test_a_list_that_came_out_empty_is_not_everything_and_a_wrong_word_is_never_stored(database: str) -> None:
+def test_empty_lines_and_unknown_reasons_are_rejected(database: str) -> None:
     with OrderProducer.connect(database) as producer:
         producer.submit(document(order_id="1"))
     with OrderDesk.connect(database) as desk:

@@ -1,4 +1,4 @@
-"""What the producer makes of many orders before they go through a door."""
+"""`OrderProducer` batches orders by count and size."""
 
 from collections.abc import Sequence
 
@@ -7,30 +7,30 @@ from orderwright.entrypoints.client.order_producer import OrderProducer
 from tests.corpus import document, encoded
 
 
-class OpenDoor:
-    """Takes everything, and remembers how much came at once."""
+class RecordingTransport:
+    """Accepts every order and records the batch sizes."""
 
     def __init__(self) -> None:
-        self.parts: list[int] = []
+        self.batch_sizes: list[int] = []
 
     def submit(self, documents: Sequence[bytes]) -> Sequence[Outcome]:
-        self.parts.append(len(documents))
-        return [Accepted(order_id=f"{sum(self.parts[:-1]) + place}") for place in range(len(documents))]
+        self.batch_sizes.append(len(documents))
+        return [Accepted(order_id=f"{sum(self.batch_sizes[:-1]) + index}") for index in range(len(documents))]
 
     def close(self) -> None:
-        """Nothing is open."""
+        """There are no connections to close."""
 
 
-def test_long_orders_go_a_few_at_a_time_and_every_outcome_stays_with_its_order() -> None:
-    door = OpenDoor()
-    long = [encoded(document(order_id=str(number))).ljust(1_500_000) for number in range(5)]
-    outcomes = list(OrderProducer(door).submit_many([*long[:2], b"{", *long[2:]]))
+def test_large_orders_are_split_by_size_and_outcomes_keep_input_order() -> None:
+    transport = RecordingTransport()
+    large = [encoded(document(order_id=str(number))).ljust(1_500_000) for number in range(5)]
+    outcomes = list(OrderProducer(transport).submit_many([*large[:2], b"{", *large[2:]]))
     assert [type(outcome) for outcome in outcomes] == [Accepted, Accepted, Refused, Accepted, Accepted, Accepted]
     assert [outcome.order_id for outcome in outcomes] == ["0", "1", None, "2", "3", "4"]
-    assert door.parts == [2, 2, 1]
+    assert transport.batch_sizes == [2, 2, 1]
 
 
-def test_short_orders_go_a_hundred_at_a_time() -> None:
-    door = OpenDoor()
-    assert len(list(OrderProducer(door).submit_many([encoded(document())] * 250))) == 250
-    assert door.parts == [100, 100, 50]
+def test_small_orders_are_sent_in_batches_of_100() -> None:
+    transport = RecordingTransport()
+    assert len(list(OrderProducer(transport).submit_many([encoded(document())] * 250))) == 250
+    assert transport.batch_sizes == [100, 100, 50]

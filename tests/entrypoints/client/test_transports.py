@@ -1,4 +1,4 @@
-"""Opening the way in for a program of one's own."""
+"""Opening a transport for `OrderProducer`."""
 
 import pytest
 
@@ -7,17 +7,17 @@ from orderwright.entrypoints.bootstrap import Runtime, roles
 from orderwright.entrypoints.client.transports import open_transport
 
 
-def test_a_door_that_does_not_open_leaves_nothing_open(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_runtime_is_closed_if_the_transport_fails_to_open(monkeypatch: pytest.MonkeyPatch) -> None:
     closed = list[Runtime]()
 
-    def refuse(runtime: Runtime, actor: str) -> None:
-        raise Misconfigured("the database may forget orders")
+    def fail(runtime: Runtime, actor: str) -> None:
+        raise Misconfigured("the database is not durable")
 
-    def note(runtime: Runtime) -> None:
+    def record_close(runtime: Runtime) -> None:
         closed.append(runtime)
 
-    monkeypatch.setattr(roles, "intake", refuse)
-    monkeypatch.setattr(Runtime, "close", note)
+    monkeypatch.setattr(roles, "intake", fail)
+    monkeypatch.setattr(Runtime, "close", record_close)
     with pytest.raises(Misconfigured):
         open_transport("postgresql://127.0.0.1/shop")
     assert len(closed) == 1

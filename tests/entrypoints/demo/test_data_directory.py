@@ -1,4 +1,4 @@
-"""One `dev` or demo in a folder."""
+"""Only one `dev` or `demo` can use a data directory at a time."""
 
 import fcntl
 from pathlib import Path
@@ -9,20 +9,24 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.demo.data_directory import MARKER_FILE, lock_dev_directory
 
 
-def test_a_second_dev_in_a_folder_is_refused_at_once(tmp_path: Path) -> None:
-    with lock_dev_directory(tmp_path), pytest.raises(Misconfigured, match="dev runs in"), lock_dev_directory(tmp_path):
+def test_second_dev_in_the_same_directory_is_rejected(tmp_path: Path) -> None:
+    with (
+        lock_dev_directory(tmp_path),
+        pytest.raises(Misconfigured, match="dev is already running in"),
+        lock_dev_directory(tmp_path),
+    ):
         pass
 
 
-def test_when_the_first_has_ended_the_next_may_run(tmp_path: Path) -> None:
+def test_lock_is_released_on_exit(tmp_path: Path) -> None:
     with lock_dev_directory(tmp_path):
         pass
     with lock_dev_directory(tmp_path):
         assert (tmp_path / "dev.lock").exists()
 
 
-def test_a_dev_beside_a_running_demo_is_refused(tmp_path: Path) -> None:
+def test_dev_is_rejected_while_a_demo_is_running(tmp_path: Path) -> None:
     with (tmp_path / MARKER_FILE).open("ab") as mark:
         fcntl.flock(mark, fcntl.LOCK_EX)
-        with pytest.raises(Misconfigured, match="a demo runs in"), lock_dev_directory(tmp_path):
+        with pytest.raises(Misconfigured, match="a demo is running in"), lock_dev_directory(tmp_path):
             pass

@@ -1,4 +1,4 @@
-"""The recorded orders become submissions that pass the door, to the cent."""
+"""Northwind sample orders convert to valid submissions with exact amounts."""
 
 from decimal import ROUND_HALF_UP, Decimal
 from importlib.resources import files
@@ -18,7 +18,7 @@ def test_every_recorded_order_passes_the_schema() -> None:
     assert {order.currency for order in orders} == {"USD"}
 
 
-def test_the_first_order_is_what_the_source_says() -> None:
+def test_first_order_matches_the_source_data() -> None:
     order = next(northwind.submissions())
     assert order["order_id"] == "NW-10248"
     assert [(line["sku"], line["quantity"], line["amount"]) for line in order["lines"]] == [
@@ -37,7 +37,7 @@ def test_a_discounted_line_is_rounded_half_up_to_the_cent() -> None:
     assert line["amount"] == 16_363
 
 
-def test_no_cent_is_lost_over_all_orders() -> None:
+def test_grand_total_matches_the_source_data() -> None:
     source = (files("orderwright.entrypoints.demo") / "data" / "northwind" / "orders.jsonl").read_bytes().splitlines()
     expected = Decimal(0)
     for order in map(orjson.loads, source):
@@ -51,10 +51,10 @@ def test_names_keep_their_accents() -> None:
     assert any(order["ship_to"]["city"] == "Münster" for order in northwind.submissions())
 
 
-def test_every_ordered_article_has_a_stock_receipt() -> None:
+def test_every_ordered_sku_has_a_stock_receipt() -> None:
     receipts = {receipt.sku: receipt for receipt in northwind.stock_receipts()}
-    wanted = northwind.demand(northwind.submissions())
+    demand = northwind.demand(northwind.submissions())
     assert len(receipts) == 77
-    assert wanted.keys() <= receipts.keys()
-    assert wanted.total() == 51_317
+    assert demand.keys() <= receipts.keys()
+    assert demand.total() == 51_317
     assert receipts["NW-1"] == northwind.StockReceipt(sku="NW-1", name="Chai", units=39)
