@@ -87,8 +87,8 @@ class CommandHandler:
         if earlier := find_earlier(command, key, history):
             if not command.matches(earlier, context):
                 raise KeyConflict(
-                    f"{key!r} was already used for a different {command.operation} request on order {command.order_id}; "
-                    "use a new key",
+                    f"{key!r} was already used for a different {command.operation} request "
+                    f"on order {command.order_id}; use a new key",
                     field="key",
                 )
             too_late = command.status(earlier) is Status.TOO_LATE

@@ -25,7 +25,14 @@ from orderwright.domain.values import Address
 
 @dataclass(frozen=True, kw_only=True)
 class CancelOrder(OrderCommand):
-    """Cancel all unshipped units, or only those in `lines`. A worker then releases the money and the stock."""
+    """Cancel all unshipped units, or only those in `lines`. A worker then releases the money and the stock.
+
+    Args:
+        order_id: The shop's order ID.
+        lines: Quantities to cancel by line number (from 1), such as `{2: 1}`.
+        reason: The reason for cancelling.
+        note: An explanation, stored in the order's history.
+    """
 
     operation = "cancel"
     records = (orders.CancellationRequested, orders.CancellationRefused)
@@ -86,7 +93,14 @@ class CancelOrder(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class HoldOrder(OrderCommand):
-    """Stop an order from shipping. If the hold is not released by `until`, the order is cancelled."""
+    """Stop an order from shipping. If the hold is not released by `until`, the order is cancelled.
+
+    Args:
+        order_id: The shop's order ID.
+        reason: The reason for the hold.
+        note: An explanation, stored in the order's history.
+        until: An optional deadline, with a time zone.
+    """
 
     operation = "hold"
     records = (orders.HoldPlaced,)
@@ -112,7 +126,13 @@ class HoldOrder(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class ReleaseOrder(OrderCommand):
-    """Release the hold with this reason, or all holds."""
+    """Release the hold with this reason, or all holds.
+
+    Args:
+        order_id: The shop's order ID.
+        reason: The hold to release. Defaults to all holds.
+        note: An explanation, stored in the order's history.
+    """
 
     operation = "release"
     records = (orders.HoldReleased,)
@@ -134,7 +154,13 @@ class ReleaseOrder(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class ChangeAddress(OrderCommand):
-    """Send the unshipped units to another address."""
+    """Send the unshipped units to another address.
+
+    Args:
+        order_id: The shop's order ID.
+        address: The new shipping address.
+        note: An explanation, stored in the order's history.
+    """
 
     operation = "address"
     records = (orders.ShippingAddressChanged,)

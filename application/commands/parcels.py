@@ -55,7 +55,15 @@ class _WarehouseReport(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class ShipParcel(_WarehouseReport):
-    """Report a parcel as shipped. With `lines`, only those units shipped and the rest follows in a new parcel."""
+    """Report a parcel as shipped. With `lines`, only those units shipped and the rest follows in a new parcel.
+
+    Args:
+        order_id: The shop's order ID.
+        parcel: The parcel's number. May be omitted if the order has only one.
+        tracking: The tracking number, if it differs from the label's.
+        carrier: The carrier's name.
+        lines: Shipped quantities by line number (from 1), such as `{2: 1}`.
+    """
 
     operation = "shipped"
     records = (fulfillments.HandedOver, fulfillments.SentAnyway, fulfillments.TrackingNamed)
@@ -101,7 +109,13 @@ class ShipParcel(_WarehouseReport):
 
 @dataclass(frozen=True, kw_only=True)
 class ReportShortPick(_WarehouseReport):
-    """Report units as missing and replan them. This also writes off all unallocated stock of their SKUs."""
+    """Report units as missing and replan them. This also writes off all unallocated stock of their SKUs.
+
+    Args:
+        order_id: The shop's order ID.
+        parcel: The parcel's number. May be omitted if the order has only one.
+        lines: Missing quantities by line number (from 1), such as `{2: 1}`.
+    """
 
     operation = "short"
     records = (fulfillments.ShortPicked,)
@@ -124,7 +138,13 @@ class ReportShortPick(_WarehouseReport):
 
 @dataclass(frozen=True, kw_only=True)
 class RecordDelivery(OrderCommand):
-    """Record the outcome of a parcel that the carrier no longer reports on."""
+    """Record the outcome of a parcel that the carrier no longer reports on.
+
+    Args:
+        order_id: The shop's order ID.
+        parcel: The parcel's number.
+        outcome: Whether it was delivered, lost or returned.
+    """
 
     operation = "delivery"
     records = (fulfillments.Delivered, fulfillments.Undelivered)

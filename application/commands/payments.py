@@ -31,7 +31,16 @@ class Collection(StrEnum):
 
 @dataclass(frozen=True, kw_only=True)
 class RefundOrder(OrderCommand):
-    """Refund `lines`, the `shipping`, or an `amount` in minor units. With none of them, refund all that is left."""
+    """Refund `lines`, the `shipping`, or an `amount` in minor units. With none of them, refund all that is left.
+
+    Args:
+        order_id: The shop's order ID.
+        lines: Quantities to refund by line number (from 1), such as `{2: 1}`.
+        shipping: Refund the shipping cost, alone or with `lines`.
+        amount: An amount in minor units, instead of `lines` and `shipping`.
+        reason: The reason for the refund.
+        note: An explanation, stored in the order's history.
+    """
 
     operation = "refund"
     records = (payments.RefundPromised,)
@@ -83,7 +92,13 @@ class RefundOrder(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class WithdrawRefund(OrderCommand):
-    """Withdraw the part of a refund that the gateway has not paid."""
+    """Withdraw the part of a refund that the gateway has not paid.
+
+    Args:
+        order_id: The shop's order ID.
+        number: The refund's number within the order.
+        note: An explanation, stored in the order's history.
+    """
 
     operation = "withdraw"
     records = (payments.RefundSettled,)
@@ -111,7 +126,13 @@ class WithdrawRefund(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class RecordRefundBounced(OrderCommand):
-    """Record that a refund failed after the gateway confirmed it. `reference` is the gateway's ID of the refund."""
+    """Record that a refund failed after the gateway confirmed it.
+
+    Args:
+        order_id: The shop's order ID.
+        reference: The gateway's ID of the refund.
+        code: The gateway's failure code.
+    """
 
     operation = "bounced"
     records = (payments.RefundBounced,)
@@ -136,7 +157,12 @@ class RecordRefundBounced(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class ChangePaymentToken(OrderCommand):
-    """Use another payment method, and charge it at once for any parcels that shipped unpaid."""
+    """Use another payment method, and charge it at once for any parcels that shipped unpaid.
+
+    Args:
+        order_id: The shop's order ID.
+        token: The gateway's token for the new payment method.
+    """
 
     operation = "payment-token"
     records = (orders.PaymentTokenChanged,)
@@ -162,7 +188,13 @@ class ChangePaymentToken(OrderCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class CollectPayment(OrderCommand):
-    """Charge again for parcels that shipped unpaid, or record them as paid elsewhere or written off."""
+    """Charge again for parcels that shipped unpaid, or record them as paid elsewhere or written off.
+
+    Args:
+        order_id: The shop's order ID.
+        how: How to resolve the unpaid amount.
+        note: An explanation, stored in the order's history.
+    """
 
     operation = "collect"
     records = (payments.ParcelSettled, payments.AuthorizationExpiring, orders.HoldReleased)

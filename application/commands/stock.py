@@ -12,7 +12,14 @@ from orderwright.domain.errors import CommandRefused
 
 @dataclass(frozen=True, kw_only=True)
 class ReceiveStock(StockCommand):
-    """Add delivered units and replan the orders that wait for them. `delivery` is the idempotency key."""
+    """Add delivered units and replan the orders that wait for them. `delivery` is the idempotency key.
+
+    Args:
+        warehouse: The warehouse ID.
+        sku: The product's SKU.
+        quantity: The number of units received.
+        delivery: The delivery's ID. It is counted once per warehouse and SKU.
+    """
 
     operation = "receive"
     records = stocks.StockReceived
@@ -32,7 +39,14 @@ class ReceiveStock(StockCommand):
 
 @dataclass(frozen=True, kw_only=True)
 class AdjustStock(StockCommand):
-    """Add found units, or write off lost ones (negative quantity). The newest orders lose their allocation first."""
+    """Add found units, or write off lost ones (negative quantity). The newest orders lose their allocation first.
+
+    Args:
+        warehouse: The warehouse ID.
+        sku: The product's SKU.
+        quantity: The change in units.
+        reason: A required explanation, stored with the change.
+    """
 
     operation = "adjust"
     records = stocks.StockAdjusted

@@ -31,7 +31,7 @@ def test_a_person_stops_the_calls_to_a_service_and_lets_them_go_on(
         program.call("submit", "o.jsonl")
         await_that(lambda: waiting() == 2)
         assert simulator.rows("SELECT count(*) FROM calls WHERE operation = 'authorize'") == [(0,)]
-        assert "decides by itself again" in program.call("breakers", "auto", "payment", "--reason", "false alarm").err
+        assert "back in automatic mode" in program.call("breakers", "auto", "payment", "--reason", "false alarm").err
         await_that(lambda: simulator.rows("SELECT count(*) FROM captures") == [(2,)])
     shown = program.call("breakers", "history", "payment", "--json").json()
     assert [(one["after"], one["why"]) for one in shown[-2:]] == [("open", "false alarm"), ("open", "fraud alarm")]

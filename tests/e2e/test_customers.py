@@ -71,7 +71,7 @@ def test_a_customer_is_forgotten_and_everything_still_adds_up(
         assert not [text for text in PLANTED if text not in known]
         done = forget(program)
         assert "1 orders and 1 dead letters" in done.err, done.err
-        assert "nothing is known" in forget(program).err
+        assert "no personal data found" in forget(program).err
         exported = program.call("customers", "export", "C-1").out + program.call("dlq", "export", "state=any").out
         for role in roles:
             role.end()

@@ -66,6 +66,6 @@ def test_an_interrupted_demo_ends_all_it_started_and_a_second_one_is_refused_mea
         demo.await_word("two warehouses")
         second = alone.call("demo", "--data-dir", "d")
         assert second.code == 3
-        assert "a demo runs in" in second.err
+        assert "a demo is already running in" in second.err
         assert demo.end(signal.SIGINT).code == 130
     assert not list((alone.folder / "d").rglob("postmaster.pid"))

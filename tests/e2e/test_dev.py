@@ -38,10 +38,10 @@ def roles(pid: int) -> dict[str, int]:
 def test_the_tree_works_heals_and_leaves_nothing_behind(alone: Program, tmp_path: Path) -> None:
     where = ("--data-dir", "data")
     with alone.running("dev", "--workers", "1", *where) as dev:
-        dev.await_word("Ctrl-C ends all of it")
+        dev.await_word("Press Ctrl-C to stop")
         order_file(tmp_path / "o.jsonl", 5)
         alone.call("stock", "receive", "MAIN", "TEA", "10", "--delivery", "D-1", *where)
-        everyone = {"simulator", "worker", "relay", "intake", "projector", "keeper", "web"}
+        everyone = {"simulator", "worker", "relay", "intake", "projector", "dlq-consumer", "web"}
         await_that(lambda: roles(dev.process.pid).keys() == everyone)  # the pages may need a second try for a port
         before = roles(dev.process.pid)
         os.kill(before["worker"], signal.SIGKILL)

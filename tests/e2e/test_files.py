@@ -68,7 +68,7 @@ def test_a_code_page_is_asked_for_and_taken(program: Program, tmp_path: Path) ->
     assert "--encoding cp1252" in refused.err
     assert program.call("submit", "o.json", "--encoding", "cp1252", "--json").json()["accepted"] == 3
     unknown = program.call("submit", "o.json", "--encoding", "windows")
-    assert (unknown.code, "no code page 'windows'" in unknown.err) == (2, True)
+    assert (unknown.code, "unknown encoding 'windows'" in unknown.err) == (2, True)
 
 
 def test_one_broken_line_holds_up_nobody_and_is_named(program: Program, tmp_path: Path) -> None:

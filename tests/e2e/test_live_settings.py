@@ -190,6 +190,6 @@ def test_whoever_decides_about_breakers_is_told_of_nothing_else(program: Program
     ]
     assert told == [
         "payment: forced open until `breakers auto payment`\n",
-        "payment: decides by itself again, now open\n",
+        "payment: back in automatic mode, now open\n",
         "",
     ]

@@ -149,7 +149,7 @@ def test_letters_are_sent_to_whom_the_check_names_and_only_if_that_is_meant(prog
             "ORDERWRIGHT_MAIL_FROM": "Shop <orders@shop.example>",
             "ORDERWRIGHT_MAIL_SERVICE": f"smtp://127.0.0.1:{box.port}",
         }
-        assert "say --sandbox" in program.call("services", "check", "mail", **ours).err
+        assert "pass --sandbox" in program.call("services", "check", "mail", **ours).err
         assert not box.taken
         found = broken(program, "mail", "--sandbox", "--email", "me@shop.example", **ours)
         assert found == {"skip": ["Requests with an invalid token are rejected"]}

@@ -83,7 +83,7 @@ def test_money_goes_back_once_and_what_the_gateway_refuses_is_for_a_person(
         assert program.call("payments", "refund", "A-1", "--amount", "1,0").code == 3
         once = ("payments", "refund", "A-1", "--line", "1:1", "--reason", "returned", "--key", "ticket-1")
         assert "refund EUR 3.33" in program.call(*once).err
-        assert "refunded before" in program.call(*once).err
+        assert "already refunded" in program.call(*once).err
         await_that(lambda: order(program)["refunded"] == 333)
         assert order(program)["payment"] == "partially_refunded"
         simulator.behave(refused_refund_share=1.0)

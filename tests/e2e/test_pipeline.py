@@ -63,7 +63,7 @@ def test_a_free_order_is_shipped_and_closed_as_paid_without_a_word_to_the_gatewa
 def test_a_delivery_is_counted_once(program: Program) -> None:
     first, second = (program.call("stock", "receive", "MAIN", "TEA", "5", "--delivery", "D-1") for _ in range(2))
     assert "received 5" in first.err
-    assert "counted before" in second.err
+    assert "already recorded" in second.err
     with program.running("projector"):
         await_that(lambda: [row["on_hand"] for row in program.call("stock", "show", "--json").json()] == [5])
 

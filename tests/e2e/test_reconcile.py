@@ -32,7 +32,7 @@ def test_differences_are_listed_from_both_sides(program: Program, simulator: Sim
     work_off(program, simulator, 3)
     agreed = program.call("reconcile", "--json", "--gateway-url", simulator.url)
     assert (agreed.code, agreed.json()) == (0, [])
-    assert "capture: here EUR 15.00, at the gateway EUR 15.00" in agreed.err
+    assert "capture: recorded EUR 15.00, at the gateway EUR 15.00" in agreed.err
 
     lines = [
         {"key": key, "operation": operation, "reference": reference, "amount": 500, "currency": "EUR"}
@@ -95,7 +95,7 @@ def test_a_count_alone_needs_no_gateway(program: Program, tmp_path: Path) -> Non
     (tmp_path / "count.csv").write_text("warehouse;sku;on_hand\nMAIN;TEA;6\n")
     counted = program.call("reconcile", "--count", "count.csv", "--json")
     assert [(one["kind"], one["subject"]) for one in counted.json()] == [("count", "stock-MAIN+TEA")]
-    assert (counted.code, "money is not" in counted.err) == (1, True)
+    assert (counted.code, "comparing stock only" in counted.err) == (1, True)
 
 
 def test_what_is_still_under_way_is_a_difference_only_for_the_impatient(program: Program, simulator: Simulator) -> None:

@@ -32,12 +32,12 @@ def test_a_stopped_retry_says_how_many_were_done_and_the_command_that_goes_on(pr
             await_that(lambda: retried() > 0, within_s=60)
             ended = running.end(signal.SIGINT)
         assert ended.code == 130
-        told = re.search(r"retry: (\d+) of 60 letters done, 0 not done", ended.err)
+        told = re.search(r"retry: (\d+) of 60 dead letters processed, 0 skipped", ended.err)
         assert told is not None, ended.err
         done = retried()
         assert 0 < int(told[1]) == done < 60
-        command = re.search(r"to go on: orderwright (.*)", ended.err)
+        command = re.search(r"to resume: orderwright (.*)", ended.err)
         assert command is not None, ended.err
         again = program.call(*[word.replace("8/s", "1000/s") for word in shlex.split(command[1])], "--yes")
-        assert f"{60 - done} of {60 - done} letters done" in again.err
+        assert f"{60 - done} of {60 - done} dead letters processed" in again.err
         assert books.execute(EVENTS).fetchall() == [(60, 60)]

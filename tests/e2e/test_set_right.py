@@ -43,7 +43,7 @@ def test_some_units_are_cancelled_and_what_is_left_is_paid_to_the_cent(
     with program.running("worker", "--gateway-url", simulator.url):
         await_that(lambda: order(program)["units_cancelled"] == 2)
         ended = program.call("orders", "cancel", "A-1", "--line", "1:1", "--wait")
-        assert "cancelled, in all 1 of TEA, 1 of CUP, 1 of TEA" in ended.err
+        assert "cancelled 1 of TEA, 1 of CUP, 1 of TEA in total" in ended.err
         program.call("orders", "release", "A-1")
         await_that(lambda: order(program)["outcome"])
     assert (order(program)["outcome"], simulator.summary()["captured"]) == ("partially_delivered", {"EUR": 333})
@@ -61,8 +61,8 @@ def test_what_was_sent_and_is_not_paid_is_told_everywhere_until_somebody_decides
         receive(program, "CUP", 1)
         await_that(lambda: order(program)["payment"] == "unpaid")
         await_that(lambda: program.call("orders", "list", "--payment", "unpaid", "--json").json())
-        assert "sent, not paid: orderwright orders collect A-1" in program.call("orders", "show", "A-1").err
-        assert "sent and are not paid" in program.call("dlq", "list").err
+        assert "shipped but unpaid; run orderwright orders collect A-1" in program.call("orders", "show", "A-1").err
+        assert "shipped orders are also unpaid" in program.call("dlq", "list").err
         found = {one["check"]: one for one in program.call("doctor", "--json").json()}
         assert (found["sent, not paid"]["state"], found["sent, not paid"]["why"]) == ("fail", "A-1")
         assert program.call("orders", "collect", "A-1", "--note", "called them").code == 0
@@ -139,7 +139,7 @@ def test_many_at_once_come_from_a_table_and_a_repeat_changes_nothing(program: Pr
     )
     first, again = (program.call("stock", "receive", "--file", "in.csv", "--delivery", "D-9") for _ in range(2))
     assert "2 of 2 SKUs received" in first.err
-    assert again.err.count("was counted before") == 2
+    assert again.err.count("was already recorded") == 2
     (tmp_path / "gone.csv").write_text("warehouse,sku,quantity,reason\nMAIN,TEA,-1,broken\nMAIN,CUP,-5,stolen\n")
     assert "--file needs --key" in program.call("stock", "adjust", "--file", "gone.csv").err
     gone = program.call("stock", "adjust", "--file", "gone.csv", "--command-id", "count-1")

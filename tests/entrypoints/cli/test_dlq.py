@@ -94,7 +94,7 @@ def test_list_is_paginated_and_groups_count_by_cause(dlq: DlqCli) -> None:
         (["retry", "--reason", "x"], "specify dead letter IDs"),
         (["retry", "1", "--rate", "5/s", "--reason", "x"], "require --all-matching"),
         (["discard", "--all-matching", "--reason", "x", "--rate", "fast"], "expected a rate such as 50/s"),
-        (["discard", "--all-matching", "--reason", "x"], "say --yes"),
+        (["discard", "--all-matching", "--reason", "x"], "pass --yes"),
         (["resolve", "1", "--reason", "x"], "--happened with --reference"),
         (["edit", "1", "--reason", "x"], "use --file"),
     ],
@@ -157,10 +157,10 @@ def test_bulk_actions_honor_filters_and_dry_run(dlq: DlqCli) -> None:
     assert "showing 4 of 10 dead letters" in preview.stderr
     result = dlq.call("discard", "--all-matching", "reason~JSON", "--reason", "a test", "--yes", "--rate", "1000/s")
     assert result.exit_code == 0, result.stderr
-    assert "discard: 20 of 20 letters done, 0 skipped" in result.stderr
+    assert "discard: 20 of 20 dead letters processed, 0 skipped" in result.stderr
     assert len(dlq.data("list")) == 10
     back = dlq.call("restore", "--all-matching", "--limit", "5", "--reason", "not these", "--yes")
-    assert "restore: 5 of 5 letters done" in back.stderr
+    assert "restore: 5 of 5 dead letters processed" in back.stderr
     assert len(dlq.data("list", "state=discarded")) == 15
 
 

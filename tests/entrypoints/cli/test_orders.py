@@ -66,7 +66,7 @@ def test_order_shipped_without_authorization_is_shown_as_unpaid(shop: PostgresSh
     shop.receive("cup")
     shop.place_lines("o1", CUPS)
     drive(shop, lambda: "HandedOver" in shop.names("o1"), shop.worker(steps=set(Step) - {Step.CAPTURE}), woken=True)
-    assert "sent, not paid" not in call(database, "show", "o1").stderr
+    assert "shipped but unpaid" not in call(database, "show", "o1").stderr
     at, amount = shop.store.now(), shop.view("o1").payment.authorized
     void_events = (
         payments.AuthorizationExpiring(at=at),
@@ -77,7 +77,7 @@ def test_order_shipped_without_authorization_is_shown_as_unpaid(shop: PostgresSh
     shop.store.append(
         [AppendRequest(lock="o1", expected={"payment-o1": 2}, events=events, meta=Meta(command_id="gone"))]
     )
-    assert "sent, not paid: orderwright orders collect o1" in call(database, "show", "o1").stderr
+    assert "shipped but unpaid; run orderwright orders collect o1" in call(database, "show", "o1").stderr
 
 
 def awaits_allocation(shop: PostgresShop, *order_ids: str) -> bool:

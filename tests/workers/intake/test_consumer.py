@@ -369,7 +369,7 @@ def test_producer_timeout_says_that_retrying_is_safe() -> None:
     replies = broker.consumer([REPLY_QUEUE], on_unreadable=lambda inbound, _: inbound.settle())
     with (
         OrderProducer(BrokerTransport(broker.publisher(), replies, REPLY_QUEUE, timeout_s=0.05)) as producer,
-        pytest.raises(OutcomeUnknown, match="that is safe"),
+        pytest.raises(OutcomeUnknown, match="safe to submit the order again"),
     ):
         producer.submit(document())
 
