@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 app = group("parcels", "List parcels to pick, and report shipments.")
 
-Number = Annotated[int, typer.Option("--parcel", help="parcel number; required if the order has several", min=1)]
+Number = Annotated[int | None, typer.Option("--parcel", help="parcel number; required if the order has several")]
 COLUMNS = ["order_id", "parcel", "warehouse", "goods", "to", "service", "tracking", "due"]
 
 
@@ -61,7 +61,7 @@ def shipped(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
     order_id: OrderId,
-    parcel: Number | None = None,
+    parcel: Number = None,
     tracking: Annotated[str, typer.Option(help="the tracking number, if it differs from the label's")] = "",
     carrier: Annotated[str, typer.Option(help="the carrier's name")] = "",
     line: Annotated[
@@ -85,7 +85,7 @@ def short(
     cli: Cli,
     *,
     order_id: OrderId,
-    parcel: Number | None = None,
+    parcel: Number = None,
     line: Annotated[list[str], typer.Option(help="the missing units: 2:1 is one unit of line 2")],
     key: Key = "",
     dry_run: DryRun = False,

@@ -33,9 +33,9 @@ def parse(line):
         ("orders list {} CUP-BLUE", "--article", "--sku"),
         ("orders list {}=7", "--at-least", "--min-position"),
         ("stock show {} 7", "--at-least", "--min-position"),
-        ("demo {} 9", "--timeout", "--timeout"),
-        ("reconcile {}=9", "--timeout", "--timeout"),
-        ("services check mail {} 9", "--timeout", "--timeout"),
+        ("demo {} 9", "--patience", "--timeout"),
+        ("reconcile {}=9", "--patience", "--timeout"),
+        ("services check mail {} 9", "--patience", "--timeout"),
         ("dlq resolve 1 {}", "--taken", "--captured"),
     ],
 )
