@@ -1,5 +1,5 @@
-"""The schema: numbered plain SQL files, forward only. `infrastructure.postgres.migrate` reads and applies them."""
+"""Database schema migrations: numbered, forward-only SQL files applied by `infrastructure.postgres.migrate`."""
 
-# Imported by the name of this folder it holds only what the first release offered under that name, as the same objects.
+# When imported as top-level `migrations`, expose only the compatibility aliases for the first release.
 if __name__ == "migrations":
     __path__ = [f"{__path__[0]}/../src/orderwright/former_names/migrations"]

@@ -17,7 +17,7 @@ class Waiting:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DailyStats:
-    """Money in minor units, by currency."""
+    """Figures for the daily summary. Amounts are in minor units, keyed by currency."""
 
     accepted: int
     closed: int

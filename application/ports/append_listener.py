@@ -1,36 +1,35 @@
-"""What lets a role sleep while nothing happens: it is woken when events are appended. Without it the role looks again and again."""
+"""The port that wakes an idle process when events are appended, so that it does not have to poll."""
 
 from collections.abc import Callable
 from typing import Protocol
 
-SLEEP_S = 5.0  # at most: a ring may be lost
+SLEEP_S = 5.0  # maximum sleep, because a notification can be lost
 
 
 class AppendListener(Protocol):
-    """Rings soon after events were appended, by whichever process."""
+    """Receives a notification shortly after any process appends events."""
 
-    def listen(self, heard: Callable[[], None]) -> None:
-        """Call this, in a thread of the bell, whenever the quiet ends."""
+    def listen(self, on_append: Callable[[], None]) -> None:
+        """Call `on_append` from the listener's thread whenever an idle period ends."""
         ...
 
     def is_quiet(self) -> bool:
-        """Whoever finds nothing now may sleep: he will be woken for what comes."""
+        """Return True if a caller that finds no work may sleep, because the next append will wake it."""
         ...
 
     def close(self) -> None:
-        """Ring no more."""
+        """Stop listening."""
         ...
 
 
 class NullAppendListener:
-    """Nothing is heard."""
+    """A listener that receives no notifications, so its caller keeps polling."""
 
-    def listen(self, heard: Callable[[], None]) -> None:
-        """Never calls."""
+    def listen(self, on_append: Callable[[], None]) -> None:
+        """Ignore the callback."""
 
     def is_quiet(self) -> bool:
-        """Nobody would be woken."""
         return False
 
     def close(self) -> None:
-        """Nothing to end."""
+        """Do nothing."""

@@ -1,8 +1,9 @@
-"""Dead letters as an operator sees them, and the port that stores them.
+"""The port for dead-letter storage, with its record and filter types.
 
-A letter is one run or one message. What an operator decides about a run is an event of its order (`StepRetried`, `StepDiscarded`,
-`StepRestored`); what he decides about a message, which may belong to no order at all, is an event of `domain.dead_letters`, on the stream
-`letter-{id}`. The letter itself is a row: state, last words, bytes. It is changed in the transaction of the event.
+A dead letter is a failed step run or a rejected message. An operator's action on a run is recorded as an event of the
+order (`StepRetried`, `StepDiscarded`, `StepRestored`). A message may belong to no order, so an action on it is a
+`domain.dead_letters` event on the stream `letter-{id}`. The dead letter itself is a row (state, last error, body) that
+is updated in the same transaction as the event.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -18,13 +19,17 @@ from orderwright.domain import personal
 from orderwright.domain.process.runs import DeadLetter, RunKey
 
 BODY_LIMIT = LONGEST_BODY
-"""What a letter holds: whatever a queue takes, whole."""
+"""Maximum stored body size. Any message that a queue accepts is stored in full."""
 UNREADABLE_LIMIT = 64 * 1024
-"""Of what nobody can read only the beginning is kept."""
+"""Undecodable messages are truncated to this many bytes."""
 
 
 class DeadLetterState(StrEnum):
-    """`open` waits for a person; all others are what a person made of it, `obsolete` what the order made of it."""
+    """The state of a dead letter.
+
+    `open` awaits an operator, and `obsolete` means that the order no longer needs the run. The other states result from
+    operator actions.
+    """
 
     OPEN = "open"
     RETRIED = "retried"
@@ -36,9 +41,10 @@ class DeadLetterState(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DeadLetterRecord:
-    """`run` is None for a message. `body` is all of the `size` bytes, or their beginning; lists leave it and the `headers` out.
+    """A stored dead letter. `run` is None for a message.
 
-    `owner` names the key by which both are sealed; without body, it was destroyed.
+    `size` is the original length of `body`, which may be truncated. List queries omit `body` and `headers`. `owner`
+    identifies the key that encrypts both; `body` is None once that key is destroyed.
     """
 
     id: int
@@ -70,23 +76,23 @@ class DeadLetterRecord:
 
     @property
     def place(self) -> str:
-        """Where it died: the step, or the queue."""
+        """The step or queue where the failure occurred."""
         return self.origin if self.run is None else self.run.step.value
 
     @property
     def is_erased(self) -> bool:
-        """Of a letter that was read with its body: the key of it was destroyed."""
+        """Whether the encryption key was destroyed. Valid only for a record loaded with its body."""
         return bool(self.owner) and self.body is None
 
     @property
     def is_whole(self) -> bool:
-        """All bytes of the message were kept."""
+        """Whether the body was stored without truncation."""
         return self.body is not None and len(self.body) == self.size
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Message:
-    """A message as the keeper hands it over. `copy_id` names the copy that the broker brought: one brought twice counts once."""
+    """A rejected message to store. `copy_id` identifies the broker's copy, so a redelivery is counted once."""
 
     reason: str
     origin: str
@@ -100,7 +106,7 @@ class Message:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Group:
-    """Letters of one cause. `example` is the reason of the newest."""
+    """Dead letters with the same cause. `example` is the failure reason of the newest one."""
 
     group: str
     place: str
@@ -113,7 +119,10 @@ class Group:
 
 @dataclass(frozen=True, slots=True)
 class Term:
-    """One condition: any of the values (all of them fail it if `negated`). `within`: the field contains the value."""
+    """A filter condition: `field` equals one of `values`, or contains one if `within` is set.
+
+    `negated` inverts the result.
+    """
 
     field: str
     values: tuple[object, ...]
@@ -123,13 +132,16 @@ class Term:
 
 @dataclass(frozen=True, slots=True)
 class Filter:
-    """All terms hold. Fields: id, kind, state, step, order, reason, cause, group, queue, since, until."""
+    """Conditions that must all match.
+
+    Fields: id, kind, state, step, order, reason, cause, group, queue, since, until.
+    """
 
     terms: tuple[Term, ...] = ()
 
 
 def dead_letter(letter: DeadLetterRecord) -> DeadLetter:
-    """The same as plain columns, for tests and auditors."""
+    """Flatten a record into plain columns, for tests and audits."""
     order_id, step, part, ordinal = letter.run or (None, None, None, None)
     return DeadLetter(
         id=letter.id,
@@ -147,23 +159,23 @@ def dead_letter(letter: DeadLetterRecord) -> DeadLetter:
     )
 
 
-def matches(wanted: Filter, letter: DeadLetterRecord) -> bool:
-    """Whether all terms hold of a letter."""
-    return all(_holds(term, letter) for term in wanted.terms)
+def matches(criteria: Filter, letter: DeadLetterRecord) -> bool:
+    """Return whether the dead letter satisfies every condition."""
+    return all(_term_matches(term, letter) for term in criteria.terms)
 
 
-def _holds(term: Term, letter: DeadLetterRecord) -> bool:
+def _term_matches(term: Term, letter: DeadLetterRecord) -> bool:
     if term.field in {"since", "until"}:
         return (letter.died_at >= term.values[0]) is (term.field == "since")  # type: ignore[operator] # a time
-    value = _VALUE[term.field](letter)
+    value = _FIELD_GETTERS[term.field](letter)
     if term.within:
-        found = any(str(one).lower() in str(value or "").lower() for one in term.values)
+        found = any(str(substring).lower() in str(value or "").lower() for substring in term.values)
     else:
         found = value in term.values
     return found is not term.negated
 
 
-_VALUE: Mapping[str, Callable[[DeadLetterRecord], object]] = {
+_FIELD_GETTERS: Mapping[str, Callable[[DeadLetterRecord], object]] = {
     "id": lambda letter: letter.id,
     "kind": lambda letter: letter.kind,
     "state": lambda letter: letter.state.value,
@@ -178,7 +190,7 @@ _VALUE: Mapping[str, Callable[[DeadLetterRecord], object]] = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Note:
-    """Who decided, and why. `state` is what the letter becomes."""
+    """An operator's action on a dead letter: the new state, the operator and the reason."""
 
     letter_id: int
     state: DeadLetterState
@@ -187,42 +199,51 @@ class Note:
 
 
 class Letters(Protocol):
-    """The dead letters, as the keeper and an operator use them."""
+    """Dead-letter storage, used by the dead-letter consumer and by operator commands."""
 
     def keep(self, message: Message) -> int:
-        """Store a message, or count it if it is there already; its letter's id. `Poison`: no database takes these labels."""
+        """Store a message, or increment its failure count if it exists, and return the dead letter's ID.
+
+        Raises `Poison` if the database cannot store the headers.
+        """
         ...
 
     def page(
-        self, wanted: Filter, *, after: int = 0, limit: int = 100, newest: bool = False
+        self, criteria: Filter, *, after: int = 0, limit: int = 100, newest: bool = False
     ) -> Sequence[DeadLetterRecord]:
-        """Letters without bodies in the order of their ids, from `after` on (`newest`: downwards, 0 is the end)."""
+        """Return dead letters without bodies, in ID order, starting after the ID `after`.
+
+        With `newest`, the order is descending and `after=0` starts at the newest.
+        """
         ...
 
-    def count(self, wanted: Filter) -> int: ...
+    def count(self, criteria: Filter) -> int: ...
 
-    def groups(self, wanted: Filter, *, limit: int = 100) -> Sequence[Group]:
-        """Groups, the largest first."""
+    def groups(self, criteria: Filter, *, limit: int = 100) -> Sequence[Group]:
+        """Group the matching dead letters by cause, largest group first."""
         ...
 
     def get(self, ids: Sequence[int]) -> Sequence[DeadLetterRecord]:
-        """These letters with bodies and headers; those that do not exist are missing."""
+        """Return dead letters with bodies and headers. Unknown IDs are skipped."""
         ...
 
     def deciding(self) -> AbstractContextManager["Decision"]:
-        """A transaction in which letters and events change together; nothing happened if the block raises."""
+        """Open a transaction that changes dead letters and events together. It rolls back if the block raises."""
         ...
 
 
 class Decision(Transaction, Protocol):
-    """Within one transaction. Take consistency keys first: whoever settles runs takes them before letters, too."""
+    """A transaction on dead letters and events.
+
+    Lock consistency keys before dead letters. Workers lock in that order, and the opposite order could deadlock.
+    """
 
     def take(self, ids: Sequence[int]) -> Mapping[int, DeadLetterRecord]:
-        """These letters as they are now, without bodies; nobody else changes them until the end."""
+        """Lock dead letters until the transaction ends and return them without bodies."""
         ...
 
     def note(self, notes: Sequence[Note]) -> None: ...
 
     def copy(self, original: DeadLetterRecord, body: bytes, sha256: str, note: Note) -> int:
-        """Add an open letter with another body, linked to the original; its id. `note` says who and why."""
+        """Add an open dead letter with an edited body, linked to the original, and return its ID."""
         ...

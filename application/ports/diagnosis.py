@@ -21,7 +21,7 @@ class Server(NamedTuple):
 
     @property
     def durability(self) -> dict[str, str]:
-        """Where one of these is `off`, a crash of the server may take back what it had committed."""
+        """The durability settings. If any is `off`, a server crash can lose committed transactions."""
         return {name: getattr(self, name) for name in ("fsync", "synchronous_commit", "full_page_writes")}
 
 
@@ -37,9 +37,11 @@ class Work(NamedTuple):
 
 
 class Unplanned(NamedTuple):
-    """Orders that could be planned now. `planned_s`: the age of the newest plan, None if there is none of late.
+    """Orders that are ready for fulfillment planning.
 
-    `held`: how many a worker has, one of which is `holder`. `long`: those that have waited for a minute, the longest first.
+    `planned_s` is the age of the newest plan, or None if there is no recent one. `held` counts the orders claimed by
+    workers, and `holder` names one of those workers. `long` lists the orders that have waited at least a minute, oldest
+    first.
     """
 
     orders: int
@@ -63,7 +65,7 @@ class Strain(NamedTuple):
 
 
 class HeldMoney(NamedTuple):
-    """`until`: when the authorization ends by itself. `refused`: the gateway would not void it."""
+    """An unreleased payment authorization that expires at `until`. `refused` means the gateway rejected the void."""
 
     order_id: str
     until: datetime

@@ -1,4 +1,4 @@
-"""What can be told of a cluster that keeps leases and settings. Apart from what asks it, so that nothing of etcd is loaded for it."""
+"""Status types for an etcd cluster. They are separate from the adapter so that importing them loads no etcd client."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -6,9 +6,10 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Member:
-    """What one member says, or (`trouble`) why it says nothing. `leader` is an id, empty if it knows of none.
+    """The status of one cluster member.
 
-    `tells` is False of one that answers, and tells a user like ours nothing of itself.
+    `trouble` is the error if the member did not respond. `leader` is the leader's ID, or empty if unknown. `tells` is
+    False if the member responds but does not let the configured user read its status.
     """
 
     address: str
@@ -22,7 +23,10 @@ class Member:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cluster:
-    """All members that the URL names. `disagrees`: why the majority did not answer; `alarms` None: we are not told of them."""
+    """The status of all members listed in the URL.
+
+    `disagrees` is the error if no quorum responded. `alarms` is None if the user may not read alarms.
+    """
 
     members: Sequence[Member]
     disagrees: str = ""
@@ -31,7 +35,7 @@ class Cluster:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EpochStatus:
-    """Where epochs go on: `reached` is what the cluster has come to, None before its first lease; `fenced` what PostgreSQL has seen."""
+    """The latest fencing tokens in etcd (`reached`, None before the first lease) and in PostgreSQL (`fenced`)."""
 
     reached: int | None
     fenced: int

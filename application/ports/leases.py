@@ -1,15 +1,14 @@
-"""Leases: exclusive use of something that has a name, for a time, under an epoch that tells one use from the next.
+"""The port for leases: time-limited exclusive ownership of a named resource, with fencing tokens.
 
-    free ──take──► held ──renew──► held
-      ▲             │ time over by the table's clock, or the holder seen to be gone
-      └──release────┴──────────────► another may take it, under a greater epoch
+A lease becomes free when its owner releases it, when it expires by the store's clock, or when its owner is known to be
+dead. Each acquisition gets a higher fencing token (`epoch`); tokens are never reused.
 
-A lease alone proves nothing: its holder may be frozen between looking at it and acting. What makes it safe is the guard: whoever writes
-what the lease protects proves in that very transaction that its epoch is still in force, and nobody takes the lease before such a
-transaction has ended. Epochs of one name only grow and none is used twice.
+Holding a lease is not enough for safety, because the owner can be paused between checking it and writing. Every
+protected write therefore calls `guard`, which verifies the token in the same transaction and prevents a takeover until
+that transaction ends.
 
-An `outside` lease protects something that cannot check an epoch. It is never taken before its time is over, however dead its holder
-looks; its holder must stop when `trusted` says so.
+An `outside` lease protects an external resource that cannot check tokens. It is never taken over before it expires,
+even if its owner appears dead. The owner must stop as soon as the lease is no longer `trusted`.
 """
 
 from collections.abc import Sequence
@@ -22,25 +21,25 @@ from orderwright.domain.errors import Transient
 
 
 class LeaseLost(Transient):
-    """The lease ran out or is another's: nothing may be written under it."""
+    """The lease expired or was taken over, so it no longer permits writes."""
 
     def __init__(self, name: str, epoch: int) -> None:
         self.name = name
         self.epoch = epoch
-        super().__init__(f"the lease {name} is not ours any more (epoch {epoch})")
+        super().__init__(f"the lease {name} is no longer held by this process (epoch {epoch})")
 
 
 class LeaseTaken(Transient):
-    """Somebody else holds the lease."""
+    """Another process holds the lease."""
 
     def __init__(self, name: str) -> None:
         self.name = name
-        super().__init__(f"somebody else holds the lease {name}")
+        super().__init__(f"another process holds the lease {name}")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Grant:
-    """What the table gave: this name to this holder under this epoch."""
+    """An acquired lease: its name, owner and fencing token."""
 
     name: str
     holder: int
@@ -49,7 +48,10 @@ class Grant:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LeaseRow:
-    """A lease as people see it. `beacon`: whether the holder shows that it lives; None where it has no means to."""
+    """A lease as shown to operators.
+
+    `beacon` says whether the owner holds its liveness lock, and is None if the owner cannot use one.
+    """
 
     name: str
     holder: str
@@ -62,40 +64,40 @@ class LeaseRow:
 
 
 class LeaseTable(Protocol):
-    """Where leases are. Its clock decides; no time of ours is ever sent to it. Everything may raise `StoreUnavailable`."""
+    """Lease storage. Expiry uses only the store's clock. Any method may raise `StoreUnavailable`."""
 
     def enter(self, name: str, time: timedelta) -> Holder:
-        """Become a holder, who has to be heard of within `time`."""
+        """Register a lease owner, which must renew within `time`."""
         ...
 
     def take(self, name: str, holder: Holder, time: timedelta, *, outside: bool = False) -> Grant | None:
-        """Take the lease if it is free; None if it is not. Does not wait."""
+        """Acquire the lease without waiting. Return None if it is not free."""
         ...
 
     def renew(self, holder: Holder, time: timedelta) -> frozenset[int] | None:
-        """Keep all leases of the holder; the epochs of those that are still its own. None: it is no holder any more."""
+        """Renew the owner's leases and return their fencing tokens, or None if its registration has expired."""
         ...
 
     def is_lit(self, holder: Holder) -> bool:
-        """As far as can be seen from here without asking: False when the connection that shows our life has ended."""
+        """Return False if the owner's liveness connection is known to be closed. Makes no request."""
         ...
 
-    def guard(self, transaction: Any, grant: Grant) -> None:  # noqa: ANN401 - of the technology of the table
-        """Inside a transaction: nobody takes the lease before it ends. Raises `LeaseLost` if the grant is not in force."""
+    def guard(self, transaction: Any, grant: Grant) -> None:  # noqa: ANN401 - depends on the adapter
+        """Prevent a takeover until the transaction ends. Raises `LeaseLost` if the grant is no longer valid."""
         ...
 
     def release(self, grant: Grant) -> bool:
-        """Give it back; False if it was not the grant's any more, and then nothing was done."""
+        """Release the lease. Return False and change nothing if the grant is no longer valid."""
         ...
 
     def leave(self, holder: Holder) -> None:
-        """Give everything back and be no holder any more."""
+        """Release all of the owner's leases and unregister it."""
         ...
 
     def forget(self, holder: Holder) -> None:
-        """Be no holder any more without a word to the table; others find out."""
+        """Drop the owner locally without updating the store. Other processes detect that it is gone."""
         ...
 
     def rows(self) -> Sequence[LeaseRow]:
-        """Every lease that somebody has and has not given back."""
+        """Return every lease that has not been released."""
         ...

@@ -1,7 +1,8 @@
-"""The messaging port: what the pipeline asks of a broker, whichever it is.
+"""Ports for publishing to and consuming from a message broker.
 
-Messages are wake-ups. One that is lost, doubled, late or out of order costs a little work and never an order, so the port promises
-only this: what `publish` returned for has been taken by the broker, and what was not settled comes again.
+Pipeline messages are wake-ups: a lost, duplicated, late or reordered one costs some work but never loses an order. The
+ports therefore guarantee only that the broker has accepted a message when `publish` returns, and that unacknowledged
+messages are redelivered.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -10,20 +11,20 @@ from typing import Protocol
 
 QUEUE_NAME = r"[a-z0-9_]{1,40}"
 OURS = "ow_"
-"""How the names of the pipeline's queues begin."""
+"""Prefix of all pipeline queue names."""
 REPLIES = "ow_reply_"
-"""How the queues for answers are called that we make: everybody's own, and of no worth without their reader."""
+"""Prefix of reply queues. Each belongs to one client and is useless without it."""
 DEAD_QUEUE = "ow_dead"
 INTAKE_QUEUE = "ow_orders"
 LONGEST_BODY = 2_621_440
-"""Bytes of a message, and so of an order at any door: ten thousand lines of 262 bytes."""
+"""Maximum size in bytes of a message, and therefore of an order on any transport: 10,000 lines of 262 bytes."""
 TEMPORARY_REPLIES = f"{REPLIES}tmp_"
-"""Whoever calls a queue like this agrees that it may vanish some minutes after its reader did."""
+"""Prefix of reply queues that may be deleted a few minutes after their consumer disconnects."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WakeUpBatch:
-    """The wake-up itself: these orders may have work for this step."""
+    """A wake-up message: these orders may have work due for this step."""
 
     step: str
     orders: tuple[str, ...]
@@ -42,17 +43,20 @@ class Outbound:
     headers: Mapping[str, object] = field(default_factory=dict)
 
 
-def _nothing() -> None:
-    """Settle a message that came from no broker."""
+def _noop() -> None:
+    """Do nothing. The default for messages that did not come from a broker."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Inbound:
-    """A message as it came, unread: bytes and labels of a stranger.
+    """A received message, with an unparsed and untrusted body and headers.
 
-    `size` is how long the body was when the transport has cut it, and else may be left out. `deliveries` says how often it was given out, this time included, as far as the broker knows.
-    `settle` acknowledges it and `release` gives it back at once. Both may be called from any thread, return before the broker has
-    heard of it, and do nothing if the connection that brought the message is gone: then it comes again by itself.
+    `size` is the original body length, required only if the transport truncated the body. `deliveries` is the broker's
+    delivery count, including this delivery.
+
+    `ack` acknowledges the message and `release` requeues it immediately. Both are thread-safe and return without
+    waiting for the broker. They do nothing if the connection has closed, because the broker then redelivers the
+    message.
     """
 
     queue: str
@@ -65,38 +69,41 @@ class Inbound:
     correlation_id: str | None = None
     size: int = 0
     deliveries: int = 1
-    settle: Callable[[], None] = field(default=_nothing, repr=False, compare=False)
-    release: Callable[[], None] = field(default=_nothing, repr=False, compare=False)
+    settle: Callable[[], None] = field(default=_noop, repr=False, compare=False)
+    release: Callable[[], None] = field(default=_noop, repr=False, compare=False)
 
 
 class Publisher(Protocol):
-    """May be shared between threads."""
+    """Publishes messages. Thread-safe."""
 
     def publish(self, messages: Sequence[Outbound]) -> None:
-        """Return when all of them are confirmed; `BrokerUnavailable` means: not sent, send again.
+        """Publish messages and wait for confirmation. After `BrokerUnavailable`, the caller must send them again.
 
-        A queue that is missing is made, but for queues for answers: those are made by their reader.
+        Missing queues are created, except reply queues, which their consumers create.
         """
 
     def answer(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
-        """Send to queues of strangers, whatever their names, and make none. Return what nobody takes; raises `BrokerUnavailable`."""
+        """Send replies to client-named queues without creating any, and return the undeliverable ones.
+
+        Raises `BrokerUnavailable`.
+        """
 
     def depth(self, queue: str) -> int | None:
-        """How many messages wait in the queue; None if there is no such queue, 0 if only its owner may know."""
+        """Return the number of queued messages: None if the queue is missing, 0 if it is exclusive to another client."""
 
     def drop(self, queue: str) -> None:
-        """Delete the queue with all that waits in it; nothing happens if there is none."""
+        """Delete the queue and its messages, if it exists."""
 
     def tidy(self) -> int:
-        """Drop temporary reply queues that have lost their reader, where the broker does not do so by itself; how many."""
+        """Delete abandoned temporary reply queues, unless the broker does so itself. Return the number deleted."""
 
     def close(self) -> None: ...
 
 
 class Consumer(Protocol):
-    """Runs in a thread of its own, over outages of the broker, until it is stopped.
+    """Consumes messages in its own thread until stopped, reconnecting after broker outages.
 
-    `connected`: it has a session with the broker. `turned_at`: when, by the monotonic clock, its loop last turned, connected or not.
+    `last_loop_at` is the monotonic time of the last loop iteration, whether or not the consumer was `connected`.
     """
 
     @property
@@ -106,13 +113,16 @@ class Consumer(Protocol):
     def turned_at(self) -> float: ...
 
     def start(self, on_message: Callable[[Inbound], None]) -> None:
-        """Hand over every message that can be read, one at a time; `UndecodableMessage` raised by it refuses the message."""
+        """Pass each readable message to `on_message`, one at a time.
+
+        The callback raises `UndecodableMessage` to reject a message.
+        """
 
     def pause(self, queues: Iterable[str]) -> None:
-        """Take nothing more from these queues until they are resumed; a few messages may be on their way. Any thread may call it."""
+        """Stop consuming from these queues. Messages already in flight may still arrive. Thread-safe."""
 
     def resume(self, queues: Iterable[str]) -> None:
-        """Take from these queues again."""
+        """Resume consuming from these queues."""
 
     def stop(self, timeout_s: float) -> bool:
-        """Take no more messages; what is not settled by now comes again. False if the thread did not end in time."""
+        """Stop consuming; unacknowledged messages are redelivered. Return False if the thread did not exit in time."""

@@ -1,8 +1,8 @@
-"""Partitions: which part of the work an order belongs to, the same for everybody who asks.
+"""Hash partitioning of orders and stock.
 
-A number from 0, by the first 24 bits of the SHA-256 of the order's id, or for stock of its warehouse and SKU. It is the twin of
-`partition_of` and `partition_key` in 0009_partitions.sql, and one test compares them. The hash never changes: several processes and the
-database share out the same work by it.
+The zero-based partition number comes from the first 24 bits of the SHA-256 of the order ID or, for stock, of the
+warehouse and SKU. A test checks that these functions agree with `partition_of` and `partition_key` in
+0009_partitions.sql. The hash must never change, because all processes and the database use it to divide work.
 """
 
 import hashlib
@@ -15,7 +15,10 @@ MOST = 64
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PartitionSet:
-    """The part of the due work that somebody sees to: `mine` of the partitions, and whatever nobody has seen to for `patience`."""
+    """The partitions that a process owns.
+
+    It also handles work from any partition that is overdue by `takeover_after`.
+    """
 
     partitions: int
     mine: AbstractSet[int]
@@ -23,12 +26,12 @@ class PartitionSet:
 
 
 def partition_of(key: str, partitions: int) -> int:
-    """The partition of an order's id, or of a warehouse and SKU."""
+    """Return the partition number for an order ID, or for a warehouse and SKU."""
     digest = hashlib.sha256(key.replace("\\", "/").encode()).digest()
     return int.from_bytes(digest[:3], "big") % partitions
 
 
 def partition_key(stream: str) -> str:
-    """What the partition of a stream's events depends on."""
+    """Return the key that determines a stream's partition."""
     category, _, subject = stream.partition("-")
     return subject.rpartition("+")[0] if category == "fulfillment" else subject

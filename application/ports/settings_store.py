@@ -1,11 +1,10 @@
-"""The settings that change while the program runs: one document with one version, kept where the whole fleet sees it.
+"""The port for runtime settings, stored as one versioned document that all processes share.
 
-A document holds only the overrides in force: what it does not name is as each process was told at its start. Every change replaces
-the whole document under the next version, says who made it and why, and stays in the history for ever; going back is a change with
-the values of an old version. So a version names one state of everything, and two people who change at once cannot mix: the second
-is told that the first was there.
+The document holds only overrides; other settings keep their startup values. Each change replaces the whole document
+under the next version, records its author and reason, and stays in the history permanently. A rollback is a new change
+with an old version's values. Of two concurrent changes, the second fails with `StaleVersion`.
 
-The store knows nothing of what the values mean; whoever changes them checks them first, whoever reads them checks them again.
+The store does not interpret values. Both writers and readers validate them.
 """
 
 import json
@@ -23,17 +22,17 @@ WORDS_LIMIT = 500  # characters of who, why or request
 
 
 class StaleVersion(OrderwrightError):
-    """Somebody changed the settings first: look at them and decide again."""
+    """The settings were changed concurrently. Read them again before retrying."""
 
     def __init__(self, expected: int, found: int) -> None:
         self.expected = expected
         self.found = found
-        super().__init__(f"the settings are at version {found}, not {expected}: somebody changed them meanwhile")
+        super().__init__(f"the settings are at version {found}, not {expected}: review the latest change and retry")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Revision:
-    """One version of all settings. Version 0: nothing was ever set."""
+    """One version of the settings. Version 0 means that nothing has been set."""
 
     version: int = 0
     values: Mapping[str, Value] = field(default_factory=dict)
@@ -41,7 +40,7 @@ class Revision:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Change:
-    """Who made a version, why and when by the store's clock. `values` is the whole document after it."""
+    """A history entry. `values` is the whole document after the change, and `at` is from the store's clock."""
 
     version: int
     values: Mapping[str, Value]
@@ -51,44 +50,44 @@ class Change:
 
 
 class SettingsStore(Protocol):
-    """Where the settings are. Thread-safe; every call has a deadline and may raise `StoreUnavailable`."""
+    """Runtime settings storage. Thread-safe. Every call has a timeout and may raise `StoreUnavailable`."""
 
     def read(self) -> Revision:
-        """The version in force: never older than any that was returned to anybody before this call began."""
+        """Return the current revision, which is never older than one already returned to any caller."""
         ...
 
     def change(self, expected: int, values: Mapping[str, Value], *, who: str, why: str, request: str) -> Revision:
-        """Put `values` in force as version `expected + 1` if `expected` is in force.
+        """Store `values` as version `expected + 1` if `expected` is the current version.
 
-        `request` is unique for each change that is wanted: after a lost answer the same call may be repeated, and gives the
-        revision that it made, whatever came after it. Raises `StaleVersion`, and `CommandRefused` if `document` does.
+        `request` is an idempotency key: a repeated call returns the revision that it first created, even after later
+        changes. Raises `StaleVersion` on a conflict and `CommandRefused` for invalid input.
         """
         ...
 
     def history(self, *, limit: int = 50, before: int | None = None) -> Sequence[Change]:
-        """At most `limit` changes, the newest first, all older than version `before`."""
+        """Return up to `limit` changes older than version `before`, newest first."""
         ...
 
     def wait(self, after: int, timeout_s: float) -> Revision | None:
-        """The version in force as soon as it is greater than `after`; None if it is not by then."""
+        """Wait for a version greater than `after` and return it, or return None on timeout."""
         ...
 
     def close(self) -> None:
-        """Let go of all connections; a `wait` under way ends soon."""
+        """Close all connections and interrupt any `wait` in progress."""
         ...
 
 
 def document(values: Mapping[str, Value], *, who: str, why: str, request: str) -> str:
-    """The values as every store writes them. Raises `CommandRefused` for what cannot be written or read back the same."""
-    for name, words in (("who", who), ("why", why), ("request", request)):
-        if not words.strip() or len(words) > WORDS_LIMIT or not words.isprintable():
+    """Validate a change and serialize its values. Raises `CommandRefused` unless they survive a JSON round trip."""
+    for name, value in (("who", who), ("why", why), ("request", request)):
+        if not value.strip() or len(value) > WORDS_LIMIT or not value.isprintable():
             raise CommandRefused(f"must be 1 to {WORDS_LIMIT} printable characters", field=name)
     try:
         text = json.dumps(values, allow_nan=False, sort_keys=True, separators=(",", ":"))
     except (TypeError, ValueError, RecursionError) as error:
-        raise CommandRefused(f"is no JSON: {error}", field="values") from None
+        raise CommandRefused(f"is not valid JSON: {error}", field="values") from None
     if len(text) > DOCUMENT_LIMIT:
-        raise CommandRefused(f"has {len(text)} bytes, {DOCUMENT_LIMIT} are allowed", field="values")
+        raise CommandRefused(f"has {len(text)} bytes, but the limit is {DOCUMENT_LIMIT}", field="values")
     if values != json.loads(text):
-        raise CommandRefused("is no JSON: it does not come back as it was", field="values")
+        raise CommandRefused("is not valid JSON: serializing it changes its value", field="values")
     return text

@@ -1,9 +1,8 @@
-"""The ports to the store: events and the work list, which change in one transaction.
+"""Ports for the event store and the job queue, which are updated in one transaction.
 
-A `AppendRequest` is what must happen together or not at all: events on one or more streams, the versions its decision was based on (of the
-streams it only read, too), the run it belongs to with the run's epoch, and the changes of the work list that follow. `append`
-takes many units in one round trip. One stale unit does not sink the others, except units that write to a stream of a refused
-one: they build on events that will not be there.
+An `AppendRequest` is atomic. It holds events for one or more streams, the expected version of every stream that was
+read, the runs it completes with their fencing tokens, and the resulting job queue changes. `append` sends many requests
+in one round trip. A rejected request does not affect the others, unless they depend on its events.
 """
 
 from collections.abc import Mapping, Sequence
@@ -20,7 +19,7 @@ NO_STREAM = 0
 
 
 class Meta(Struct, frozen=True, kw_only=True, gc=False, omit_defaults=True):
-    """Where events come from. `causation_id` names the run or command, `correlation_id` the order they belong to."""
+    """Event metadata. `causation_id` identifies the run or command, and `correlation_id` the order."""
 
     command_id: str
     causation_id: str = ""
@@ -31,7 +30,7 @@ class Meta(Struct, frozen=True, kw_only=True, gc=False, omit_defaults=True):
 
 
 class RecordedEvent(Struct, frozen=True, kw_only=True, gc=False):
-    """An event as stored: `version` is its place in the stream (from 1), `position` its place in the global order."""
+    """A stored event. `version` is its 1-based index in the stream, and `position` its index in the global order."""
 
     position: int
     stream: str
@@ -42,12 +41,14 @@ class RecordedEvent(Struct, frozen=True, kw_only=True, gc=False):
 
 
 class RunDisposition(Struct, frozen=True, kw_only=True):
-    """What becomes of a run that is claimed under `epoch` and not finished.
+    """The next state of a run that was claimed with the fencing token `epoch`.
 
-    `ready`: due again in `due_in`; with `keep_attempt` False the attempt is given back. With `parked_on` it waits for that
-    dependency: it stays as due as it was and its attempt is given back. `answered`: due again in `due_in` to ask anew, with all its
-    attempts before it. `dead`: a person decides (`error` says why).
-    `running`: nothing changes, but the epoch must still be ours.
+    - `ready`: retry after `due_in`. If `keep_attempt` is False, the attempt is not counted. With `parked_on`, the run
+      waits for that external service; its due time is unchanged and the attempt is not counted.
+    - `answered`: poll the service again after `due_in`, with the attempt count reset.
+    - `dead`: dead-letter the run, with `error` as the reason.
+    - `running`: change nothing, but verify the fencing token.
+    - `done`: the run has finished.
     """
 
     key: RunKey
@@ -60,14 +61,16 @@ class RunDisposition(Struct, frozen=True, kw_only=True):
 
 
 class AppendRequest(Struct, frozen=True, kw_only=True):
-    """One atomic change of one order (or of one stock stream).
+    """One atomic change to an order or a stock stream.
 
-    `lock` is the consistency key: units with the same key are decided one after the other. `events` is in order of appending;
-    `expected` holds the version of every stream that was looked at, those written to included, as it was before this unit.
-    A unit without settled runs is deduplicated by its command id; one with them by their epochs.
-    `wanted` become rows: claimed for the caller under (holder, epoch) when listed in `carried`, ready otherwise.
-    `due_now`: orders whose waiting `allocate` runs became due because stock arrived. `revived`: dead runs that a person sends
-    back to work: due now, their attempts and crashes forgotten.
+    - `lock`: the consistency key. Requests with the same key are serialized.
+    - `expected`: the prior version of every stream that was read or written.
+    - `events`: (stream, event) pairs in append order.
+    - `settled`: the next states of claimed runs. Their fencing tokens deduplicate the request; if there are none, the
+      command ID does.
+    - `wanted`: runs to enqueue. Those also in `carried` are inserted as already claimed by the caller.
+    - `due_now`: orders whose waiting `allocate` runs become due because stock arrived.
+    - `revived`: dead runs that an operator retries. They become due now, with attempt and crash counts reset.
     """
 
     lock: str
@@ -82,26 +85,29 @@ class AppendRequest(Struct, frozen=True, kw_only=True):
     revived: Sequence[RunKey] = ()
 
     def is_idle(self) -> bool:
-        """It would change nothing: its runs go on as they are."""
+        """Return True if the request would change nothing."""
         changes = self.events or self.wanted or self.dropped or self.due_now or self.revived
         return not changes and all(run.state == "running" for run in self.settled)
 
 
-def repeats_among(units: Sequence[AppendRequest]) -> dict[int, int]:
-    """The units that repeat a command of another one of the same call, each with its first."""
+def repeats_among(requests: Sequence[AppendRequest]) -> dict[int, int]:
+    """Map the index of each request that duplicates a command in the batch to the index of the first occurrence."""
     first: dict[str, int] = {}
     return {
-        place: first[unit.meta.command_id]
-        for place, unit in enumerate(units)
-        if not unit.settled and first.setdefault(unit.meta.command_id, place) != place
+        index: first[request.meta.command_id]
+        for index, request in enumerate(requests)
+        if not request.settled and first.setdefault(request.meta.command_id, index) != index
     }
 
 
 class AppendResult(Struct, frozen=True, kw_only=True):
-    """What became of a unit.
+    """The outcome of an `AppendRequest`.
 
-    `appended`; `repeated`: its command was done before, nothing was appended; `conflict`: `stream` is at `current`, not at
-    `expected`, or a unit it builds on was refused; `fenced`: a run of it is no longer ours, nothing may be written.
+    - `appended`: the request was applied.
+    - `repeated`: the command had already been applied, so nothing was appended.
+    - `conflict`: `stream` is at version `current` instead of `expected`, or a request that this one depends on was
+      rejected.
+    - `fenced`: the caller no longer owns one of the runs, so nothing was written.
     """
 
     outcome: Literal["appended", "repeated", "conflict", "fenced"]
@@ -111,35 +117,35 @@ class AppendResult(Struct, frozen=True, kw_only=True):
 
 
 class Holder(Struct, frozen=True, kw_only=True):
-    """Who claims: a number unique to a process start, and the epoch of the rows it inserts for itself."""
+    """A lease owner. `id` is unique per process start; `epoch` is the fencing token of runs it enqueues for itself."""
 
     id: int
     epoch: int
 
 
 class Reader(Protocol):
-    """Reading events."""
+    """Read access to the event store."""
 
     def read(self, streams: Mapping[str, int]) -> Sequence[RecordedEvent]:
-        """The events of these streams after the given versions, each stream in order."""
+        """Return each stream's events after the given version, in stream order."""
         ...
 
     def read_orders(self, order_ids: Sequence[str]) -> Sequence[RecordedEvent]:
-        """All events of all streams of these orders (order, payment, process, fulfillments), each stream in order."""
+        """Return all order, payment, process and fulfillment events of these orders, in stream order."""
         ...
 
     def read_all(
         self, *, after: int, up_to: int | None = None, limit: int = 1000, category: str | None = None
     ) -> Sequence[RecordedEvent]:
-        """The next events in the global order, after a position; never past the low-water mark."""
+        """Return the events after a position in global order, up to the low-water mark at most."""
         ...
 
     def low_water_mark(self) -> int:
-        """A position up to which every event that will ever exist is visible now; 0 while the first appends are under way."""
+        """Return a position at or below which no new event can appear; 0 while the first appends are in progress."""
         ...
 
     def head(self) -> int:
-        """The last position that is visible now; others below it may still appear."""
+        """Return the highest visible position. Lower positions may still be uncommitted."""
         ...
 
 
@@ -156,108 +162,110 @@ class QueryStore(Reader, Protocol):
 
 
 class EventStore(Reader, Protocol):
-    """Appending events together with the work that follows from them."""
+    """Appends events together with the resulting job queue changes."""
 
-    def append(self, units: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
-        """Append each unit or none of it; one verdict a unit, in their order.
+    def append(self, requests: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
+        """Apply each request atomically and return one result per request, in order.
 
-        Raises `StoreUnavailable` when the outcome is unknown or nothing happened; `Poison` when an event cannot be stored.
+        Raises `StoreUnavailable` if the call failed or its outcome is unknown, and `Poison` if an event cannot be
+        stored.
         """
         ...
 
     def now(self) -> datetime:
-        """The time of the database, by its last answer and a monotonic clock."""
+        """Return the database time, extrapolated from its last response with a monotonic clock."""
         ...
 
 
 class StockStore(Protocol):
-    """The quick way to the state of stocks: a snapshot, and the events behind it. A snapshot is a help; it may be missing at any time."""
+    """Loads stock from a snapshot plus later events. Snapshots are a cache and may be missing at any time."""
 
     def snapshots(self, streams: Sequence[str]) -> Mapping[str, tuple[Stock, int]]:
-        """Those that there are, each with its version; never one that the stream's events do not bear out."""
+        """Return the existing snapshots with their versions, omitting any that do not match the stream's events."""
         ...
 
     def keep(self, stocks: Mapping[str, tuple[Stock, int]]) -> None:
-        """Make these the snapshots of their streams. Each must be the fold of events that are committed."""
+        """Save snapshots. Each must be computed from committed events only."""
         ...
 
     def events(self, after: Mapping[str, int], most: int) -> Mapping[str, Sequence[StockEvent]]:
-        """The next events behind a version of each stream, at most so many a stream. Streams without any are left out."""
+        """Return a limited number of events per stream after the given versions. Streams with none are omitted."""
         ...
 
 
 class Transaction(Protocol):
-    """A transaction of a step that needs stock: lock, read, append; commits when the block ends."""
+    """A transaction for steps that lock, read and change stock. It commits when the block exits."""
 
     def lock(self, keys: Sequence[str], streams: Mapping[str, int] | None = None) -> Sequence[RecordedEvent]:
-        """Take the consistency keys in a fixed order, held until the commit; then read these streams, each behind a version."""
+        """Lock consistency keys in a fixed order until commit, then read the streams after the given versions."""
         ...
 
     def read(self, streams: Mapping[str, int]) -> Sequence[RecordedEvent]: ...
 
-    def append(self, units: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]: ...
+    def append(self, requests: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]: ...
 
 
 class WorkList(Protocol):
-    """The runs that are wanted, due, running or dead."""
+    """The job queue: step runs that are scheduled, due, running or dead-lettered."""
 
     def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: Holder) -> Sequence[Run]:
-        """Claim the due runs of these orders; each attempt is counted before anything is tried."""
+        """Claim the due runs of these orders. The attempt is counted at claim time."""
         ...
 
     def claim_due(self, limit: int, steps: Sequence[Step], holder: Holder) -> Sequence[Run]:
-        """Claim runs that have been due for a while without anybody coming for them, whatever order they belong to."""
+        """Claim overdue runs of any order that no worker has picked up."""
         ...
 
     def claim_oldest(self, limit: int, steps: Sequence[Step], holder: Holder) -> Sequence[Run]:
-        """Claim due runs of these steps, the longest waiting first, whether or not somebody is about to come for them."""
+        """Claim due runs, oldest first, even if a wake-up was recently sent for them."""
         ...
 
     def claim_suspect(self, steps: Sequence[Step], holder: Holder) -> Run | None:
-        """Claim one suspect: a run with which two holders in a row have vanished. No other claim returns it."""
+        """Claim one suspected poison run, whose last two owners both crashed. Other claim methods skip such runs."""
         ...
 
     def suspects_wait(self, steps: Sequence[Step], patience: timedelta) -> bool:
-        """Whether a suspect of these steps has been due for so long."""
+        """Return whether a suspected poison run of these steps has been due for the given time."""
         ...
 
     def forgive(self, steps: Sequence[Step], since: datetime) -> int:
-        """Give back the attempts that failed at these steps since then: it was not the runs' fault. Returns how many runs."""
+        """Restore the attempts that these steps lost to an outage since `since`. Return the number of runs."""
         ...
 
     def overlook(self, steps: Sequence[Step], began: datetime, ended: datetime) -> int:
-        """The time between the two is no age of the failures of these steps that were before it. Returns how many runs."""
+        """Exclude an outage's duration from the age of failures that preceded it. Return the number of runs."""
         ...
 
     def wake(
         self, limit: int, steps: Sequence[Step], *, portion: PartitionSet | None = None
     ) -> Sequence[tuple[Step, str]]:
-        """Due runs of these steps that nobody has claimed although they were or should have been announced; all, or a portion.
+        """Return (step, order ID) pairs for due, unclaimed runs that need a wake-up, optionally by partition.
 
-        Returns (step, order id) pairs to announce; for a while they are not returned again.
+        A returned run is skipped by later calls for a while.
         """
         ...
 
     def orphans(self, *, thorough: bool = False) -> int:
-        """Make the runs of vanished holders ready again; returns how many.
+        """Requeue the runs of dead lease owners and return their number.
 
-        Each gets its attempt back and one crash more, and is due within a short random time. It costs next to nothing while all
-        holders are there; `thorough` also finds runs whose holder is not even registered, and looks at every run that is held.
+        Each run has its attempt restored and its crash count incremented, and becomes due after a short random delay.
+        The call is cheap while all owners are alive. `thorough` scans every claimed run, to also find owners that are
+        no longer registered.
         """
         ...
 
     def register(self, name: str, lease: timedelta) -> Holder:
-        """Become a holder for the time of the lease."""
+        """Register a lease owner for the duration `lease`."""
         ...
 
     def renew(self, holder: Holder, lease: timedelta) -> bool:
-        """Stay a holder; False: the lease ran out and the runs may be another's now."""
+        """Renew the lease. Return False if it has expired, in which case other workers may own its runs."""
         ...
 
     def excuse(self, former: Holder) -> int:
-        """Say that who seemed to have vanished is alive: his runs are given back, and those taken from him lose that crash."""
+        """Report that an owner presumed dead is alive: release its runs and undo the crashes counted against them."""
         ...
 
     def release(self, holder: Holder) -> int:
-        """Give back everything the holder has, attempts included, and stop being one; returns how many runs."""
+        """Release the owner's runs, restore their attempts and unregister it. Return the number of runs."""
         ...

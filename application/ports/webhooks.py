@@ -1,6 +1,6 @@
-"""What outside services tell us by themselves.
+"""Types for incoming webhooks from external services.
 
-A hint decides nothing. It says where to look again, now instead of later; whoever loses one loses time.
+A webhook never changes an order directly. It only triggers an earlier status lookup, so a lost one only causes a delay.
 """
 
 from datetime import datetime
@@ -13,13 +13,14 @@ from orderwright.domain.values import Money
 SERVICES = "services"
 """The `service` of webhooks that use Orderwright's own service protocol."""
 KEY_OF_A_REQUEST = r"^[A-Za-z0-9._%-]+(\+[0-9]{1,9})?:[!-~]+$"
-"""An order, perhaps one of its parcels, and what was asked for."""
+"""The format of an idempotency key: order ID, optional parcel number, and operation."""
 
 
 class WebhookEvent(Struct, frozen=True, kw_only=True):
-    """Known by its `id`, however often it comes. `about`: what the service calls the thing, or our key of what it was asked for.
+    """A received webhook, deduplicated by `id`.
 
-    `payment`: what to look at again at the payment gateway, if anything. `order_id`: whose it is, as far as the hint says so.
+    `about` is the service's ID for the object, or the idempotency key of the original request. `payment` is the gateway
+    object to look up, if any. `order_id` is set if the webhook names the order.
     """
 
     service: str
@@ -31,7 +32,7 @@ class WebhookEvent(Struct, frozen=True, kw_only=True):
 
 
 class DisputeStatus(Struct, frozen=True, kw_only=True):
-    """A dispute as it is now; `lost` None: the bank has not decided."""
+    """The current state of a dispute. `lost` is None until the bank decides."""
 
     amount: Money
     reason: str
@@ -39,9 +40,10 @@ class DisputeStatus(Struct, frozen=True, kw_only=True):
 
 
 class PaymentStatus(Struct, frozen=True, kw_only=True):
-    """What the payment gateway shows when it is asked again.
+    """The result of a status lookup at the payment gateway.
 
-    `paid`: the customer has done his part, and no authorization of ours knows of it. `bounced`: why a refund of ours has failed.
+    `paid` means that the customer completed a payment for which no authorization is recorded. `bounced` is the failure
+    reason of a refund.
     """
 
     order_id: str = ""

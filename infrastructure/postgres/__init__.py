@@ -1,1 +1,1 @@
-"""Everything that is kept in Postgres."""
+"""PostgreSQL adapters: event store, job queue, leases, read models and migrations."""

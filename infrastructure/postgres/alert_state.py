@@ -1,4 +1,4 @@
-"""Where `orderwright watch` keeps what it has told: one document, written under the lease of whoever writes to the staff."""
+"""Stores the alerts that `orderwright watch` has sent, as one JSON document guarded by the alert worker's lease."""
 
 from collections.abc import Callable
 
@@ -6,23 +6,23 @@ from orderwright.infrastructure.postgres.database import Connection, connect, tr
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("watch")
-_NAME = "orderwright watch"
+_APPLICATION_NAME = "orderwright watch"
 
 
 class PostgresAlertState:
-    """Connects for each call: there are a few a minute."""
+    """Implements `AlertStateStore`. Connects per call, because there are only a few calls a minute."""
 
     def __init__(self, dsn: str) -> None:
         self._dsn = dsn
 
     def read(self) -> str | None:
-        """The document as JSON; None if nobody has written one. Raises `StoreUnavailable`."""
-        with translated(), connect(self._dsn, application=_NAME) as connection:
+        """Return the JSON document, or None if there is none. Raises `StoreUnavailable`."""
+        with translated(), connect(self._dsn, application=_APPLICATION_NAME) as connection:
             row = connection.execute(_SQL["read"]).fetchone()
         return None if row is None else str(row[0])
 
     def write(self, notes: str, guard: Callable[[Connection], None]) -> None:
-        """`guard` raises `LeaseLost` where somebody else writes now. Raises `StoreUnavailable`."""
-        with translated(), connect(self._dsn, application=_NAME) as connection, transaction(connection):
+        """Replace the document. Raises `StoreUnavailable`, or `LeaseLost` from `guard` after a takeover."""
+        with translated(), connect(self._dsn, application=_APPLICATION_NAME) as connection, transaction(connection):
             guard(connection)
             connection.execute(_SQL["write"], {"notes": notes})

@@ -1,7 +1,7 @@
-"""Columns of integers and of texts as one binary array each: psycopg looks at every element of a list, which takes three to seven times as long.
+"""Fast binary encoding of integer[] and text[] query parameters.
 
-Their type is always the same as well. That of a plain list of numbers follows the greatest one in it, and each combination is another
-statement to prepare.
+psycopg inspects every element of a plain list, which is three to seven times slower. It also picks the array type from
+the largest integer, so each combination of types would need its own prepared statement.
 """
 
 from struct import Struct, pack
@@ -10,45 +10,45 @@ import psycopg
 from psycopg.adapt import Dumper
 from psycopg.pq import Format
 
-_INTEGER = 23
-_TEXT = 25
-_BYTES = 4
+_INT4_OID = 23
+_TEXT_OID = 25
+_INT4_SIZE = 4
 _HEADER = Struct(">5i")
 _LENGTH = Struct(">i")
-_NO_TEXTS = _HEADER.pack(1, 0, _TEXT, 0, 1)
+_EMPTY_TEXT_ARRAY = _HEADER.pack(1, 0, _TEXT_OID, 0, 1)
 
 
 class Integers(list[int]):
-    """Numbers for a parameter of the type integer[]; without NULL."""
+    """An integer[] parameter without NULLs."""
 
 
 class Texts(list[str]):
-    """Texts for a parameter of the type text[]; without NULL."""
+    """A text[] parameter without NULLs."""
 
 
-class _AsIntegers(Dumper):
+class _IntegerArrayDumper(Dumper):
     format = Format.BINARY
     oid = psycopg.adapters.types["int4"].array_oid
 
     def dump(self, obj: Integers) -> bytes:
-        sized = [_BYTES] * (2 * len(obj))
-        sized[1::2] = obj
-        return pack(f">5i{len(sized)}i", 1, 0, _INTEGER, len(obj), 1, *sized)
+        length_prefixed = [_INT4_SIZE] * (2 * len(obj))
+        length_prefixed[1::2] = obj
+        return pack(f">5i{len(length_prefixed)}i", 1, 0, _INT4_OID, len(obj), 1, *length_prefixed)
 
 
-class _AsTexts(Dumper):
+class _TextArrayDumper(Dumper):
     format = Format.BINARY
     oid = psycopg.adapters.types["text"].array_oid
 
     def dump(self, obj: Texts) -> bytes:
         if not obj:
-            return _NO_TEXTS
+            return _EMPTY_TEXT_ARRAY
         encoded = [text.encode() for text in obj]
-        sized = [b""] * (2 * len(encoded))
-        sized[0::2] = map(_LENGTH.pack, map(len, encoded))
-        sized[1::2] = encoded
-        return _HEADER.pack(1, 0, _TEXT, len(encoded), 1) + b"".join(sized)
+        length_prefixed = [b""] * (2 * len(encoded))
+        length_prefixed[0::2] = map(_LENGTH.pack, map(len, encoded))
+        length_prefixed[1::2] = encoded
+        return _HEADER.pack(1, 0, _TEXT_OID, len(encoded), 1) + b"".join(length_prefixed)
 
 
-psycopg.adapters.register_dumper(Integers, _AsIntegers)
-psycopg.adapters.register_dumper(Texts, _AsTexts)
+psycopg.adapters.register_dumper(Integers, _IntegerArrayDumper)
+psycopg.adapters.register_dumper(Texts, _TextArrayDumper)

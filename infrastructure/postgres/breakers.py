@@ -1,7 +1,7 @@
-"""The breakers of the fleet in Postgres: `application.breakers.model.BreakerStore` on a row a dependency.
+"""Circuit breaker state shared by all workers, stored as one PostgreSQL row per external service.
 
-A change is written only over the version that it was made from; the record of it is in the same transaction, so there is no change of
-state without its reason. The clock is the database's.
+Updates compare and set the row's version. The transition and its reason are logged in the same transaction. All times
+come from the database clock.
 """
 
 from collections.abc import Mapping, Sequence
@@ -19,55 +19,49 @@ _COLUMNS = (
     "dependency", "version", "state", "since", "why", "forced", "forced_until", "failure_rate", "troubled_since", "openings",
     "probe_at", "hold_until", "issued", "succeeded", "failed", "normal_rate", "release_rate", "steady_until", "tokens", "tokens_at",
 )  # fmt: skip
-_KEPT_S = 7200
+_CALL_COUNT_RETENTION_S = 7200
 _TEXT_LIMIT = 1000
 
 
 class PostgresBreakers:
-    """`application.breakers.model.BreakerStore`. Thread-safe."""
+    """Implements `BreakerStore`. Thread-safe."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
 
     def read(self) -> tuple[datetime, Mapping[str, Breaker]]:
-        """See `application.breakers.model.BreakerStore.read`."""
         with self._database.connection() as connection:
             rows = connection.execute(_SQL["read"], binary=True).fetchall()
-        found = [_breaker(row) for _, *row in rows if row[0] is not None]
-        return rows[0][0], {breaker.dependency: breaker for breaker in found}
+        breakers = [_breaker_from_row(row) for _, *row in rows if row[0] is not None]
+        return rows[0][0], {breaker.dependency: breaker for breaker in breakers}
 
     def change(self, after: Breaker, changes: Sequence[Changed], *, process: str) -> bool:
-        """See `application.breakers.model.BreakerStore.change`."""
         statement = _SQL["insert" if after.version == 0 else "update"]
         with self._database.connection() as connection, transaction(connection):
             if connection.execute(statement, _arguments(after)).rowcount == 0:
                 return False
             if changes:
-                connection.execute(_SQL["record"], _record(after.dependency, changes, process))
+                connection.execute(_SQL["record"], _transition_arguments(after.dependency, changes, process))
         return True
 
     def count(self, calls: Mapping[tuple[str, int], int], *, slot_s: float) -> None:
-        """See `application.breakers.model.BreakerStore.count`."""
         names, slots = [name for name, _ in calls], [slot for _, slot in calls]
         arguments = {"dependencies": names, "slots": slots, "calls": list(calls.values())}
         with self._database.connection() as connection:
             connection.execute(_SQL["count"], arguments)
-            connection.execute(_SQL["forget_calls"], {"before": max(slots) - int(_KEPT_S / slot_s)})
+            connection.execute(_SQL["forget_calls"], {"before": max(slots) - int(_CALL_COUNT_RETENTION_S / slot_s)})
 
     def normal_rate(self, dependency: str, *, slot_s: float) -> float:
-        """See `application.breakers.model.BreakerStore.normal_rate`."""
         with self._database.connection() as connection:
             row = connection.execute(_SQL["normal_calls"], {"dependency": dependency, "slot_s": slot_s}).fetchone()
         return float(row[0]) / slot_s if row else 0.0
 
     def waiting(self, steps: Sequence[Step], limit: int) -> int:
-        """See `application.breakers.model.BreakerStore.waiting`."""
         with self._database.connection() as connection:
             row = connection.execute(_SQL["waiting"], {"steps": list(steps), "limit": limit}).fetchone()
         return int(row[0]) if row else 0
 
     def transitions(self, dependency: str | None = None, limit: int = 100) -> Sequence[Transition]:
-        """See `application.breakers.model.BreakerStore.transitions`."""
         with self._database.connection() as connection:
             rows = connection.execute(_SQL["transitions"], {"dependency": dependency, "limit": limit}).fetchall()
         return [
@@ -78,7 +72,7 @@ class PostgresBreakers:
         ]
 
 
-def _breaker(row: Sequence[Any]) -> Breaker:
+def _breaker_from_row(row: Sequence[Any]) -> Breaker:
     values = dict(zip(_COLUMNS, row, strict=False))
     lists = row[len(_COLUMNS) :]
     permits, failing = zip(*lists[:3], strict=True), zip(*lists[3:], strict=True)
@@ -94,27 +88,27 @@ def _breaker(row: Sequence[Any]) -> Breaker:
 def _arguments(breaker: Breaker) -> dict[str, Any]:
     return {
         **{name: getattr(breaker, name) for name in _COLUMNS},
-        "why": _text(breaker.why),
+        "why": _sanitize(breaker.why),
         "permit_ids": [permit.id for permit in breaker.permits],
-        "permit_holders": [_text(permit.holder) for permit in breaker.permits],
+        "permit_holders": [_sanitize(permit.holder) for permit in breaker.permits],
         "permit_expiries": [permit.expires_at for permit in breaker.permits],
-        "failing_orders": [one.order_id for one in breaker.failing],
-        "failing_passed": [one.passed for one in breaker.failing],
-        "failing_times": [one.times for one in breaker.failing],
+        "failing_orders": [order.order_id for order in breaker.failing],
+        "failing_passed": [order.passed for order in breaker.failing],
+        "failing_times": [order.times for order in breaker.failing],
     }
 
 
-def _record(dependency: str, changes: Sequence[Changed], process: str) -> dict[str, Any]:
+def _transition_arguments(dependency: str, changes: Sequence[Changed], process: str) -> dict[str, Any]:
     return {
         "dependency": dependency,
-        "process": _text(process),
+        "process": _sanitize(process),
         "befores": [change.before for change in changes],
         "afters": [change.after for change in changes],
-        "whys": [_text(change.why) for change in changes],
-        "whos": [_text(change.who) for change in changes],
+        "whys": [_sanitize(change.why) for change in changes],
+        "whos": [_sanitize(change.who) for change in changes],
     }
 
 
-def _text(text: str) -> str:
-    """What every database takes, of whatever an outside service may have said."""
+def _sanitize(text: str) -> str:
+    """Escape and truncate text from an external service so that it can always be stored."""
     return "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text)[:_TEXT_LIMIT]

@@ -1,7 +1,7 @@
-"""What is left of each dependency's rate, for the whole fleet: `application.breakers.rate_limiter.CallRates` on a row a dependency.
+"""A token bucket per external service in PostgreSQL, which rate-limits calls across all workers.
 
-The row says up to when the rate has been given out. Whoever asks gets what has accrued since, at most that of a short while, so that a
-quiet hour is not made up for in one moment. The clock is the database's.
+Each row stores the time up to which tokens have been issued, by the database clock. A caller gets the tokens accrued
+since then, capped at `BURST_S` seconds' worth so that an idle period does not cause a large burst.
 """
 
 from orderwright.infrastructure.postgres.database import Database
@@ -12,14 +12,13 @@ _SQL = load("call_rates")
 
 
 class PostgresCallRates:
-    """Thread-safe. Everything may raise `StoreUnavailable`."""
+    """Implements `CallRates`. Thread-safe. Any method may raise `StoreUnavailable`."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
 
     def take(self, dependency: str, wanted: int, rate: float) -> int:
-        """See `application.breakers.rate_limiter.CallRates.take`."""
-        burst_s = max(BURST_S, 1.0 / rate)  # one at least
+        burst_s = max(BURST_S, 1.0 / rate)  # allow at least one call
         arguments = {"dependency": dependency, "wanted": wanted, "rate": rate, "burst_s": burst_s}
         with self._database.connection() as connection:
             row = connection.execute(_SQL["take"], arguments).fetchone()
@@ -29,6 +28,5 @@ class PostgresCallRates:
         return int(row[0]) if row else 0
 
     def give_back(self, dependency: str, count: int, rate: float) -> None:
-        """See `application.breakers.rate_limiter.CallRates.give_back`."""
         with self._database.connection() as connection:
             connection.execute(_SQL["give_back"], {"dependency": dependency, "seconds": count / rate})

@@ -1,4 +1,4 @@
-"""The orders of people, by the pseudonyms that the read model `order_summary` holds, with everything in it that was appended before the question."""
+"""Finds customers' orders by pseudonym, after waiting for the `order_summary` read model to catch up."""
 
 import time
 from collections.abc import Sequence
@@ -12,8 +12,8 @@ from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.store import PostgresStore
 
 _EVENTS, _SQL = load("events"), load("read_models")
-_APPENDING_S = 40.0  # a little more than any statement may take
-_PAUSE_S = 0.02
+_APPEND_TIMEOUT_S = 40.0  # slightly longer than the statement timeout
+_POLL_INTERVAL_S = 0.02
 
 
 class CustomerOrder(NamedTuple):
@@ -26,7 +26,7 @@ class CustomerOrder(NamedTuple):
 
 
 class CustomerOrders:
-    """Asks the primary. `wait_s`: how long the read model may need to catch up."""
+    """Queries the primary server. `wait_s` is how long to wait for the read model."""
 
     def __init__(self, store: PostgresStore, dsn: str, *, wait_s: float) -> None:
         self._store = store
@@ -34,7 +34,7 @@ class CustomerOrders:
         self._wait_s = wait_s
 
     def of(self, owners: Sequence[str]) -> list[CustomerOrder]:
-        """Raises `StoreUnavailable` if no projector brings the read model that far."""
+        """Return the orders of these pseudonyms. Raises `StoreUnavailable` if the read model does not catch up."""
         head = self._head()
         replica.await_position(self._dsn, models=["order_summary"], at_least=head, wait_s=self._wait_s)
         with self._store.transaction() as transaction:
@@ -42,16 +42,16 @@ class CustomerOrders:
         return [CustomerOrder(*row) for row in rows]
 
     def _head(self) -> int:
-        """Behind all events of whoever is appending now."""
-        until = time.monotonic() + _APPENDING_S
+        """Wait for the appends in progress to finish, then return the head position."""
+        deadline = time.monotonic() + _APPEND_TIMEOUT_S
         with self._store.transaction() as transaction:
-            before = _appenders(transaction.connection)
-        while before:
-            if time.monotonic() > until:
-                raise StoreUnavailable("somebody has been appending events for too long; see pg_stat_activity")
-            time.sleep(_PAUSE_S)
+            in_progress = _appenders(transaction.connection)
+        while in_progress:
+            if time.monotonic() > deadline:
+                raise StoreUnavailable("timed out waiting for another transaction to append; see pg_stat_activity")
+            time.sleep(_POLL_INTERVAL_S)
             with self._store.transaction() as transaction:
-                before &= _appenders(transaction.connection)
+                in_progress &= _appenders(transaction.connection)
         return self._store.head()
 
 

@@ -1,4 +1,7 @@
-"""A day of the shop in numbers: what came, what ended, what was earned and given back, and what waits. Nothing of any customer."""
+"""Computes order counts, captured and refunded amounts and the backlog for the daily summary.
+
+Reads no personal data.
+"""
 
 from collections import Counter, defaultdict
 from datetime import datetime
@@ -9,20 +12,20 @@ from orderwright.infrastructure.postgres.diagnosis import OPEN
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("watch")
-_AT_ONCE = 100_000
+_BATCH_SIZE = 100_000
 
 
 def day(dsn: str, since: datetime, until: datetime) -> DailyStats:
-    """However many events there are, each question is about a bounded number of them. Raises `StoreUnavailable`."""
+    """Return the statistics for a period, scanning events in bounded batches. Raises `StoreUnavailable`."""
     orders: Counter[str] = Counter()
     money: defaultdict[str, Counter[str]] = defaultdict(Counter)
     with translated(), connect(dsn, application="orderwright watch") as connection:
-        first, last = (_position(connection, moment) for moment in (since, until))
-        for after in range(first, last, _AT_ONCE):
-            arguments = {"after": after, "up_to": min(last, after + _AT_ONCE)}
-            for what, currency, count, amount in connection.execute(_SQL["happened"], arguments):
-                orders[what] += count
-                money[what][currency] += amount
+        first, last = (_position_before(connection, moment) for moment in (since, until))
+        for after in range(first, last, _BATCH_SIZE):
+            arguments = {"after": after, "up_to": min(last, after + _BATCH_SIZE)}
+            for metric, currency, count, amount in connection.execute(_SQL["happened"], arguments):
+                orders[metric] += count
+                money[metric][currency] += amount
         waiting = connection.execute(_SQL["waiting"], {"stages": OPEN}).fetchall()
     return DailyStats(
         accepted=orders["accepted"],
@@ -31,12 +34,12 @@ def day(dsn: str, since: datetime, until: datetime) -> DailyStats:
         captured=money["captured"],
         refunded=money["refunded"],
         waiting=[
-            Waiting(stage=stage, orders=count, since=moved)
-            for stage, count, moved in sorted(waiting, key=lambda row: OPEN.index(row[0]))
+            Waiting(stage=stage, orders=count, since=last_activity)
+            for stage, count, last_activity in sorted(waiting, key=lambda row: OPEN.index(row[0]))
         ],
     )
 
 
-def _position(connection: Connection, moment: datetime) -> int:
+def _position_before(connection: Connection, moment: datetime) -> int:
     [(position,)] = connection.execute(_SQL["position_before"], {"moment": moment}).fetchall()
     return int(position)

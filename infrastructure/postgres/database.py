@@ -1,16 +1,14 @@
-"""Connections to Postgres with a deadline on everything, and foreign errors translated at the border.
+"""PostgreSQL connections and pooling, with timeouts and translation of psycopg errors.
 
-Every session carries time-outs of its own (statement, lock, idle in transaction), the socket those of the kernel. Neither helps
-against a server that is frozen while its kernel still answers, so every use of a connection is under a watchdog as well. A
-connection from the pool is checked only when it has been idle for a while or the server has said something unasked, such as goodbye: a
-check costs a round trip.
+Sessions have statement, lock and idle-in-transaction timeouts, and sockets have TCP timeouts. Neither detects a frozen
+server whose kernel still responds, so a watchdog also limits each use of a connection. A health check costs a round
+trip, so the pool checks a connection only if it has been idle or has unexpected data, such as a shutdown notice.
 
-Behind a pooler that lends a server's session for one transaction only (pgbouncer), whatever belongs to a session leaks to strangers
-or is lost: settings, prepared statements, session locks, LISTEN. Such a pooler answers the login before it has a session to lend, so
-it invents the process id that belongs to the cancel key: where that is not the id of the process that answers, we do without.
-`is_pooled` tells it of every connection that was prepared here.
+Behind a transaction-mode pooler such as PgBouncer, session state (settings, prepared statements, session locks, LISTEN)
+is lost or leaks to other clients. Such a pooler reports a made-up backend PID at login. If that PID differs from
+`pg_backend_pid()`, the connection uses no session state and `is_pooled` returns True.
 
-Which of several servers is the primary, and which was it only once: see `infrastructure.primary`.
+See `infrastructure.postgres_failover` for how the primary is chosen among several servers.
 """
 
 import os
@@ -37,7 +35,7 @@ log = structlog.get_logger()
 
 Connection = psycopg.Connection[tuple[Any, ...]]
 
-_SOCKET = {
+_SOCKET_OPTIONS = {
     "connect_timeout": "3",
     "tcp_user_timeout": "5000",
     "keepalives_idle": "5",
@@ -49,25 +47,30 @@ _SESSION = {
     "lock_timeout": "10s",
     "idle_in_transaction_session_timeout": "10s",
     "timezone": "UTC",
-    # Who looks for the first of many by an index must not read them all because they were few when the table was last analyzed.
+    # With stale statistics, a bitmap scan would read every match of a query that needs only the first few.
     "enable_bitmapscan": "off",
-    "jit": "off",  # takes longer than any statement that is run for orders
+    "jit": "off",  # compiling takes longer than any order-processing statement
 }
 _IDLE_CHECK_S = 10.0
 _CHECK_DEADLINE_S = 3.0
 _USE_DEADLINE_S = 35.0  # a little more than the server's own statement_timeout
-# Sets nothing in a session that is lent to us; the time zone is the one setting that poolers carry from session to session.
-_PREPARE = """SELECT count(set_config(s.name, s.value, false)) FROM unnest(%s::text[], %s::text[]) AS s(name, value)
+# Sets nothing behind a pooler. There, only the time zone is set, because poolers preserve it across sessions.
+_CONFIGURE_SESSION = """SELECT count(set_config(s.name, s.value, false)) FROM unnest(%s::text[], %s::text[]) AS s(name, value)
 WHERE pg_backend_pid() = %s"""
-_LOCAL = "SELECT set_config(s.name, s.value, true) FROM unnest(%s::text[], %s::text[]) AS s(name, value)"
-_POOLED = "SET timezone TO 'UTC'"
+_CONFIGURE_TRANSACTION = (
+    "SELECT set_config(s.name, s.value, true) FROM unnest(%s::text[], %s::text[]) AS s(name, value)"
+)
+_CONFIGURE_POOLED = "SET timezone TO 'UTC'"
 _IDENTITY = "SELECT system_identifier, current_database() FROM pg_control_system()"
-_OF_THIS_RELEASE = "of_this_release"  # see migrations/functions/end_older_processes.sql
-_COLLISIONS = (pg.DeadlockDetected, pg.SerializationFailure, pg.LockNotAvailable, pg.UniqueViolation)
+_RELEASE_CONSTRAINT = "of_this_release"  # see migrations/functions/end_older_processes.sql
+_CONFLICT_ERRORS = (pg.DeadlockDetected, pg.SerializationFailure, pg.LockNotAvailable, pg.UniqueViolation)
 
 
 def readable(dsn: str, setting: str = "database_url") -> str:
-    """The DSN itself, with a warning if it is not safe. Raises `Misconfigured` if libpq cannot read it, without repeating a password."""
+    """Validate and return a DSN, logging a warning if it is insecure.
+
+    Raises `Misconfigured` if libpq cannot parse it. The error never includes the password.
+    """
     try:
         conninfo_to_dict(dsn)
     except psycopg.ProgrammingError:
@@ -79,12 +82,12 @@ def readable(dsn: str, setting: str = "database_url") -> str:
 
 
 def conninfo(dsn: str, *, application: str = "orderwright", writable: bool = True) -> str:
-    """The DSN with the time-outs of the socket filled in where it names none; to a server that takes writes, unless one need not."""
-    return primary.address(dsn, {**_SOCKET, "application_name": application}, writable=writable)
+    """Add default socket timeouts to a DSN. With `writable`, also require a server that accepts writes."""
+    return primary.address(dsn, {**_SOCKET_OPTIONS, "application_name": application}, writable=writable)
 
 
 def connect(dsn: str, *, application: str, writable: bool = True, **session: str) -> Connection:
-    """A connection of one's own, in autocommit; `session` adds or overrides server settings. Raises `StoreUnavailable`."""
+    """Open a dedicated autocommit connection. `session` overrides server settings. Raises `StoreUnavailable`."""
     with translated():
         connection = primary.Primary.connect(conninfo(dsn, application=application, writable=writable), autocommit=True)
         try:
@@ -96,44 +99,47 @@ def connect(dsn: str, *, application: str, writable: bool = True, **session: str
 
 
 def prepare(connection: Connection, session: Mapping[str, str], *, greeted_as: str | None = None) -> None:
-    """Give the session its settings, except those that the DSN names itself; none to a session that is only lent.
+    """Apply the session settings that the DSN does not set itself, unless the connection goes through a pooler.
 
-    A primary is greeted as well, with the DSN that led to it. Raises `primary.PassedOver` if it is one no longer.
+    If a DSN is passed, also verify that the server is still its primary, and raise an error if it is stale.
     """
-    own = str(connection.info.get_parameters().get("options", "")).replace("-", "_")
-    settings = {name: value for name, value in {**_SESSION, **session}.items() if f"{name}=" not in own}
+    dsn_options = str(connection.info.get_parameters().get("options", "")).replace("-", "_")
+    settings = {name: value for name, value in {**_SESSION, **session}.items() if f"{name}=" not in dsn_options}
     arguments = [list(settings), list(settings.values()), connection.info.backend_pid]
     with watched(connection, _CHECK_DEADLINE_S):
-        if connection.execute(_PREPARE, arguments).fetchone() == (0,):
+        if connection.execute(_CONFIGURE_SESSION, arguments).fetchone() == (0,):
             connection.prepare_threshold = None
-            connection.execute(_POOLED)
-            _say_pooled()
+            connection.execute(_CONFIGURE_POOLED)
+            _warn_pooled_once()
         if greeted_as is not None:
             primary.greet(connection, greeted_as)
 
 
 def is_pooled(connection: Connection) -> bool:
-    """The connection goes through a pooler, so it has no session of its own."""
+    """Return whether the connection goes through a pooler and so has no dedicated session."""
     return connection.prepare_threshold is None
 
 
 @contextmanager
 def transaction(connection: Connection) -> Iterator[None]:
-    """A transaction with our time-outs, also in a session that is only lent: who is frozen in it must not keep its locks for ever."""
+    """Open a transaction with timeouts, even behind a pooler, so that a frozen client cannot hold locks forever."""
     with connection.transaction():
         if is_pooled(connection):
-            connection.execute(_LOCAL, [list(_SESSION), list(_SESSION.values())])
+            connection.execute(_CONFIGURE_TRANSACTION, [list(_SESSION), list(_SESSION.values())])
         yield
 
 
-def same_database(one: str, other: str) -> bool | None:
-    """Whether both lead to the same database; None if a server does not tell. Raises `StoreUnavailable`."""
-    found = [_identity(dsn) for dsn in (one, other)]
-    if None in found:
+def same_database(first: str, second: str) -> bool | None:
+    """Return whether two DSNs reach the same database, or None without permission to check.
+
+    Raises `StoreUnavailable`.
+    """
+    identities = [_identity(dsn) for dsn in (first, second)]
+    if None in identities:
         return None
-    if found[0] == found[1]:
-        primary.unite(one, other)
-    return found[0] == found[1]
+    if identities[0] == identities[1]:
+        primary.unite(first, second)
+    return identities[0] == identities[1]
 
 
 def _identity(dsn: str) -> tuple[Any, ...] | None:
@@ -145,16 +151,16 @@ def _identity(dsn: str) -> tuple[Any, ...] | None:
 
 
 @cache
-def _say_pooled() -> None:
+def _warn_pooled_once() -> None:
     log.warning("the database is behind a connection pooler: leases end by expiry only, wake-ups are polled for")
 
 
 class Collision(StoreUnavailable):
-    """Nothing was done because of another transaction: it may be tried again at once."""
+    """The transaction was rolled back because it conflicted with another. It can be retried immediately."""
 
 
 class Database:
-    """A small pool of autocommit connections; to a server that takes writes, unless one need not."""
+    """A small pool of autocommit connections. With `writable`, it connects only to a server that accepts writes."""
 
     def __init__(self, dsn: str, *, application: str = "orderwright", size: int = 4, writable: bool = True) -> None:
         self.dsn = dsn
@@ -174,12 +180,12 @@ class Database:
 
     @contextmanager
     def connection(self) -> Iterator[Connection]:
-        """A connection for one use; its errors arrive as ours."""
+        """Borrow a connection, with a timeout and error translation."""
         if os.getpid() != self._pid:
-            raise RuntimeError("database connections do not survive a fork")
+            raise RuntimeError("database connections cannot be used after a fork")
         with translated(), self._pool.connection() as connection, watched(connection, _USE_DEADLINE_S):
             reach("holding_connection")
-            with _only_while_writable(connection):
+            with _close_if_read_only(connection):
                 yield connection
             connection.__dict__["used_at"] = time.monotonic()
 
@@ -190,32 +196,32 @@ class Database:
 
 @contextmanager
 def watched(connection: Connection, seconds: float) -> Iterator[None]:
-    """End the connection unless the block ends within `seconds`."""
+    """Abort the connection if the block takes longer than `seconds`."""
     with watchdog.limit(connection.fileno(), seconds):
         yield
 
 
 @contextmanager
 def translated() -> Iterator[None]:
-    """Turn psycopg's errors into ours."""
+    """Translate psycopg errors into Orderwright errors."""
     try:
         yield
     except OrderwrightError:
         raise
-    except _COLLISIONS as error:
-        raise Collision(f"another transaction was in the way ({type(error).__name__})") from error
+    except _CONFLICT_ERRORS as error:
+        raise Collision(f"conflict with a concurrent transaction ({type(error).__name__})") from error
     except (pg.DataError, pg.IntegrityError, pg.ProgramLimitExceeded) as error:
-        if error.diag.constraint_name == _OF_THIS_RELEASE:
+        if error.diag.constraint_name == _RELEASE_CONSTRAINT:
             raise Misconfigured("The database now belongs to a newer release: upgrade Orderwright.") from None
-        # without its text, which may repeat the row
-        raise Poison(f"the database will never take this ({type(error).__name__})") from None
+        # Omit the server's message, which may contain row data.
+        raise Poison(f"the database rejected the data as invalid ({type(error).__name__})") from None
     except (psycopg.OperationalError, psycopg.InterfaceError, psycopg.InternalError, PoolTimeout) as error:
         raise StoreUnavailable(f"the database did not answer ({type(error).__name__})") from error
 
 
 @contextmanager
-def _only_while_writable(connection: Connection) -> Iterator[None]:
-    """A server that has become a standby under the connection, or was behind a pooler all the time, is left."""
+def _close_if_read_only(connection: Connection) -> Iterator[None]:
+    """Close the connection if its server turns out to be a standby, after a failover or behind a pooler."""
     try:
         yield
     except pg.ReadOnlySqlTransaction:
@@ -224,14 +230,14 @@ def _only_while_writable(connection: Connection) -> Iterator[None]:
 
 
 def _check(connection: Connection) -> None:
-    primary.refuse_passed_over(connection)  # closed: what is alive and fails a check would be put back
+    primary.refuse_passed_over(connection)  # also closes it, or the pool would reuse it
     used_at = connection.__dict__.get("used_at", 0.0)
-    if time.monotonic() - used_at > _IDLE_CHECK_S or _has_spoken(connection):
+    if time.monotonic() - used_at > _IDLE_CHECK_S or _has_unread_data(connection):
         with watched(connection, _CHECK_DEADLINE_S):
             ConnectionPool.check_connection(connection)
 
 
-def _has_spoken(connection: Connection) -> bool:
+def _has_unread_data(connection: Connection) -> bool:
     poll = select.poll()
     poll.register(connection.fileno(), select.POLLIN)
     return bool(poll.poll(0))

@@ -1,4 +1,4 @@
-"""Questions about the health of a database and of the work list, for `orderwright doctor` and the auditor. Reads only."""
+"""Read-only health queries on the database and job queue, for `orderwright doctor` and the auditor."""
 
 from collections.abc import Iterable
 from typing import Any
@@ -16,123 +16,123 @@ DEADLINE_S = 60.0
 
 
 def server_of(connection: Connection) -> Server:
-    """The same over a session that is there anyway; a database or a login may have settings of its own."""
+    """Return the server version and durability settings of this session; they can differ per database and role."""
     [row] = connection.execute(_SQL["server"]).fetchall()
     return Server(*row)
 
 
 class Diagnosis:
-    """Every question takes a connection of its own: there are few, and the last one may be that it does not answer."""
+    """Runs each health query on a new connection, because queries are rare and the server may fail at any time."""
 
     def __init__(self, dsn: str) -> None:
         self._dsn = dsn
 
     def server(self) -> Server:
-        """Version and durability."""
-        return Server(*self._one("server"))
+        """Return the server version and durability settings."""
+        return Server(*self._fetch_one("server"))
 
     def is_pooled(self) -> bool:
-        """A connection pooler stands before it, so nothing may be left in a session."""
+        """Return whether the database is behind a connection pooler."""
         with translated(), connect(self._dsn, application="orderwright doctor") as connection:
             return is_pooled(connection)
 
     def work(self, *, resting: Iterable[Step] = ()) -> Work:
-        """The work list in numbers. Runs of `resting` steps are counted, and never the oldest: they wait with a reason."""
-        return Work(*self._one("work", {"resting": list(resting)}))
+        """Return job queue counts. Runs of the given paused steps are counted but do not affect `oldest_due_s`."""
+        return Work(*self._fetch_one("work", {"resting": list(resting)}))
 
     def unplanned(self) -> Unplanned:
-        """What waits to be planned, and whether planning gets on."""
-        return Unplanned(*self._one("unplanned"))
+        """Return the backlog and progress of fulfillment planning."""
+        return Unplanned(*self._fetch_one("unplanned"))
 
     def blocker(self) -> tuple[int, str] | None:
-        """The session (process id and application) whose lock others wait for."""
+        """Return the PID and application name of a session that blocks others."""
         return next(iter(self._rows("blocker", {})), None)
 
     def holder(self, holder: int) -> str:
-        """The name of a process that has runs; empty if it is gone."""
+        """Return a lease owner's process name, or an empty string if it is gone."""
         return next((str(name) for (name,) in self._rows("holder", {"holder": holder})), "")
 
     def processes(self) -> list[str]:
-        """The names of those that are at work."""
+        """Return the names of the running processes."""
         return [name for (name,) in self._rows("processes", {})]
 
     def dead_letters(self) -> int:
-        """How many wait for a person."""
-        return int(self._one("dead_letters")[0])
+        """Return the number of open dead letters."""
+        return int(self._fetch_one("dead_letters")[0])
 
     def events(self) -> tuple[int, int]:
-        """How many there are, and the position of the last."""
-        count, last = self._one("events")
+        """Return the event count and the last position."""
+        count, last = self._fetch_one("events")
         return count, last
 
     def is_append_only(self) -> bool:
-        """The trigger that refuses every change of an event is there and switched on."""
-        return bool(self._one("is_append_only")[0])
+        """Return whether the trigger that makes events immutable exists and is enabled."""
+        return bool(self._fetch_one("is_append_only")[0])
 
     def broken_streams(self) -> list[str]:
-        """Streams whose versions are not 1 to n, at most five. Reads every event."""
+        """Return up to five streams with gaps in their versions. Scans all events."""
         return [stream for (stream,) in self._rows("broken_streams", {})]
 
     def shared_tracking(self) -> dict[str, list[str]]:
-        """Tracking numbers of more than one parcel with the ids of these, at most five. Reads every event."""
+        """Return up to five tracking numbers shared by several parcels, with the parcel IDs. Scans all events."""
         return dict(self._rows("shared_tracking", {}))
 
     def has_plain_text(self) -> bool:
-        """Orders or dead letters of an earlier release hold people in plain text."""
-        return bool(self._one("has_plain_text")[0])
+        """Return whether orders or dead letters from an earlier release contain unencrypted personal data."""
+        return bool(self._fetch_one("has_plain_text")[0])
 
     def strain(self) -> Strain:
-        """How worn out the server is."""
-        return Strain(*self._one("strain"))
+        """Return server load figures."""
+        return Strain(*self._fetch_one("strain"))
 
     def pgmq(self) -> str:
-        """What the migrations noted about PGMQ."""
+        """Return the PGMQ version recorded by the migrations."""
         row = self._rows("pgmq", {})
         return str(row[0][0]) if row else "missing"
 
     def older_processes(self) -> list[str]:
-        """Who works here and knows fewer migrations than this program."""
+        """Return the running processes whose schema version is older than this program's."""
         return [name for (name,) in self._rows("older_processes", {"newest": newest_migration()})]
 
     def missing(self, keys: Iterable[RunKey]) -> list[RunKey]:
-        """Those of the runs that the work list does not have."""
+        """Return the runs that are not in the job queue."""
         rows = [(key.order_id, key.step, key.part, key.ordinal) for key in keys]
         names = ("orders", "steps", "parts", "ordinals")
         arguments = {name: [row[index] for row in rows] for index, name in enumerate(names)}
-        found = self._rows("missing", arguments)
-        return [RunKey(order_id, Step(step), part, ordinal) for order_id, step, part, ordinal in found]
+        results = self._rows("missing", arguments)
+        return [RunKey(order_id, Step(step), part, ordinal) for order_id, step, part, ordinal in results]
 
     def unaccounted(self, limit: int) -> list[str]:
-        """Open orders without a run, a hold or an open dead letter. To be looked at again: orders move meanwhile."""
+        """Return open orders with no run, hold or open dead letter. Recheck them, since orders advance concurrently."""
         return [order_id for (order_id,) in self._rows("unaccounted", {"stages": OPEN, "limit": limit})]
 
     def unpaid(self, limit: int) -> list[str]:
-        """Orders with a parcel that was sent and that the gateway does not collect the money for, the oldest first."""
+        """Return orders with a shipped parcel whose payment could not be captured, oldest first."""
         return [order_id for (order_id,) in self._rows("unpaid", {"stages": OPEN, "limit": limit})]
 
     def silent_parcels(self, limit: int, silence_s: float) -> list[tuple[str, int, str]]:
-        """Order, number and tracking of parcels under way of which nothing was heard for so long."""
-        found = self._rows("silent_parcels", {"stages": OPEN, "limit": limit, "silence_s": silence_s})
-        return [(order_id, number, tracking or "") for order_id, number, tracking in found]
+        """Return (order ID, parcel number, tracking number) for parcels in transit with no update for `silence_s`."""
+        results = self._rows("silent_parcels", {"stages": OPEN, "limit": limit, "silence_s": silence_s})
+        return [(order_id, number, tracking or "") for order_id, number, tracking in results]
 
     def late_picks(self, limit: int) -> list[tuple[str, int, str]]:
-        """Order, number and due time of parcels that a warehouse should have sent."""
+        """Return (order ID, parcel number, due time) for parcels that are overdue at a warehouse."""
         return self._rows("late_picks", {"stages": OPEN, "limit": limit})
 
     def sent_anyway(self, limit: int, *, newest: int) -> list[tuple[str, int, str]]:
-        """Order, number and tracking of parcels that left although they were taken out of work, of which nobody has said what became of them."""
-        found = self._rows("sent_anyway", {"stages": list(STAGES), "newest": newest, "limit": limit})
-        return [(order_id, number, tracking or "") for order_id, number, tracking in found]
+        """Return (order ID, parcel number, tracking number) for unresolved parcels shipped despite a cancelled pick."""
+        results = self._rows("sent_anyway", {"stages": list(STAGES), "newest": newest, "limit": limit})
+        return [(order_id, number, tracking or "") for order_id, number, tracking in results]
 
     def held_money(self, limit: int, *, newest: int | None = None) -> list[HeldMoney]:
-        """Closed orders whose authorization is alive and neither captured nor voided, among the newest or all."""
+        """Return closed orders with an active authorization, optionally searching only the `newest` orders."""
         return [HeldMoney(*row) for row in self._rows("held_money", {"limit": limit, "newest": newest})]
 
     def unbound(self) -> dict[str, list[str]]:
-        """Our logins that are connected now and that no grant keeps from changing events, with what they are connected for."""
+        """Return the connected Orderwright roles that have privileges to modify events, with their applications."""
         return dict(self._rows("unbound", {}))
 
-    def _one(self, name: str, arguments: dict[str, Any] | None = None) -> tuple[Any, ...]:
+    def _fetch_one(self, name: str, arguments: dict[str, Any] | None = None) -> tuple[Any, ...]:
         return self._rows(name, arguments or {})[0]
 
     def _rows(self, name: str, arguments: dict[str, Any]) -> list[tuple[Any, ...]]:

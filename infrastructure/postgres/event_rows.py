@@ -1,6 +1,6 @@
-"""Units as the columns that `append_units` takes, and rows of `events` as recorded events.
+"""Converts append requests to the arguments of the SQL function `append_units`, and `events` rows to objects.
 
-Columns are lists that psycopg sends as binary arrays; a row costs one or two microseconds that way, and forty as text.
+Columns are sent as binary arrays, which costs 1 to 2 microseconds per row instead of 40 as text.
 """
 
 from collections.abc import Container, Iterable, Mapping, Sequence
@@ -22,51 +22,59 @@ _COLUMNS = {
     "v": ("unit", "order", "step", "part", "ordinal"),
     "n": ("unit", "order"),
 }
-_KINDS: dict[str, type[list[Any]]] = {
+_ARRAY_TYPES: dict[str, type[list[Any]]] = {
     **dict.fromkeys(("group", "unit", "expected", "version", "schema", "part", "ordinal"), Integers),
     **dict.fromkeys(("meta", "stream", "type", "data", "order", "step", "state", "error", "park"), Texts),
 }
 
 
 class AppendCall:
-    """The arguments of one call. Units whose expectations contradict each other are refused before it is made."""
+    """The arguments of one `append_units` call.
 
-    def __init__(self, units: Sequence[AppendRequest], holder: Holder | None) -> None:
+    Requests with contradictory expected versions are marked as conflicts.
+    """
+
+    def __init__(self, requests: Sequence[AppendRequest], holder: Holder | None) -> None:
         self._tables: dict[str, list[tuple[Any, ...]]] = {name: [] for name in _COLUMNS}
         self._versions: dict[str, int] = {}
         self._locks: set[str] = set()
         self._holder = holder
-        self._refused: dict[int, AppendResult] = {}
-        self._repeats = repeats_among(units)
-        groups = _groups(units, self._repeats)
-        for place, unit in enumerate(units):
-            if unit.carried and holder is None:
-                raise ValueError("who carries runs on must say who he is")
-            if place in self._repeats:
-                self._tables["u"].append((groups[place], None, "{}"))
+        self._rejected: dict[int, AppendResult] = {}
+        self._duplicates = repeats_among(requests)
+        groups = _dependency_groups(requests, self._duplicates)
+        for index, request in enumerate(requests):
+            if request.carried and holder is None:
+                raise ValueError("`holder` is required when a request has `carried` runs")
+            if index in self._duplicates:
+                self._tables["u"].append((groups[index], None, "{}"))
             else:
-                self._add(place, unit, groups[place])
+                self._add(index, request, groups[index])
         self._tables["n"].sort(
             key=itemgetter(1)
-        )  # the same order for everybody: these rows are of orders not locked here
+        )  # a fixed order prevents deadlocks, because this call does not lock these orders
 
-    def verdicts(self, refused: Mapping[int, AppendResult]) -> list[AppendResult]:
-        """One verdict a unit, from those that the database refused. A repeat in the same call shares the fate of its first."""
+    def verdicts(self, rejected: Mapping[int, AppendResult]) -> list[AppendResult]:
+        """Return one result per request, given the database's rejections.
+
+        A duplicate is rejected if its original is.
+        """
         appended, repeated = AppendResult(outcome="appended"), AppendResult(outcome="repeated")
-        known = {place: self._refused.get(place, v) if v.outcome == "conflict" else v for place, v in refused.items()}
-        verdicts = [known.get(place, appended) for place in range(len(self._tables["u"]))]
-        for place, first in self._repeats.items():
-            verdicts[place] = repeated if verdicts[first] == appended else verdicts[first]
-        return verdicts
+        rejections = {
+            index: self._rejected.get(index, v) if v.outcome == "conflict" else v for index, v in rejected.items()
+        }
+        results = [rejections.get(index, appended) for index in range(len(self._tables["u"]))]
+        for index, first in self._duplicates.items():
+            results[index] = repeated if results[first] == appended else results[first]
+        return results
 
     def arguments(self) -> dict[str, Any]:
-        """By the names that the statement `append` uses."""
+        """Return the named parameters of the `append` statement."""
         columns: dict[str, Any] = {}
         for name, fields in _COLUMNS.items():
             rows = self._tables[name]
             values = zip(*rows, strict=True) if rows else repeat(())
             columns |= {
-                f"{name}_{column}": _KINDS.get(column, list)(column_values)
+                f"{name}_{column}": _ARRAY_TYPES.get(column, list)(column_values)
                 for column, column_values in zip(fields, values, strict=False)
             }
         holder = self._holder
@@ -77,37 +85,37 @@ class AppendCall:
             **columns,
         }
 
-    def _add(self, place: int, unit: AppendRequest, group: int) -> None:
-        self._locks.add(unit.lock)
-        command = None if unit.settled else unit.meta.command_id
+    def _add(self, index: int, request: AppendRequest, group: int) -> None:
+        self._locks.add(request.lock)
+        command = None if request.settled else request.meta.command_id
         if command is not None:
             self._locks.add(f"command {command}")
-        self._tables["u"].append((group, command, codec.encode_meta(unit.meta).decode()))
-        self._check_versions(place, unit)
-        for stream, event in unit.events:
-            version = self._versions[stream] = self._versions.get(stream, unit.expected[stream]) + 1
+        self._tables["u"].append((group, command, codec.encode_meta(request.meta).decode()))
+        self._check_versions(index, request)
+        for stream, event in request.events:
+            version = self._versions[stream] = self._versions.get(stream, request.expected[stream]) + 1
             name, schema, data = codec.encode(event)
-            self._tables["e"].append((place, stream, version, name, schema, data.decode()))
-        self._add_work(place, unit)
+            self._tables["e"].append((index, stream, version, name, schema, data.decode()))
+        self._add_work(index, request)
 
-    def _check_versions(self, place: int, unit: AppendRequest) -> None:
-        for stream, expected in unit.expected.items():
+    def _check_versions(self, index: int, request: AppendRequest) -> None:
+        for stream, expected in request.expected.items():
             self._locks.add(_lock_of(stream))
             written = self._versions.get(stream)
             if written is None:
-                self._tables["c"].append((place, stream, expected))
+                self._tables["c"].append((index, stream, expected))
             elif written != expected:
-                self._refused[place] = AppendResult(
+                self._rejected[index] = AppendResult(
                     outcome="conflict", stream=stream, expected=expected, current=written
                 )
-                self._tables["c"].append((place, stream, -1))
+                self._tables["c"].append((index, stream, -1))
 
-    def _add_work(self, place: int, unit: AppendRequest) -> None:
-        for run in unit.settled:
+    def _add_work(self, index: int, request: AppendRequest) -> None:
+        for run in request.settled:
             key = run.key
             self._tables["s"].append(
                 (
-                    place,
+                    index,
                     key.order_id,
                     key.step,
                     key.part,
@@ -120,46 +128,49 @@ class AppendCall:
                     run.parked_on,
                 )
             )
-        for want in unit.wanted:
-            key = want.key
-            carried = key in unit.carried
-            self._tables["w"].append((place, key.order_id, key.step, key.part, key.ordinal, want.due, carried))
-        for key in unit.dropped:
-            self._tables["d"].append((place, *key))
-        for key in unit.revived:
-            self._tables["v"].append((place, *key))
-        for order_id in unit.due_now:
-            self._tables["n"].append((place, order_id))
+        for desired in request.wanted:
+            key = desired.key
+            carried = key in request.carried
+            self._tables["w"].append((index, key.order_id, key.step, key.part, key.ordinal, desired.due, carried))
+        for key in request.dropped:
+            self._tables["d"].append((index, *key))
+        for key in request.revived:
+            self._tables["v"].append((index, *key))
+        for order_id in request.due_now:
+            self._tables["n"].append((index, order_id))
 
 
 def _lock_of(stream: str) -> str:
-    """The consistency key of a stream, read or written: the stock itself, or the order that it belongs to."""
+    """Return a stream's consistency key: the stream name for stock, otherwise the order ID."""
     return stream if stream.startswith("stock-") else stream.partition("-")[2].partition("+")[0]
 
 
-def _groups(units: Sequence[AppendRequest], apart: Container[int]) -> list[int]:
-    """A number for each unit; who looked at what an earlier unit of the call writes, directly or through others, shares its number."""
-    parent = list(range(len(units)))
+def _dependency_groups(requests: Sequence[AppendRequest], excluded: Container[int]) -> list[int]:
+    """Return a group number per request, using union-find.
 
-    def root(place: int) -> int:
-        while parent[place] != place:
-            parent[place] = parent[parent[place]]
-            place = parent[place]
-        return place
+    A request that reads a stream joins the group of the earlier request that writes it.
+    """
+    parent = list(range(len(requests)))
+
+    def root(index: int) -> int:
+        while parent[index] != index:
+            parent[index] = parent[parent[index]]
+            index = parent[index]
+        return index
 
     writer: dict[str, int] = {}
-    for place, unit in enumerate(units):
-        if place in apart:
+    for index, request in enumerate(requests):
+        if index in excluded:
             continue
-        for stream in unit.expected:
+        for stream in request.expected:
             if (before := writer.get(stream)) is not None:
-                parent[root(place)] = root(before)
-        writer.update((stream, place) for stream, _ in unit.events)
-    return [root(place) for place in range(len(units))]
+                parent[root(index)] = root(before)
+        writer.update((stream, index) for stream, _ in request.events)
+    return [root(index) for index in range(len(requests))]
 
 
 def recorded(rows: Iterable[tuple[Any, ...]]) -> list[RecordedEvent]:
-    """Rows (position, stream, version, type, schema, data, meta, recorded_at) as events."""
+    """Decode rows of (position, stream, version, type, schema, data, meta, recorded_at)."""
     decode, decode_meta = codec.decode, codec.decode_meta
     return [
         RecordedEvent(

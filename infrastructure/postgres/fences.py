@@ -1,9 +1,9 @@
-"""Fences: how writes in Postgres are guarded by leases that are kept elsewhere. See `migrations/0008_fences.sql`.
+"""Fencing tokens that guard PostgreSQL writes when leases are stored in etcd. See `migrations/0008_fences.sql`.
 
-a lease is taken while a guarded transaction is open     it is not: the fence is locked, and the taker comes again later
-a guarded transaction begins after that                  the fence has another epoch: `LeaseLost`
-its holder is frozen in the midst of it                  the server ends the session when the lease would have run out
-the other table forgets (wiped, restored)                fences do not, and tell it where to go on
+- A guarded transaction locks the fence row, so a concurrent takeover fails and is retried later.
+- A transaction that starts after a takeover finds a different token and raises `LeaseLost`.
+- If the owner freezes mid-transaction, the server ends its session when the lease would have expired.
+- If the lease store is wiped or restored, the fences provide the token from which it must continue.
 """
 
 from datetime import timedelta
@@ -17,35 +17,38 @@ _SQL = load("fences")
 
 
 class Fences:
-    """The fences of one database. Connects for each call: they are few."""
+    """The fences of one database. Connects per call, because calls are rare."""
 
     def __init__(self, dsn: str) -> None:
         self._dsn = dsn
 
     def raise_to(self, name: str, epoch: int) -> bool | None:
-        """From now on nothing is written under an older epoch; False if it or a greater one is known, None if it is not to be had now."""
+        """Block writes with tokens older than `epoch`.
+
+        Return False if the fence is already at or above `epoch`, and None if it is locked.
+        """
         arguments = {"name": name, "epoch": epoch}
         with translated(), connect(self._dsn, application="orderwright fences") as connection:
             connection.execute(_SQL["begin"], arguments)
-            found: bool | None = connection.execute(_SQL["raise"], arguments).fetchall()[0][0]
-        return found
+            accepted: bool | None = connection.execute(_SQL["raise"], arguments).fetchall()[0][0]
+        return accepted
 
     def greatest(self) -> int:
-        """Every epoch that was ever given out is at most this."""
+        """Return an upper bound on all fencing tokens ever issued. This consumes a token."""
         return int(self._value("greatest", {}))
 
     def highest(self) -> int:
-        """The greatest epoch that was ever given out elsewhere; 0 if none was. Changes nothing, unlike `greatest`."""
+        """Return the highest token issued by an external lease store, or 0. Read-only."""
         return int(self._value("highest", {}))
 
-    def _value(self, name: str, arguments: dict[str, Any]) -> Any:  # noqa: ANN401 - of the type of the column
+    def _value(self, name: str, arguments: dict[str, Any]) -> Any:  # noqa: ANN401 - depends on the column
         with translated(), connect(self._dsn, application="orderwright fences") as connection:
             [(value,)] = connection.execute(_SQL[name], arguments).fetchall()
         return value
 
 
 def guard(connection: Connection, grant: Grant, time: timedelta) -> None:
-    """Guard the open transaction of a connection, for as long as a lease may last. Raises `LeaseLost`."""
+    """Verify the token in the open transaction and limit its duration to `time`. Raises `LeaseLost`."""
     arguments = {"name": grant.name, "epoch": grant.epoch, "time_ms": max(1000, int(time.total_seconds() * 1000))}
     if connection.execute(_SQL["guard"], arguments).fetchone() is None:
         raise LeaseLost(grant.name, grant.epoch)

@@ -1,14 +1,15 @@
-"""Least rights: what each kind of process may do in the database, as GRANTs to roles that exist already.
+"""Grants least-privilege access to existing PostgreSQL roles, one for each kind of process.
 
-    owner      migrations, rebuilds of read models; nothing else logs in as it
-    writer     intake, workers, relay, keeper and the commands that decide; may add events, and never change or remove one
-    projector  the tables of the read models and their checkpoints; of the rest it may only read what it needs
-    reader     reads everything but the keys of people and the passwords of users, writes nothing: lists, exports
-    keys       the keys of people, and nothing else; without this role the writer has them
-    broker     the queues behind `pgmq://` (schema pgmq), and nothing of ours
+- owner: runs migrations and read model rebuilds only.
+- writer: intake, workers, relay, dead-letter consumer and operator commands. Can append events but not change or delete
+  them.
+- projector: writes read models and checkpoints, and reads only what else it needs.
+- reader: reads everything except customer keys and login data, for lists and exports.
+- keys: accesses customer keys only. Without this role, the writer has that access.
+- broker: accesses only the `pgmq://` queues (schema pgmq).
 
-Roles belong to the whole server and making them takes rights that an application should not have, so that is left to whoever has them.
-What is granted is written down per table and checked by a test to be complete; a right that is not listed is taken away again.
+An administrator must create the roles, because that takes server-wide privileges that an application should not have.
+Privileges are listed per table, and a test checks that the list is complete. Unlisted privileges are revoked.
 """
 
 from collections.abc import Iterator, Mapping
@@ -23,10 +24,10 @@ from orderwright.infrastructure.postgres.migration_lock import connect
 
 ROLES: Final = ("writer", "projector", "reader", "keys", "broker")
 
-_ADD = "SELECT, INSERT"
-_KEEP = "SELECT, INSERT, UPDATE"
+_APPEND = "SELECT, INSERT"
+_WRITE = "SELECT, INSERT, UPDATE"
 _ALL = "SELECT, INSERT, UPDATE, DELETE"
-_SEE = "SELECT"
+_READ = "SELECT"
 _READ_MODELS = (
     "order_summary_v1",
     "pipeline_counts_v1",
@@ -36,34 +37,34 @@ _READ_MODELS = (
     "order_rates_v1",
     "decisions_v1",
 )
-_KEYS = "person_keys"
-_SIGNING_IN = ("web_users", "web_sessions", "web_tries")
-# By table: the rights of writer and projector. The reader sees them all, but for the keys of people and what signs people in.
+_KEYS_TABLE = "person_keys"
+_LOGIN_TABLES = ("web_users", "web_sessions", "web_tries")
+# (writer, projector) privileges per table. The reader can read all but the customer keys and login tables.
 TABLES: Final[Mapping[str, tuple[str, str]]] = {
-    "events": (_ADD, _SEE),
-    "commands": (_ADD, ""),
+    "events": (_APPEND, _READ),
+    "commands": (_APPEND, ""),
     "holders": (_ALL, _ALL),
     "step_runs": (_ALL, ""),
-    "dead_letters": (_KEEP, ""),
-    "breakers": (_KEEP, ""),
-    "breaker_transitions": (_ADD, ""),
+    "dead_letters": (_WRITE, ""),
+    "breakers": (_WRITE, ""),
+    "breaker_transitions": (_APPEND, ""),
     "breaker_calls": (_ALL, ""),
-    "leases": (_KEEP, _KEEP),
-    "fences": (_KEEP, _KEEP),
-    "settings_changes": (_ADD, _SEE),
-    "call_rates": (_KEEP, ""),
-    "role_partitions": (_KEEP, _SEE),
-    "stock_snapshots": (_KEEP, ""),
+    "leases": (_WRITE, _WRITE),
+    "fences": (_WRITE, _WRITE),
+    "settings_changes": (_APPEND, _READ),
+    "call_rates": (_WRITE, ""),
+    "role_partitions": (_WRITE, _READ),
+    "stock_snapshots": (_WRITE, ""),
     "hints": (_ALL, ""),
-    "histories": (_SEE, _SEE),
+    "histories": (_READ, _READ),
     "sealings": ("", ""),
-    "watch_notes": (_KEEP, ""),
-    "web_openings": (_ADD, ""),
-    **dict.fromkeys(_SIGNING_IN, (_ALL, "")),
-    _KEYS: (_KEEP, ""),
-    "orderwright_migrations": (_SEE, _SEE),
-    "checkpoints": (_SEE, _ALL),
-    **dict.fromkeys(_READ_MODELS, (_SEE, _ALL)),
+    "watch_notes": (_WRITE, ""),
+    "web_openings": (_APPEND, ""),
+    **dict.fromkeys(_LOGIN_TABLES, (_ALL, "")),
+    _KEYS_TABLE: (_WRITE, ""),
+    "orderwright_migrations": (_READ, _READ),
+    "checkpoints": (_READ, _ALL),
+    **dict.fromkeys(_READ_MODELS, (_READ, _ALL)),
 }
 SEQUENCES: Final[Mapping[str, tuple[str, str]]] = {
     "event_positions": ("USAGE", ""),
@@ -76,9 +77,13 @@ SEQUENCES: Final[Mapping[str, tuple[str, str]]] = {
 
 
 def grant(dsn: str, names: Mapping[str, str]) -> list[str]:
-    """Give each named role what is its own, and take away the rest. Returns what an administrator has yet to do. Raises `Misconfigured`."""
+    """Grant each role its privileges and revoke all others.
+
+    `dsn` connects as the table owner. `names` maps kinds from `ROLES` to PostgreSQL role names. Returns the SQL
+    statements that an administrator still has to run. Raises `Misconfigured` if a role is missing or is a superuser.
+    """
     with translated(), connect(dsn) as connection:
-        _refuse_missing(connection, names)
+        _validate_roles(connection, names)
         with connection.transaction():
             for statement in _statements(_schema(connection), names):
                 connection.execute(statement)
@@ -86,7 +91,7 @@ def grant(dsn: str, names: Mapping[str, str]) -> list[str]:
 
 
 def script(dsn: str, names: Mapping[str, str]) -> str:
-    """The same as SQL, to be read and run by somebody else."""
+    """Return the grants as an SQL script for an administrator to review and run."""
     with translated(), connect(dsn) as connection:
         schema = _schema(connection)
         statements = [*_statements(schema, names), *(_search_path(schema, name) for name in names.values())]
@@ -98,52 +103,52 @@ def _schema(connection: Connection) -> str:
     return str(row[0]) if row else "public"
 
 
-def _refuse_missing(connection: Connection, names: Mapping[str, str]) -> None:
+def _validate_roles(connection: Connection, names: Mapping[str, str]) -> None:
     rows = connection.execute("SELECT rolname, rolsuper FROM pg_roles WHERE rolname = ANY (%s)", [[*names.values()]])
     found: dict[str, bool] = dict(rows.fetchall())
     for kind, name in names.items():
         if name not in found:
-            raise Misconfigured(f"there is no role {name!r}: CREATE ROLE ... LOGIN first, as whoever may")
+            raise Misconfigured(f"there is no role {name!r}: run CREATE ROLE ... LOGIN as an administrator first")
         if found[name]:
-            raise Misconfigured(f"{name!r} is a superuser, whom no grant limits: give the {kind} a role of its own")
+            raise Misconfigured(f"{name!r} is a superuser and bypasses grants: create a separate {kind} role")
 
 
 def _statements(schema: str, names: Mapping[str, str]) -> Iterator[sql.Composed]:
-    """All of them are harmless when repeated."""
+    """Yield the REVOKE and GRANT statements. All are idempotent."""
     yield sql.SQL("REVOKE CREATE ON SCHEMA {} FROM PUBLIC").format(sql.Identifier(schema))
     for kind, name in names.items():
         role = sql.Identifier(name)
         for text in ("ALL ON ALL TABLES", "ALL ON ALL SEQUENCES", "CREATE"):
-            place = sql.SQL("ON SCHEMA" if text == "CREATE" else "IN SCHEMA")
-            yield sql.SQL("REVOKE {} {} {} FROM {}").format(sql.SQL(text), place, sql.Identifier(schema), role)
+            scope = sql.SQL("ON SCHEMA" if text == "CREATE" else "IN SCHEMA")
+            yield sql.SQL("REVOKE {} {} {} FROM {}").format(sql.SQL(text), scope, sql.Identifier(schema), role)
         if kind == "broker":
-            yield from _queues(role)
+            yield from _queue_grants(role)
         else:
             yield sql.SQL("GRANT USAGE ON SCHEMA {} TO {}").format(sql.Identifier(schema), role)
-            yield from _tables(schema, kind, role, keys_apart="keys" in names)
+            yield from _table_grants(schema, kind, role, has_keys_role="keys" in names)
 
 
-def _tables(schema: str, kind: str, role: sql.Identifier, *, keys_apart: bool) -> Iterator[sql.Composed]:
-    for what, rights in (("TABLE", TABLES), ("SEQUENCE", SEQUENCES)):
-        for name, both in rights.items():
-            if given := _given(kind, name, both, keys_apart=keys_apart):
+def _table_grants(schema: str, kind: str, role: sql.Identifier, *, has_keys_role: bool) -> Iterator[sql.Composed]:
+    for object_type, objects in (("TABLE", TABLES), ("SEQUENCE", SEQUENCES)):
+        for name, by_role in objects.items():
+            if privileges := _privileges_for(kind, name, by_role, has_keys_role=has_keys_role):
                 target = sql.Identifier(schema, name)
-                yield sql.SQL("GRANT {} ON {} {} TO {}").format(sql.SQL(given), sql.SQL(what), target, role)
+                yield sql.SQL("GRANT {} ON {} {} TO {}").format(sql.SQL(privileges), sql.SQL(object_type), target, role)
     for function in ("orderwright_backlog(text)", "orderwright_load(text)"):
         if kind in {"writer", "reader"}:
-            counted = sql.SQL("{}.{}").format(sql.Identifier(schema), sql.SQL(function))
-            yield sql.SQL("GRANT EXECUTE ON FUNCTION {} TO {}").format(counted, role)
+            signature = sql.SQL("{}.{}").format(sql.Identifier(schema), sql.SQL(function))
+            yield sql.SQL("GRANT EXECUTE ON FUNCTION {} TO {}").format(signature, role)
 
 
-def _given(kind: str, name: str, both: tuple[str, str], *, keys_apart: bool) -> str:
-    writer, projector = both
-    if name == _KEYS:
-        return writer if kind == ("keys" if keys_apart else "writer") else ""
-    reader = "" if name in _SIGNING_IN else _SEE
+def _privileges_for(kind: str, name: str, by_role: tuple[str, str], *, has_keys_role: bool) -> str:
+    writer, projector = by_role
+    if name == _KEYS_TABLE:
+        return writer if kind == ("keys" if has_keys_role else "writer") else ""
+    reader = "" if name in _LOGIN_TABLES else _READ
     return {"writer": writer, "projector": projector, "reader": reader}.get(kind, "")
 
 
-def _queues(role: sql.Identifier) -> Iterator[sql.Composed]:
+def _queue_grants(role: sql.Identifier) -> Iterator[sql.Composed]:
     for text in (
         "GRANT USAGE, CREATE ON SCHEMA pgmq TO {}",
         "GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA pgmq TO {}",
@@ -159,7 +164,7 @@ def _search_path(schema: str, name: str) -> sql.Composed:
 
 
 def _fix_search_path(connection: Connection, name: str) -> str:
-    """What is left to an administrator, if it is not ours to do."""
+    """Set the role's search path. If permission is denied, return the statement for an administrator to run."""
     statement = _search_path(_schema(connection), name)
     try:
         connection.execute(statement)

@@ -1,8 +1,8 @@
-"""The work list on Postgres: claims, announcements, orphans, and the holders who claim.
+"""The job queue in PostgreSQL: claiming runs, selecting wake-ups and recovering runs from dead workers.
 
-A holder is a row with an expiry by the database's clock and, on a direct connection, a beacon: a session advisory lock that the
-server itself ends when the process dies. A run whose holder has neither is an orphan and may be claimed anew at once; the epoch in
-the row then refuses whatever the former holder still tries to write.
+A lease owner is a row in `holders` that expires by the database clock. On a direct connection it also holds a liveness
+lock, which the server releases when the process dies. The runs of a dead owner are orphans and can be reclaimed
+immediately. The run's new fencing token then rejects any late write by the former owner.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -17,162 +17,154 @@ from orderwright.infrastructure.postgres.liveness_lock import LivenessLock
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("work")
-ANNOUNCED_AHEAD = timedelta(seconds=10)  # as far as `wake` puts the next announcement off
+ANNOUNCED_AHEAD = timedelta(seconds=10)  # how long a wake-up postpones the next one for the same run
 
 
 class WorkQueries:
-    """The part of the store that implements `application.ports.store.WorkList`."""
+    """The part of `PostgresStore` that implements `JobQueue`."""
 
     def __init__(self, database: Database, note_time: Callable[[datetime], None], *, direct: str) -> None:
-        self._work = database
-        self._direct = direct
+        self._database = database
+        self._direct_dsn = direct
         self._note_time = note_time
-        self._beacons: dict[int, LivenessLock] = {}
+        self._liveness_locks: dict[int, LivenessLock] = {}
 
     def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: Holder) -> Sequence[Run]:
-        """See `application.ports.store.WorkList.claim`."""
         return self._claim("claim", {"orders": list(order_ids), "steps": list(steps), "holder": holder.id})
 
     def claim_due(self, limit: int, steps: Sequence[Step], holder: Holder) -> Sequence[Run]:
-        """See `application.ports.store.WorkList.claim_due`."""
         return self._claim_due(limit, steps, holder, timedelta(0))
 
     def claim_oldest(self, limit: int, steps: Sequence[Step], holder: Holder) -> Sequence[Run]:
-        """See `application.ports.store.WorkList.claim_oldest`."""
         return self._claim_due(limit, steps, holder, ANNOUNCED_AHEAD)
 
     def claim_suspect(self, steps: Sequence[Step], holder: Holder) -> Run | None:
-        """See `application.ports.store.WorkList.claim_suspect`."""
         return next(iter(self._claim("claim_suspect", {"steps": list(steps), "holder": holder.id})), None)
 
     def suspects_wait(self, steps: Sequence[Step], patience: timedelta) -> bool:
-        """See `application.ports.store.WorkList.suspects_wait`."""
         [(waiting,)] = self._rows("suspects_wait", {"steps": list(steps), "patience": patience})
         return bool(waiting)
 
     def forgive(self, steps: Sequence[Step], since: datetime) -> int:
-        """See `application.ports.store.WorkList.forgive`."""
-        with self._work.connection() as connection:
+        with self._database.connection() as connection:
             return connection.execute(_SQL["forgive"], {"steps": list(steps), "since": since}).rowcount
 
     def overlook(self, steps: Sequence[Step], began: datetime, ended: datetime) -> int:
-        """See `application.ports.store.WorkList.overlook`."""
-        with self._work.connection() as connection:
+        with self._database.connection() as connection:
             return connection.execute(_SQL["overlook"], {"steps": list(steps), "began": began, "ended": ended}).rowcount
 
     def wake(
         self, limit: int, steps: Sequence[Step], *, portion: PartitionSet | None = None
     ) -> Sequence[tuple[Step, str]]:
-        """See `application.ports.store.WorkList.wake`."""
         arguments: dict[str, Any] = {"limit": limit, "steps": list(steps)}
         if portion is None:
             rows = self._rows("wake", arguments)
         else:
-            mine = {"partitions": portion.partitions, "mine": sorted(portion.mine), "patience": portion.patience}
-            rows = self._rows("wake_portion", arguments | mine)
+            partition_arguments = {
+                "partitions": portion.partitions,
+                "mine": sorted(portion.mine),
+                "patience": portion.patience,
+            }
+            rows = self._rows("wake_portion", arguments | partition_arguments)
         return [(Step(step), order_id) for step, order_id in rows]
 
     def calm_s(self) -> float:
-        """How many seconds it will take until something is to be announced, as things stand; none while anything is under way."""
+        """Return the seconds until the next wake-up is due, or 0 while any run is in progress."""
         [(seconds,)] = self._rows("calm", {})
         return float(seconds)
 
     def partitions(self, role: str) -> int:
-        """In how many partitions the work of a role is."""
+        """Return the number of partitions for a role."""
         return next((int(count) for (count,) in self._rows("partitions", {"role": role})), 1)
 
     def set_partitions(self, role: str, partitions: int) -> None:
-        """Share out the work of a role in so many partitions from now on."""
-        with self._work.connection() as connection:
+        """Set the number of partitions for a role."""
+        with self._database.connection() as connection:
             connection.execute(_SQL["set_partitions"], {"role": role, "partitions": partitions})
 
     def orphans(self, *, thorough: bool = False) -> int:
-        """See `application.ports.store.WorkList.orphans`."""
-        return self._set_free("gone_holders") + (self._set_free("unknown_holders") if thorough else 0)
+        return self._requeue_runs_of("gone_holders") + (self._requeue_runs_of("unknown_holders") if thorough else 0)
 
     def register(self, name: str, lease: timedelta) -> Holder:
-        """See `application.ports.store.WorkList.register`."""
-        beacon = LivenessLock(self._direct, name, lease)
-        self._beacons[beacon.holder.id] = beacon
-        return beacon.holder
+        lock = LivenessLock(self._direct_dsn, name, lease)
+        self._liveness_locks[lock.holder.id] = lock
+        return lock.holder
 
     def renew(self, holder: Holder, lease: timedelta) -> bool:
-        """See `application.ports.store.WorkList.renew`. It goes over the beacon's connection, so a lost beacon is a lost lease."""
-        beacon = self._beacons.get(holder.id)
-        return beacon is not None and beacon.renew(lease)
+        """Renew over the liveness lock's connection, so that losing the lock also loses the lease."""
+        lock = self._liveness_locks.get(holder.id)
+        return lock is not None and lock.renew(lease)
 
     def release(self, holder: Holder) -> int:
-        """See `application.ports.store.WorkList.release`."""
-        with self._work.connection() as connection, transaction(connection):
+        with self._database.connection() as connection, transaction(connection):
             count = connection.execute(_SQL["give_back"], {"holder": holder.id}).rowcount
             connection.execute(_SQL["unregister"], {"holder": holder.id})
         self.forget(holder)
         return count
 
     def excuse(self, former: Holder) -> int:
-        """See `application.ports.store.WorkList.excuse`."""
-        with self._work.connection() as connection, transaction(connection):
+        with self._database.connection() as connection, transaction(connection):
             count = connection.execute(_SQL["give_back"], {"holder": former.id}).rowcount
             count += connection.execute(_SQL["excuse"], {"holder": former.id}).rowcount
             connection.execute(_SQL["unregister"], {"holder": former.id})
         return count
 
     def disown(self, holder: int, held: Iterable[tuple[RunKey, int]]) -> int:
-        """Give back the runs that are the holder's here and that it does not know of; returns how many."""
+        """Release the runs that the database assigns to this owner but that are not in `held`. Return their number."""
         rows = [(key.order_id, key.step, key.part, key.ordinal, epoch) for key, epoch in held]
         names = ("orders", "steps", "parts", "ordinals", "epochs")
         arguments: dict[str, Any] = {name: [row[index] for row in rows] for index, name in enumerate(names)}
-        with self._work.connection() as connection:
+        with self._database.connection() as connection:
             return connection.execute(_SQL["disown"], {**arguments, "holder": holder}).rowcount
 
     def forget(self, holder: Holder) -> None:
-        """Put out the beacon of a lease that was lost, without touching the database's rows."""
-        beacon = self._beacons.pop(holder.id, None)
-        if beacon is not None:
-            beacon.put_out()
+        """Close the liveness lock of a lost lease without changing any rows."""
+        lock = self._liveness_locks.pop(holder.id, None)
+        if lock is not None:
+            lock.put_out()
 
     def forget_all(self) -> None:
-        """Put out every beacon: what was not released becomes an orphan at once."""
-        for holder_id in list(self._beacons):
+        """Close all liveness locks. Unreleased runs become orphans immediately."""
+        for holder_id in list(self._liveness_locks):
             self.forget(Holder(id=holder_id, epoch=0))
 
     def forget_holders(self) -> int:
-        """Delete the rows of holders that are long gone and hold nothing."""
-        with self._work.connection() as connection:
+        """Delete long-expired lease owners that hold nothing."""
+        with self._database.connection() as connection:
             return connection.execute(_SQL["forget_holders"]).rowcount
 
     def runs(self, order_id: str | None = None) -> list[RunRow]:
-        """The work list, or one order's part of it."""
+        """Return the runs of one order, or of all orders."""
         rows = self._rows("runs", {"order": order_id})
         return [RunRow(_key(row[:4]), *row[4:]) for row in rows]
 
     def by_step(self) -> list[StepWork]:
-        """How much there is to do, in the order of an order's way."""
-        found = {Step(row[0]): StepWork(Step(row[0]), *row[1:]) for row in self._rows("by_step", {})}
-        return [found[step] for step in Step if step in found]
+        """Return job counts per step, in pipeline order."""
+        counts = {Step(row[0]): StepWork(Step(row[0]), *row[1:]) for row in self._rows("by_step", {})}
+        return [counts[step] for step in Step if step in counts]
 
     def dead_letters(self) -> list[DeadLetter]:
-        """All dead letters, oldest first."""
+        """Return all dead letters, oldest first."""
         return [DeadLetter(*row) for row in self._rows("dead_letters", {})]
 
-    def want(self, wants: Iterable[DesiredRun]) -> int:
-        """Insert the rows that are missing, as `work rebuild` does; returns how many were."""
-        rows = [(w.key.order_id, w.key.step, w.key.part, w.key.ordinal, w.due) for w in wants]
+    def want(self, desired: Iterable[DesiredRun]) -> int:
+        """Enqueue the runs that are missing, for `work rebuild`. Return the number inserted."""
+        rows = [(w.key.order_id, w.key.step, w.key.part, w.key.ordinal, w.due) for w in desired]
         names = ("orders", "steps", "parts", "ordinals", "dues")
         arguments = {name: [row[index] for row in rows] for index, name in enumerate(names)}
-        with self._work.connection() as connection:
+        with self._database.connection() as connection:
             return connection.execute(_SQL["insert_missing"], arguments).rowcount
 
-    def _set_free(self, who: str) -> int:
-        gone = [holder for (holder,) in self._rows(who, {})]
-        if not gone:
+    def _requeue_runs_of(self, owners_query: str) -> int:
+        dead_owners = [holder for (holder,) in self._rows(owners_query, {})]
+        if not dead_owners:
             return 0
-        with self._work.connection() as connection:
-            return connection.execute(_SQL["orphans"], {"holders": gone}).rowcount
+        with self._database.connection() as connection:
+            return connection.execute(_SQL["orphans"], {"holders": dead_owners}).rowcount
 
     def _claim_due(self, limit: int, steps: Sequence[Step], holder: Holder, ahead: timedelta) -> list[Run]:
-        wanted = {"limit": limit, "steps": list(steps), "holder": holder.id, "ahead": ahead}
-        return self._claim("claim_due", wanted)
+        arguments = {"limit": limit, "steps": list(steps), "holder": holder.id, "ahead": ahead}
+        return self._claim("claim_due", arguments)
 
     def _claim(self, name: str, arguments: dict[str, Any]) -> list[Run]:
         rows = self._rows(name, arguments)
@@ -181,7 +173,7 @@ class WorkQueries:
         return [Run(_key(row[:4]), *row[4:8]) for row in rows]
 
     def _rows(self, name: str, arguments: dict[str, Any]) -> list[tuple[Any, ...]]:
-        with self._work.connection() as connection:
+        with self._database.connection() as connection:
             return connection.execute(_SQL[name], arguments).fetchall()
 
 

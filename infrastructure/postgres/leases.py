@@ -1,11 +1,12 @@
-"""Leases on Postgres: rows with an epoch and an expiry by the database's clock, taken at once when the holder's beacon is out.
+"""Leases in PostgreSQL: rows with a fencing token and an expiry time by the database clock.
 
-Everything that concerns a holder goes over the connection of its beacon, so whoever can renew burns, and whoever does not burn
-cannot renew. The guard is a statement in the transaction of the guarded write, whichever connection that is on:
+A lease can be taken over as soon as its owner's liveness lock is gone. An owner sends its statements over that lock's
+connection, so it can renew only while it holds the lock. The guard runs in the transaction of the protected write, on
+any connection:
 
-    a lease is taken while a guarded transaction is open     it is not: the row is locked, and the taker comes again later
-    a guarded transaction begins after that                  no row has the epoch: `LeaseLost`
-    its holder is frozen in the midst of it                  the server ends the session when the lease would have run out
+- A guarded transaction locks the lease row, so a concurrent takeover fails and is retried later.
+- A transaction that starts after a takeover finds no row with its token and raises `LeaseLost`.
+- If the owner freezes mid-transaction, the server ends its session when the lease would have expired.
 """
 
 from collections.abc import Sequence
@@ -20,69 +21,61 @@ from orderwright.infrastructure.postgres.liveness_lock import LivenessLock
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("leases")
-_WORK = load("work")
+_JOB_QUEUE_SQL = load("work")
 
 
 class PostgresLeases:
-    """`application.ports.leases.LeaseTable`. Thread-safe. The DSN should lead past a pooler, else there is no beacon."""
+    """Implements `LeaseStore`. Thread-safe. Liveness locks require a DSN that bypasses any pooler."""
 
     def __init__(self, dsn: str) -> None:
         self._dsn = dsn
-        self._beacons: dict[int, LivenessLock] = {}
+        self._liveness_locks: dict[int, LivenessLock] = {}
 
     def enter(self, name: str, time: timedelta) -> Holder:
-        """See `application.ports.leases.LeaseTable.enter`."""
-        beacon = LivenessLock(self._dsn, name, time)
-        self._beacons[beacon.holder.id] = beacon
-        return beacon.holder
+        lock = LivenessLock(self._dsn, name, time)
+        self._liveness_locks[lock.holder.id] = lock
+        return lock.holder
 
     def take(self, name: str, holder: Holder, time: timedelta, *, outside: bool = False) -> Grant | None:
-        """See `application.ports.leases.LeaseTable.take`."""
         arguments = {"name": name, "holder": holder.id, "time": time, "outside": outside}
-        [(epoch,)] = self._beacon(holder).rows(_SQL["take"], arguments)
+        [(epoch,)] = self._lock_of(holder).rows(_SQL["take"], arguments)
         return None if epoch is None else Grant(name=name, holder=holder.id, epoch=epoch)
 
     def renew(self, holder: Holder, time: timedelta) -> frozenset[int] | None:
-        """See `application.ports.leases.LeaseTable.renew`."""
-        beacon = self._beacons.get(holder.id)
-        if beacon is None or beacon.is_out:
+        lock = self._liveness_locks.get(holder.id)
+        if lock is None or lock.is_out:
             return None
-        rows = beacon.rows(_SQL["renew"], {"holder": holder.id, "time": time})
+        rows = lock.rows(_SQL["renew"], {"holder": holder.id, "time": time})
         return frozenset(epoch for _, epoch in rows if epoch is not None) if rows else None
 
     def is_lit(self, holder: Holder) -> bool:
-        """See `application.ports.leases.LeaseTable.is_lit`."""
-        beacon = self._beacons.get(holder.id)
-        return beacon is not None and beacon.is_burning
+        lock = self._liveness_locks.get(holder.id)
+        return lock is not None and lock.is_burning
 
     def guard(self, transaction: Connection, grant: Grant) -> None:
-        """See `application.ports.leases.LeaseTable.guard`; the transaction is a connection with one open."""
+        """Guard `transaction`, which is a connection with an open transaction."""
         guard(transaction, grant)
 
     def release(self, grant: Grant) -> bool:
-        """See `application.ports.leases.LeaseTable.release`."""
         arguments = {"name": grant.name, "epoch": grant.epoch, "holder": grant.holder}
-        beacon = self._beacons.get(grant.holder)
-        if beacon is None or not beacon.is_burning:
+        lock = self._liveness_locks.get(grant.holder)
+        if lock is None or not lock.is_burning:
             return bool(self._rows("release", arguments))
-        return bool(beacon.rows(_SQL["release"], arguments))
+        return bool(lock.rows(_SQL["release"], arguments))
 
     def leave(self, holder: Holder) -> None:
-        """See `application.ports.leases.LeaseTable.leave`."""
         try:
-            self._beacon(holder).rows(_SQL["release_all"], {"holder": holder.id})
-            self._beacon(holder).run(_WORK["unregister"], {"holder": holder.id})
+            self._lock_of(holder).rows(_SQL["release_all"], {"holder": holder.id})
+            self._lock_of(holder).run(_JOB_QUEUE_SQL["unregister"], {"holder": holder.id})
         finally:
             self.forget(holder)
 
     def forget(self, holder: Holder) -> None:
-        """See `application.ports.leases.LeaseTable.forget`."""
-        beacon = self._beacons.pop(holder.id, None)
-        if beacon is not None:
-            beacon.put_out()
+        lock = self._liveness_locks.pop(holder.id, None)
+        if lock is not None:
+            lock.put_out()
 
     def rows(self) -> Sequence[LeaseRow]:
-        """See `application.ports.leases.LeaseTable.rows`."""
         return [
             LeaseRow(
                 name=name,
@@ -94,21 +87,21 @@ class PostgresLeases:
                 beacon=beacon,
                 held=held,
             )
-            for name, holder, epoch, since, expires_at, outside, beacon, held in self._all()
+            for name, holder, epoch, since, expires_at, outside, beacon, held in self._lease_rows()
         ]
 
-    def _all(self) -> list[tuple[Any, ...]]:
-        """Over a connection that there is, if there is one: holders who share work look often."""
-        for beacon in list(self._beacons.values()):
-            if beacon.is_burning:
-                return beacon.rows(_SQL["rows"], {})
+    def _lease_rows(self) -> list[tuple[Any, ...]]:
+        """Read all leases, reusing an open connection if possible, because partition balancers poll often."""
+        for lock in list(self._liveness_locks.values()):
+            if lock.is_burning:
+                return lock.rows(_SQL["rows"], {})
         return self._rows("rows", {})
 
-    def _beacon(self, holder: Holder) -> LivenessLock:
-        beacon = self._beacons.get(holder.id)
-        if beacon is None or beacon.is_out:
-            raise StoreUnavailable("the connection of this holder has ended")
-        return beacon
+    def _lock_of(self, holder: Holder) -> LivenessLock:
+        lock = self._liveness_locks.get(holder.id)
+        if lock is None or lock.is_out:
+            raise StoreUnavailable("the lease owner's database connection is closed")
+        return lock
 
     def _rows(self, name: str, arguments: dict[str, Any]) -> list[tuple[Any, ...]]:
         with translated(), connect(self._dsn, application="orderwright leases") as connection:

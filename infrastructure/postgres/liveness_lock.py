@@ -1,18 +1,16 @@
-"""A holder's connection, and the beacon that burns on it: a session lock that the server itself ends when the process dies.
+"""Detects dead processes with a session advisory lock that PostgreSQL releases when the session ends.
 
-Every process that claims runs or takes leases is a row in `holders`. On a direct connection it also holds the advisory lock
-(7302, its id) for as long as the session lives. Who looks for it in `pg_locks` learns of a kill within milliseconds, and of a freeze
-when the server ends the session, which it does once nothing was heard for the time of the lease (`idle_session_timeout`): a frozen
-process would keep its locks for ever otherwise, because its kernel goes on answering.
+Every process that claims runs or acquires leases has a row in `holders` and renews it three times per lease period. On
+a direct connection it also holds the advisory lock (7302, its ID). Other processes may take over once the lock
+disappears from `pg_locks`:
 
-    register ─► burning ──renew (each third of the lease)──► burning
-                  │ killed: the session ends at once
-                  │ frozen: the server ends it after a lease without a word         ─► out; others may take over
-                  │ cut:    the server notices, or the session ends as if frozen
-                  ▼
-                put out: we close the connection ourselves
+- If the process is killed or closes the connection, the lock is released within milliseconds.
+- If it freezes, `idle_session_timeout` ends the session after one lease period. TCP keepalives would not, because the
+  kernel still responds.
+- If the network fails, the server either detects it or applies the same timeout.
 
-Behind a pooler there is no session to hold a lock in: the row says `has_beacon = false`, and others wait for its expiry.
+Behind a pooler there is no session to hold the lock. The row then has `has_beacon = false`, and other processes wait
+for it to expire.
 """
 
 import select
@@ -35,10 +33,10 @@ _SQL = load("work")
 
 
 class LivenessLock:
-    """One holder and the connection that belongs to it. Threads may share it."""
+    """A lease owner's registration, advisory lock and dedicated connection. Thread-safe."""
 
     def __init__(self, dsn: str, name: str, lease: timedelta) -> None:
-        self._deadline_s = lease.total_seconds() / 2
+        self._timeout_s = lease.total_seconds() / 2
         idle = f"{int(lease.total_seconds() * 1000)}ms"
         self._connection = connect(dsn, application="orderwright beacon", idle_session_timeout=idle)
         try:
@@ -49,58 +47,61 @@ class LivenessLock:
 
     @property
     def is_out(self) -> bool:
-        """The connection has ended on our side, or its server is the primary no longer."""
+        """Whether the connection is closed locally or its server is no longer the primary."""
         return self._connection.closed or is_passed_over(self._connection)
 
     @property
     def is_burning(self) -> bool:
-        """As far as can be seen without asking: False once the server has hung up or said something that nobody asked for."""
+        """Whether the lock appears held, without a query.
+
+        False once the server disconnects or sends unexpected data.
+        """
         if self.is_out:
             return False
         try:
             readable, _, _ = select.select([self._connection.fileno()], [], [], 0)
         except (OSError, ValueError, psycopg.Error):
             return False
-        return not readable or self._connection.lock.locked()  # somebody is just talking to it
+        return not readable or self._connection.lock.locked()  # another thread is awaiting a response
 
     def rows(self, statement: bytes, arguments: dict[str, Any]) -> list[tuple[Any, ...]]:
         """Run one statement. Raises `StoreUnavailable`."""
-        with translated(), watched(self._connection, self._deadline_s):
+        with translated(), watched(self._connection, self._timeout_s):
             return self._connection.execute(statement, arguments).fetchall()
 
     def run(self, statement: bytes, arguments: dict[str, Any]) -> None:
         """Run one statement that returns no rows. Raises `StoreUnavailable`."""
-        with translated(), watched(self._connection, self._deadline_s):
+        with translated(), watched(self._connection, self._timeout_s):
             self._connection.execute(statement, arguments)
 
     def renew(self, lease: timedelta) -> bool:
-        """Stay a holder; False if the row has expired or the connection is gone, and with it the beacon."""
+        """Renew the registration. Return False if it has expired or the connection is closed."""
         if self.is_out:
             return False
         return bool(self.rows(_SQL["renew"], {"holder": self.holder.id, "lease": lease}))
 
     def put_out(self) -> None:
-        """Close the connection; the server ends the session and the lock with it."""
+        """Close the connection, which releases the lock."""
         with suppress(psycopg.Error):
             self._connection.close()
 
     def _register(self, name: str, lease: timedelta) -> Holder:
-        """The beacon is lit before the row can be seen by others. On a database that went back in time no number is given out again."""
-        has_beacon = not is_pooled(self._connection)
-        arguments = {"name": name, "beacon": has_beacon, "migration": newest_migration(), "lease": lease}
-        self._notice_history()
-        with translated(), watched(self._connection, self._deadline_s), self._connection.transaction():
+        """Register the owner, taking the lock before its row becomes visible. IDs are not reused after a restore."""
+        can_lock = not is_pooled(self._connection)
+        arguments = {"name": name, "beacon": can_lock, "migration": newest_migration(), "lease": lease}
+        self._detect_timeline_change()
+        with translated(), watched(self._connection, self._timeout_s), self._connection.transaction():
             row = self._connection.execute(_SQL["register"], arguments).fetchone()
             if row is None:
-                raise StoreUnavailable("the holder was not registered")
-            if has_beacon and not self._lit(row[0]):
-                raise StoreUnavailable("the beacon of a new holder burns already")
+                raise StoreUnavailable("could not register the lease owner")
+            if can_lock and not self._try_lock(row[0]):
+                raise StoreUnavailable("the liveness lock for a new lease owner is already held")
         return Holder(id=row[0], epoch=row[1])
 
-    def _notice_history(self) -> None:
-        with translated(), watched(self._connection, self._deadline_s):
+    def _detect_timeline_change(self) -> None:
+        with translated(), watched(self._connection, self._timeout_s):
             if self._connection.execute(_SQL["notice_history"]).fetchone() == (True,):
-                log.warning("the database has begun a new history: a standby was promoted, or a backup restored")
+                log.warning("the database timeline changed: a standby was promoted, or a backup restored")
 
-    def _lit(self, holder: int) -> bool:
+    def _try_lock(self, holder: int) -> bool:
         return self._connection.execute(_SQL["beacon"], {"holder": holder}).fetchone() == (True,)

@@ -1,15 +1,12 @@
-"""The migration runner: brings a database to the schema of this code, safe against a twin, a kill and a long reader.
+"""Applies schema migrations, safely under concurrent runners, crashes and long-running readers.
 
-One session advisory lock on one direct connection covers the whole run, and what is applied is read again under it, so two runners are
-safe and the second finds nothing to do. Every file is applied and recorded in one transaction. A lock on a table is waited for only
-300 ms at a time, because everybody else queues behind a waiting ALTER TABLE; then all is rolled back and tried again a little later.
+A session advisory lock on a direct connection covers the whole run. Applied migrations are read under that lock, so a
+second runner finds nothing to do. Each file is applied and recorded in one transaction. Other queries queue behind a
+waiting ALTER TABLE, so a migration waits only 300 ms for a table lock, then rolls back and retries.
 
-    checksum differs       refuse: an applied file was edited
-    database is newer      refuse: this code does not know its schema
-    number below the last  refuse: the file would be applied out of order
-    pgmq missing           install it again: a wiped broker is no lost order
-
-Row 0 of `orderwright_migrations` stands for PGMQ, whose SQL is not ours: its version is noted, its checksum never compared.
+The runner fails if an applied file was edited, if the database is newer than the code, or if a pending file is numbered
+below an applied one. It reinstalls PGMQ if that is missing, since wiping the broker loses no orders. Row 0 of
+`orderwright_migrations` records the PGMQ version; its third-party SQL has no checksum.
 """
 
 import time
@@ -42,7 +39,7 @@ Progress = Callable[[str], None]
 LOCK_TIMEOUT = "300ms"
 STATEMENT_TIMEOUT = "1h"
 PGMQ_VERSION = 0
-BOOK = """
+CREATE_MIGRATIONS_TABLE = """
     CREATE TABLE IF NOT EXISTS orderwright_migrations (
         version     integer PRIMARY KEY,
         name        text NOT NULL,
@@ -50,8 +47,8 @@ BOOK = """
         applied_at  timestamptz NOT NULL DEFAULT now(),
         duration    interval NOT NULL
     )"""
-RECORD = """
-    INSERT INTO orderwright_migrations AS book (version, name, checksum, duration)
+RECORD_MIGRATION = """
+    INSERT INTO orderwright_migrations (version, name, checksum, duration)
     VALUES (%(version)s, %(name)s, %(checksum)s, make_interval(secs => %(duration_s)s))
     ON CONFLICT (version) DO UPDATE
     SET name = excluded.name, checksum = excluded.checksum, applied_at = now(), duration = excluded.duration"""
@@ -75,7 +72,7 @@ class _Applied:
 
 
 def status(dsn: str, *, folder: Traversable | None = None) -> list[MigrationStatus]:
-    """Everything applied and everything pending, in order."""
+    """Return the applied and pending migrations, in order."""
     migrations = read_migrations(folder)
     with connect(dsn) as connection:
         applied, pending = _applied(connection), _pending(connection, migrations)
@@ -89,10 +86,10 @@ def status(dsn: str, *, folder: Traversable | None = None) -> list[MigrationStat
 
 
 def check(dsn: str, *, folder: Traversable | None = None) -> list[str]:
-    """The names of what is pending; refuses a database that this code must not touch."""
+    """Return the names of pending migrations. Raises `Misconfigured` if the schema is incompatible with this code."""
     migrations = read_migrations(folder)
     with connect(dsn) as connection:
-        _refuse_unfit(_applied(connection), migrations)
+        _check_compatible(_applied(connection), migrations)
         return list(_pending(connection, migrations).values())
 
 
@@ -104,11 +101,11 @@ def up(
     lock_wait_s: float = 60.0,
     retry_for_s: float = 60.0,
 ) -> list[str]:
-    """Apply what is pending and return its names; an empty list means that nothing was to do."""
+    """Apply the pending migrations and return their names."""
     migrations = read_migrations(folder)
     with connect(dsn) as connection, migration_lock(connection, timeout_s=lock_wait_s):
-        connection.execute(BOOK)
-        _refuse_unfit(_applied(connection), migrations)
+        connection.execute(CREATE_MIGRATIONS_TABLE)
+        _check_compatible(_applied(connection), migrations)
         pending = _pending(connection, migrations)
         connection.execute(sql.SQL("SET statement_timeout = {}").format(STATEMENT_TIMEOUT))
         done = [_install_pgmq(connection)] if _pgmq_is_pending(pending) else []
@@ -116,14 +113,17 @@ def up(
             on_progress(name)
         for migration in migrations:
             if migration.version in pending:
-                _apply_patiently(connection, migration, retry_for_s=retry_for_s)
+                _apply_with_retries(connection, migration, retry_for_s=retry_for_s)
                 on_progress(migration.name)
                 done.append(migration.name)
         return done
 
 
 def wait(dsn: str, *, timeout_s: float, folder: Traversable | None = None) -> None:
-    """Return once nothing is pending, also through a start of the database and before the login has its rights; refuse after the time-out."""
+    """Wait until no migration is pending.
+
+    Retries while the database is starting or the role lacks privileges. Raises `Misconfigured` on timeout.
+    """
     backoff = Backoff(longest_s=0.3, within_s=timeout_s)
     while True:
         try:
@@ -132,7 +132,7 @@ def wait(dsn: str, *, timeout_s: float, folder: Traversable | None = None) -> No
         except Transient as error:
             pending, reason = [""], str(error)
         except InsufficientPrivilege:
-            pending, reason = [""], "this login may see nothing yet: run `orderwright migrate grants`"
+            pending, reason = [""], "this role has no privileges yet: run `orderwright migrate grants`"
         if not pending:
             return
         if backoff.is_over():
@@ -159,17 +159,19 @@ def _pgmq_is_pending(pending: Mapping[int, str]) -> bool:
     return PGMQ_VERSION in pending
 
 
-def _refuse_unfit(applied: Mapping[int, _Applied], migrations: list[Migration]) -> None:
-    known = {migration.version: migration for migration in migrations}
+def _check_compatible(applied: Mapping[int, _Applied], migrations: list[Migration]) -> None:
+    by_version = {migration.version: migration for migration in migrations}
     last = max(applied, default=PGMQ_VERSION)
     for version, row in applied.items():
-        if version > PGMQ_VERSION and version not in known:
+        if version > PGMQ_VERSION and version not in by_version:
             raise Misconfigured(
-                f"The database has migration {row.name}, which this version of Orderwright does not know: upgrade Orderwright."
+                f"The database has migration {row.name}, which this version of Orderwright does not know: "
+                "upgrade Orderwright."
             )
-        if version > PGMQ_VERSION and known[version].checksum != row.checksum:
+        if version > PGMQ_VERSION and by_version[version].checksum != row.checksum:
             raise Misconfigured(
-                f"{known[version].name}.sql was changed after it had been applied: restore it and put the change into a new file."
+                f"{by_version[version].name}.sql was changed after it had been applied: "
+                "restore it and put the change into a new file."
             )
     for migration in migrations:
         if migration.version < last and migration.version not in applied:
@@ -184,7 +186,7 @@ def _install_pgmq(connection: Connection) -> str:
     return name
 
 
-def _apply_patiently(connection: Connection, migration: Migration, *, retry_for_s: float) -> None:
+def _apply_with_retries(connection: Connection, migration: Migration, *, retry_for_s: float) -> None:
     deadline = time.monotonic() + retry_for_s
     while True:
         try:
@@ -192,13 +194,14 @@ def _apply_patiently(connection: Connection, migration: Migration, *, retry_for_
         except psycopg.errors.LockNotAvailable as error:
             if time.monotonic() > deadline:
                 raise MigrationsBusy(
-                    f"{migration.name} could not lock its tables for {retry_for_s:.0f} s; {oldest_transaction(connection)}"
+                    f"{migration.name} could not lock its tables for {retry_for_s:.0f} s; "
+                    f"{oldest_transaction(connection)}"
                 ) from error
-            time.sleep(chance.uniform(0.1, 1.0))  # never at once: whoever queued behind our wish goes first
+            time.sleep(chance.uniform(0.1, 1.0))  # let the queries that queued behind the lock request run
         except psycopg.OperationalError as error:
-            raise StoreUnavailable(f"{migration.name} was cut off and is rolled back: {error}") from error
+            raise StoreUnavailable(f"{migration.name} was interrupted and rolled back: {error}") from error
         except psycopg.Error as error:
-            raise Misconfigured(f"{migration.name} failed and is rolled back: {error}") from error
+            raise Misconfigured(f"{migration.name} failed and was rolled back: {error}") from error
         else:
             return
 
@@ -223,4 +226,6 @@ def _record_migration(connection: Connection, migration: Migration, started: flo
 
 def _record(connection: Connection, *, version: int, name: str, checksum: str, started: float) -> None:
     duration_s = time.monotonic() - started
-    connection.execute(RECORD, {"version": version, "name": name, "checksum": checksum, "duration_s": duration_s})
+    connection.execute(
+        RECORD_MIGRATION, {"version": version, "name": name, "checksum": checksum, "duration_s": duration_s}
+    )

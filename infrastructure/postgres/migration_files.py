@@ -1,8 +1,8 @@
-"""The numbered SQL files of the schema, read the same way from a checkout and from an installed wheel.
+"""Loads the SQL migration files from a checkout or an installed wheel.
 
-`NNNN_name.sql`, forward only, applied in order, never changed once applied: the checksum tells. A file is one transaction, unless its
-first lines say `-- migrate:no-transaction`; such a file holds one statement that can be repeated (`CREATE INDEX CONCURRENTLY IF NOT
-EXISTS`), because a kill may come between the statement and the record of it.
+Files are named `NNNN_name.sql` and applied in order, forward only. A checksum detects edits to applied files. Each file
+runs in one transaction unless it is marked `-- migrate:no-transaction`. Such a file must hold one idempotent statement
+(`CREATE INDEX CONCURRENTLY IF NOT EXISTS`), because the runner can crash before recording it.
 """
 
 import hashlib
@@ -21,7 +21,7 @@ NO_TRANSACTION = re.compile(r"^-- migrate:no-transaction\s*$", re.MULTILINE)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Migration:
-    """One file, ready to be applied."""
+    """One migration file."""
 
     version: int
     name: str
@@ -37,9 +37,9 @@ class Migration:
 
 
 def read_migrations(folder: Traversable | None = None) -> list[Migration]:
-    """Read all files in order; a misnamed file or a number used twice is refused."""
-    found = [item for item in (folder or files("orderwright.migrations")).iterdir() if item.name.endswith(".sql")]
-    migrations = sorted(map(_read, found), key=lambda migration: migration.version)
+    """Read all migrations in order. Raises `Misconfigured` for an invalid file name or a duplicate number."""
+    sql_files = [item for item in (folder or files("orderwright.migrations")).iterdir() if item.name.endswith(".sql")]
+    migrations = sorted(map(_read, sql_files), key=lambda migration: migration.version)
     for earlier, later in pairwise(migrations):
         if earlier.version == later.version:
             raise Misconfigured(f"{earlier.name} and {later.name} have the same number: renumber one of them.")
@@ -48,9 +48,9 @@ def read_migrations(folder: Traversable | None = None) -> list[Migration]:
 
 @cache
 def newest_migration() -> int:
-    """The number of the last migration that this program knows; by it a process tells of which release it is.
+    """Return the highest bundled migration number, which identifies the release of this process.
 
-    Read once: an upgrade may replace the files under a running process.
+    The result is cached because an upgrade may replace the files while the process runs.
     """
     return read_migrations()[-1].version
 

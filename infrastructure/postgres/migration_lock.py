@@ -1,8 +1,8 @@
-"""The direct connection of the migration runner and the advisory lock that keeps a second runner waiting.
+"""The migration runner's connection, and the advisory lock that allows only one runner at a time.
 
-The lock belongs to the session, and so does everything that is done under it: a killed runner frees the lock, and a frozen one loses
-the session. Who waits too long is told who holds it. Behind a pooler that lends
-sessions the lock would be held by nobody, so migrations are refused there.
+The lock and the migrations share one session, so a killed runner releases the lock and a frozen one loses both. The
+timeout error names the lock's holder. Session locks do not work behind a transaction-mode pooler, so the runner
+requires a direct connection.
 """
 
 import os
@@ -25,8 +25,8 @@ Connection = psycopg.Connection[Any]
 
 LOCK_KEY = 0x6F77_6D69_6772  # "owmigr"
 IDLE = "60s"
-OLDEST_SERVER = 140_000
-HOLDER = """
+MIN_SERVER_VERSION = 140_000
+LOCK_HOLDER_QUERY = """
     SELECT concat_ws(', ', activity.application_name, 'server process ' || activity.pid,
                      'since ' || to_char(activity.backend_start, 'YYYY-MM-DD HH24:MI:SSOF'))
     FROM pg_locks AS lock
@@ -34,7 +34,7 @@ HOLDER = """
     WHERE lock.locktype = 'advisory' AND lock.granted AND lock.objsubid = 1
       AND lock.database = (SELECT oid FROM pg_database WHERE datname = current_database())
       AND (lock.classid::bigint << 32) | lock.objid::bigint = %s"""
-OLDEST_TRANSACTION = """
+OLDEST_TRANSACTION_QUERY = """
     SELECT format('the oldest transaction is that of %%s (server process %%s), open for %%s s',
                   coalesce(nullif(activity.application_name, ''), activity.usename, 'a client'), activity.pid,
                   round(extract(epoch FROM clock_timestamp() - activity.xact_start)))
@@ -46,21 +46,21 @@ OLDEST_TRANSACTION = """
 
 
 class MigrationsBusy(Transient):
-    """Somebody else holds what the migration needs; try again later."""
+    """Another session holds a lock that the migration needs. Retry later."""
 
 
 @contextmanager
 def connect(dsn: str) -> Iterator[Connection]:
-    """Connect directly, with deadlines, named so that an operator sees who we are."""
+    """Open a direct connection with timeouts and an application name that identifies this process."""
     with _open(dsn) as connection:
-        if connection.info.server_version < OLDEST_SERVER:
+        if connection.info.server_version < MIN_SERVER_VERSION:
             raise Misconfigured(
                 f"The server is PostgreSQL {connection.info.server_version // 10_000}: Orderwright needs 14 or newer."
             )
         try:
             yield connection
         except psycopg.OperationalError as error:
-            raise StoreUnavailable(f"the database went away ({type(error).__name__})") from error
+            raise StoreUnavailable(f"the database connection was lost ({type(error).__name__})") from error
 
 
 def _open(dsn: str) -> Connection:
@@ -76,10 +76,11 @@ def _open(dsn: str) -> Connection:
 
 @contextmanager
 def migration_lock(connection: Connection, *, timeout_s: float) -> Iterator[None]:
-    """Hold the lock. It is asked for again and again: a waiting statement would itself hold up CREATE INDEX CONCURRENTLY."""
+    """Hold the migration lock. Polls for it, because a blocked statement would stall CREATE INDEX CONCURRENTLY."""
     if connection.execute("SELECT pg_backend_pid()").fetchone() != (connection.info.backend_pid,):
         raise Misconfigured(
-            "The database is behind a connection pooler: migrations need a session of their own, set direct_url to the way past it."
+            "The database is behind a connection pooler: migrations need a dedicated session. "
+            "Set direct_url to a URL that bypasses the pooler."
         )
     for setting in ("idle_session_timeout", "idle_in_transaction_session_timeout"):
         connection.execute("SELECT set_config(%s, %s, false)", [setting, IDLE])
@@ -91,16 +92,16 @@ def migration_lock(connection: Connection, *, timeout_s: float) -> Iterator[None
     try:
         yield
     finally:
-        with suppress(psycopg.Error):  # the server frees the lock of a lost session by itself
+        with suppress(psycopg.Error):  # the server releases the lock if the session was lost
             if connection.execute("SELECT pg_advisory_unlock(%s)", [LOCK_KEY]).fetchone() != (True,):
-                log.error("the migration lock was not ours when it was given back")
+                log.error("the migration lock was lost before it was released")
 
 
 def lock_holder(connection: Connection) -> str:
-    row = connection.execute(HOLDER, [LOCK_KEY]).fetchone()
+    row = connection.execute(LOCK_HOLDER_QUERY, [LOCK_KEY]).fetchone()
     return "it has just ended" if row is None else str(row[0])
 
 
 def oldest_transaction(connection: Connection) -> str:
-    row = connection.execute(OLDEST_TRANSACTION, []).fetchone()
-    return "nobody seems to be in the way" if row is None else str(row[0])
+    row = connection.execute(OLDEST_TRANSACTION_QUERY, []).fetchone()
+    return "no blocking transaction was found" if row is None else str(row[0])

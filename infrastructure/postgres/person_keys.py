@@ -1,4 +1,4 @@
-"""`domain.personal.KeyTable` on Postgres."""
+"""Stores per-customer encryption keys, wrapped by the master key, in PostgreSQL."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
@@ -15,27 +15,26 @@ _SQL = load("person_keys")
 
 
 class NotAllowed(Misconfigured):
-    """This login has no right to the keys."""
+    """The database role may not access the customer keys."""
 
     def __init__(self) -> None:
         super().__init__(
-            "this login has no right to the keys of people (table person_keys): run `orderwright migrate grants` as the owner, "
-            "or set ORDERWRIGHT_KEYS_URL to a login that has it"
+            "this database role cannot access the customer keys (table person_keys): "
+            "run `orderwright migrate grants` as the owner, "
+            "or set ORDERWRIGHT_KEYS_URL to a role that has access"
         )
 
 
 class PostgresPersonKeys:
-    """Thread-safe. Everything may raise `StoreUnavailable`, and `NotAllowed`."""
+    """Implements `KeyTable`. Thread-safe. Any method may raise `StoreUnavailable` or `KeyAccessDenied`."""
 
     def __init__(self, connection: Callable[[], AbstractContextManager[Connection]]) -> None:
-        self._connected = connection
+        self._connect = connection
 
     def find(self, lookups: Sequence[bytes]) -> Mapping[bytes, KeyRow]:
-        """See `domain.personal.KeyTable.find`."""
         return {row.lookup: row for row in self._rows("find", {"lookups": list(lookups)})}
 
     def add(self, rows: Sequence[KeyRow]) -> Mapping[bytes, KeyRow]:
-        """See `domain.personal.KeyTable.add`."""
         columns: dict[str, list[Any]] = {
             "owners": [row.owner for row in rows],
             "lookups": [row.lookup for row in rows],
@@ -47,46 +46,43 @@ class PostgresPersonKeys:
         return self.find(columns["lookups"])
 
     def read(self, owners: Sequence[str]) -> Mapping[str, KeyRow]:
-        """See `domain.personal.KeyTable.read`."""
         return {row.owner: row for row in self._rows("read", {"owners": list(owners)})}
 
     def add_emails(self, emails: Mapping[str, bytes]) -> None:
-        """See `domain.personal.KeyTable.add_emails`."""
         self._execute("add_emails", {"owners": list(emails), "emails": list(emails.values())})
 
     def by_email(self, email: bytes) -> list[str]:
-        """See `domain.personal.KeyTable.by_email`."""
         with self._connection() as connection:
             return [owner for (owner,) in connection.execute(_SQL["by_email"], {"email": email}).fetchall()]
 
-    # --- for those who forget people, and change the master key ---
+    # Customer erasure and master key rotation
 
     def of_person(self, lookup: bytes) -> list[KeyRow]:
-        """All keys of one person that are not destroyed, also one that was withdrawn."""
+        """Return a customer's keys, including withdrawn but not destroyed ones."""
         return self._rows("of_person", {"lookup": lookup})
 
     def withdraw(self, owners: Sequence[str]) -> None:
-        """What is new of these people gets another key. A second call changes nothing."""
+        """Withdraw keys from use, so that new data of these customers gets new keys. Idempotent."""
         self._execute("withdraw", {"owners": list(owners)})
 
     def reinstate(self, owners: Sequence[str]) -> None:
-        """These are not forgotten after all, and have their keys again, unless they got others meanwhile."""
+        """Undo `withdraw`, except for customers who have since received a new key."""
         self._execute("reinstate", {"owners": list(owners)})
 
     def destroy(self, owners: Sequence[str]) -> int:
-        """Nothing that these sealed is ever read again. How many there were."""
+        """Destroy keys, making their data permanently unreadable. Return the number destroyed."""
         return self._execute("destroy", {"owners": list(owners)})
 
     def page(self, *, after: str = "", limit: int = 1000) -> list[KeyRow]:
-        """Those that are not destroyed, by their owners."""
+        """Return a page of the remaining keys, ordered by owner."""
         return self._rows("page", {"after": after, "limit": limit})
 
     def wrapped_otherwise(self, master: str, limit: int) -> list[KeyRow]:
-        """Some that are not wrapped by this master key."""
+        """Return up to `limit` keys that are wrapped by a different master key."""
         return self._rows("wrapped_otherwise", {"master": master, "limit": limit})
 
     def rewrap(self, former: Sequence[KeyRow], rows: Sequence[KeyRow]) -> int:
-        """Wrapped anew, unless somebody changed or destroyed them meanwhile."""
+        """Store rewrapped keys, skipping any that were changed or destroyed concurrently."""
         arguments = {
             "owners": [row.owner for row in rows],
             "wrapped": [row.wrapped for row in rows],
@@ -98,7 +94,7 @@ class PostgresPersonKeys:
     @contextmanager
     def _connection(self) -> Iterator[Connection]:
         try:
-            with self._connected() as connection:
+            with self._connect() as connection:
                 yield connection
         except InsufficientPrivilege:
             raise NotAllowed from None
@@ -109,10 +105,10 @@ class PostgresPersonKeys:
 
     def _rows(self, name: str, arguments: Mapping[str, Any]) -> list[KeyRow]:
         with self._connection() as connection:
-            found = connection.execute(_SQL[name], arguments, binary=True).fetchall()
+            rows = connection.execute(_SQL[name], arguments, binary=True).fetchall()
         return [
             KeyRow(
                 owner=owner, lookup=lookup or b"", wrapped=wrapped, master=master, name=name or "", emails=tuple(emails)
             )
-            for owner, lookup, wrapped, master, emails, name in found
+            for owner, lookup, wrapped, master, emails, name in rows
         ]

@@ -1,7 +1,7 @@
-"""PGMQ as plain SQL in a stock server: the queues behind `pgmq://`, without an extension and without a superuser.
+"""Installs PGMQ, which provides the `pgmq://` queues, as plain SQL. Needs no extension or superuser.
 
-The SQL comes with the `pgmq` package, at the version that kombu pins. It knows no upgrades, so it runs only where there is no `pgmq` schema;
-one that is already there (the extension of a managed server, or an earlier run) is left alone and its version noted.
+The SQL comes from the `pgmq` package, at the version that kombu pins. It cannot upgrade, so it runs only if there is no
+`pgmq` schema. An existing installation is left unchanged and its version is recorded.
 """
 
 from typing import Any
@@ -12,7 +12,7 @@ from pgmq.install import get_embedded_sql_version
 
 
 def bundled_version() -> str:
-    """The version that a fresh database gets."""
+    """Return the PGMQ version installed in new databases."""
     return get_embedded_sql_version()
 
 
@@ -21,13 +21,13 @@ def is_installed(connection: psycopg.Connection[Any]) -> bool:
 
 
 def extension_version(connection: psycopg.Connection[Any]) -> str | None:
-    """The version of the real extension; None where PGMQ is plain SQL or missing."""
+    """Return the extension's version, or None if PGMQ is missing or installed as plain SQL."""
     row = connection.execute("SELECT extversion FROM pg_extension WHERE extname = 'pgmq'").fetchone()
     return None if row is None else str(row[0])
 
 
 def install(connection: psycopg.Connection[Any]) -> str:
-    """Install inside the caller's transaction where it is missing; return what to record."""
+    """Install PGMQ in the caller's transaction if it is missing. Return a description for the migrations table."""
     if not is_installed(connection):
         connection.execute(get_embedded_install_sql().encode())
         return f"pgmq {bundled_version()}"

@@ -1,13 +1,12 @@
-"""A streaming replica, for whoever asks the read models: how near it is, and whether it has seen what the reader has to see.
+"""Checks whether a streaming replica is fresh enough to serve read model queries.
 
-Everything is asked of the replica itself, in SQL that any role may use:
+Both checks run on the replica and need no special privileges:
 
-    how far behind    nothing, if its receiver runs and all that was received is replayed; else the age of the last commit replayed.
-                      A silent line is noticed by the server after `wal_receiver_timeout`, so that bounds what may go unnoticed.
-    has it seen it    the checkpoints of the read models, as the replica shows them, have reached a position
+- Lag is zero if the WAL receiver is running and all received WAL is replayed; otherwise it is the age of the last
+  replayed commit. A dead connection can go unnoticed for up to `wal_receiver_timeout`.
+- For read-your-writes consistency, the replica's checkpoints must have reached the position of the caller's write.
 
-A reader that wrote something knows the position of it. Whoever falls behind, stays away, or cancels a statement because of a conflict
-with the recovery costs the reader nothing but the way to the primary: every failure here is `StoreUnavailable`.
+Lag, outages and recovery conflicts all raise `StoreUnavailable`, so the caller can fall back to the primary.
 """
 
 import time
@@ -18,64 +17,64 @@ from typing import NamedTuple
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres.database import Connection, connect, translated, watched
 
-PAUSE_S = 0.02
-_CALL_S = 3.0
+POLL_INTERVAL_S = 0.02
+_CALL_TIMEOUT_S = 3.0
 _STATE = """SELECT pg_is_in_recovery(), CASE
     WHEN NOT pg_is_in_recovery() THEN 0
     WHEN EXISTS (SELECT FROM pg_stat_wal_receiver) AND pg_last_wal_receive_lsn() = pg_last_wal_replay_lsn() THEN 0
     ELSE extract(epoch FROM clock_timestamp() - pg_last_xact_replay_timestamp()) END::double precision"""
-_REACHED = """SELECT min(coalesce(p.position, 0))
+_MIN_CHECKPOINT = """SELECT min(coalesce(p.position, 0))
 FROM unnest(%s::text[]) AS m(name)
 LEFT JOIN (SELECT c.model, min(c.position) AS position FROM checkpoints c GROUP BY c.model) AS p ON p.model = m.name"""
 
 
 class Behind(StoreUnavailable):
-    """What the reader has to see is not to be seen here yet."""
+    """The server has not yet caught up with the data that the caller needs."""
 
 
 class State(NamedTuple):
-    """`lag_s` is None where nothing was ever replayed."""
+    """Replication status. `lag_s` is None if nothing has been replayed yet."""
 
     is_standby: bool
     lag_s: float | None
 
 
 def state(dsn: str) -> State:
-    """How it stands with a replica. Raises `StoreUnavailable`."""
+    """Return the replication status. Raises `StoreUnavailable`."""
     with closing(connect(dsn, application="orderwright replica", writable=False)) as connection:
         return _state(connection)
 
 
 def require(dsn: str, *, lag_s: float, models: Sequence[str], at_least: int, wait_s: float) -> None:
-    """Return once the read models may be read there. Raises `Behind`, or `StoreUnavailable` if it does not answer."""
+    """Wait until the replica's read models are fresh enough. Raises `NotCaughtUp` or `StoreUnavailable`."""
     with closing(connect(dsn, application="orderwright replica", writable=False)) as connection:
-        found = _state(connection)
-        if found.lag_s is None or found.lag_s > lag_s:
-            raise Behind(f"the replica is {'far' if found.lag_s is None else f'{found.lag_s:.0f} s'} behind")
-        _await(connection, models, at_least, wait_s)
+        status = _state(connection)
+        if status.lag_s is None or status.lag_s > lag_s:
+            raise Behind(f"the replica is {'far' if status.lag_s is None else f'{status.lag_s:.0f} s'} behind")
+        _wait_for_position(connection, models, at_least, wait_s)
 
 
 def await_position(dsn: str, *, models: Sequence[str], at_least: int, wait_s: float) -> None:
-    """Return once the read models have reached the position on the primary. Raises `Behind`."""
+    """Wait until the primary's read models reach a position. Raises `NotCaughtUp`."""
     with closing(connect(dsn, application="orderwright position")) as connection:
-        _await(connection, models, at_least, wait_s)
+        _wait_for_position(connection, models, at_least, wait_s)
 
 
 def _state(connection: Connection) -> State:
-    with translated(), watched(connection, _CALL_S):
+    with translated(), watched(connection, _CALL_TIMEOUT_S):
         row = connection.execute(_STATE).fetchone()
     return State(*row) if row else State(is_standby=False, lag_s=None)
 
 
-def _await(connection: Connection, models: Sequence[str], at_least: int, wait_s: float) -> None:
-    until = time.monotonic() + wait_s
-    while (reached := _reached(connection, models)) < at_least:
-        if time.monotonic() > until:
+def _wait_for_position(connection: Connection, models: Sequence[str], at_least: int, wait_s: float) -> None:
+    deadline = time.monotonic() + wait_s
+    while (reached := _min_checkpoint(connection, models)) < at_least:
+        if time.monotonic() > deadline:
             raise Behind(f"{' or '.join(models)} has reached position {reached} there, not {at_least}")
-        time.sleep(PAUSE_S)
+        time.sleep(POLL_INTERVAL_S)
 
 
-def _reached(connection: Connection, models: Sequence[str]) -> int:
-    with translated(), watched(connection, _CALL_S):
-        row = connection.execute(_REACHED, [list(models)]).fetchone()
+def _min_checkpoint(connection: Connection, models: Sequence[str]) -> int:
+    with translated(), watched(connection, _CALL_TIMEOUT_S):
+        row = connection.execute(_MIN_CHECKPOINT, [list(models)]).fetchone()
     return int(row[0]) if row else 0

@@ -1,10 +1,10 @@
-"""The settings that change while the program runs, in Postgres: `application.ports.settings_store.SettingsStore` on a row a version.
+"""Runtime settings in PostgreSQL, stored as one row per version.
 
-A change is one INSERT of the next version. Two at once meet on the primary key, and the second does nothing; whether that was because
-somebody was faster or because it is a repetition of a change whose answer was lost, the request's own row tells.
+A change inserts the next version. Concurrent changes conflict on the primary key, and the second inserts nothing. A
+lookup by request ID then distinguishes a lost race from a retry.
 
-Whoever waits is notified; a notification that was lost is made up for by the next wait, which begins with a look. Behind a pooler, which
-swallows them all, he looks twice a second. Each call has a connection to itself for as long as it lasts: they are few, and a wait must hold up nobody.
+Waiters use LISTEN/NOTIFY, or poll twice a second behind a pooler. Each wait starts with a read, which makes up for a
+lost notification. Each call has exclusive use of a connection, so a wait blocks no other call.
 """
 
 import json
@@ -27,32 +27,30 @@ from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.primary import is_passed_over
 
 LOOK_S = 0.5
-PORT = "5432"
-_CALL_S = 5.0
-_NAME = "orderwright settings"
+DEFAULT_PORT = "5432"
+_CALL_TIMEOUT_S = 5.0
+_APPLICATION_NAME = "orderwright settings"
 _SQL = load("settings")
 
 
 class PostgresSettings:
-    """`dsn` leads past a pooler where there is a way. Connects when it is first used."""
+    """Implements `SettingsStore`. Connects on first use. `dsn` should bypass any pooler."""
 
     def __init__(self, dsn: str) -> None:
         self._dsn = dsn
         self._lock = threading.Lock()
         self._idle: list[Connection] = []
         self._closed = False
-        self._sleepers: set[Waker] = set()
+        self._wakers: set[Waker] = set()
 
     def read(self) -> Revision:
-        """See `application.ports.settings_store.SettingsStore.read`."""
         with self._connection() as connection:
             return _newest(connection)
 
     def change(self, expected: int, values: Mapping[str, Value], *, who: str, why: str, request: str) -> Revision:
-        """See `application.ports.settings_store.SettingsStore.change`."""
         text = document(values, who=who, why=why, request=request)
         arguments = {"expected": expected, "document": text, "who": who, "why": why, "request": request}
-        with self._connection() as connection, watched(connection, _CALL_S):
+        with self._connection() as connection, watched(connection, _CALL_TIMEOUT_S):
             if (row := connection.execute(_SQL["change"], arguments).fetchone()) is not None:
                 return Revision(version=row[0], values=json.loads(text))
             if (row := connection.execute(_SQL["by_request"], arguments).fetchone()) is not None:
@@ -60,8 +58,7 @@ class PostgresSettings:
             raise StaleVersion(expected, _newest(connection).version)
 
     def history(self, *, limit: int = 50, before: int | None = None) -> Sequence[Change]:
-        """See `application.ports.settings_store.SettingsStore.history`."""
-        with self._connection() as connection, watched(connection, _CALL_S):
+        with self._connection() as connection, watched(connection, _CALL_TIMEOUT_S):
             rows = connection.execute(_SQL["history"], {"limit": limit, "before": before}).fetchall()
         return [
             Change(version=version, values=json.loads(text), who=who, why=why, at=at)
@@ -69,67 +66,65 @@ class PostgresSettings:
         ]
 
     def wait(self, after: int, timeout_s: float) -> Revision | None:
-        """See `application.ports.settings_store.SettingsStore.wait`."""
-        until = time.monotonic() + timeout_s
-        with self._connection() as connection, self._sleeper() as waker:
-            self._say(connection, after)
+        deadline = time.monotonic() + timeout_s
+        with self._connection() as connection, self._waker() as waker:
+            self._report_version(connection, after)
             newest = _newest(connection)
-            while newest.version <= after and not self._closed and (left := until - time.monotonic()) > 0:
-                if _hears(connection, waker, left):
+            while newest.version <= after and not self._closed and (remaining_s := deadline - time.monotonic()) > 0:
+                if _wait_for_change(connection, waker, remaining_s):
                     newest = _newest(connection)
         return newest if newest.version > after else None
 
     def followers(self) -> Mapping[int, int]:
-        """How many processes wait for what comes after which version; those behind a pooler are not seen."""
-        with self._connection() as connection, watched(connection, _CALL_S):
+        """Return the number of waiting processes per settings version, excluding those behind a pooler."""
+        with self._connection() as connection, watched(connection, _CALL_TIMEOUT_S):
             return dict(connection.execute(_SQL["followers"]).fetchall())
 
     def close(self) -> None:
-        """See `application.ports.settings_store.SettingsStore.close`."""
         with self._lock:
             self._closed = True
-            for waker in self._sleepers:
+            for waker in self._wakers:
                 waker.wake()
             idle, self._idle = self._idle, []
         for connection in idle:
             connection.close()
 
-    def _say(self, connection: Connection, version: int) -> None:
-        """Whoever looks at the server's sessions sees which version this process knows."""
-        name = f"{_NAME}@{version}"
+    def _report_version(self, connection: Connection, version: int) -> None:
+        """Publish this process's settings version in its `application_name`."""
+        name = f"{_APPLICATION_NAME}@{version}"
         if connection.__dict__.get("name") != name and not is_pooled(connection):
-            with watched(connection, _CALL_S):
+            with watched(connection, _CALL_TIMEOUT_S):
                 connection.execute(_SQL["say"], {"name": name})
             connection.__dict__["name"] = name
 
     @contextmanager
-    def _sleeper(self) -> Iterator[Waker]:
-        """Wakes whoever sleeps when the store is closed."""
+    def _waker(self) -> Iterator[Waker]:
+        """Yield a waker that fires when the store is closed."""
         with closing(Waker()) as waker:
             with self._lock:
-                self._sleepers.add(waker)
+                self._wakers.add(waker)
             try:
                 yield waker
             finally:
                 with self._lock:
-                    self._sleepers.discard(waker)
+                    self._wakers.discard(waker)
 
     @contextmanager
     def _connection(self) -> Iterator[Connection]:
-        """One for this call alone. After an error its state is unknown, so it is not used again."""
-        connection = self._take()
+        """Borrow a connection for one call. It is discarded after an error, because its state is unknown."""
+        connection = self._checkout()
         try:
             with translated():
                 yield connection
-        except psycopg.ProgrammingError as error:  # such as a right that this role lacks
+        except psycopg.ProgrammingError as error:  # for example, a missing privilege
             raise StoreUnavailable(f"the settings cannot be read ({type(error).__name__})") from error
         except StoreUnavailable:
             connection.close()
             raise
         finally:
-            self._put_back(connection)
+            self._checkin(connection)
 
-    def _take(self) -> Connection:
+    def _checkout(self) -> Connection:
         with self._lock:
             if self._closed:
                 raise StoreUnavailable("the settings store is closed")
@@ -138,13 +133,13 @@ class PostgresSettings:
                 if not is_passed_over(connection):
                     return connection
                 connection.close()
-        connection = connect(self._dsn, application=_NAME)
+        connection = connect(self._dsn, application=_APPLICATION_NAME)
         if not is_pooled(connection):
-            with translated(), watched(connection, _CALL_S):
+            with translated(), watched(connection, _CALL_TIMEOUT_S):
                 connection.execute(_SQL["listen"])
         return connection
 
-    def _put_back(self, connection: Connection) -> None:
+    def _checkin(self, connection: Connection) -> None:
         with self._lock:
             if not self._closed and connection.info.transaction_status is TransactionStatus.IDLE:
                 self._idle.append(connection)
@@ -153,23 +148,23 @@ class PostgresSettings:
 
 
 def place(dsn: str) -> str:
-    """Which database a DSN leads to: neither who logs in, nor how, nor in which order its servers are named, makes it another."""
+    """Return a canonical name for a DSN's database, independent of credentials, options and host order."""
     parts = {name: str(value) for name, value in conninfo_to_dict(dsn).items()}
     names, addresses = (parts.get(name, "").split(",") for name in ("host", "hostaddr"))
     ports = parts.get("port", "").split(",")
     count = max(len(names), len(addresses))
-    servers = zip(*(_each(some, count) for some in (names, addresses, ports)), strict=True)
-    told = sorted(f"{name or address}:{port or PORT}" for name, address, port in servers)
-    return f"{','.join(told)}/{parts.get('dbname') or parts.get('user', '')}"
+    servers = zip(*(_per_host(values, count) for values in (names, addresses, ports)), strict=True)
+    endpoints = sorted(f"{name or address}:{port or DEFAULT_PORT}" for name, address, port in servers)
+    return f"{','.join(endpoints)}/{parts.get('dbname') or parts.get('user', '')}"
 
 
-def _each(some: Sequence[str], count: int) -> Sequence[str]:
-    """One for each server; a single one is for all."""
-    return some if len(some) == count else [some[0]] * count
+def _per_host(values: Sequence[str], count: int) -> Sequence[str]:
+    """Return one value per host, repeating a single value for all hosts."""
+    return values if len(values) == count else [values[0]] * count
 
 
-def _hears(connection: Connection, waker: Waker, seconds: float) -> bool:
-    """Whether there may be a change, as soon as there is one."""
+def _wait_for_change(connection: Connection, waker: Waker, seconds: float) -> bool:
+    """Wait up to `seconds` and return whether the settings may have changed."""
     if not is_pooled(connection):
         return await_word(connection, waker, seconds)
     waker.sleep(min(LOOK_S, seconds))
@@ -177,7 +172,7 @@ def _hears(connection: Connection, waker: Waker, seconds: float) -> bool:
 
 
 def _newest(connection: Connection) -> Revision:
-    with watched(connection, _CALL_S):
+    with watched(connection, _CALL_TIMEOUT_S):
         row = connection.execute(_SQL["newest"]).fetchone()
     return _revision(row) if row else Revision()
 

@@ -1,6 +1,6 @@
-"""`application.ports.store.StockStore` on Postgres.
+"""Stock snapshots and stock event queries in PostgreSQL.
 
-Snapshots are a help and no truth: where their table is gone, or may not be used yet, everything is read from the first event.
+Snapshots are only a cache. If their table is missing or inaccessible, streams are read from the first event.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -19,53 +19,52 @@ from orderwright.infrastructure.serialization import codec, stock_snapshot
 
 log = structlog.get_logger()
 _SQL = load("stock")
-_NO_TABLE = (pg.UndefinedTable, pg.InsufficientPrivilege)
+_TABLE_UNAVAILABLE = (pg.UndefinedTable, pg.InsufficientPrivilege)
 
 
 class PostgresStock:
-    """Thread-safe. Everything may raise `StoreUnavailable`."""
+    """Implements `StockStore`. Thread-safe. Any method may raise `StoreUnavailable`."""
 
     def __init__(self, connection: Callable[[], AbstractContextManager[Connection]]) -> None:
         self._connection = connection
 
     def snapshots(self, streams: Sequence[str]) -> Mapping[str, tuple[Stock, int]]:
-        """See `application.ports.store.StockStore.snapshots`."""
-        rows = self._ask("snapshots", {"streams": list(streams), "format": stock_snapshot.FORMAT})
+        rows = self._query_snapshots("snapshots", {"streams": list(streams), "format": stock_snapshot.FORMAT})
         return {stream: (stock_snapshot.decode(state), version) for stream, version, state in rows}
 
     def keep(self, stocks: Mapping[str, tuple[Stock, int]]) -> None:
-        """See `application.ports.store.StockStore.keep`."""
         columns = {
             "streams": list(stocks),
             "versions": [version for _, version in stocks.values()],
             "states": [stock_snapshot.encode(stock).decode() for stock, _ in stocks.values()],
         }
-        self._ask("keep", {**columns, "format": stock_snapshot.FORMAT})
+        self._query_snapshots("keep", {**columns, "format": stock_snapshot.FORMAT})
 
     def events(self, after: Mapping[str, int], most: int) -> Mapping[str, Sequence[StockEvent]]:
-        """See `application.ports.store.StockStore.events`."""
         arguments = {"streams": list(after), "after": list(after.values()), "most": most}
         with self._connection() as connection:
             rows = connection.execute(_SQL["events"], arguments, binary=True).fetchall()
         decode = codec.decode
         return {
-            stream: [decode(name, schema, data) for _, name, schema, data in some]
-            for stream, some in groupby(rows, key=itemgetter(0))
+            stream: [decode(name, schema, data) for _, name, schema, data in stream_rows]
+            for stream, stream_rows in groupby(rows, key=itemgetter(0))
         }
 
     def known(self, after: str, limit: int) -> Sequence[str]:
-        """The streams that have a snapshot, in their order, from behind `after` on."""
+        """Return a sorted page of the streams that have a snapshot."""
         return [
             stream
-            for (stream,) in self._ask("known", {"after": after, "limit": limit, "format": stock_snapshot.FORMAT})
+            for (stream,) in self._query_snapshots(
+                "known", {"after": after, "limit": limit, "format": stock_snapshot.FORMAT}
+            )
         ]
 
-    def _ask(self, name: str, arguments: Mapping[str, Any]) -> list[tuple[Any, ...]]:
+    def _query_snapshots(self, name: str, arguments: Mapping[str, Any]) -> list[tuple[Any, ...]]:
         with self._connection() as connection:
             try:
-                # Not prepared: a plan that was kept would not know how the table has grown.
+                # Not prepared, because a cached plan becomes slow as the table grows.
                 cursor = connection.execute(_SQL[name], arguments, binary=True, prepare=False)
-            except _NO_TABLE as error:
+            except _TABLE_UNAVAILABLE as error:
                 log.warning(
                     "stock is read without snapshots", reason=type(error).__name__, advice="orderwright migrate grants"
                 )

@@ -1,4 +1,4 @@
-"""The event store and the work list on Postgres, in one object because they change in one transaction."""
+"""The PostgreSQL event store. It includes the job queue, because both are updated in one transaction."""
 
 import threading
 import time
@@ -22,11 +22,11 @@ from orderwright.infrastructure.postgres.webhook_inbox import PostgresWebhookInb
 from orderwright.infrastructure.primary import history_of
 
 _SQL = load("events")
-_APPEND_TRIES = 4
+_MAX_APPEND_ATTEMPTS = 4
 
 
 class PostgresStore(WorkQueries):
-    """`application.ports.store.EventStore` and `application.ports.store.WorkList`. Thread-safe. `direct` is a DSN past a pooler, for the beacons."""
+    """Implements `EventStore` and `JobQueue`. Thread-safe. `direct` is a pooler-free DSN for liveness locks."""
 
     def __init__(self, dsn: str, *, application: str = "orderwright", size: int = 4, direct: str | None = None) -> None:
         self._database = Database(dsn, application=application, size=size)
@@ -35,50 +35,47 @@ class PostgresStore(WorkQueries):
         self._history: tuple[int, int] | None = None
         self._mark_lock = threading.Lock()
         self._clock = _DatabaseClock()
-        self._bell = AppendNotifier()
+        self._notifier = AppendNotifier()
         self.stock = PostgresStock(self._connection)
         self.person_keys = PostgresPersonKeys(self._connection)
         self.hints = PostgresWebhookInbox(self._connection)
-        super().__init__(self._database, self._clock.note, direct=direct or dsn)
+        super().__init__(self._database, self._clock.sync, direct=direct or dsn)
 
-    def append(self, units: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
-        """See `application.ports.store.EventStore.append`. What lost against another transaction is tried again."""
-        call = AppendCall(units, holder)
-        for attempt in range(1, _APPEND_TRIES + 1):
+    def append(self, requests: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
+        """Append the requests, retrying after conflicts with concurrent transactions."""
+        call = AppendCall(requests, holder)
+        for attempt in range(1, _MAX_APPEND_ATTEMPTS + 1):
             try:
                 with self._connection() as connection:
                     reach("before_store_append")
-                    verdicts = self._append(connection, call)
-                    self._bell.ring(connection)
+                    results = self._append(connection, call)
+                    self._notifier.ring(connection)
                     reach("after_store_append")
-                    return verdicts
+                    return results
             except Collision:
-                if attempt == _APPEND_TRIES:
+                if attempt == _MAX_APPEND_ATTEMPTS:
                     raise
         raise AssertionError("unreachable")
 
     @contextmanager
     def transaction(self) -> Iterator["PostgresTransaction"]:
-        """A transaction that commits when the block ends and rolls back when it raises."""
+        """Open a transaction that commits when the block exits and rolls back if it raises."""
         with self._connection() as connection:
             with transaction(connection):
                 yield PostgresTransaction(self, connection)
-            self._bell.ring(connection)
+            self._notifier.ring(connection)
 
     def read(self, streams: Mapping[str, int]) -> Sequence[RecordedEvent]:
-        """See `application.ports.store.Reader.read`."""
         with self._database.connection() as connection:
             return self._read(connection, streams)
 
     def read_orders(self, order_ids: Sequence[str]) -> Sequence[RecordedEvent]:
-        """See `application.ports.store.Reader.read_orders`."""
         with self._connection() as connection:
             return recorded(connection.execute(_SQL["read_orders"], {"orders": list(set(order_ids))}, binary=True))
 
     def read_all(
         self, *, after: int, up_to: int | None = None, limit: int = 1000, category: str | None = None
     ) -> Sequence[RecordedEvent]:
-        """See `application.ports.store.Reader.read_all`."""
         safe = self.low_water_mark() if up_to is None or up_to > self._mark.safe else up_to
         arguments = {
             "after": after,
@@ -91,24 +88,21 @@ class PostgresStore(WorkQueries):
             return recorded(connection.execute(statement, arguments, binary=True))
 
     def low_water_mark(self) -> int:
-        """See `application.ports.store.Reader.low_water_mark`."""
         with self._mark_lock, self._database.connection() as connection:
             if (history := history_of(connection)) != self._mark_history:
-                self._mark, self._mark_history = LowWaterMark(), history  # positions may begin anew behind the old mark
+                self._mark, self._mark_history = LowWaterMark(), history  # positions may restart below the old mark
             head = _scalar(connection, "head")
             holders = {row[0] for row in connection.execute(_SQL["appenders"])}
             return self._mark.observe(head, holders)
 
     def head(self) -> int:
-        """See `application.ports.store.Reader.head`."""
         with self._database.connection() as connection:
             return int(_scalar(connection, "head"))
 
     def now(self) -> datetime:
-        """See `application.ports.store.EventStore.now`."""
         if not self._clock.is_fresh():
             with self._database.connection() as connection:
-                self._clock.note(_scalar(connection, "now"))
+                self._clock.sync(_scalar(connection, "now"))
         return self._clock.now()
 
     def close(self) -> None:
@@ -118,24 +112,24 @@ class PostgresStore(WorkQueries):
 
     @contextmanager
     def _connection(self) -> Iterator[Connection]:
-        """A connection to the history that our callers know, else once an error: what they remember may never have happened."""
+        """Borrow a connection. Raises once after a failover or restore, because callers may have cached lost events."""
         with self._database.connection() as connection:
             history, before = history_of(connection), self._history
             self._history = history or before
             if None not in {history, before} and history != before:
-                raise StoreUnavailable("the database has begun a new history")
+                raise StoreUnavailable("the database timeline changed after a failover or restore")
             yield connection
 
     def _append(self, connection: Connection, call: AppendCall) -> Sequence[AppendResult]:
-        refused: dict[int, AppendResult] = {}
-        for unit, outcome, stream, expected, current, at in connection.execute(
+        rejected: dict[int, AppendResult] = {}
+        for index, outcome, stream, expected, current, at in connection.execute(
             _SQL["append"], call.arguments(), binary=True
         ):
-            if unit >= 0:
-                refused[unit] = AppendResult(outcome=outcome, stream=stream, expected=expected, current=current)
+            if index >= 0:
+                rejected[index] = AppendResult(outcome=outcome, stream=stream, expected=expected, current=current)
             else:
-                self._clock.note(at)
-        return call.verdicts(refused)
+                self._clock.sync(at)
+        return call.verdicts(rejected)
 
     def _read(self, connection: Connection, streams: Mapping[str, int]) -> list[RecordedEvent]:
         arguments = {"streams": list(streams), "after": list(streams.values())}
@@ -143,44 +137,43 @@ class PostgresStore(WorkQueries):
 
 
 class PostgresTransaction:
-    """`application.ports.store.Transaction` on one connection."""
+    """Implements `Transaction` on one connection."""
 
     def __init__(self, store: PostgresStore, connection: Connection) -> None:
         self._store = store
         self.connection = connection
 
     def lock(self, keys: Sequence[str], streams: Mapping[str, int] | None = None) -> Sequence[RecordedEvent]:
-        """See `application.ports.store.Transaction.lock`."""
-        seen = streams or {}
-        arguments = {"keys": list(keys), "streams": list(seen), "after": list(seen.values())}
+        versions = streams or {}
+        arguments = {"keys": list(keys), "streams": list(versions), "after": list(versions.values())}
         return recorded(self.connection.execute(_SQL["lock"], arguments, binary=True))
 
     def read(self, streams: Mapping[str, int]) -> Sequence[RecordedEvent]:
-        """As the store's `read`, seeing what was committed before the locks were granted."""
-        return self._store._read(self.connection, streams)  # noqa: SLF001 - the store's own other half
+        """Read streams, including all events committed before the locks were granted."""
+        return self._store._read(self.connection, streams)  # noqa: SLF001 - part of the store's implementation
 
-    def append(self, units: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
-        """As the store's `append`, committed with the transaction."""
-        return self._store._append(self.connection, AppendCall(units, holder))  # noqa: SLF001 - as above
+    def append(self, requests: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
+        """Append within this transaction."""
+        return self._store._append(self.connection, AppendCall(requests, holder))  # noqa: SLF001 - as above
 
 
 class _DatabaseClock:
-    """The database's time, carried on by the monotonic clock between its answers."""
+    """The database time, extrapolated between responses with the monotonic clock."""
 
     _FRESH_S = 60.0
 
     def __init__(self) -> None:
         self._offset: tuple[datetime, float] = (datetime.fromtimestamp(0, UTC), -1e9)
 
-    def note(self, at: datetime) -> None:
+    def sync(self, at: datetime) -> None:
         self._offset = (at, time.monotonic())
 
     def is_fresh(self) -> bool:
         return time.monotonic() - self._offset[1] < self._FRESH_S
 
     def now(self) -> datetime:
-        at, noted = self._offset
-        return at + timedelta(seconds=time.monotonic() - noted)
+        at, synced_at = self._offset
+        return at + timedelta(seconds=time.monotonic() - synced_at)
 
 
 def _scalar(connection: Connection, name: str) -> Any:  # noqa: ANN401 - a column of any type

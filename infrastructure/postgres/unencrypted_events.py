@@ -1,7 +1,7 @@
-"""Events that earlier releases stored with people in plain text, to be replaced by the same with people sealed.
+"""Finds events that earlier releases stored with plain-text personal data, and replaces them with encrypted ones.
 
-Only the owner of the tables may do that, under a setting that the triggers of the table look for. Nobody rebuilds the read model meanwhile, and no
-projector works on it while a batch is written, so its customers are renamed with their events.
+Only the table owner can do this, using a setting that the table's triggers check. Rebuilds of `order_summary` are
+blocked throughout, and projectors are blocked during each batch, so its customer IDs change together with the events.
 """
 
 from collections.abc import Mapping, Sequence
@@ -17,7 +17,7 @@ _MODEL = "order_summary"
 
 
 class StoredEvent(NamedTuple):
-    """As the table has it. `data` is JSON."""
+    """A raw row of the `events` table. `data` is JSON."""
 
     position: int
     stream: str
@@ -27,7 +27,10 @@ class StoredEvent(NamedTuple):
 
 
 class PlainText:
-    """A context, for one thread, on a session of its own. Raises `Misconfigured` for whoever is not the owner, `CommandRefused` beside a replay."""
+    """A single-threaded context manager with a dedicated session.
+
+    Entering it raises `Misconfigured` unless the role owns the tables, and `CommandRefused` during a rebuild.
+    """
 
     def __init__(self, dsn: str) -> None:
         self._dsn = dsn
@@ -46,25 +49,30 @@ class PlainText:
 
     def _reserve(self) -> None:
         if not self._rows(_SQL["is_owner"], {})[0][0]:
-            raise Misconfigured("only the owner of the tables may do this: log in as whoever runs `migrate up`")
+            raise Misconfigured("only the owner of the tables may do this: use the role that runs `migrate up`")
         if not self._rows(_PROJECTIONS["reserve_rebuild"], {"name": _MODEL})[0][0]:
-            raise CommandRefused(f"{_MODEL} is being rebuilt; do it after the replay")
+            raise CommandRefused(f"{_MODEL} is being rebuilt; retry after the replay")
 
-    def events(self, noted: Sequence[str], programs: Sequence[str], *, after: int, limit: int) -> list[StoredEvent]:
-        """The next with a person, or a note of one, in plain text. `noted` are the types with notes, `programs` who writes some without being one."""
-        arguments = {"noted": list(noted), "programs": list(programs), "after": after, "limit": limit}
+    def events(
+        self, note_types: Sequence[str], system_actors: Sequence[str], *, after: int, limit: int
+    ) -> list[StoredEvent]:
+        """Return the next events with unencrypted personal data or notes.
+
+        `note_types` are the event types that have notes. Notes written by `system_actors` are skipped.
+        """
+        arguments = {"noted": list(note_types), "programs": list(system_actors), "after": after, "limit": limit}
         return [StoredEvent(*row) for row in self._rows(_SQL["events"], arguments)]
 
     def customers(self, order_ids: Sequence[str]) -> Mapping[str, str]:
-        """The pseudonyms of the customers of these orders, as far as they have one."""
+        """Map order IDs to customer pseudonyms, omitting orders without one."""
         return dict(self._rows(_SQL["customers"], {"orders": list(order_ids)}))
 
     def letters(self, ids: Sequence[int]) -> Mapping[int, str]:
-        """Whose key seals these letters, as far as they have one."""
+        """Map dead-letter IDs to key owners, omitting unencrypted dead letters."""
         return dict(self._rows(_SQL["letters"], {"ids": list(ids)}))
 
     def seal(self, events: Sequence[StoredEvent], customers: Mapping[str, str]) -> None:
-        """Replace the events of these positions. `customers`: the new names in the read model, by order."""
+        """Replace events by position. `customers` maps order IDs to the pseudonyms to store in the read model."""
         arguments = {
             "positions": [event.position for event in events],
             "schemas": [event.schema for event in events],

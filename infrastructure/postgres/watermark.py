@@ -1,9 +1,9 @@
-"""The low-water mark: the position up to which a reader has seen everything that will ever exist.
+"""Computes the low-water mark: the event position at or below which no new event can appear.
 
-Appenders hold a shared advisory lock from before their first position is drawn until their commit. The reader notes H, the highest
-visible position, and then C, who holds the lock. Whoever can still commit a position <= H is in C; once none of C holds the lock
-any more, H is final. No time-out, no stall by transactions of strangers, and holes left by rollbacks do not matter. The mark lives
-in memory, and only the primary can give it: a standby does not show the locks.
+Writers hold a shared advisory lock from before they allocate a position until they commit. The reader records the
+highest visible position H, then the set C of lock holders. Every transaction that can still commit a position <= H is
+in C, so H is final once all of C have finished. This needs no timeout and is unaffected by unrelated transactions or
+gaps from rollbacks. The mark is kept in memory and requires the primary, because a standby does not show the locks.
 """
 
 from collections.abc import Set as AbstractSet
@@ -12,20 +12,20 @@ from dataclasses import dataclass
 
 @dataclass(slots=True)
 class LowWaterMark:
-    """The pure part: `observe` is told (H, C) again and again and answers with the mark."""
+    """Tracks the mark from repeated observations of the head position and lock holders. Does no I/O."""
 
     safe: int = 0
     _pending: tuple[int, frozenset[str]] | None = None
 
     def observe(self, head: int, holders: AbstractSet[str]) -> int:
-        """`head` must have been read in an earlier statement than `holders`."""
+        """Update and return the mark. `head` must have been read in an earlier statement than `holders`."""
         if self._pending is not None:
             waiting_head, waiting_for = self._pending
-            still = (waiting_for & holders) | _prepared_before_a_restart(holders)
-            if not still:
+            remaining = (waiting_for & holders) | _prepared_before_a_restart(holders)
+            if not remaining:
                 self.safe, self._pending = max(self.safe, waiting_head), None
             else:
-                self._pending = (waiting_head, still)
+                self._pending = (waiting_head, remaining)
         if self._pending is None:
             if holders:
                 self._pending = (head, frozenset(holders))
@@ -35,5 +35,5 @@ class LowWaterMark:
 
 
 def _prepared_before_a_restart(holders: AbstractSet[str]) -> set[str]:
-    """Prepared transactions that the server found on disk when it started: they hold under a new name, "-1/xid", what they held before."""
+    """Return prepared transactions recovered at server start. They keep their locks under a new ID, "-1/xid"."""
     return {holder for holder in holders if holder.startswith("-1/")}

@@ -1,4 +1,4 @@
-"""Who may open the pages, on Postgres: users, sessions, tries to sign in, and whose data was opened by whom."""
+"""Stores dashboard users, sessions, login attempts and the personal data access log in PostgreSQL."""
 
 from collections.abc import Sequence
 from datetime import datetime
@@ -11,7 +11,7 @@ _SQL = load("web_users")
 
 
 class WebUser(NamedTuple):
-    """`password` is its hash; None: a proxy signs him in."""
+    """A dashboard user. `password` is a hash, or None if a proxy authenticates the user."""
 
     name: str
     role: str
@@ -19,7 +19,7 @@ class WebUser(NamedTuple):
 
 
 class ListedUser(NamedTuple):
-    """A user as others may see him."""
+    """A user without the password hash."""
 
     name: str
     role: str
@@ -28,7 +28,7 @@ class ListedUser(NamedTuple):
 
 
 class DataAccessRecord(NamedTuple):
-    """Somebody has opened personal data."""
+    """A log entry for one access to personal data."""
 
     at: datetime
     who: str
@@ -36,73 +36,71 @@ class DataAccessRecord(NamedTuple):
 
 
 class WebUsers:
-    """Thread-safe. Everything may raise `StoreUnavailable`."""
+    """The dashboard's user store. Thread-safe. Any method may raise `StoreUnavailable`."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
 
     def add(self, name: str, role: str, password: str | None) -> bool:
-        """False if there is one of that name."""
-        return self._change("add", name=name, role=role, password=password)
+        """Add a user. Return False if the name is taken."""
+        return self._execute("add", name=name, role=role, password=password)
 
     def remove(self, name: str) -> bool:
-        """He is signed out as well. False if there is none of that name, here and below."""
-        return self._change("remove", name=name)
+        """Delete a user and end their sessions. Return False if the user does not exist."""
+        return self._execute("remove", name=name)
 
     def set_password(self, name: str, password: str) -> bool:
-        """Whoever is signed in under that name is signed out."""
-        return self._change("set_password", name=name, password=password)
+        """Set the password hash and end the user's sessions. Return False if the user does not exist."""
+        return self._execute("set_password", name=name, password=password)
 
     def set_role(self, name: str, role: str) -> bool:
-        """It holds from the next request on."""
-        return self._change("set_role", name=name, role=role)
+        """Set the role, effective from the next request. Return False if the user does not exist."""
+        return self._execute("set_role", name=name, role=role)
 
     def find(self, name: str) -> WebUser | None:
-        """The user of that name."""
         return next((WebUser(*row) for row in self._rows("find", name=name)), None)
 
     def all(self) -> list[ListedUser]:
-        """Everybody, by name."""
+        """Return all users, sorted by name."""
         return [ListedUser(*row) for row in self._rows("all")]
 
     def is_empty(self) -> bool:
-        """There is no user yet."""
         return bool(self._rows("is_empty")[0][0])
 
     def begin(self, token: bytes, name: str) -> None:
-        """A session; what has ended is cleared away."""
-        self._change("tidy")
-        self._change("begin", token=token, name=name)
+        """Create a session and delete expired ones."""
+        self._execute("tidy")
+        self._execute("begin", token=token, name=name)
 
     def end(self, token: bytes) -> None:
         """Sign out."""
-        self._change("end", token=token)
+        self._execute("end", token=token)
 
     def session(self, token: bytes, *, is_seen: bool = True) -> WebUser | None:
-        """Whose it is, if it is in force. `is_seen`: he is there, which is written once a minute at most."""
-        for name, role, is_old in self._rows("session", token=token):
-            if is_old and is_seen:
-                self._change("seen", token=token)
+        """Return the user of a valid session. By default, also record activity, at most once a minute."""
+        for name, role, needs_refresh in self._rows("session", token=token):
+            if needs_refresh and is_seen:
+                self._execute("seen", token=token)
             return WebUser(name, role, None)
         return None
 
     def count_try(self, who: str) -> int:
-        """The how manieth it is within a quarter of an hour; counted before the password is looked at."""
+        """Record a login attempt and return the count for the 15-minute window. Call before checking the password."""
         return int(self._rows("try", who=who)[0][0])
 
     def forgive(self, who: str) -> None:
-        """Nothing is held against him any more."""
-        self._change("forgive", who=who)
+        """Reset the count of login attempts."""
+        self._execute("forgive", who=who)
 
     def note_openings(self, who: str, whats: Sequence[str]) -> None:
-        """Record whose personal data he opened."""
-        self._change("opened", who=who, whats=list(whats))
+        """Log a user's access to personal data."""
+        self._execute("opened", who=who, whats=list(whats))
 
     def openings(self, limit: int) -> list[DataAccessRecord]:
-        """What was recorded, the latest first."""
+        """Return the access log, newest first."""
         return [DataAccessRecord(*row) for row in self._rows("openings", limit=limit)]
 
-    def _change(self, statement: str, /, **arguments: Any) -> bool:  # noqa: ANN401 - columns
+    def _execute(self, statement: str, /, **arguments: Any) -> bool:  # noqa: ANN401 - columns
         with self._database.connection() as connection:
             return connection.execute(_SQL[statement], arguments).rowcount > 0
 

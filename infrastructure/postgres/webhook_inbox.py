@@ -1,4 +1,4 @@
-"""What outside services told us by themselves, until all was done that follows from it."""
+"""A PostgreSQL inbox that stores incoming webhooks until they are processed."""
 
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
@@ -13,44 +13,47 @@ from orderwright.infrastructure.postgres.database import Connection, transaction
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("hints")
-_LONGEST = 500
+_MAX_ERROR_LENGTH = 500
 
 
 class PostgresWebhookInbox:
     def __init__(self, connection: Callable[[], AbstractContextManager[Connection]]) -> None:
         self._connection = connection
 
-    def keep(self, hint: WebhookEvent) -> bool:
-        """True if it is new."""
+    def keep(self, webhook: WebhookEvent) -> bool:
+        """Store a webhook. Return False if it is a duplicate."""
         with self._connection() as connection:
-            return connection.execute(_SQL["keep"], asdict(hint)).rowcount == 1
+            return connection.execute(_SQL["keep"], asdict(webhook)).rowcount == 1
 
     def take(self, limit: int) -> Sequence[tuple[WebhookEvent, int]]:
-        """Some that are due, each with how often it was taken."""
+        """Claim up to `limit` due webhooks and return each with its attempt count."""
         with self._connection() as connection:
             rows = connection.execute(_SQL["take"], {"limit": limit}).fetchall()
         names = WebhookEvent.__struct_fields__
         return [(WebhookEvent(**dict(zip(names, row, strict=False))), row[-1]) for row in rows]
 
-    def settle(self, hint: WebhookEvent, *, order_id: str = "", trouble: str = "") -> None:
-        """All was done that follows from it, or will never be."""
-        self._note("settle", hint, trouble, order_id=order_id or hint.order_id)
+    def settle(self, webhook: WebhookEvent, *, order_id: str = "", trouble: str = "") -> None:
+        """Mark a webhook as processed or abandoned."""
+        self._update("settle", webhook, trouble, order_id=order_id or webhook.order_id)
 
-    def put_off(self, hint: WebhookEvent, pause: timedelta, trouble: str) -> None:
-        self._note("put_off", hint, trouble, pause=pause)
+    def put_off(self, webhook: WebhookEvent, pause: timedelta, trouble: str) -> None:
+        self._update("put_off", webhook, trouble, pause=pause)
 
     def forget(self) -> int:
-        """Remove what is old."""
+        """Delete webhooks that are past their retention period."""
         with self._connection() as connection:
             return connection.execute(_SQL["forget"], {}).rowcount
 
     def hasten(self, order_id: str, steps: Sequence[Step], part: int | None) -> tuple[Sequence[Step], bool]:
-        """What waits for an answer of the outside asks again now. True: something is asking at this moment, and may hear the old answer."""
-        wanted = {"order": order_id, "steps": list(steps), "part": part}
+        """Make the runs that are polling an external service due now.
+
+        Return their steps, and whether a lookup is already in progress and so may get a stale response.
+        """
+        arguments = {"order": order_id, "steps": list(steps), "part": part}
         with self._connection() as connection, transaction(connection):
-            hastened = [Step(step) for (step,) in connection.execute(_SQL["hasten"], wanted)]
-            [(is_asking,)] = connection.execute(_SQL["is_asking"], wanted).fetchall()
-        return hastened, bool(is_asking)
+            expedited = [Step(step) for (step,) in connection.execute(_SQL["hasten"], arguments)]
+            [(in_progress,)] = connection.execute(_SQL["is_asking"], arguments).fetchall()
+        return expedited, bool(in_progress)
 
     def tally(self) -> Tally:
         with self._connection() as connection:
@@ -58,11 +61,15 @@ class PostgresWebhookInbox:
         return Tally(*row)
 
     def disputes(self, limit: int) -> Sequence[tuple[str, str]]:
-        """Those that are not closed: what the gateway calls each, and the order."""
+        """Return (gateway dispute ID, order ID) for open disputes."""
         with self._connection() as connection:
             return connection.execute(_SQL["disputes"], {"limit": limit}).fetchall()
 
-    def _note(self, name: str, hint: WebhookEvent, trouble: str, **more: Any) -> None:  # noqa: ANN401 - columns
-        known = {"service": hint.service, "id": hint.id, "trouble": trouble[:_LONGEST].replace("\0", "")}
+    def _update(self, name: str, webhook: WebhookEvent, trouble: str, **extra: Any) -> None:  # noqa: ANN401 - columns
+        arguments = {
+            "service": webhook.service,
+            "id": webhook.id,
+            "trouble": trouble[:_MAX_ERROR_LENGTH].replace("\0", ""),
+        }
         with self._connection() as connection:
-            connection.execute(_SQL[name], known | more)
+            connection.execute(_SQL[name], arguments | extra)

@@ -1,7 +1,7 @@
-"""Read models on Postgres: the tables, the projector that keeps them up to date, rebuild, check and queries.
+"""Read models in PostgreSQL: tables, projector, rebuild, verification and queries.
 
-The rules are pure and live in `application.projections`; here is what loads the rows a batch touches, saves those that changed,
-and moves the checkpoint in the same transaction.
+The pure projection logic is in `application.projections`. This package loads the rows that a batch affects, saves the
+changes and advances the checkpoint in the same transaction.
 """
 
 from orderwright.application.projections.read_models import Difference, ProjectionStatus

@@ -1,10 +1,8 @@
-"""Apply facts to a read model up to the first that it cannot take.
+"""Applies a batch of events to a read model, stopping at the first event that fails.
 
-Which fact of a batch is at fault a failed batch does not say: it is rolled back to its savepoint and tried in halves, until one
-fact alone fails. What comes before it stays applied.
-
-    undecodable, refused by the fold or by the table   stops this projection, with position and reason
-    connection lost, time-out, deadlock                nobody's fault: raised, the transaction is tried again later
+A failed batch is rolled back to its savepoint and bisected to find the failing event. Earlier events stay applied. An
+event that is undecodable, or that the projection or table rejects, stops this projection. Transient errors (lost
+connection, timeout, deadlock) are raised so that the transaction is retried.
 """
 
 from collections.abc import Sequence
@@ -17,48 +15,48 @@ from orderwright.domain.errors import OrderwrightError
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.projections.models import ReadModel
 
-_NOBODYS_FAULT = (psycopg.OperationalError, psycopg.InterfaceError, MemoryError)
-_LONGEST_REASON = 500
+_TRANSIENT_ERRORS = (psycopg.OperationalError, psycopg.InterfaceError, MemoryError)
+_MAX_REASON_LENGTH = 500
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Stop:
-    """The fact at which a projection stopped, and why."""
+    """The event at which a projection stopped, and the reason."""
 
     position: int
     stream: str
     reason: str
 
 
-def apply(connection: Connection, model: ReadModel, facts: Sequence[EventEnvelope]) -> Stop | None:
-    """Apply the facts that the model reads, inside the caller's transaction."""
-    own = [fact for fact in facts if fact.category in model.categories]
-    if Undecodable not in {fact.kind for fact in own}:
-        return _apply(connection, model, own)
-    place = next(place for place, fact in enumerate(own) if fact.kind is Undecodable)
-    return _apply(connection, model, own[:place]) or _stop(own[place], own[place].event)
+def apply(connection: Connection, model: ReadModel, events: Sequence[EventEnvelope]) -> Stop | None:
+    """Apply the events in the model's categories, inside the caller's transaction."""
+    relevant = [envelope for envelope in events if envelope.category in model.categories]
+    if Undecodable not in {envelope.kind for envelope in relevant}:
+        return _apply(connection, model, relevant)
+    index = next(index for index, envelope in enumerate(relevant) if envelope.kind is Undecodable)
+    return _apply(connection, model, relevant[:index]) or _stop(relevant[index], relevant[index].event)
 
 
-def _apply(connection: Connection, model: ReadModel, facts: Sequence[EventEnvelope]) -> Stop | None:
-    if not facts:
+def _apply(connection: Connection, model: ReadModel, events: Sequence[EventEnvelope]) -> Stop | None:
+    if not events:
         return None
     try:
         with connection.transaction():
-            model.apply(connection, facts)
-    except _NOBODYS_FAULT:
+            model.apply(connection, events)
+    except _TRANSIENT_ERRORS:
         raise
-    except Exception as error:  # noqa: BLE001 - whatever it is, it must be seen and must not stop the other projections
-        if len(facts) == 1:
-            return _stop(facts[0], error)
-        middle = len(facts) // 2
-        return _apply(connection, model, facts[:middle]) or _apply(connection, model, facts[middle:])
+    except Exception as error:  # noqa: BLE001 - report any failure without stopping the other projections
+        if len(events) == 1:
+            return _stop(events[0], error)
+        middle = len(events) // 2
+        return _apply(connection, model, events[:middle]) or _apply(connection, model, events[middle:])
     return None
 
 
-def _stop(fact: EventEnvelope, error: Exception) -> Stop:
-    """Database errors in short: their details show whole rows."""
-    what = str(error) if isinstance(error, OrderwrightError) else f"{type(error).__name__}: {error}"
+def _stop(envelope: EventEnvelope, error: Exception) -> Stop:
+    """Describe a failure. Database error details are omitted because they contain whole rows."""
+    message = str(error) if isinstance(error, OrderwrightError) else f"{type(error).__name__}: {error}"
     if isinstance(error, psycopg.Error):
-        what = f"{type(error).__name__}: {error.diag.message_primary or 'refused'}"
-    reason = f"{fact.stream} version {fact.version} (position {fact.position}): {what}"
-    return Stop(position=fact.position, stream=fact.stream, reason=reason[:_LONGEST_REASON])
+        message = f"{type(error).__name__}: {error.diag.message_primary or 'refused'}"
+    reason = f"{envelope.stream} version {envelope.version} (position {envelope.position}): {message}"
+    return Stop(position=envelope.position, stream=envelope.stream, reason=reason[:_MAX_REASON_LENGTH])

@@ -1,7 +1,7 @@
-"""One round of one read model: the partitions that are ours are brought forward by a page.
+"""Advances this process's partitions of one read model by one page of events.
 
-Partitions that stand at the same position go on together, over one page. Those that are behind the others (taken over from a process
-that died, or just started again) go first and exactly to where the next ones stand, so that they soon go together.
+Partitions at the same position share a page. Lagging partitions, such as those taken over from a dead process, go first
+and stop exactly at the next group's position, so that the groups merge.
 """
 
 from collections.abc import Iterable, Mapping, MutableMapping
@@ -21,7 +21,7 @@ from orderwright.infrastructure.postgres.projections.models import ReadModel
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Stopped:
-    """A projection, or a partition of it, that stands before an event that it cannot take."""
+    """A projection or partition that is stopped at an event it cannot apply."""
 
     name: str
     position: int
@@ -30,11 +30,13 @@ class Stopped:
 
 @dataclass(slots=True)
 class Round:
-    """What one call of `advance` did.
+    """The result of one `advance` call.
 
-    `more`: there was more than a page; `held_back`: there are events whose turn comes when somebody else has committed; `lost`: leases
-    that are not ours any more; `changed`: there are other partitions now than we thought; `at_barrier`: read models of
-    which a partition can go no further before their number is changed.
+    - `more`: another page is available.
+    - `held_back`: some events must wait for another transaction to commit.
+    - `changed`: the set of partitions changed.
+    - `lost`: checkpoints whose leases were lost.
+    - `at_barrier`: read models with a partition that is waiting for repartitioning.
     """
 
     events: int = 0
@@ -47,78 +49,86 @@ class Round:
 
 
 class Advance:
-    """The round of one read model, inside the caller's transaction."""
+    """One catch-up iteration for one read model, inside the caller's transaction."""
 
     def __init__(
         self,
         connection: Connection,
         model: ReadModel,
         pages: Pages,
-        refused: MutableMapping[str, int],
-        done: Round,
+        failed_at: MutableMapping[str, int],
+        result: Round,
     ) -> None:
         self._connection = connection
         self._model = model
         self._pages = pages
-        self._refused = refused
-        self._done = done
+        self._failed_at = failed_at
+        self._result = result
 
     def run(self, names: list[str], mark: int) -> Mapping[str, int]:
-        """Bring these checkpoints forward; returns how far each is now, of those that were to be had."""
-        there = self._take(names)
-        reached = {one.name: one.position for one in there}
-        able = [one for one in there if one.stopped_at is None or self._refused.get(one.name) != one.stopped_at]
-        limit = min([mark, *(one.barrier for one in able if one.barrier is not None)])
-        groups = [list(some) for _, some in groupby(sorted(able, key=_place), attrgetter("position"))]
-        together: list[Checkpoint] = []
-        for place, group in enumerate(groups):
-            together += group
+        """Advance the named checkpoints. Return the new position of each one that could be locked."""
+        locked = self._lock(names)
+        reached = {checkpoint.name: checkpoint.position for checkpoint in locked}
+        runnable = [
+            checkpoint
+            for checkpoint in locked
+            if checkpoint.stopped_at is None or self._failed_at.get(checkpoint.name) != checkpoint.stopped_at
+        ]
+        limit = min([mark, *(checkpoint.barrier for checkpoint in runnable if checkpoint.barrier is not None)])
+        groups = [list(members) for _, members in groupby(sorted(runnable, key=_sort_key), attrgetter("position"))]
+        merged: list[Checkpoint] = []
+        for index, group in enumerate(groups):
+            merged += group
             after = group[0].position
-            following = groups[place + 1][0].position if place + 1 < len(groups) else limit
-            if after < following:
-                moved = self._apply_page(together, after, following)
+            next_position = groups[index + 1][0].position if index + 1 < len(groups) else limit
+            if after < next_position:
+                moved = self._apply_page(merged, after, next_position)
                 reached |= moved
-                together = [one for one in together if moved[one.name] == following]
-        if any(one.barrier is not None and reached[one.name] >= one.barrier for one in able):
-            self._done.at_barrier.append(self._model.name)
+                merged = [checkpoint for checkpoint in merged if moved[checkpoint.name] == next_position]
+        if any(
+            checkpoint.barrier is not None and reached[checkpoint.name] >= checkpoint.barrier for checkpoint in runnable
+        ):
+            self._result.at_barrier.append(self._model.name)
         return reached
 
-    def _take(self, names: list[str]) -> list[Checkpoint]:
-        ours = checkpoints.take(self._connection, self._model.name, names)
-        there = checkpoints.read(self._connection, ours) if ours else []
-        self._done.changed |= len(there) < len(ours)
-        return there
+    def _lock(self, names: list[str]) -> list[Checkpoint]:
+        acquired = checkpoints.take(self._connection, self._model.name, names)
+        locked = checkpoints.read(self._connection, acquired) if acquired else []
+        self._result.changed |= len(locked) < len(acquired)
+        return locked
 
     def _apply_page(self, group: list[Checkpoint], after: int, up_to: int) -> dict[str, int]:
-        page = self._pages.read(self._connection, after=after, up_to=up_to, only=_only(group))
+        page = self._pages.read(self._connection, after=after, up_to=up_to, only=_partition_filter(group))
         stop = apply(self._connection, self._model, page.facts)
         reach("before_checkpoint")
         if stop is not None:
             return self._halt(group, stop)
-        checkpoints.move(self._connection, [one.name for one in group], page.last)
-        self._done.events = max(self._done.events, len(page.facts))
-        self._done.more |= page.full
-        return {one.name: page.last for one in group}
+        checkpoints.move(self._connection, [checkpoint.name for checkpoint in group], page.last)
+        self._result.events = max(self._result.events, len(page.facts))
+        self._result.more |= page.full
+        return {checkpoint.name: page.last for checkpoint in group}
 
     def _halt(self, group: list[Checkpoint], stop: Stop) -> dict[str, int]:
-        """The partition of the event stops there; the others have come as far, and go on without it in the next round."""
+        """Stop the failing event's partition. The others advance to the same position and continue next time."""
         number = partition_of(partition_key(stop.stream), group[0].partitions)
-        (halted,) = [one.name for one in group if one.partition == number or one.partitions == 1]
-        if others := [one.name for one in group if one.name != halted]:
+        (halted,) = [
+            checkpoint.name for checkpoint in group if checkpoint.partition == number or checkpoint.partitions == 1
+        ]
+        if others := [checkpoint.name for checkpoint in group if checkpoint.name != halted]:
             checkpoints.move(self._connection, others, stop.position - 1)
-            self._done.more = True
+            self._result.more = True
         checkpoints.stop(self._connection, halted, stop.position, stop.reason)
-        self._refused[halted] = stop.position
-        self._done.stopped.append(Stopped(name=halted, position=stop.position, reason=stop.reason))
-        return {one.name: stop.position - 1 for one in group}
+        self._failed_at[halted] = stop.position
+        self._result.stopped.append(Stopped(name=halted, position=stop.position, reason=stop.reason))
+        return {checkpoint.name: stop.position - 1 for checkpoint in group}
 
 
-def _place(checkpoint: Checkpoint) -> tuple[int, int]:
+def _sort_key(checkpoint: Checkpoint) -> tuple[int, int]:
     return checkpoint.position, checkpoint.partition
 
 
-def _only(group: Iterable[Checkpoint]) -> Some | None:
-    """The partitions of the group; None if they are all that there are."""
-    mine = sorted(one.partition for one in group)
+def _partition_filter(group: Iterable[Checkpoint]) -> Some | None:
+    """Return a filter for the group's partitions, or None if the group has all of them."""
+    numbers = sorted(checkpoint.partition for checkpoint in group)
     partitions = next(iter(group)).partitions
-    return None if len(mine) == partitions else Some(partitions=partitions, mine=tuple(mine))
+    return None if len(numbers) == partitions else Some(partitions=partitions, mine=tuple(numbers))

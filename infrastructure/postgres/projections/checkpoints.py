@@ -1,7 +1,7 @@
-"""Checkpoints: how far each partition of each read model is. A read model that is not partitioned has one, under its own name.
+"""Checkpoints: the last event position applied to each partition of each read model.
 
-They change only in the transaction that changes the rows; whoever reads one to go on from it locks it until the commit. How their
-number changes is told in 0009_partitions.sql.
+An unpartitioned read model has one checkpoint, named after the model. A checkpoint is locked until commit and updated
+in the same transaction as the model's rows. See 0009_partitions.sql for repartitioning.
 """
 
 from collections.abc import Iterable, Sequence
@@ -15,7 +15,7 @@ _SQL = load("projections")
 
 @dataclass(frozen=True, slots=True)
 class Checkpoint:
-    """`barrier`: no further than that for now, because the number of partitions is about to change."""
+    """The progress of one partition. During repartitioning it must not advance past `barrier`."""
 
     name: str
     position: int
@@ -26,60 +26,63 @@ class Checkpoint:
 
 
 def model_of(name: str) -> str:
-    """The read model that a checkpoint is of."""
+    """Return the read model name for a checkpoint name."""
     return name.partition("/")[0]
 
 
 def names(connection: Connection, models: Iterable[str]) -> list[str]:
-    """The checkpoints that there are, and those that a read model that has not begun will have."""
+    """Return the models' checkpoint names, including those of models that have not started."""
     rows = connection.execute(_SQL["names"], {"models": list(models)})
     return [name or model for model, name in rows]
 
 
-def take(connection: Connection, model: str, wanted: Sequence[str]) -> list[str]:
-    """Those of the checkpoints that nobody else works at; they are ours until the commit."""
-    if list(wanted) == [model]:
+def take(connection: Connection, model: str, checkpoint_names: Sequence[str]) -> list[str]:
+    """Try to lock checkpoints until commit, and return the names of those acquired."""
+    if list(checkpoint_names) == [model]:
         return [model] if connection.execute(_SQL["take"], {"name": model}).fetchone() == (True,) else []
-    return [name for (name,) in connection.execute(_SQL["take_partitions"], {"model": model, "names": list(wanted)})]
+    return [
+        name
+        for (name,) in connection.execute(_SQL["take_partitions"], {"model": model, "names": list(checkpoint_names)})
+    ]
 
 
-def read(connection: Connection, wanted: Sequence[str]) -> list[Checkpoint]:
-    """Those that there are, locked until the commit. One of a read model that has not begun is made."""
-    found = _read(connection, wanted)
-    if not found and len(wanted) == 1 and model_of(wanted[0]) == wanted[0]:
-        connection.execute(_SQL["begin"], {"name": wanted[0]})
-        found = _read(connection, wanted)
-    return found
+def read(connection: Connection, checkpoint_names: Sequence[str]) -> list[Checkpoint]:
+    """Read checkpoints and lock them until commit. Create the checkpoint of a model that has not started."""
+    checkpoints = _read(connection, checkpoint_names)
+    if not checkpoints and len(checkpoint_names) == 1 and model_of(checkpoint_names[0]) == checkpoint_names[0]:
+        connection.execute(_SQL["begin"], {"name": checkpoint_names[0]})
+        checkpoints = _read(connection, checkpoint_names)
+    return checkpoints
 
 
 def whole(connection: Connection, model: str) -> list[Checkpoint]:
-    """All of a read model, locked until the commit, in which their number cannot change either."""
+    """Read and lock all of a model's checkpoints, which also blocks repartitioning until commit."""
     read(connection, [model])
     return read(connection, names(connection, [model]))
 
 
-def move(connection: Connection, which: Iterable[str], position: int) -> None:
-    """Move checkpoints; what had stopped runs again."""
-    connection.execute(_SQL["move"], {"names": list(which), "position": position})
+def move(connection: Connection, checkpoint_names: Iterable[str], position: int) -> None:
+    """Set the position of checkpoints and clear their stopped state."""
+    connection.execute(_SQL["move"], {"names": list(checkpoint_names), "position": position})
 
 
 def stop(connection: Connection, name: str, at: int, reason: str) -> None:
-    """Leave a checkpoint before an event that cannot be taken."""
+    """Mark a checkpoint as stopped just before the failing event."""
     connection.execute(_SQL["stop"], {"name": name, "position": at - 1, "stopped_at": at, "reason": reason})
 
 
 def want_partitions(connection: Connection, model: str, partitions: int) -> bool:
-    """Ask for so many partitions; True if it has that many now, False if the partitions first have to come to one position."""
+    """Request a partition count. Return False if the partitions must first reach the same position."""
     return connection.execute(_SQL["want_partitions"], {"name": model, "partitions": partitions}).fetchone() == (True,)
 
 
 def swap_partitions(connection: Connection, model: str) -> bool:
-    """Change the number of partitions if it is time to; tells whether that was so."""
+    """Apply a pending partition count if the partitions are ready. Return whether it was applied."""
     return connection.execute(_SQL["swap_partitions"], {"name": model}).fetchone() == (True,)
 
 
-def _read(connection: Connection, wanted: Sequence[str]) -> list[Checkpoint]:
-    rows = connection.execute(_SQL["checkpoints"], {"names": list(wanted)}).fetchall()
+def _read(connection: Connection, checkpoint_names: Sequence[str]) -> list[Checkpoint]:
+    rows = connection.execute(_SQL["checkpoints"], {"names": list(checkpoint_names)}).fetchall()
     return [
         Checkpoint(name, position, stopped_at, partitions, partition or 0, barrier)
         for name, position, stopped_at, partitions, partition, barrier in rows

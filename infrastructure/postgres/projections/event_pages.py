@@ -1,7 +1,7 @@
-"""Pages of events in the global order, read and decoded once for all projections that stand at the same place.
+"""Reads pages of events in global order, decoding each page once for all projections at that position.
 
-Of an event that no read model looks into only its type is read, which must be known all the same. An event that cannot be decoded does
-not fail the page: an `Undecodable` takes its place, and only the projections that read its category stop at it.
+If no read model needs an event's payload, only its type is read, and that type must still be known. An event that
+cannot be decoded is replaced by `Undecodable`, which stops only the projections that read its category.
 """
 
 from collections.abc import Iterable
@@ -19,12 +19,12 @@ from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.serialization import codec
 
 _SQL = load("projections")
-_AT_ONCE = 1000 if capabilities.has_stream_chunked() else 1  # rows that are decoded while the database sends the next
+_CHUNK_SIZE = 1000 if capabilities.has_stream_chunked() else 1  # rows decoded while the server sends more
 
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """Facts after one position; `last` is the position up to which there is nothing else, `full` says that more may follow."""
+    """A page of events that covers all positions up to `last`. If it is `full`, more may follow."""
 
     facts: list[EventEnvelope]
     last: int
@@ -33,47 +33,47 @@ class Page:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Some:
-    """Some partitions of so many."""
+    """Selected partition numbers, out of a total of `partitions`."""
 
     partitions: int
     mine: tuple[int, ...]
 
 
 class Pages:
-    """Reads pages and remembers the last one."""
+    """Reads pages of events and caches the last one."""
 
     def __init__(self, *, size: int, models: Iterable[ReadModel]) -> None:
-        wanted = list(models)
-        looked_into = frozenset[type[Any]]().union(*(model.looks_into for model in wanted))
+        read_models = list(models)
+        decoded_types = frozenset[type[Any]]().union(*(model.looks_into for model in read_models))
         self._size = size
-        self._categories = frozenset[str]().union(*(model.categories for model in wanted))
-        self._unread = [name for name, kind in EVENT_TYPES.items() if kind not in looked_into]
-        self._last: tuple[tuple[int, int, Some | None], Page] | None = None
+        self._categories = frozenset[str]().union(*(model.categories for model in read_models))
+        self._skipped_types = [name for name, kind in EVENT_TYPES.items() if kind not in decoded_types]
+        self._cached: tuple[tuple[int, int, Some | None], Page] | None = None
 
     def read(self, connection: Connection, *, after: int, up_to: int, only: Some | None = None) -> Page:
-        """The next page, of all partitions or of some; `up_to` must not be beyond the low-water mark."""
-        if self._last is None or self._last[0] != (after, up_to, only):
-            self._last = (after, up_to, only), self._read(connection, after, up_to, only)
-        return self._last[1]
+        """Return the next page, optionally filtered by partition. `up_to` must not exceed the low-water mark."""
+        if self._cached is None or self._cached[0] != (after, up_to, only):
+            self._cached = (after, up_to, only), self._read(connection, after, up_to, only)
+        return self._cached[1]
 
     def forget(self) -> None:
-        """Give the memory back."""
-        self._last = None
+        """Free the cached page."""
+        self._cached = None
 
     def _read(self, connection: Connection, after: int, up_to: int, only: Some | None) -> Page:
-        """Planned anew each time: only names that the planner sees are looked up by their hash."""
-        arguments: dict[str, Any] = {"after": after, "up_to": up_to, "limit": self._size, "unread": self._unread}
+        """Run the query unprepared, because the planner hashes the list of type names only if it sees the values."""
+        arguments: dict[str, Any] = {"after": after, "up_to": up_to, "limit": self._size, "unread": self._skipped_types}
         if only is not None:
             arguments |= {"partitions": only.partitions, "mine": list(only.mine)}
         query = _SQL["page" if only is None else "page_of_partitions"]
-        rows = connection.cursor().stream(query, arguments, binary=True, size=_AT_ONCE)
-        facts, count, last = self._facts(rows)
+        rows = connection.cursor().stream(query, arguments, binary=True, size=_CHUNK_SIZE)
+        facts, count, last = self._decode_rows(rows)
         full = count == self._size
         return Page(facts, last if full else up_to, full)
 
-    def _facts(self, rows: Iterable[tuple[Any, ...]]) -> tuple[list[EventEnvelope], int, int]:
+    def _decode_rows(self, rows: Iterable[tuple[Any, ...]]) -> tuple[list[EventEnvelope], int, int]:
         count = position = 0
-        facts, streams, wanted, kinds, decode = (
+        envelopes, streams, categories, kinds, decode = (
             list[EventEnvelope](),
             Streams(),
             self._categories,
@@ -83,7 +83,7 @@ class Pages:
         for position, stream, version, name, schema, data, at, actor in rows:
             count += 1
             category, subject, part = streams[stream]
-            if category in wanted:
+            if category in categories:
                 event: object = None
                 if data is not None or (kind := kinds.get((name, schema))) is None:
                     try:
@@ -91,5 +91,7 @@ class Pages:
                     except Poison as error:
                         event = Undecodable(str(error))
                     kind = type(event)
-                facts.append(EventEnvelope(position, stream, version, kind, event, at, category, subject, part, actor))
-        return facts, count, position
+                envelopes.append(
+                    EventEnvelope(position, stream, version, kind, event, at, category, subject, part, actor)
+                )
+        return envelopes, count, position

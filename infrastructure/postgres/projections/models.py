@@ -1,6 +1,6 @@
-"""The read models: which tables each has, which streams it reads, and how a batch of facts changes it.
+"""Read model definitions: their tables, the streams they read and how they apply events.
 
-Work is per batch: one query for the rows that the facts touch, the pure fold, one COPY for those that changed.
+Each batch takes one query to load the affected rows, a pure projection function, and one COPY to save the changes.
 """
 
 from collections import Counter
@@ -25,11 +25,10 @@ _SQL = load("read_models")
 
 
 class ReadModel(Protocol):
-    """`apply` works inside the caller's transaction and sees only facts of `categories`, in the global order.
+    """A read model. `apply` runs in the caller's transaction and receives the events of `categories` in global order.
 
-    `looks_into` are the events whose content it needs; of the others it is told that they happened.
-
-    Rows belong to one partition each, unless the model is `mixed`: then some are added to by all, and stay locked until the commit.
+    Only events in `decoded_types` carry a payload. Each row belongs to one partition, unless `has_shared_rows` is set:
+    then all partitions update some rows, which stay locked until commit.
     """
 
     @property
@@ -47,7 +46,7 @@ class ReadModel(Protocol):
     @property
     def mixed(self) -> bool: ...
 
-    def apply(self, connection: Connection, facts: Sequence[EventEnvelope]) -> None: ...
+    def apply(self, connection: Connection, events: Sequence[EventEnvelope]) -> None: ...
 
 
 class OrderSummaries:
@@ -56,7 +55,7 @@ class OrderSummaries:
     name = "order_summary"
     categories = ORDER_CATEGORIES
     looks_into = order_summary.LOOKS_INTO
-    mixed = True  # the counts of stages
+    mixed = True  # the counts per stage
     summaries = Table(
         "order_summary_v1",
         dict.fromkeys(["order_id", "customer_id", "country", "currency", "payment", "fulfillment"], "text")
@@ -73,25 +72,25 @@ class OrderSummaries:
     counts = Table("pipeline_counts_v1", {"stage": "text", "orders": "int8"})
     tables = (summaries, counts)
 
-    def apply(self, connection: Connection, facts: Sequence[EventEnvelope]) -> None:
-        fresh = {fact.subject for fact in facts if fact.kind is OrderPlaced}
-        known = {fact.subject for fact in facts} - fresh
-        rows = self.read(connection, known) if known else {}
+    def apply(self, connection: Connection, events: Sequence[EventEnvelope]) -> None:
+        new_ids = {event.subject for event in events if event.kind is OrderPlaced}
+        existing_ids = {event.subject for event in events} - new_ids
+        rows = self.read(connection, existing_ids) if existing_ids else {}
         before = Counter(row.stage for row in rows.values())
-        changed = order_summary.project(rows, facts).values()
-        self._save(connection, changed, fresh)
+        changed = order_summary.project(rows, events).values()
+        self._save(connection, changed, new_ids)
         self._count(connection, before, Counter(row.stage for row in changed))
 
     @staticmethod
     def read(connection: Connection, order_ids: Iterable[str]) -> dict[str, OrderSummary]:
-        """The rows of these orders."""
-        found = connection.execute(_SQL["summaries"], {"orders": list(order_ids)}, binary=True)
-        return {row[0]: OrderSummary(*row) for row in found}
+        """Return the summaries of these orders."""
+        cursor = connection.execute(_SQL["summaries"], {"orders": list(order_ids)}, binary=True)
+        return {row[0]: OrderSummary(*row) for row in cursor}
 
-    def _save(self, connection: Connection, changed: Iterable[OrderSummary], fresh: set[str]) -> None:
+    def _save(self, connection: Connection, changed: Iterable[OrderSummary], new_ids: set[str]) -> None:
         values = attrgetter(*self.summaries.columns)
-        new = [values(row) for row in changed if row.order_id in fresh]
-        old = [values(row) for row in changed if row.order_id not in fresh]
+        new = [values(row) for row in changed if row.order_id in new_ids]
+        old = [values(row) for row in changed if row.order_id not in new_ids]
         if new:
             self.summaries.insert(connection, new)
         if old:
@@ -99,13 +98,13 @@ class OrderSummaries:
 
     @staticmethod
     def _count(connection: Connection, before: Mapping[str, int], after: Mapping[str, int]) -> None:
-        """Every stage has its row from the first batch on, so the table does not depend on how facts are cut into batches."""
+        """Update the counts. Every stage gets a row, so the table's contents do not depend on batch boundaries."""
         change = [after.get(stage, 0) - before.get(stage, 0) for stage in STAGES]
         connection.execute(_SQL["add_counts"], {"stages": list(STAGES), "change": change})
 
 
 class StockLevels:
-    """What is where, and who waits for it."""
+    """Stock levels and backorders per warehouse and SKU."""
 
     name = "stock_levels"
     categories = frozenset({"stock"})
@@ -123,26 +122,26 @@ class StockLevels:
     )
     tables = (levels, backorders)
 
-    def apply(self, connection: Connection, facts: Sequence[EventEnvelope]) -> None:
-        changed = stock_levels.project(self._read(connection, facts), facts)
+    def apply(self, connection: Connection, events: Sequence[EventEnvelope]) -> None:
+        changed = stock_levels.project(self._read(connection, events), events)
         self.levels.upsert(connection, map(attrgetter(*self.levels.columns), changed.levels.values()))
-        gone = [place for place, quantity in changed.queued.items() if not quantity]
-        if gone:
-            connection.execute(_SQL["leave_queues"], _columns(gone, "warehouses", "skus", "orders"))
-        if len(gone) < len(changed.queued):
-            waiting = [(*place, quantity) for place, quantity in changed.queued.items() if quantity]
+        cleared = [key for key, quantity in changed.queued.items() if not quantity]
+        if cleared:
+            connection.execute(_SQL["leave_queues"], _columns(cleared, "warehouses", "skus", "orders"))
+        if len(cleared) < len(changed.queued):
+            waiting = [(*key, quantity) for key, quantity in changed.queued.items() if quantity]
             self.backorders.upsert(connection, waiting)
 
     @staticmethod
-    def _read(connection: Connection, facts: Sequence[EventEnvelope]) -> StockRows:
-        keys = _columns({stock_levels.stock_key(fact) for fact in facts}, "warehouses", "skus")
+    def _read(connection: Connection, events: Sequence[EventEnvelope]) -> StockRows:
+        keys = _columns({stock_levels.stock_key(event) for event in events}, "warehouses", "skus")
         levels = [StockLevel(*row) for row in connection.execute(_SQL["levels"], keys, binary=True)]
         rows = StockRows(levels={(level.warehouse, level.sku): level for level in levels})
-        places = {place for fact in facts if (place := stock_levels.queue_key(fact))}
-        if places:
-            arguments = _columns(places, "warehouses", "skus", "orders")
-            found = connection.execute(_SQL["queued"], arguments, binary=True)
-            rows.queued.update({(row[0], row[1], row[2]): row[3] for row in found})
+        backorder_keys = {key for event in events if (key := stock_levels.queue_key(event))}
+        if backorder_keys:
+            arguments = _columns(backorder_keys, "warehouses", "skus", "orders")
+            cursor = connection.execute(_SQL["queued"], arguments, binary=True)
+            rows.queued.update({(row[0], row[1], row[2]): row[3] for row in cursor})
         return rows
 
 
@@ -151,14 +150,16 @@ def _columns(rows: Iterable[tuple[str, ...]], *names: str) -> dict[str, Any]:
 
 
 READ_MODELS: Mapping[str, ReadModel] = {model.name: model for model in (OrderSummaries(), StockLevels(), Overview())}
-_FORMER = frozenset({"order_timeline"})
-"""Names that people still type, of what is read from the events themselves now: there is nothing to keep up to date."""
+_RETIRED_NAMES = frozenset({"order_timeline"})
+"""Former read models that are now served directly from the events. Their names are accepted and ignored."""
 
 
 def read_models(names: Iterable[str] | None = None) -> list[ReadModel]:
-    """The named read models, or all."""
-    wanted = list(READ_MODELS) if names is None else [name for name in dict.fromkeys(names) if name not in _FORMER]
-    for name in wanted:
+    """Return the named read models, or all of them."""
+    selected = (
+        list(READ_MODELS) if names is None else [name for name in dict.fromkeys(names) if name not in _RETIRED_NAMES]
+    )
+    for name in selected:
         if name not in READ_MODELS:
             raise Misconfigured(f"There is no projection {name!r}; there are {', '.join(READ_MODELS)}.")
-    return [READ_MODELS[name] for name in wanted]
+    return [READ_MODELS[name] for name in selected]

@@ -1,7 +1,7 @@
-"""Changing the number of partitions of read models, while projectors run or while none does.
+"""Changes the number of partitions of read models, whether or not projectors are running.
 
-Asking is all that is done here: the projectors bring their partitions to one position and change the number themselves. Where all
-stand at one position already, as a single partition always does, it is changed at once.
+The change is immediate if all partitions are at the same position. Otherwise it is recorded as a request, and the
+projectors apply it once they have aligned their partitions.
 """
 
 from collections.abc import Iterable
@@ -18,7 +18,7 @@ from orderwright.infrastructure.postgres.projections.session import connect
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Partitioning:
-    """`done`: the read model has that many partitions now; else it will once each has come to the position of the furthest."""
+    """The result of a repartitioning request. `done` is False until all partitions reach the same position."""
 
     name: str
     partitions: int
@@ -26,14 +26,14 @@ class Partitioning:
 
 
 def partition(dsn: str, partitions: int, names: Iterable[str] | None = None) -> list[Partitioning]:
-    """Ask for so many partitions. Repeating it changes nothing; asking for the present number gives up a change under way."""
+    """Request a partition count. Idempotent. Requesting the current count cancels a pending change."""
     if not 1 <= partitions <= MOST:
         raise Misconfigured(f"a read model has 1 to {MOST} partitions, not {partitions}")
-    wanted = [model.name for model in read_models(names)]
+    model_names = [model.name for model in read_models(names)]
     with translated(), connect(dsn, application="orderwright partitions") as connection:
-        found = [
+        results = [
             Partitioning(name=n, partitions=partitions, done=checkpoints.want_partitions(connection, n, partitions))
-            for n in wanted
+            for n in model_names
         ]
         AppendNotifier().ring(connection)
-    return found
+    return results

@@ -1,4 +1,4 @@
-"""What the command line and the console ask of the read models. Everything is bounded: a limit and a keyset cursor."""
+"""Read model queries for the CLI and the dashboard. Lists use a limit and keyset pagination."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -21,7 +21,7 @@ _SQL = load("read_models")
 
 @dataclass(frozen=True, slots=True)
 class TimelineEntry:
-    """One event of an order, in words."""
+    """One event of an order, with a human-readable summary."""
 
     order_id: str
     position: int
@@ -32,50 +32,50 @@ class TimelineEntry:
     summary: str
 
 
-def _stuck(order: OrderSummary) -> list[str]:
-    """What a person has to look at in the order itself."""
+def _blocking_reasons(order: OrderSummary) -> list[str]:
+    """Return the reasons why the order's own state needs an operator's attention."""
     unpaid = ["sent, not paid"] if order.payment == "unpaid" and order.outcome is None else []
     return unpaid + [f"hold {reason}" for reason in order.holds if order.stage == "held"]
 
 
 class ReadModelQueries:
-    """Thread-safe; shares the pool that it is given."""
+    """Runs queries on a shared connection pool. Thread-safe."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
 
     def list_orders(
-        self, wanted: OrderFilter | None = None, *, limit: int = 50, before: int | None = None
+        self, criteria: OrderFilter | None = None, *, limit: int = 50, before: int | None = None
     ) -> list[OrderSummary]:
-        """The newest first; `before` is the `placed_position` of the last one that was seen."""
-        return [order.summary for order in self.page(wanted or OrderFilter(), limit=limit, before=before)]
+        """Return orders, newest first. `before` is the last `placed_position` of the previous page."""
+        return [order.summary for order in self.page(criteria or OrderFilter(), limit=limit, before=before)]
 
     def page(
-        self, wanted: OrderFilter, *, limit: int, before: int | None = None, stalled: bool = False
+        self, criteria: OrderFilter, *, limit: int, before: int | None = None, stalled: bool = False
     ) -> list[ListedOrder]:
-        """The same with what stops each of them. `stalled`: no order gets its plan, so whoever waits for one is stuck."""
-        found: Sequence[Any] = ()
+        """Return orders with their blocking reasons. If planning is `stalled`, unplanned orders count as stuck."""
+        rows: Sequence[Any] = ()
         with self._connection() as connection:
-            for statement, arguments in statements(wanted, limit=limit, before=before, stalled=stalled):
-                # planned anew each time: only what the planner sees can it look up in its statistics
-                found = connection.execute(statement, arguments, binary=True, prepare=False).fetchall()
-                if len(found) == limit:
+            for statement, arguments in statements(criteria, limit=limit, before=before, stalled=stalled):
+                # Not prepared: the planner needs the parameter values to use its statistics.
+                rows = connection.execute(statement, arguments, binary=True, prepare=False).fetchall()
+                if len(rows) == limit:
                     break
         return [
-            ListedOrder(order, _stuck(order) + stopped)
-            for order, stopped in ((OrderSummary(*row[:-1]), row[-1]) for row in found)
+            ListedOrder(order, _blocking_reasons(order) + stopped)
+            for order, stopped in ((OrderSummary(*row[:-1]), row[-1]) for row in rows)
         ]
 
     def get_order(self, order_id: str) -> OrderSummary | None:
-        """The order, if the projection has seen it."""
+        """Return the order's summary, or None if it has not been projected yet."""
         for row in self._rows("summaries", {"orders": [order_id]}):
             return OrderSummary(*row)
         return None
 
     def timeline(self, order_id: str, *, after: int = 0, limit: int = 1000) -> list[TimelineEntry]:
-        """The events of an order after a position, the oldest first; from the events themselves, so it is never behind."""
-        found = recorded(self._rows("timeline", {"order_id": order_id, "after": after, "limit": limit}))
-        return [TimelineEntry(*row) for row in order_timeline.project(map(of, found))]
+        """Return an order's events after a position, oldest first. Reads the event store, so it never lags."""
+        rows = recorded(self._rows("timeline", {"order_id": order_id, "after": after, "limit": limit}))
+        return [TimelineEntry(*row) for row in order_timeline.project(map(of, rows))]
 
     def stock(
         self,
@@ -85,7 +85,7 @@ class ReadModelQueries:
         after: tuple[str, str] | None = None,
         limit: int = 1000,
     ) -> list[StockRow]:
-        """Stock by warehouse and SKU; `after` is the warehouse and SKU of the last row that was seen."""
+        """Return stock levels. `after` is the last (warehouse, SKU) of the previous page."""
         after_warehouse, after_sku = after or (None, None)
         arguments = {
             "sku": sku,
@@ -99,7 +99,10 @@ class ReadModelQueries:
     def picking(
         self, *, warehouse: str | None = None, after: tuple[int, int] = (0, 0), limit: int = 100
     ) -> list[tuple[str, int, int]]:
-        """Order, number and place of parcels that a warehouse is to send; `after` is the place and number of the last one that was seen."""
+        """Return (order ID, parcel number, position) for parcels that await shipment.
+
+        `after` is the last (position, parcel number) of the previous page.
+        """
         arguments = {
             "stages": [stage for stage in STAGES if stage not in {"closed", "cancelled"}],
             "warehouse": warehouse,
@@ -110,20 +113,20 @@ class ReadModelQueries:
         return [(row[0], row[1], row[2]) for row in self._rows("picking", arguments)]
 
     def rates(self, minutes: int) -> list[Rate]:
-        """What happened in each of the last minutes, the present one included; those without anything are left out."""
+        """Return counts per minute, including the current minute and omitting minutes without activity."""
         return [Rate(*row) for row in self._rows("rates", {"minutes": minutes})]
 
     def decisions(self, limit: int) -> list[Decision]:
-        """What people decided last, the newest first."""
+        """Return the audit log, newest first."""
         return [Decision(*row) for row in self._rows("decisions", {"limit": limit})]
 
     def counts(self) -> dict[str, int]:
-        """Orders by stage: every stage, in the order of an order's way."""
-        found: dict[str, int] = dict(self._rows("counts", {}))
-        return {stage: found.get(stage, 0) for stage in STAGES}
+        """Return the order count of every stage, in pipeline order."""
+        rows: dict[str, int] = dict(self._rows("counts", {}))
+        return {stage: rows.get(stage, 0) for stage in STAGES}
 
     def totals(self) -> list[Total]:
-        """Orders and money by status, outcome and currency; reads every order."""
+        """Return order counts and amounts by status, outcome and currency. Scans all orders."""
         return [Total(*row) for row in self._rows("totals", {})]
 
     def _rows(self, name: str, arguments: dict[str, Any]) -> Sequence[Any]:

@@ -1,11 +1,11 @@
-"""Rebuild read models from the first event, while the old ones answer and go on.
+"""Rebuilds read models from the first event while the live tables keep serving queries.
 
-    create copies aside ─► fill them page by page ─► near the head: take the projection's lock, fill up to its checkpoint,
-                                                      drop the old tables, move the copies over, move the checkpoint: COMMIT
+The rebuild fills shadow tables page by page. Near the head, one transaction locks the projection, catches up to its
+checkpoint, replaces the live tables and updates the checkpoint, so readers never see a partial table. Checkpoints never
+move backward: all partitions advance to the highest one.
 
-Nobody ever reads a half-built table. A rebuild that dies leaves copies that nobody reads; the next one drops them and starts again,
-because they may be the work of other code. The checkpoint never goes back; those of several partitions come to the furthest. Of two rebuilds of one projection the second is refused. A
-projection that meets an event that it cannot take keeps its old tables; the others are switched.
+Shadow tables left by a crashed rebuild are dropped, because different code may have built them. A concurrent rebuild of
+the same projection is rejected. A projection that cannot apply an event keeps its old tables; the others are switched.
 """
 
 import time
@@ -35,7 +35,7 @@ _EVENTS = load("events")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rebuilt:
-    """What became of one projection. `reason` is empty where it was rebuilt and switched to."""
+    """The result of rebuilding one projection. `reason` is empty on success."""
 
     name: str
     position: int
@@ -44,7 +44,7 @@ class Rebuilt:
 
 
 class PostgresRebuild:
-    """A context for one thread: `fill` until it says False, then `switch`. Leaving it early changes nothing."""
+    """A single-threaded context manager: call `fill` until done, then `switch`. Exiting early changes nothing."""
 
     def __init__(
         self, dsn: str, names: Iterable[str] | None = None, *, page: int = 20_000, switch_timeout_s: float = 60.0
@@ -75,14 +75,14 @@ class PostgresRebuild:
         try:
             for build in self._builds:
                 build.drop()
-            connection.execute(_SQL["release_rebuilds"])  # the server ends a session a moment after we have left it
+            connection.execute(_SQL["release_rebuilds"])  # closing alone would release the locks slightly later
         except psycopg.Error:
             pass  # the next rebuild drops them
         finally:
             connection.close()
 
     def fill(self) -> tuple[int, int]:
-        """Apply a page to each; (done, total) as positions. Done once they are equal."""
+        """Apply one page to each model. Return (position, target), which are equal when filling is complete."""
         connection = self._connected()
         with translated(), garbage_collector_paused():
             total = self._observe(connection)
@@ -92,20 +92,20 @@ class PostgresRebuild:
         return min((build.position for build in self._builds if not build.stop), default=total), total
 
     def switch(self) -> list[Rebuilt]:
-        """Let the new tables take the place of the old ones, each projection in one transaction."""
+        """Replace the live tables with the rebuilt ones, in one transaction per projection."""
         reach("before_switch")
         with translated(), garbage_collector_paused():
             return [self._finish(build) for build in self._builds]
 
     def _connected(self) -> Connection:
         if self._connection is None:
-            raise RuntimeError("a rebuild is used inside `with`")
+            raise RuntimeError("PostgresRebuild must be used in a `with` block")
         return self._connection
 
     @staticmethod
     def _reserve(connection: Connection, model: ReadModel) -> ShadowTables:
         if connection.execute(_SQL["reserve_rebuild"], {"name": model.name}).fetchone() != (True,):
-            raise CommandRefused(f"the projection {model.name} is being rebuilt by somebody else")
+            raise CommandRefused(f"the projection {model.name} is being rebuilt by another process")
         build = ShadowTables(connection, model, schema=BUILD)
         build.create()
         return build
@@ -118,7 +118,7 @@ class PostgresRebuild:
     def _finish(self, build: ShadowTables) -> Rebuilt:
         name = build.model.name
         if build.stop is None:
-            self._switch_patiently(build)
+            self._switch_with_retries(build)
         if build.stop is not None:
             return Rebuilt(name=name, position=build.position, rows=0, reason=build.stop.reason)
         rows: Any = (
@@ -128,18 +128,18 @@ class PostgresRebuild:
         )
         return Rebuilt(name=name, position=build.position, rows=rows[0])
 
-    def _switch_patiently(self, build: ShadowTables) -> None:
-        """A reader of the old table may be slow, and everybody would queue behind our wish to drop it."""
+    def _switch_with_retries(self, build: ShadowTables) -> None:
+        """Retry the switch with a short lock timeout, so that queries do not queue behind a blocked DROP TABLE."""
         deadline = time.monotonic() + self._switch_timeout_s
         position = build.position
         while True:
             try:
                 return self._switch(build)
             except pg.LockNotAvailable as error:
-                build.position = position  # what was caught up is rolled back
+                build.position = position  # the catch-up was rolled back
                 if time.monotonic() > deadline:
                     raise StoreUnavailable(
-                        f"{build.model.name} is being read or written without a pause; nothing was switched"
+                        f"timed out locking {build.model.name}; nothing was switched, retry when it is less busy"
                     ) from error
 
     def _switch(self, build: ShadowTables) -> None:
@@ -147,13 +147,13 @@ class PostgresRebuild:
         with connection.transaction():
             connection.execute("SET LOCAL lock_timeout = '500ms'")
             connection.execute(_SQL["wait_for"], {"name": name})
-            there = checkpoints.whole(connection, name)
-            position = max(one.position for one in there)
+            locked = checkpoints.whole(connection, name)
+            position = max(checkpoint.position for checkpoint in locked)
             while build.fill(self._pages, up_to=position):
                 pass
             if build.stop is not None:
                 return
             build.put_live()
-            checkpoints.move(connection, [one.name for one in there], build.position)
+            checkpoints.move(connection, [checkpoint.name for checkpoint in locked], build.position)
             connection.execute(_SQL["rebuilt"], {"name": name})
             reach("before_switch_commit")

@@ -1,4 +1,4 @@
-"""The one connection that a projector, a rebuild or a check works on."""
+"""Database connections for the projector, rebuilds and verification."""
 
 import gc
 from collections.abc import Iterator
@@ -15,7 +15,7 @@ IDLE = "60s"
 
 
 def connect(dsn: str, *, application: str, statement_timeout: str = "30s", **session: str) -> Connection:
-    """A connection with deadlines, in autocommit, that reads and writes JSON fast."""
+    """Open an autocommit connection with timeouts and fast JSON serialization."""
     settings = {"statement_timeout": statement_timeout, "client_min_messages": "warning", **session}
     connection = database.connect(dsn, application=application, writable=True, **settings)
     set_json_dumps(orjson.dumps, connection)
@@ -24,22 +24,26 @@ def connect(dsn: str, *, application: str, statement_timeout: str = "30s", **ses
 
 
 def connect_alone(dsn: str, *, application: str) -> Connection:
-    """The same for long work, with a session of its own. Raises `Misconfigured` behind a pooler, where it would be a stranger's.
+    """Open a dedicated session for long-running work. Raises `Misconfigured` behind a pooler.
 
-    Who is frozen in the midst of it loses the session, with all locks: what is done in it needs no other fence.
+    A frozen process loses the session and all its locks, so the work needs no other fencing.
     """
     connection = connect(dsn, application=application, statement_timeout="10min", idle_session_timeout=IDLE)
     if database.is_pooled(connection):
         connection.close()
         raise Misconfigured(
-            "the database is behind a connection pooler: this needs a session of its own, set direct_url to the way past it"
+            "the database is behind a connection pooler: this needs a dedicated session; "
+            "set direct_url to a URL that bypasses the pooler"
         )
     return connection
 
 
 @contextmanager
 def garbage_collector_paused() -> Iterator[None]:
-    """A page of events is thousands of objects without cycles; looking for some in it again and again costs a third of the time."""
+    """Pause garbage collection.
+
+    A page has thousands of acyclic objects, and scanning them costs a third of the time.
+    """
     was_on = gc.isenabled()
     gc.disable()
     try:

@@ -1,4 +1,4 @@
-"""How far each projection is, in how many partitions, and whether one stands still."""
+"""Reports each projection's position, lag, partition count and state."""
 
 from collections.abc import Iterable
 
@@ -12,10 +12,10 @@ _SQL = load("projections")
 
 
 def status(dsn: str, names: Iterable[str] | None = None) -> list[ProjectionStatus]:
-    """One line a projection, also for those that have not begun."""
-    wanted = [model.name for model in read_models(names)]
+    """Return the status of each projection, including those that have not started."""
+    model_names = [model.name for model in read_models(names)]
     with translated(), connect(dsn, application="orderwright status") as connection:
-        rows = connection.execute(_SQL["status"], {"names": wanted}).fetchall()
+        rows = connection.execute(_SQL["status"], {"names": model_names}).fetchall()
     return [
         ProjectionStatus(
             name=row[0],

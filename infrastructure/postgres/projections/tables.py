@@ -1,6 +1,6 @@
-"""Saving many rows at once: binary COPY, straight into the table or over a temporary one with an upsert.
+"""Bulk inserts and upserts with binary COPY. Upserts go through a temporary staging table.
 
-Measured, with 27 columns: 2 µs of client time a row, a third of what arrays and `unnest` cost.
+With 27 columns this takes 2 µs of client time per row, a third of the cost of arrays and `unnest`.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -16,26 +16,26 @@ from orderwright.infrastructure.postgres.database import Connection
 
 @dataclass(frozen=True)
 class Table:
-    """A table as we write it: the columns with their types, the first `keys` of which are the primary key."""
+    """A table's name and column types. The first `keys` columns are the primary key."""
 
     name: str
     columns: Mapping[str, str]
     keys: int = 1
 
     def insert(self, connection: Connection, rows: Iterable[Sequence[Any]]) -> None:
-        """Add rows that are not there yet."""
+        """Insert rows, which must not exist yet."""
         self._copy(connection, Identifier(self.name), rows)
 
     def upsert(self, connection: Connection, rows: Iterable[Sequence[Any]]) -> None:
         """Add rows or replace those with the same key."""
         self.stage(connection)
-        connection.execute(self._empty)
-        self._copy(connection, self._staged, rows)
+        connection.execute(self._clear_staging)
+        self._copy(connection, self._staging_table, rows)
         connection.execute(self._merge)
 
     def stage(self, connection: Connection) -> None:
-        """Make the temporary table that an upsert needs, unless it is there: a savepoint that was rolled back to may have taken it away."""
-        connection.execute(self._prepare)
+        """Create the staging table if it is missing, for example after a rollback to a savepoint."""
+        connection.execute(self._create_staging)
 
     def _copy(self, connection: Connection, target: Identifier, rows: Iterable[Sequence[Any]]) -> None:
         names = SQL(", ").join(map(Identifier, self.columns))
@@ -46,22 +46,22 @@ class Table:
                 copy.write_row(row)
 
     @property
-    def _staged(self) -> Identifier:
+    def _staging_table(self) -> Identifier:
         return Identifier("pg_temp", f"staged_{self.name}")
 
     @cached_property
-    def _prepare(self) -> sql.Composed:
-        """Where nothing but temporary tables may be written, IF NOT EXISTS is refused even if the table exists: hence the block."""
-        staged, names = self._staged, SQL(", ").join(map(Identifier, self.columns))
+    def _create_staging(self) -> sql.Composed:
+        """A DO block, because a read-only transaction rejects CREATE ... IF NOT EXISTS even if the table exists."""
+        staged, names = self._staging_table, SQL(", ").join(map(Identifier, self.columns))
         create = SQL("CREATE TEMPORARY TABLE {} ON COMMIT DELETE ROWS AS SELECT {} FROM {} WITH NO DATA")
         return SQL("DO $$ BEGIN IF to_regclass({}) IS NULL THEN {}; END IF; END $$").format(
             Literal(staged.as_string()), create.format(staged, names, Identifier(self.name))
         )
 
     @cached_property
-    def _empty(self) -> sql.Composed:
-        """An earlier batch of the same transaction may have left its rows."""
-        return SQL("DELETE FROM {}").format(self._staged)
+    def _clear_staging(self) -> sql.Composed:
+        """The statement that deletes rows staged by an earlier batch in the same transaction."""
+        return SQL("DELETE FROM {}").format(self._staging_table)
 
     @cached_property
     def _merge(self) -> sql.Composed:
@@ -71,7 +71,7 @@ class Table:
             Identifier(self.name),
             SQL(", ").join(names),
             SQL(", ").join(names),
-            self._staged,
+            self._staging_table,
             SQL(", ").join(names[: self.keys]),
             SQL(", ").join(names[self.keys :]),
             SQL(", ").join(SQL("excluded.") + name for name in names[self.keys :]),

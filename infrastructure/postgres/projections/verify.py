@@ -1,10 +1,10 @@
-"""Is a read model what its events say? A fresh fold at its checkpoint, compared row by row.
+"""Verifies read models by replaying their events up to the checkpoint and comparing every row.
 
-The fold goes into temporary tables, page by page, while the projector runs on; the last stretch and the comparison happen in one
-snapshot, so both sides stand at the same position and nobody is held up. Where partitions stand at different positions, the fold goes
-as far as the last of them, and from there for each as far as it is.
+The replay fills temporary tables while the projector keeps running. The final pages and the comparison use one
+snapshot, so both sides are at the same position and nothing is blocked. If partitions are at different positions, the
+replay goes to the lowest one and then advances each partition separately.
 
-Nothing else can be written: the transactions are read-only, in which Postgres takes writes to temporary tables and no others.
+The transactions are read-only, so PostgreSQL allows writes to temporary tables only.
 """
 
 from collections.abc import Callable, Iterable
@@ -34,52 +34,52 @@ def verify(
     limit: int = 100,
     page: int = 10_000,
 ) -> list[Difference]:
-    """At most `limit` differences a table and side; none is what should be."""
-    found: list[Difference] = []
+    """Return up to `limit` differences per table and side. An empty list means that the read models are correct."""
+    differences: list[Difference] = []
     with connect_alone(dsn, application="orderwright verify") as connection, translated():
         put_first(connection, TEMPORARY)
         for model in read_models(names):
-            fold = ShadowTables(connection, model, schema=TEMPORARY)
-            fold.create()
+            shadow = ShadowTables(connection, model, schema=TEMPORARY)
+            shadow.create()
             connection.read_only = True
             with garbage_collector_paused():
-                found += _verify(connection, fold, Pages(size=page, models=[model]), on_progress, limit)
+                differences += _verify(connection, shadow, Pages(size=page, models=[model]), on_progress, limit)
             connection.read_only = None
-            fold.drop()
-    return found
+            shadow.drop()
+    return differences
 
 
 def _verify(
-    connection: Connection, fold: ShadowTables, pages: Pages, on_progress: Callable[[int, int], object], limit: int
+    connection: Connection, shadow: ShadowTables, pages: Pages, on_progress: Callable[[int, int], object], limit: int
 ) -> list[Difference]:
-    target = min(_positions(connection, fold).values())
-    while fold.fill(pages, up_to=target):
-        on_progress(fold.position, target)
+    target = min(_positions(connection, shadow).values())
+    while shadow.fill(pages, up_to=target):
+        on_progress(shadow.position, target)
     with connection.transaction():
         connection.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
-        positions = _positions(connection, fold)
+        positions = _positions(connection, shadow)
         target = min(positions.values())
-        while fold.fill(pages, up_to=target):
-            on_progress(fold.position, target)
+        while shadow.fill(pages, up_to=target):
+            on_progress(shadow.position, target)
         for only, position in positions.items():
-            fold.stretch(pages, after=target, up_to=position, only=only)
-        return _compare(connection, fold, limit)
+            shadow.stretch(pages, after=target, up_to=position, only=only)
+        return _compare(connection, shadow, limit)
 
 
-def _positions(connection: Connection, fold: ShadowTables) -> dict[Some, int]:
-    rows = connection.execute(_SQL["positions"], {"name": fold.model.name}).fetchall()
-    found = {Some(partitions=partitions, mine=(number,)): position for position, partitions, number in rows}
-    return found or {Some(partitions=1, mine=(0,)): 0}
+def _positions(connection: Connection, shadow: ShadowTables) -> dict[Some, int]:
+    rows = connection.execute(_SQL["positions"], {"name": shadow.model.name}).fetchall()
+    positions = {Some(partitions=partitions, mine=(number,)): position for position, partitions, number in rows}
+    return positions or {Some(partitions=1, mine=(0,)): 0}
 
 
-def _compare(connection: Connection, fold: ShadowTables, limit: int) -> list[Difference]:
-    name = fold.model.name
-    found = []
-    if fold.stop is not None:
-        reason = {"position": fold.stop.position, "reason": fold.stop.reason}
+def _compare(connection: Connection, shadow: ShadowTables, limit: int) -> list[Difference]:
+    name = shadow.model.name
+    differences = []
+    if shadow.stop is not None:
+        reason = {"position": shadow.stop.position, "reason": shadow.stop.reason}
         return [Difference(projection=name, table="events", side="unreadable", row=reason)]
-    for table in fold.model.tables:
-        statement = SQL(_COMPARE).format(live=fold.live(table.name), fold=fold.copy(table.name), limit=limit)
+    for table in shadow.model.tables:
+        statement = SQL(_COMPARE).format(live=shadow.live(table.name), fold=shadow.copy(table.name), limit=limit)
         rows = connection.execute(statement)
-        found += [Difference(projection=name, table=table.name, side=side, row=row) for side, row in rows]
-    return found
+        differences += [Difference(projection=name, table=table.name, side=side, row=row) for side, row in rows]
+    return differences

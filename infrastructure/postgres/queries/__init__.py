@@ -1,18 +1,18 @@
-"""SQL by name: one file a noun, each statement headed `-- name: <name>`.
+"""Loads named SQL statements. Each statement in a file starts with a `-- name: <name>` line.
 
-`load("events")` returns the statements of `events.sql`. Files are found as package data, so checkout and wheel work alike.
+`load("events")` returns the statements of `events.sql`. The files are package data, so this also works in a wheel.
 """
 
 import re
 from functools import cache
 from importlib.resources import files
 
-_HEAD = re.compile(r"^-- name: (\w+)$", re.MULTILINE)
+_NAME_HEADER = re.compile(r"^-- name: (\w+)$", re.MULTILINE)
 
 
 @cache
-def load(noun: str) -> dict[str, bytes]:
-    """All statements of one file, by name, as bytes so that nothing can be formatted into them."""
-    text = files(__name__).joinpath(f"{noun}.sql").read_text(encoding="utf-8")
-    parts = _HEAD.split(text)[1:]
+def load(file_stem: str) -> dict[str, bytes]:
+    """Return a file's statements by name, as bytes to discourage formatting values into them."""
+    text = files(__name__).joinpath(f"{file_stem}.sql").read_text(encoding="utf-8")
+    parts = _NAME_HEADER.split(text)[1:]
     return {name: body.strip().encode() for name, body in zip(parts[::2], parts[1::2], strict=True)}

@@ -1,7 +1,7 @@
--- Circuit breakers: the shared rows, the record of their changes, and how busy the dependencies normally are.
+-- Circuit breakers: shared state, transition log and baseline call rates.
 
 -- name: read
--- With the time, also where there is no breaker yet.
+-- Returns the database time even if there are no breakers.
 SELECT t.at, b.dependency, b.version, b.state, b.since, b.why, b.forced, b.forced_until, b.failure_rate, b.troubled_since, b.openings,
     b.probe_at, b.hold_until, b.issued, b.succeeded, b.failed, b.normal_rate, b.release_rate, b.steady_until, b.tokens, b.tokens_at,
     b.permit_ids, b.permit_holders, b.permit_expiries, b.failing_orders, b.failing_passed, b.failing_times

@@ -1,4 +1,4 @@
--- How fast dependencies may be asked, by all workers together.
+-- Token buckets that rate-limit calls to external services across all workers.
 
 -- name: begin
 INSERT INTO call_rates (dependency, next_at) VALUES (%(dependency)s, '-infinity') ON CONFLICT DO NOTHING

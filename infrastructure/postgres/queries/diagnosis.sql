@@ -1,4 +1,4 @@
--- What `orderwright doctor` and the auditor ask.
+-- Health queries for `orderwright doctor` and the auditor.
 
 -- name: server
 SELECT current_setting('server_version'), current_setting('server_version_num')::integer, current_setting('fsync'),
@@ -15,7 +15,7 @@ SELECT count(*) FILTER (WHERE r.state = 'ready' AND r.due_at <= clock_timestamp(
         WHERE r.state = 'ready' AND r.due_at <= clock_timestamp() AND r.step <> ALL (%(resting)s::text[]))), 0)::double precision
 FROM step_runs r
 
--- Planning needs nothing from outside, so a run of it is done within moments. Plans are looked for among the newest events only.
+-- Planning calls no external service, so it should finish quickly. Only recent events are searched for plans.
 -- name: unplanned
 SELECT count(*), coalesce(extract(epoch FROM clock_timestamp() - min(r.due_at)), 0)::double precision,
     (SELECT extract(epoch FROM clock_timestamp() - max(e.recorded_at))::double precision
@@ -27,7 +27,7 @@ SELECT count(*), coalesce(extract(epoch FROM clock_timestamp() - min(r.due_at)),
 FROM step_runs r
 WHERE r.step = 'allocate' AND r.state IN ('ready', 'running') AND r.due_at <= clock_timestamp()
 
--- Who has a lock that somebody of ours waits for, and waits for none himself.
+-- The session that blocks an Orderwright session and is not itself blocked.
 -- name: blocker
 SELECT b.pid, b.application_name
 FROM pg_stat_activity a
@@ -86,7 +86,7 @@ SELECT m.name FROM orderwright_migrations m WHERE m.version = 0
 -- name: older_processes
 SELECT DISTINCT h.name FROM holders h WHERE h.migration < %(newest)s AND h.expires_at > clock_timestamp() ORDER BY h.name
 
--- Open orders are found by their stage; those that the read model has not seen yet, in the events. A dead run counts until it is discarded.
+-- Finds open orders by stage, or in the events if they are not yet projected. A dead run counts until discarded.
 -- name: unaccounted
 WITH placed AS (
     SELECT s.order_id
@@ -109,7 +109,7 @@ WHERE NOT EXISTS (
 ORDER BY p.order_id
 LIMIT %(limit)s
 
--- By the index of stages: the newest of each stage that is an end. NULL: all of them.
+-- Searches the newest orders of each final stage using the stage index, or all of them if `newest` is NULL.
 -- name: held_money
 SELECT s.order_id, a.until,
     EXISTS (SELECT FROM events e WHERE e.stream = 'payment-' || s.order_id AND e.type = 'VoidFailed')
@@ -135,7 +135,7 @@ SELECT s.order_id FROM order_summary_v1 s
 WHERE s.stage = ANY (%(stages)s::text[]) AND s.payment = 'unpaid'
 ORDER BY s.placed_position LIMIT %(limit)s
 
--- The carrier is asked again and again, and nothing comes of it that would be an event.
+-- Parcels for which polling the carrier has produced no new event.
 -- name: silent_parcels
 SELECT s.order_id, (p ->> 'number')::int, p ->> 'tracking'
 FROM order_summary_v1 s CROSS JOIN jsonb_array_elements(s.parcel_details) AS p
@@ -149,7 +149,7 @@ FROM order_summary_v1 s CROSS JOIN jsonb_array_elements(s.parcel_details) AS p
 WHERE s.stage = ANY (%(stages)s::text[]) AND p ->> 'state' = 'picking' AND (p ->> 'due')::timestamptz < clock_timestamp()
 ORDER BY s.placed_position LIMIT %(limit)s
 
--- Among the newest of each stage.
+-- Searches only the newest orders of each stage.
 -- name: sent_anyway
 SELECT s.order_id, (p ->> 'number')::int, p ->> 'tracking'
 FROM unnest(%(stages)s::text[]) AS ended(stage)

@@ -1,4 +1,4 @@
--- Reading and appending events. Data comes as text: psycopg's own jsonb loader halves the read rate.
+-- Reading and appending events. Data is returned as text, because psycopg's jsonb loader halves the read rate.
 
 -- name: append
 SELECT unit, outcome, stream, expected, current, at

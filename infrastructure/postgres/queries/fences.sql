@@ -1,10 +1,10 @@
--- Fences. Why they are raised and locked as they are: see 0008_fences.sql.
+-- Fencing tokens for leases stored in etcd. 0008_fences.sql explains the locking.
 
--- Lower than any epoch that is ever given out, so that whoever raises a fence finds one.
+-- Creates the fence below any real token, so that there is always a row to update.
 -- name: begin
 INSERT INTO fences (name, epoch) VALUES (%(name)s, 1) ON CONFLICT DO NOTHING
 
--- An epoch is accepted once: a cluster that was set back comes to the same revisions again.
+-- Each token is accepted only once, because a restored etcd cluster reuses revisions.
 -- name: raise
 SELECT CASE (SELECT f.epoch < %(epoch)s FROM fences f WHERE f.name = %(name)s FOR UPDATE SKIP LOCKED)
     WHEN true THEN raise_fence(%(name)s, %(epoch)s)
@@ -17,7 +17,7 @@ SELECT greatest((SELECT coalesce(max(epoch), 0) FROM fences), nextval('epochs'))
 -- name: highest
 SELECT coalesce(max(f.epoch), 0) FROM fences f
 
--- A transaction that is left open under a guard must not outlive the lease: then the server ends it, as in leases.sql.
+-- Sets a timeout so that a guarded transaction cannot outlive the lease, as in leases.sql.
 -- name: guard
 SELECT set_config('idle_in_transaction_session_timeout', %(time_ms)s::integer::text, true),
     CASE WHEN current_setting('server_version_num')::integer >= 170000 THEN

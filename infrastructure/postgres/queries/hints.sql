@@ -1,4 +1,4 @@
--- What outside services told us, and the runs that wait for them.
+-- The inbox for incoming webhooks (table `hints`), and the runs that wait for them.
 
 -- name: keep
 INSERT INTO hints (service, id, kind, about, payment, order_id)
@@ -6,7 +6,7 @@ VALUES (%(service)s, %(id)s, %(kind)s, %(about)s, %(payment)s, %(order_id)s)
 ON CONFLICT DO NOTHING
 
 -- name: take
--- Whoever takes some and vanishes leaves them to others after a minute.
+-- A claim expires after a minute, in case the process dies.
 UPDATE hints h
 SET attempts = h.attempts + 1, due_at = clock_timestamp() + interval '1 min'
 FROM (
@@ -28,12 +28,12 @@ UPDATE hints h SET due_at = clock_timestamp() + %(pause)s, trouble = %(trouble)s
 WHERE (h.service, h.id) = (%(service)s, %(id)s)
 
 -- name: forget
--- A dispute may take months.
+-- Disputes are kept longer, because they can take months.
 DELETE FROM hints h
 WHERE h.received_at < clock_timestamp() - CASE WHEN h.kind LIKE 'charge.dispute.%%' THEN interval '180 days' ELSE interval '30 days' END
 
 -- name: hasten
--- Only what was answered "later": a run that has never been tried has a time of its own, and one that failed has attempts to lose.
+-- Only runs that got a pending response. An untried run has its own schedule, and a failed one would use up attempts.
 UPDATE step_runs r
 SET due_at = clock_timestamp(), wake_at = clock_timestamp()
 WHERE r.order_id = %(order)s AND r.step = ANY (%(steps)b::text[]) AND r.part = coalesce(%(part)s, r.part)

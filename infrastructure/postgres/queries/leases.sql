@@ -1,4 +1,4 @@
--- Leases. Why the guard takes the lock that it takes: see 0006_leases.sql.
+-- Leases. 0006_leases.sql explains the lock mode of the guard.
 
 -- name: take
 SELECT take_lease(%(name)s, %(holder)s, %(time)s, %(outside)s)
@@ -16,8 +16,8 @@ WITH alive AS (
 )
 SELECT alive.id, kept.epoch FROM alive LEFT JOIN kept ON true
 
--- A transaction that is left open under a guard must not outlive the lease: then the server ends it. It knows the time that is left.
--- Whoever is frozen in the midst of a statement is not idle: for that there is a time-out from PostgreSQL 17 on, with some time to spare.
+-- Sets the idle timeout to the remaining lease time, so that a guarded transaction cannot outlive the lease.
+-- A client frozen mid-statement is not idle. On PostgreSQL 17 and later, a slightly longer timeout covers that case.
 -- name: guard
 SELECT set_config(
         'idle_in_transaction_session_timeout',

@@ -1,4 +1,4 @@
--- Dead letters: kept by the keeper, read page by page, decided about. What is listed leaves bodies and labels where they are.
+-- Storing, listing and resolving dead letters. List queries do not read bodies or headers.
 
 -- name: keep
 INSERT INTO dead_letters AS d

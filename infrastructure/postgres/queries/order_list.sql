@@ -1,5 +1,5 @@
--- The list of orders, as `order_list.py` puts it together. Each way leads to orders by one index, the newest first, and may fill a page by itself;
--- {conditions} are what else an order must be. So a page costs about the same however many orders there are.
+-- Fragments of the order list query, assembled by `order_list.py`. Each subquery reads up to a page from one index,
+-- newest first, so the cost of a page barely depends on the number of orders. {conditions} are the remaining filters.
 
 -- name: page
 SELECT s.order_id, s.customer_id, s.country, s.currency, s.payment, s.fulfillment, s.holds, s.stage, s.outcome, s.risk,
@@ -39,7 +39,7 @@ ORDER BY s.placed_position DESC LIMIT %(limit)s)
 WHERE a.sku = %(article)s AND a.placed_position < coalesce(%(before)s, 9223372036854775807) AND {conditions}
 ORDER BY a.placed_position DESC LIMIT %(limit)s)
 
--- The newest of each combination of statuses; most combinations have no order at all.
+-- Reads the newest orders for each combination of statuses. Most combinations are empty.
 -- name: by_status
 (SELECT one.placed_position
 FROM unnest({payment}::text[]) AS p(payment)
@@ -56,7 +56,7 @@ ORDER BY one.placed_position DESC LIMIT %(limit)s)
 WHERE s.order_id = ANY (ARRAY(SELECT r.order_id FROM step_runs r WHERE {is_stopped})) AND {conditions}
 ORDER BY s.placed_position DESC LIMIT %(limit)s)
 
--- What a person discarded stops its order, unless that is closed.
+-- A run that an operator discarded blocks its order, unless the order is closed.
 -- name: is_stopped
 r.state = 'dead' AND NOT EXISTS (
     SELECT FROM dead_letters d JOIN order_summary_v1 o USING (order_id)

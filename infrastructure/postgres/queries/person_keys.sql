@@ -1,4 +1,4 @@
--- The keys of people.
+-- Per-customer encryption keys.
 
 -- name: find
 SELECT owner, lookup, wrapped, master, emails, name FROM person_keys WHERE lookup = ANY (%(lookups)b::bytea[])
@@ -8,8 +8,8 @@ INSERT INTO person_keys (owner, lookup, wrapped, master, name)
 SELECT n.owner, n.lookup, n.wrapped, n.master, n.name
 FROM unnest(%(owners)b::text[], %(lookups)b::bytea[], %(wrapped)b::bytea[], %(masters)b::text[], %(names)b::text[])
     AS n(owner, lookup, wrapped, master, name)
-ORDER BY n.lookup -- the same order for everybody, so that no two wait for each other
-ON CONFLICT DO NOTHING -- also of the owner: the first processes of an installation make its own key at once
+ORDER BY n.lookup -- a fixed order prevents deadlocks
+ON CONFLICT DO NOTHING -- also on `owner`: several processes may create the installation's key concurrently
 
 -- name: read
 SELECT owner, lookup, wrapped, master, emails, name FROM person_keys WHERE owner = ANY (%(owners)b::text[])

@@ -1,9 +1,10 @@
--- What earlier releases stored of people in plain text, and its replacement. Advisory locks: see 0003_read_models.sql.
+-- Encrypts personal data that earlier releases stored in plain text. Advisory locks: see 0003_read_models.sql.
 
 -- name: is_owner
 SELECT pg_has_role(c.relowner, 'USAGE') FROM pg_class c WHERE c.oid = 'events'::regclass
 
--- Up to where the read model is, so that whoever brings it further reads what is sealed. What programs noted is nobody's.
+-- Stops at the read model's checkpoint, so that the projector continues from encrypted data. Notes written by the
+-- system are not personal data.
 -- name: events
 SELECT e.position, e.stream, e.type, e.schema, e.data::text
 FROM events e

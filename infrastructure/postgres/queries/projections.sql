@@ -1,9 +1,9 @@
--- Checkpoints, pages of events and the tables on the side. Advisory locks: see 0003_read_models.sql.
+-- Checkpoints, event pages and shadow tables. Advisory locks: see 0003_read_models.sql.
 
 -- name: take
 SELECT pg_try_advisory_xact_lock(7303, hashtext(%(name)s))
 
--- A partition locks its model as well, but so that others may: whoever rebuilds the model has that lock to itself.
+-- Also takes a shared lock on the model. A rebuild takes that lock exclusively.
 -- name: take_partitions
 SELECT n.name
 FROM unnest(%(names)s::text[]) AS n(name)

@@ -1,4 +1,4 @@
--- Rows of the read models: those that a batch touches, and those that people ask for.
+-- Read model statements for the projector, the CLI and the dashboard.
 
 -- name: summaries
 SELECT s.order_id, s.customer_id, s.country, s.currency, s.payment, s.fulfillment, s.holds, s.stage, s.outcome, s.risk,
@@ -36,7 +36,7 @@ DELETE FROM stock_backorders_v1 q
 USING unnest(%(warehouses)b::text[], %(skus)b::text[], %(orders)b::text[]) AS k(warehouse, sku, order_id)
 WHERE q.warehouse = k.warehouse AND q.sku = k.sku AND q.order_id = k.order_id
 
--- What a person has to pick, or the warehouse has not sent yet; the longest waiting first.
+-- Parcels that await picking or shipment, oldest first.
 -- name: picking
 SELECT s.order_id, (p ->> 'number')::int, s.placed_position
 FROM order_summary_v1 s CROSS JOIN jsonb_array_elements(s.parcel_details) AS p

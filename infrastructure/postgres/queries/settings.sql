@@ -1,4 +1,4 @@
--- Settings that change while the program runs.
+-- Versioned runtime settings.
 
 -- name: listen
 LISTEN orderwright_settings

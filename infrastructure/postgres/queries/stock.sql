@@ -1,4 +1,4 @@
--- The stock: its snapshots, and its events without what only people want to know of them.
+-- Stock snapshots, and stock events without their metadata.
 
 -- name: snapshots
 SELECT s.stream, s.version, s.state::text
@@ -14,7 +14,7 @@ FROM (
         (SELECT e.position FROM events e WHERE e.stream = n.stream AND e.version = n.version) AS position
     FROM unnest(%(streams)b::text[], %(versions)b::integer[], %(states)b::text[]) AS n(stream, version, state)) AS k
 WHERE k.position IS NOT NULL
-ORDER BY k.stream -- the same order for everybody, so that no two wait for each other
+ORDER BY k.stream -- a fixed order prevents deadlocks
 ON CONFLICT (stream) DO UPDATE
 SET version = excluded.version, position = excluded.position, format = excluded.format, state = excluded.state
 

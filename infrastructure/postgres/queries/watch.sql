@@ -1,4 +1,4 @@
--- What `orderwright watch` keeps, and what it tells of a day.
+-- Alert state and daily statistics for `orderwright watch`.
 
 -- name: read
 SELECT n.notes::text FROM watch_notes n
@@ -7,7 +7,7 @@ SELECT n.notes::text FROM watch_notes n
 INSERT INTO watch_notes AS n (notes) VALUES (%(notes)s::jsonb)
 ON CONFLICT (only_one) DO UPDATE SET notes = excluded.notes, written_at = clock_timestamp()
 
--- The last position before a moment. Events have no index by time, but their positions grow with it, so it is found by halves.
+-- Binary search for the last position before a time. Events have no time index, but positions increase with time.
 -- name: position_before
 WITH RECURSIVE search (low, high) AS (
     SELECT 0::bigint, (SELECT coalesce(max(e.position), 0) + 1 FROM events e)
@@ -43,6 +43,6 @@ FROM order_summary_v1 s
 WHERE s.stage = ANY (%(stages)s::text[])
 GROUP BY s.stage
 
--- No row for a login that may not know it.
+-- Returns no row if the role may not read the setting.
 -- name: folder
 SELECT s.setting FROM pg_settings s WHERE s.name = 'data_directory'

@@ -1,4 +1,4 @@
--- Who may open the pages: users, their sessions, tries to sign in, and whose data they opened.
+-- Dashboard users, sessions, login attempts and the personal data access log.
 
 -- name: add
 INSERT INTO web_users (name, role, password) VALUES (%(name)s, %(role)s, %(password)s) ON CONFLICT (name) DO NOTHING
@@ -28,7 +28,7 @@ INSERT INTO web_sessions (token, name) VALUES (%(token)s, %(name)s)
 -- name: end
 DELETE FROM web_sessions WHERE token = %(token)s
 
--- Whoever does nothing for half an hour, or has been here for twelve, signs in again.
+-- A session expires after 30 idle minutes or 12 hours in total.
 -- name: session
 SELECT u.name, u.role, s.seen_at < clock_timestamp() - interval '1 min'
 FROM web_sessions s JOIN web_users u USING (name)

@@ -1,11 +1,11 @@
--- The work list: claims, announcements, orphans, holders.
+-- The job queue: claims, wake-ups, orphaned runs and lease owners.
 
 -- name: claim
 SELECT c.order_id, c.step, c.part, c.ordinal, c.attempts, c.epoch, c.crashes, c.failing_since, c.at
 FROM claim_runs(%(orders)b::text[], %(steps)b::text[], %(holder)s) AS c
 
 -- name: claim_due
--- `ahead`: how far the announcement of what is due may lie ahead. Nothing beyond has to be looked at.
+-- `ahead` bounds the index scan: it is the furthest in the future that a due run's next wake-up can be.
 WITH due AS (
     SELECT r.order_id, r.step, r.part, r.ordinal
     FROM step_runs r
@@ -23,7 +23,7 @@ WHERE (r.order_id, r.step, r.part, r.ordinal) = (due.order_id, due.step, due.par
 RETURNING r.order_id, r.step, r.part, r.ordinal, r.attempts, r.epoch, r.crashes, r.failed_at[1], clock_timestamp()
 
 -- name: wake
--- The time of the statement, which the index can use: however many timers lie in the future, they are not looked at.
+-- Compares with the statement time, which the index can use, so runs scheduled for later are not scanned.
 WITH due AS (
     SELECT r.order_id, r.step, r.part, r.ordinal
     FROM step_runs r
@@ -40,7 +40,7 @@ WHERE (r.order_id, r.step, r.part, r.ordinal) = (due.order_id, due.step, due.par
 RETURNING r.step, r.order_id
 
 -- name: wake_portion
--- Who has no partition only looks at what has waited for long, and that is where the index ends for it.
+-- For a relay with no partitions, the index scan covers only long-overdue runs.
 WITH due AS (
     SELECT r.order_id, r.step, r.part, r.ordinal
     FROM step_runs r
@@ -61,7 +61,7 @@ WHERE (r.order_id, r.step, r.part, r.ordinal) = (due.order_id, due.step, due.par
 RETURNING r.step, r.order_id
 
 -- name: calm
--- A run that is under way is no calm: its holder may vanish.
+-- Returns zero while a run is in progress, because its owner could die.
 SELECT CASE WHEN EXISTS (SELECT FROM step_runs r WHERE r.state = 'running') THEN 0 ELSE coalesce((
     SELECT extract(epoch FROM least(r.wake_at, clock_timestamp() + interval '1 hour') - clock_timestamp())
     FROM step_runs r
@@ -124,7 +124,7 @@ FROM (
 WHERE (r.order_id, r.step, r.part, r.ordinal) = (k.order_id, k.step, k.part, k.ordinal)
 
 -- name: gone_holders
--- Asked several times a second: while every holder is there, the work list is not touched.
+-- Runs several times a second, so it does not read the job queue while all owners are alive.
 SELECT h.id
 FROM holders h
 WHERE h.expires_at <= clock_timestamp()
@@ -134,7 +134,7 @@ WHERE h.expires_at <= clock_timestamp()
             AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database())))
 
 -- name: orphans
--- Due at random within a short time: what came into one batch when its worker ended should not all come into one batch again.
+-- A short random delay keeps the runs of a crashed batch from being batched together again.
 WITH lost AS (
     SELECT r.order_id, r.step, r.part, r.ordinal,
         clock_timestamp() + make_interval(secs => random() * 0.25 * least(r.crashes + 1, 8)) AS due
@@ -180,7 +180,7 @@ SET state = 'ready', attempts = r.attempts - 1, holder = NULL, epoch = NULL, due
 WHERE r.holder = %(holder)s AND r.state = 'running'
 
 -- name: disown
-UPDATE step_runs r -- nobody has begun them, so the attempt that the claim counted was none
+UPDATE step_runs r -- these runs never started, so restore the attempt that the claim counted
 SET state = 'ready', attempts = attempts - 1, holder = NULL, epoch = NULL, due_at = clock_timestamp(), wake_at = clock_timestamp()
 WHERE r.holder = %(holder)s AND r.state = 'running'
   AND NOT EXISTS (
