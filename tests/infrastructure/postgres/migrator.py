@@ -1,4 +1,4 @@
-"""A migration runner in a process of its own, so that tests can start two and kill one."""
+"""Runs migrations in a subprocess, so that tests can start concurrent runners and kill them."""
 
 import subprocess
 import sys
@@ -9,8 +9,8 @@ from orderwright.infrastructure.postgres import migrate
 ROOT = Path(__file__).parents[3]
 
 
-def start_migrator(dsn: str, folder: Path) -> "subprocess.Popen[str]":
-    command = [sys.executable, "-m", "tests.infrastructure.postgres.migrator", dsn, str(folder)]
+def start_migrator(dsn: str, directory: Path) -> "subprocess.Popen[str]":
+    command = [sys.executable, "-m", "tests.infrastructure.postgres.migrator", dsn, str(directory)]
     return subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True)
 
 

@@ -1,4 +1,4 @@
-"""Postgres stores for tests, and time for them: what is stored is moved into the past, which is the same as time passing."""
+"""Test helpers that build PostgreSQL stores and simulate elapsed time by backdating stored timestamps."""
 
 from datetime import timedelta
 
@@ -11,18 +11,19 @@ from orderwright.infrastructure.postgres.store import PostgresStore
 
 AGE = (
     "UPDATE step_runs SET due_at = due_at - %(time)s, wake_at = wake_at - %(time)s",
-    "UPDATE step_runs SET failed_at = ARRAY(SELECT f - %(time)s FROM unnest(failed_at) WITH ORDINALITY AS x(f, n) ORDER BY n)",
+    "UPDATE step_runs SET failed_at = "
+"ARRAY(SELECT f - %(time)s FROM unnest(failed_at) WITH ORDINALITY AS x(f, n) ORDER BY n)",
     "UPDATE holders SET expires_at = expires_at - %(time)s",
 )
 
 
 def safe_of(store: PostgresStore) -> EnvelopeKeyStore:
-    """As the program has it without a master key."""
+    """Return a key store without a master key."""
     return EnvelopeKeyStore(store.person_keys, MasterKeys([]))
 
 
 def letters_of(store: PostgresStore) -> PostgresDeadLetters:
-    """Sealed, as the program keeps them."""
+    """Return a dead-letter store with encryption, as in production."""
     return PostgresDeadLetters(store, safe_of(store))
 
 

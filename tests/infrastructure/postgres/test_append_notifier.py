@@ -1,4 +1,4 @@
-"""The bell: who sleeps hears of new events, and who cannot hear is never told to sleep."""
+"""Tests for LISTEN/NOTIFY notifications of appended events."""
 
 import threading
 from collections.abc import Iterator
@@ -26,16 +26,16 @@ def store(database: str) -> Iterator[PostgresStore]:
 
 
 @pytest.fixture(autouse=True)
-def _soon_quiet(monkeypatch: pytest.MonkeyPatch) -> None:
+def _no_awake_period(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(append_notifier, "AWAKE_S", 0.0)
 
 
 @contextmanager
 def listening(dsn: str) -> Iterator[tuple[PostgresAppendListener, threading.Event]]:
-    heard = threading.Event()
-    with closing(PostgresAppendListener(dsn)) as one:
-        one.listen(heard.set)
-        yield one, heard
+    notified = threading.Event()
+    with closing(PostgresAppendListener(dsn)) as listener:
+        listener.listen(notified.set)
+        yield listener, notified
 
 
 def deliver(store: PostgresStore, sku: str) -> AppendRequest:
@@ -44,23 +44,23 @@ def deliver(store: PostgresStore, sku: str) -> AppendRequest:
     return AppendRequest(lock=stream, expected={stream: 0}, events=[(stream, event)], meta=Meta(command_id=sku))
 
 
-def test_whoever_sleeps_is_woken_by_an_append(database: str, store: PostgresStore) -> None:
-    with listening(database) as (one, heard):
-        await_that(one.is_quiet)
-        assert not heard.is_set()
+def test_append_wakes_the_listener(database: str, store: PostgresStore) -> None:
+    with listening(database) as (listener, notified):
+        await_that(listener.is_quiet)
+        assert not notified.is_set()
         store.append([deliver(store, "mug")])
-        await_that(heard.is_set)
+        await_that(notified.is_set)
 
 
-def test_whoever_sleeps_is_woken_by_a_transaction(database: str, store: PostgresStore) -> None:
-    with listening(database) as (one, heard):
-        await_that(one.is_quiet)
+def test_committed_transaction_wakes_the_listener(database: str, store: PostgresStore) -> None:
+    with listening(database) as (listener, notified):
+        await_that(listener.is_quiet)
         with store.transaction() as transaction:
             transaction.append([deliver(store, "mug")])
-        await_that(heard.is_set)
+        await_that(notified.is_set)
 
 
-def test_however_much_is_appended_the_bell_rings_seldom(
+def test_notifications_are_rate_limited(
     database: str, store: PostgresStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(append_notifier, "RING_EVERY_S", 3600.0)
@@ -69,33 +69,33 @@ def test_however_much_is_appended_the_bell_rings_seldom(
         for number in range(5):
             store.append([deliver(store, f"mug{number}")])
         connection.execute("NOTIFY orderwright_bell, 'end'")
-        assert [word.payload for word in connection.notifies(timeout=30, stop_after=2)] == ["", "end"]
+        assert [notification.payload for notification in connection.notifies(timeout=30, stop_after=2)] == ["", "end"]
 
 
-def test_who_sleeps_is_woken_when_he_cannot_hear_any_more(database: str) -> None:
-    with listening(database) as (one, heard), psycopg.connect(database, autocommit=True) as connection:
-        await_that(one.is_quiet)
+def test_listener_wakes_the_caller_and_reconnects_after_a_disconnect(database: str) -> None:
+    with listening(database) as (listener, notified), psycopg.connect(database, autocommit=True) as connection:
+        await_that(listener.is_quiet)
         connection.execute(f"SELECT pg_terminate_backend(p.pid, 5000) FROM ({SESSIONS}) p")
-        await_that(heard.is_set)
-        await_that(one.is_quiet, "he hears again")
+        await_that(notified.is_set)
+        await_that(listener.is_quiet, "the listener reconnects")
 
 
-def test_behind_a_pooler_nobody_is_told_to_sleep(pooled: str) -> None:
-    with listening(pooled) as (one, _):
-        one._thread.join(30)
-        assert not one._thread.is_alive()
-        assert not one.is_quiet()
+def test_listener_never_allows_sleep_behind_a_pooler(pooled: str) -> None:
+    with listening(pooled) as (listener, _):
+        listener._thread.join(30)
+        assert not listener._thread.is_alive()
+        assert not listener.is_quiet()
 
 
-def test_a_bell_that_cannot_be_rung_fails_nothing_and_is_tried_at_the_next_append(database: str) -> None:
-    ringer = AppendNotifier()
+def test_failed_notification_is_ignored_and_retried_on_the_next_append(database: str) -> None:
+    notifier = AppendNotifier()
     with psycopg.connect(database, autocommit=True) as closed:
         pass
-    ringer.ring(closed)
+    notifier.ring(closed)
     with (
         psycopg.connect(database, autocommit=True) as connection,
         psycopg.connect(database, autocommit=True) as listener,
     ):
         listener.execute("LISTEN orderwright_bell")
-        ringer.ring(connection)
+        notifier.ring(connection)
         assert len(list(listener.notifies(timeout=30, stop_after=1))) == 1

@@ -1,4 +1,4 @@
-"""The contract of the breakers' board, against Postgres."""
+"""Tests for circuit breaker storage in PostgreSQL."""
 
 from collections.abc import Iterator
 from datetime import timedelta
@@ -23,14 +23,14 @@ def board(database: str) -> Iterator[PostgresBreakers]:
 
 
 class TestBoard(breakers.BoardContract):
-    """Against Postgres."""
+    """Runs the contract against PostgreSQL."""
 
 
 class TestFleet(breakers.FleetContract):
-    """Against Postgres."""
+    """Runs the contract against PostgreSQL."""
 
 
-def test_due_runs_of_these_steps_that_nobody_has_are_waiting(board: PostgresBreakers, database: str) -> None:
+def test_waiting_count_includes_only_due_unclaimed_runs_of_the_steps(board: PostgresBreakers, database: str) -> None:
     store = PostgresStore(database)
     later = store.now() + timedelta(hours=1)
     wants = [DesiredRun(RunKey(f"o-{number}", Step.CAPTURE)) for number in range(5)]
@@ -42,14 +42,14 @@ def test_due_runs_of_these_steps_that_nobody_has_are_waiting(board: PostgresBrea
 
 
 @pytest.mark.parametrize("statement", ["UPDATE breaker_transitions SET why = ''", "DELETE FROM breaker_transitions"])
-def test_nobody_rewrites_the_record(board: PostgresBreakers, database: str, statement: str) -> None:
+def test_transition_log_is_append_only(board: PostgresBreakers, database: str, statement: str) -> None:
     changed = Changed(before=State.CLOSED, after=State.OPEN, why="x")
     board.change(breakers.FULL, [changed], process="w")
     with psycopg.connect(database) as connection, pytest.raises(psycopg.errors.InsufficientPrivilege):
         connection.execute(statement)
 
 
-def test_counts_of_long_ago_are_forgotten(board: PostgresBreakers, database: str) -> None:
+def test_old_call_counts_are_deleted(board: PostgresBreakers, database: str) -> None:
     slot = int(board.read()[0].timestamp() // 2)
     board.count({("payment", slot - 5000): 1}, slot_s=2.0)
     board.count({("payment", slot): 1}, slot_s=2.0)
@@ -58,7 +58,7 @@ def test_counts_of_long_ago_are_forgotten(board: PostgresBreakers, database: str
     assert rows == [(slot,)]
 
 
-def test_a_database_that_is_gone_is_said_to_be_unavailable(database: str) -> None:
+def test_closed_pool_raises_store_unavailable(database: str) -> None:
     pool = Database(database, size=1)
     pool.close()
     with pytest.raises(StoreUnavailable):

@@ -1,4 +1,4 @@
-"""The rate of a dependency is one for all who ask."""
+"""Tests for the shared token bucket that rate-limits calls to external services."""
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -18,38 +18,38 @@ def rates(database: str) -> Iterator[PostgresCallRates]:
         yield PostgresCallRates(connections)
 
 
-def later(database: str, seconds: float) -> None:
-    """What was given out was given out so much earlier."""
+def advance_time(database: str, seconds: float) -> None:
+    """Simulate elapsed time by backdating the buckets."""
     with psycopg.connect(database) as connection:
         connection.execute("UPDATE call_rates SET next_at = next_at - make_interval(secs => %s)", [seconds])
 
 
-def test_after_a_quiet_time_there_is_a_little_and_then_nothing_for_a_while(rates: PostgresCallRates) -> None:
+def test_idle_bucket_allows_only_a_small_burst(rates: PostgresCallRates) -> None:
     assert rates.take("payment", 1000, 0.2) == 1
     assert rates.take("payment", 1000, 0.2) == 0
 
 
-def test_what_accrues_is_given_out(database: str, rates: PostgresCallRates) -> None:
+def test_tokens_accrue_up_to_the_burst_limit(database: str, rates: PostgresCallRates) -> None:
     rates.take("payment", 1000, 0.2)
-    later(database, 5)
+    advance_time(database, 5)
     assert rates.take("payment", 1000, 0.2) == 1
-    later(database, 3600)
+    advance_time(database, 3600)
     assert rates.take("payment", 1000, 0.2) == 1
 
 
-def test_nobody_gets_more_than_is_wanted_and_the_rest_stays(rates: PostgresCallRates) -> None:
+def test_unrequested_tokens_stay_in_the_bucket(rates: PostgresCallRates) -> None:
     assert rates.take("payment", 3, 0.0001) == 1
     assert rates.take("mail", 3, 1000.0) == 3
     assert rates.take("mail", 300, 1000.0) >= 300
 
 
-def test_what_is_given_back_can_be_had_again(rates: PostgresCallRates) -> None:
+def test_returned_tokens_can_be_taken_again(rates: PostgresCallRates) -> None:
     assert rates.take("payment", 1, 0.2) == 1
     rates.give_back("payment", 1, 0.2)
     assert rates.take("payment", 1, 0.2) == 1
 
 
-def test_many_at_once_get_no_more_than_one(rates: PostgresCallRates) -> None:
+def test_concurrent_callers_share_one_rate_limit(rates: PostgresCallRates) -> None:
     rate, began = 50.0, monotonic()
     with ThreadPoolExecutor(4) as pool:
         taken = sum(pool.map(lambda _: rates.take("payment", 5, rate), range(100)))

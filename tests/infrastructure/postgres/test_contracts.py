@@ -1,4 +1,4 @@
-"""The contracts of the store, against Postgres."""
+"""Runs the event store and job queue contract tests against PostgreSQL."""
 
 from collections.abc import Iterator
 from functools import partial
@@ -24,44 +24,44 @@ def advance(database: str) -> Advance:
 
 
 class TestAppending(event_store.AppendingContract):
-    """Against Postgres."""
+    """Runs the contract against PostgreSQL."""
 
 
-class TestTogether(event_store.TogetherContract):
-    """Against Postgres."""
+class TestBatchAppend(event_store.TogetherContract):
+    """Runs the contract against PostgreSQL."""
 
 
 class TestReading(event_store.ReadingContract):
-    """Against Postgres."""
+    """Runs the contract against PostgreSQL."""
 
 
 class TestTransaction(transactions.TransactionContract):
-    """Against Postgres."""
+    """Runs the contract against PostgreSQL."""
 
 
 class TestClaiming(work_list.ClaimingContract):
-    """Against Postgres."""
+    """Runs the contract against PostgreSQL."""
 
 
-class TestSettling(settling.SettlingContract):
-    """Against Postgres."""
+class TestRunCompletion(settling.SettlingContract):
+    """Runs the contract against PostgreSQL."""
 
 
-class TestAnnouncing(work_list.AnnouncingContract):
-    """Against Postgres."""
+class TestWakeUps(work_list.AnnouncingContract):
+    """Runs the contract against PostgreSQL."""
 
 
-class TestHolding(work_list.HoldingContract):
-    """Against Postgres."""
+class TestLeaseOwners(work_list.HoldingContract):
+    """Runs the contract against PostgreSQL."""
 
 
-class TestSuspects(suspects.SuspectContract):
-    """Against Postgres."""
+class TestPoisonRuns(suspects.SuspectContract):
+    """Runs the contract against PostgreSQL."""
 
 
-class TestMending(suspects.MendingContract):
-    """Against Postgres."""
+class TestRepair(suspects.MendingContract):
+    """Runs the contract against PostgreSQL."""
 
 
 class TestStock(stock.StockContract):
-    """Against Postgres."""
+    """Runs the contract against PostgreSQL."""

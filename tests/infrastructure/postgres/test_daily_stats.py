@@ -1,4 +1,4 @@
-"""A day of the shop in numbers is what its events say."""
+"""Tests for the daily summary statistics."""
 
 from datetime import UTC, datetime, timedelta
 from random import Random
@@ -15,24 +15,24 @@ from tests.infrastructure.postgres.projections.read_side import catch_up
 EMPTY = DailyStats(accepted=0, closed=0, cancelled=0, captured={}, refunded={}, waiting=[])
 
 
-def test_the_numbers_of_a_day_are_those_of_its_events(database: str) -> None:
+def test_daily_stats_match_the_events(database: str) -> None:
     company = Company(Random(7)).live(400)
     store_events(database, company.appended)
     catch_up(database)
     now = datetime.now(UTC)
-    found = day(database, now - timedelta(days=1), now + timedelta(days=1))
+    stats = day(database, now - timedelta(days=1), now + timedelta(days=1))
     events = [event for _, event in company.appended]
     outcomes = [event.outcome for event in events if isinstance(event, OrderClosed)]
-    assert found.accepted == sum(isinstance(event, OrderPlaced) for event in events)
-    assert (found.closed, found.cancelled) == (
+    assert stats.accepted == sum(isinstance(event, OrderPlaced) for event in events)
+    assert (stats.closed, stats.cancelled) == (
         sum(outcome != "cancelled" for outcome in outcomes),
         outcomes.count("cancelled"),
     )
-    assert found.captured["EUR"] == sum(event.amount.amount for event in events if isinstance(event, Captured)) > 0
-    assert sum(one.orders for one in found.waiting) == found.accepted - len(outcomes)
+    assert stats.captured["EUR"] == sum(event.amount.amount for event in events if isinstance(event, Captured)) > 0
+    assert sum(stage.orders for stage in stats.waiting) == stats.accepted - len(outcomes)
 
 
-def test_a_day_counts_what_was_recorded_in_it(database: str) -> None:
+def test_daily_stats_count_only_events_in_the_period(database: str) -> None:
     now = datetime.now(UTC).replace(microsecond=0)
     assert day(database, now - timedelta(days=1), now) == EMPTY
     with psycopg.connect(database) as connection:

@@ -1,4 +1,4 @@
-"""What a database does to us on its own account is an outage, whatever psycopg calls it: it is waited out, not taken for a defect."""
+"""Tests that database errors are classified correctly and do not leak data or passwords."""
 
 import traceback
 from collections.abc import Iterator
@@ -22,15 +22,15 @@ def connected(dsn: str, **settings: str) -> Iterator[Connection]:
         yield connection
 
 
-def test_a_transaction_that_the_server_ended_while_we_were_frozen_is_an_outage(database: str) -> None:
+def test_idle_transaction_timeout_raises_store_unavailable(database: str) -> None:
     with pytest.raises(StoreUnavailable):
         freeze_in_a_transaction(database)
 
 
 def freeze_in_a_transaction(dsn: str) -> None:
-    """Do nothing in the midst of it until the server has lost its patience, then go on."""
-    patience = {"idle_in_transaction_session_timeout": "50ms"}
-    with connected(dsn, **patience) as connection, connection.transaction():
+    """Stay idle in a transaction until the server ends the session, then run a statement."""
+    timeout = {"idle_in_transaction_session_timeout": "50ms"}
+    with connected(dsn, **timeout) as connection, connection.transaction():
         pid = connection.info.backend_pid
         connection.execute("SELECT 1")
         await_that(lambda: is_gone(dsn, pid), within_s=30)
@@ -42,20 +42,20 @@ def is_gone(dsn: str, pid: int) -> bool:
         return observer.execute(GONE, [pid]).fetchone() == (True,)
 
 
-def test_a_server_that_takes_no_writes_for_a_while_is_an_outage(database: str) -> None:
+def test_read_only_server_raises_store_unavailable(database: str) -> None:
     with pytest.raises(StoreUnavailable), connected(database, default_transaction_read_only="on") as connection:
         connection.execute("INSERT INTO commands (id) VALUES ('a')")
 
 
-def test_what_the_database_refuses_is_not_repeated(database: str) -> None:
+def test_data_error_does_not_include_the_rejected_value(database: str) -> None:
     values = "text", '{"name": "Ada"'
-    with closing(Database(database)) as store, pytest.raises(Poison) as refused, store.connection() as connection:
+    with closing(Database(database)) as store, pytest.raises(Poison) as raised, store.connection() as connection:
         connection.execute("SELECT %s::text, %s::jsonb", values)
-    assert "Ada" not in "".join(traceback.format_exception(refused.value))
+    assert "Ada" not in "".join(traceback.format_exception(raised.value))
 
 
-def test_a_dsn_that_cannot_be_read_is_refused_without_repeating_its_password() -> None:
-    with pytest.raises(Misconfigured) as refused:
+def test_invalid_dsn_error_does_not_include_the_password() -> None:
+    with pytest.raises(Misconfigured) as raised:
         readable("mysql://u:secretpw@localhost/x")
-    assert "secretpw" not in str(refused.value)
-    assert refused.value.__suppress_context__
+    assert "secretpw" not in str(raised.value)
+    assert raised.value.__suppress_context__

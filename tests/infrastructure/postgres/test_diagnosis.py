@@ -1,4 +1,4 @@
-"""What the doctor asks of the events that no single order can see."""
+"""Tests for health queries that span several orders."""
 
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain import order as orders
@@ -14,11 +14,11 @@ def label(tracking: str) -> LabelPurchased:
 
 
 def append(store: PostgresStore, stream: str, event: orders.OrderPlaced | LabelPurchased) -> None:
-    unit = AppendRequest(lock=stream, expected={stream: 0}, events=[(stream, event)], meta=Meta(command_id=stream))
-    assert store.append([unit])[0].outcome == "appended"
+    request = AppendRequest(lock=stream, expected={stream: 0}, events=[(stream, event)], meta=Meta(command_id=stream))
+    assert store.append([request])[0].outcome == "appended"
 
 
-def test_a_tracking_number_that_two_parcels_have_is_found(database: str) -> None:
+def test_duplicate_tracking_number_is_found(database: str) -> None:
     store = PostgresStore(database)
     try:
         append(store, processes.order_stream("o1"), an_order())

@@ -1,4 +1,4 @@
-"""The looks at what is due end where the future begins: timers that lie ahead are not read, however many there are."""
+"""Tests that queries for due runs do not scan runs scheduled for the future."""
 
 from datetime import timedelta
 from typing import Any
@@ -10,7 +10,7 @@ from orderwright.domain.process.runs import Step
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("work")
-PORTION = {"partitions": 4, "patience": timedelta(seconds=10)}
+PARTITION_ARGUMENTS = {"partitions": 4, "patience": timedelta(seconds=10)}
 
 
 @pytest.mark.parametrize(
@@ -18,11 +18,11 @@ PORTION = {"partitions": 4, "patience": timedelta(seconds=10)}
     [
         ("claim_due", {"ahead": timedelta(0), "holder": 1}),
         ("wake", {}),
-        ("wake_portion", {**PORTION, "mine": [1, 2]}),
-        ("wake_portion", {**PORTION, "mine": []}),
+        ("wake_portion", {**PARTITION_ARGUMENTS, "mine": [1, 2]}),
+        ("wake_portion", {**PARTITION_ARGUMENTS, "mine": []}),
     ],
 )
-def test_the_index_ends_at_the_present(module_database: str, query: str, more: dict[str, Any]) -> None:
+def test_index_scan_stops_at_the_current_time(module_database: str, query: str, more: dict[str, Any]) -> None:
     arguments = {"limit": 10, "steps": list(Step), **more}
     with psycopg.connect(module_database) as connection:
         connection.execute("SET enable_seqscan = off")

@@ -1,4 +1,4 @@
-"""What a migration that ends the processes of older releases does to them, and to what they had in hand."""
+"""Tests for `end_older_processes()`, which a migration calls to lock out processes of earlier releases."""
 
 from collections.abc import Iterator
 from datetime import timedelta
@@ -28,15 +28,15 @@ def store(database: str) -> Iterator[PostgresStore]:
 
 @pytest.fixture
 def holder(store: PostgresStore) -> Holder:
-    """Of this release, with a run in hand."""
+    """A lease owner of the current release that has claimed one run."""
     holder = store.register("worker", LEASE)
     store.want([DesiredRun(key=KEY)])
     assert [run.key for run in store.claim_due(10, list(Step), holder)] == [KEY]
     return holder
 
 
-def migrate_on(dsn: str) -> None:
-    """The next release comes, with a migration that ends this one."""
+def apply_next_migration(dsn: str) -> None:
+    """Simulate a migration of the next release that locks out the current one."""
     with psycopg.connect(dsn) as connection:
         connection.execute("SELECT end_older_processes()")
         connection.execute(
@@ -46,7 +46,7 @@ def migrate_on(dsn: str) -> None:
 
 def test_an_older_process_cannot_hold_claim_or_register(database: str, store: PostgresStore, holder: Holder) -> None:
     store.want([DesiredRun(key=RunKey("A-2", Step.RISK, 0, 1))])
-    migrate_on(database)
+    apply_next_migration(database)
     assert not store.renew(holder, LEASE)
     for attempt in (
         lambda: store.claim(["A-2"], list(Step), holder),
@@ -57,22 +57,22 @@ def test_an_older_process_cannot_hold_claim_or_register(database: str, store: Po
             attempt()
 
 
-def test_what_it_had_in_hand_is_due_when_its_lease_has_run_out(
+def test_runs_of_an_older_process_become_due_when_its_lease_expires(
     database: str, store: PostgresStore, holder: Holder
 ) -> None:
     with psycopg.connect(database) as connection:
-        (ends,) = connection.execute("SELECT expires_at FROM holders WHERE id = %s", [holder.id]).fetchone() or ()
-    migrate_on(database)
+        (expires_at,) = connection.execute("SELECT expires_at FROM holders WHERE id = %s", [holder.id]).fetchone() or ()
+    apply_next_migration(database)
     [run] = store.runs()
     assert (run.state, run.attempts, run.crashes, run.holder, run.epoch) == ("ready", 0, 1, None, None)
-    assert run.due_at == run.wake_at == ends
+    assert run.due_at == run.wake_at == expires_at
 
 
-def test_its_leases_are_free_at_once(database: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_leases_of_an_older_process_are_freed_immediately(database: str, monkeypatch: pytest.MonkeyPatch) -> None:
     older, newer = PostgresLeases(database), PostgresLeases(database)
     former = older.enter("older", LEASE)
     assert older.take("projector:orders", former, LEASE) is not None
-    migrate_on(database)
+    apply_next_migration(database)
     assert older.rows() == []
     monkeypatch.setattr(liveness_lock, "newest_migration", lambda: newest_migration() + 1)
     successor = newer.enter("newer", LEASE)
@@ -81,10 +81,10 @@ def test_its_leases_are_free_at_once(database: str, monkeypatch: pytest.MonkeyPa
     newer.forget(successor)
 
 
-def test_the_next_release_works_on_and_can_be_ended_like_this_one(
+def test_next_release_can_work_and_can_be_locked_out_in_turn(
     database: str, store: PostgresStore, holder: Holder, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    migrate_on(database)
+    apply_next_migration(database)
     monkeypatch.setattr(liveness_lock, "newest_migration", lambda: newest_migration() + 1)
     store.want([DesiredRun(key=RunKey("A-2", Step.RISK, 0, 1))])
     successor = store.register("worker", LEASE)
@@ -95,7 +95,7 @@ def test_the_next_release_works_on_and_can_be_ended_like_this_one(
         store.register("worker", LEASE)
 
 
-def test_older_processes_that_go_on_are_named(
+def test_diagnosis_lists_running_older_processes(
     database: str, store: PostgresStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     store.register("worker-1", LEASE)

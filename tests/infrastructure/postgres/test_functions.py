@@ -1,4 +1,4 @@
-"""The files of the functions say what runs, and the next migration is made from them."""
+"""Tests that migrations/functions matches the database, and that migrations are generated from it correctly."""
 
 import shutil
 from collections.abc import Iterator
@@ -25,7 +25,7 @@ def connection(database: str) -> Iterator[Connection]:
 
 
 @pytest.fixture
-def folder(tmp_path: Path) -> Path:
+def directory(tmp_path: Path) -> Path:
     return shutil.copytree(migration.FUNCTIONS, tmp_path / "functions")
 
 
@@ -36,9 +36,9 @@ def edit(path: Path, old: str, new: str) -> None:
 
 
 def test_a_migrated_database_has_exactly_the_functions_of_the_files(connection: Connection) -> None:
-    there = functions_of(connection)
-    assert there.keys() == {path.stem for path in migration.FUNCTIONS.glob("*.sql")}
-    assert there == functions_in(migration.FUNCTIONS, connection)
+    installed = functions_of(connection)
+    assert installed.keys() == {path.stem for path in migration.FUNCTIONS.glob("*.sql")}
+    assert installed == functions_in(migration.FUNCTIONS, connection)
     assert migration_to(migration.FUNCTIONS, connection) == ""
 
 
@@ -54,32 +54,32 @@ def test_a_migrated_database_has_exactly_the_functions_of_the_files(connection: 
         "CREATE OR REPLACE FUNCTION tell_of_settings() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'",
     ],
 )
-def test_whatever_the_database_has_otherwise_is_seen(connection: Connection, change: str) -> None:
+def test_function_drift_in_the_database_is_detected(connection: Connection, change: str) -> None:
     connection.execute(change.encode())
     assert functions_of(connection) != functions_in(migration.FUNCTIONS, connection)
 
 
-def test_the_next_migration_holds_what_differs_and_leads_to_the_files(
-    postgres_server: PostgresServer, database: str, folder: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+def test_generated_migration_contains_only_the_changed_functions(
+    postgres_server: PostgresServer, database: str, directory: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    edit(folder / "lock_keys.sql", "pg_advisory_xact_lock(k.h)", "pg_advisory_xact_lock(k.h + 0)")
+    edit(directory / "lock_keys.sql", "pg_advisory_xact_lock(k.h)", "pg_advisory_xact_lock(k.h + 0)")
     for name, text in PAIR.items():
-        (folder / name).write_text(text)
+        (directory / name).write_text(text)
     migrations = shutil.copytree(migration.MIGRATIONS, tmp_path / "migrations")
-    monkeypatch.setattr(migration, "FUNCTIONS", folder)
+    monkeypatch.setattr(migration, "FUNCTIONS", directory)
     monkeypatch.setattr(migration, "MIGRATIONS", migrations)
     monkeypatch.setenv(GIVEN_SERVER, postgres_server.dsn)
     migration.main("other_locks")
-    (made,) = migrate.up(database, folder=migrations)
-    assert made.endswith("_other_locks")
-    assert (migrations / f"{made}.sql").read_text().count("CREATE OR REPLACE") == 3
+    (generated,) = migrate.up(database, folder=migrations)
+    assert generated.endswith("_other_locks")
+    assert (migrations / f"{generated}.sql").read_text().count("CREATE OR REPLACE") == 3
     with psycopg.connect(database, autocommit=True) as connection:
-        assert functions_of(connection) == functions_in(folder, connection)
+        assert functions_of(connection) == functions_in(directory, connection)
         assert connection.execute("SELECT first()").fetchone() == (2,)
 
 
 @pytest.mark.parametrize(
-    ("name", "old", "new", "told"),
+    ("name", "old", "new", "message"),
     [
         ("lock_keys", "keys text[]", "keys text[], softly boolean", "lock_keys has other arguments"),
         ("lock_keys", "keys text[]", "names text[]", 'refuses: cannot change name of input parameter "keys"'),
@@ -90,29 +90,29 @@ def test_the_next_migration_holds_what_differs_and_leads_to_the_files(
         ("lock_keys", "FUNCTION lock_keys", "FUNCTION lock_all", "lock_all, lock_keys has no counterpart"),
     ],
 )
-def test_what_a_replacement_cannot_do_is_refused(
-    connection: Connection, folder: Path, name: str, old: str, new: str, told: str
+def test_changes_unsupported_by_create_or_replace_are_rejected(
+    connection: Connection, directory: Path, name: str, old: str, new: str, message: str
 ) -> None:
     before = functions_of(connection)
-    edit(folder / f"{name}.sql", old, new)
-    with pytest.raises(CannotReplace) as refused:
-        migration_to(folder, connection)
-    assert told in str(refused.value)
+    edit(directory / f"{name}.sql", old, new)
+    with pytest.raises(CannotReplace) as raised:
+        migration_to(directory, connection)
+    assert message in str(raised.value)
     assert functions_of(connection) == before
 
 
-def test_a_function_without_a_file_is_not_dropped_in_passing(connection: Connection, folder: Path) -> None:
-    (folder / "lock_keys.sql").unlink()
+def test_missing_function_file_is_an_error(connection: Connection, directory: Path) -> None:
+    (directory / "lock_keys.sql").unlink()
     with pytest.raises(CannotReplace, match="lock_keys has no file"):
-        migration_to(folder, connection)
+        migration_to(directory, connection)
 
 
-def test_a_name_that_no_migration_can_have_is_refused() -> None:
+def test_invalid_migration_name_is_rejected() -> None:
     with pytest.raises(CannotReplace, match="make migration NAME=cheaper_checks"):
         migration.main("Cheaper checks")
 
 
-def test_every_migration_says_why() -> None:
+def test_every_migration_has_a_header_comment() -> None:
     for path in migration.MIGRATIONS.glob("*.sql"):
         text = path.read_text()
         assert text.startswith("-- ")

@@ -1,6 +1,6 @@
-"""What a batch reads and writes costs by its own size: the blocks that PostgreSQL looks at stay the same, however much else is stored.
+"""Tests that the number of blocks a statement reads depends on its batch size, not on table size.
 
-The worst case is a plan that a session has made and kept while the tables were small, and that no statistics have made it drop since.
+The worst case is a plan that was cached while the tables were small and has not been invalidated by new statistics.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -17,10 +17,10 @@ from orderwright.infrastructure.postgres.queries import load
 from tests.contracts.stores import run_key, unit
 
 SQL = load("events") | load("work")
-USES_UNTIL_A_PLAN_IS_KEPT = 7
-OTHERS = 20_000
+USES_UNTIL_PLAN_IS_CACHED = 7
+FILLER_ROWS = 20_000
 HOLDER = Holder(id=1_000_000, epoch=7)
-MANY = 100
+BATCH_SIZE = 100
 GROW = (
     """INSERT INTO events (stream, version, type, schema, data, meta)
     SELECT 'order-other' || n, 1, 'HoldPlaced', 1, '{}', '{}' FROM generate_series(1, %(others)s) AS n""",
@@ -41,30 +41,30 @@ def connection(database: str) -> Iterator[Connection]:
 
 def blocks(connection: Connection, name: str, arguments: Mapping[str, Any]) -> int:
     explain = b"EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) " + SQL[name]
-    [([found],)] = connection.execute(explain, arguments).fetchall()
-    return int(found["Plan"]["Shared Hit Blocks"] + found["Plan"]["Shared Read Blocks"])
+    [([explained],)] = connection.execute(explain, arguments).fetchall()
+    return int(explained["Plan"]["Shared Hit Blocks"] + explained["Plan"]["Shared Read Blocks"])
 
 
 def read_streams(number: int) -> tuple[str, Mapping[str, Any]]:
-    return "read", {"streams": [f"order-mine{number}+{n}" for n in range(MANY)], "after": [0] * MANY}
+    return "read", {"streams": [f"order-mine{number}+{n}" for n in range(BATCH_SIZE)], "after": [0] * BATCH_SIZE}
 
 
 def read_orders(number: int) -> tuple[str, Mapping[str, Any]]:
-    return "read_orders", {"orders": [f"mine{number}+{n}" for n in range(MANY)]}
+    return "read_orders", {"orders": [f"mine{number}+{n}" for n in range(BATCH_SIZE)]}
 
 
-def want_a_run(number: int) -> tuple[str, Mapping[str, Any]]:
+def enqueue_run(number: int) -> tuple[str, Mapping[str, Any]]:
     key = run_key(f"mine{number}")
-    units = [unit({}, (f"order-mine{number}", "text"), lock=key.order_id, wanted=[DesiredRun(key)], carried=[key])]
-    return "append", AppendCall(units, HOLDER).arguments()
+    requests = [unit({}, (f"order-mine{number}", "text"), lock=key.order_id, wanted=[DesiredRun(key)], carried=[key])]
+    return "append", AppendCall(requests, HOLDER).arguments()
 
 
-def settle_a_run(number: int) -> tuple[str, Mapping[str, Any]]:
+def complete_run(number: int) -> tuple[str, Mapping[str, Any]]:
     key = run_key(f"mine{number}")
     settled = [RunDisposition(key=key, epoch=HOLDER.epoch, state="done")]
     written = (f"order-mine{number}", "text")
-    units = [unit({f"order-mine{number}": 1}, written, lock=key.order_id, settled=settled, due_now=["nobody"])]
-    return "append", AppendCall(units, None).arguments()
+    requests = [unit({f"order-mine{number}": 1}, written, lock=key.order_id, settled=settled, due_now=["nobody"])]
+    return "append", AppendCall(requests, None).arguments()
 
 
 def claim(number: int) -> tuple[str, Mapping[str, Any]]:
@@ -75,16 +75,16 @@ def claim_due(_: int) -> tuple[str, Mapping[str, Any]]:
     return "claim_due", {"limit": 1, "steps": list(Step), "holder": HOLDER.id, "ahead": timedelta(0)}
 
 
-@pytest.mark.parametrize("statement", [read_streams, read_orders, want_a_run, settle_a_run, claim, claim_due])
-def test_a_statement_looks_at_no_more_blocks_when_much_else_is_stored(
+@pytest.mark.parametrize("statement", [read_streams, read_orders, enqueue_run, complete_run, claim, claim_due])
+def test_blocks_read_do_not_grow_with_table_size(
     connection: Connection, statement: Callable[[int], tuple[str, Mapping[str, Any]]]
 ) -> None:
-    if statement is settle_a_run:
-        for number in range(USES_UNTIL_A_PLAN_IS_KEPT + 1):
-            name, arguments = want_a_run(number)
+    if statement is complete_run:
+        for number in range(USES_UNTIL_PLAN_IS_CACHED + 1):
+            name, arguments = enqueue_run(number)
             connection.execute(SQL[name], arguments)
-    for number in range(USES_UNTIL_A_PLAN_IS_KEPT):
+    for number in range(USES_UNTIL_PLAN_IS_CACHED):
         before = blocks(connection, *statement(number))
     for grow in GROW:
-        connection.execute(grow, {"others": OTHERS})
-    assert blocks(connection, *statement(USES_UNTIL_A_PLAN_IS_KEPT)) < 2 * before + 50
+        connection.execute(grow, {"others": FILLER_ROWS})
+    assert blocks(connection, *statement(USES_UNTIL_PLAN_IS_CACHED)) < 2 * before + 50

@@ -1,4 +1,4 @@
-"""The contract of leases, against Postgres; and what only a database can do to them."""
+"""Lease contract tests and PostgreSQL-specific lease failure tests."""
 
 import threading
 from collections.abc import Callable, Iterator
@@ -21,7 +21,7 @@ AGE = (
     "UPDATE leases SET expires_at = expires_at - %(time)s, since = since - %(time)s",
     "UPDATE holders SET expires_at = expires_at - %(time)s",
 )
-BEACONS = (
+LIVENESS_SESSIONS = (
     "SELECT pid FROM pg_stat_activity WHERE application_name = 'orderwright beacon' AND datname = current_database()"
 )
 
@@ -58,34 +58,34 @@ def write(database: str, table: PostgresLeases) -> Write:
 holder, rival, vanish = leases.holder, leases.rival, leases.vanish
 
 
-class TestTaking(leases.TakingContract):
-    """Against Postgres."""
+class TestAcquisition(leases.TakingContract):
+    """Runs the contract against PostgreSQL."""
 
 
-class TestKeeping(leases.KeepingContract):
-    """Against Postgres."""
+class TestRenewal(leases.KeepingContract):
+    """Runs the contract against PostgreSQL."""
 
 
 class TestGuarding(leases.GuardingContract):
-    """Against Postgres."""
+    """Runs the contract against PostgreSQL."""
 
 
-def test_nobody_takes_a_lease_in_the_midst_of_a_guarded_transaction(
+def test_lease_cannot_be_taken_over_during_a_guarded_transaction(
     database: str, table: PostgresLeases, write: Write
 ) -> None:
     holder, rival = table.enter("first", TIME), table.enter("second", TIME)
     grant = take(table, holder)
 
-    def expire_and_want() -> None:
+    def expire_and_try_takeover() -> None:
         age(database, TIME)
         assert table.take("thing", rival, TIME) is None
 
-    write(grant, expire_and_want)
+    write(grant, expire_and_try_takeover)
     rival = table.enter("third", TIME)
     assert table.take("thing", rival, TIME) is not None
 
 
-def test_a_holder_that_is_frozen_in_a_guarded_transaction_is_ended_when_its_lease_is_over(
+def test_frozen_guarded_transaction_is_terminated_when_the_lease_expires(
     database: str, table: PostgresLeases
 ) -> None:
     short = timedelta(seconds=1)
@@ -100,27 +100,27 @@ def test_a_holder_that_is_frozen_in_a_guarded_transaction_is_ended_when_its_leas
             frozen.execute("COMMIT")
 
 
-def test_a_beacon_whose_session_the_server_ended_is_seen_to_be_out(database: str, table: PostgresLeases) -> None:
+def test_terminated_session_loses_its_liveness_lock_and_lease(database: str, table: PostgresLeases) -> None:
     holder = table.enter("first", TIME)
     grant = take(table, holder)
     with psycopg.connect(database, autocommit=True) as operator:
-        operator.execute(f"SELECT pg_terminate_backend(pid) FROM ({BEACONS}) AS b")
+        operator.execute(f"SELECT pg_terminate_backend(pid) FROM ({LIVENESS_SESSIONS}) AS b")
     await_that(lambda: not table.is_lit(holder))
     rival = table.enter("second", TIME)
     await_that(lambda: table.take("thing", rival, TIME))
     assert table.release(grant) is False
 
 
-def test_of_many_who_want_a_lease_at_once_one_gets_it(table: PostgresLeases) -> None:
+def test_exactly_one_concurrent_acquisition_succeeds(table: PostgresLeases) -> None:
     holders = [table.enter(f"holder {number}", TIME) for number in range(8)]
     grants: list[Grant | None] = []
     gate = threading.Barrier(len(holders))
 
-    def want(number: int) -> None:
+    def acquire(number: int) -> None:
         gate.wait(10)
         grants.append(table.take("thing", holders[number], TIME))
 
-    threads = [threading.Thread(target=want, args=(number,)) for number in range(len(holders))]
+    threads = [threading.Thread(target=acquire, args=(number,)) for number in range(len(holders))]
     for thread in threads:
         thread.start()
     for thread in threads:
@@ -129,16 +129,16 @@ def test_of_many_who_want_a_lease_at_once_one_gets_it(table: PostgresLeases) -> 
     assert len([grant for grant in grants if grant]) == 1
 
 
-def test_a_holder_that_leaves_no_trace_was_deleted(database: str, table: PostgresLeases) -> None:
+def test_unregistering_deletes_the_owner_and_closes_its_session(database: str, table: PostgresLeases) -> None:
     holder = table.enter("first", TIME)
     take(table, holder)
     table.leave(holder)
     with psycopg.connect(database) as observer:
         assert observer.execute("SELECT count(*) FROM holders").fetchone() == (0,)
-        await_that(lambda: observer.execute(BEACONS).fetchall() == [])
+        await_that(lambda: observer.execute(LIVENESS_SESSIONS).fetchall() == [])
 
 
-def test_a_guarded_transaction_ends_even_if_its_holder_is_frozen_in_the_midst_of_a_statement(
+def test_guard_sets_a_transaction_timeout(
     database: str, table: PostgresLeases
 ) -> None:
     grant = take(table, table.enter("first", TIME))
@@ -146,8 +146,8 @@ def test_a_guarded_transaction_ends_even_if_its_holder_is_frozen_in_the_midst_of
         if connection.info.server_version < 170_000:
             pytest.skip("the server has no time-out for transactions")
         table.guard(connection, grant)
-        shown = connection.execute(
+        row = connection.execute(
             "SELECT setting::integer FROM pg_settings WHERE name = 'transaction_timeout'"
         ).fetchone()
-        assert shown is not None
-        assert TIME.total_seconds() < shown[0] / 1000 <= TIME.total_seconds() + 20
+        assert row is not None
+        assert TIME.total_seconds() < row[0] / 1000 <= TIME.total_seconds() + 20

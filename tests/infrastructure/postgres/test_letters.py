@@ -1,4 +1,4 @@
-"""The contract of the dead letters, against Postgres, and what only a database has: a twin of our grouping, pages that stay fast."""
+"""Tests for dead-letter storage in PostgreSQL: the contract, grouping, index use and encryption."""
 
 import hashlib
 from collections.abc import Iterator
@@ -46,25 +46,25 @@ def advance(database: str) -> Advance:
     return partial(age, database)
 
 
-class TestLetters(LettersContract):
-    """Against Postgres."""
+class TestDeadLetters(LettersContract):
+    """Runs the contract against PostgreSQL."""
 
 
-def test_the_database_groups_like_its_twin_in_python(module_database: str) -> None:
-    ask = "SELECT letter_cause(%(r)s), letter_words(%(r)s), letter_group('label', %(r)s)"
+def test_sql_and_python_grouping_agree(module_database: str) -> None:
+    query = "SELECT letter_cause(%(r)s), letter_words(%(r)s), letter_group('label', %(r)s)"
     with psycopg.connect(module_database) as connection:
         for reason in REASONS:
-            found = connection.execute(ask, {"r": reason}).fetchone()
-            assert found == (cause_of(reason), words_of(reason), group_of("label", reason))
+            row = connection.execute(query, {"r": reason}).fetchone()
+            assert row == (cause_of(reason), words_of(reason), group_of("label", reason))
 
 
-def test_the_words_keep_what_tells_causes_apart() -> None:
+def test_normalized_reasons_still_distinguish_causes() -> None:
     assert words_of(REASONS[2]) == "Transient: HTTP 503 for order # after # s"
     assert len({group_of("label", reason) for reason in REASONS}) == len(REASONS)
     assert group_of("label", "HTTP 503 at 1") == group_of("label", "HTTP 503 at 2") != group_of("void", "HTTP 503 at 2")
 
 
-def test_a_page_of_many_letters_is_found_by_its_index(database: str, letters: Letters) -> None:
+def test_dead_letter_list_uses_the_state_index(database: str, letters: Letters) -> None:
     with psycopg.connect(database) as connection:
         connection.execute(
             "INSERT INTO dead_letters (kind, reason, origin, body_sha256)"
@@ -83,7 +83,7 @@ def test_a_page_of_many_letters_is_found_by_its_index(database: str, letters: Le
     assert len(letters.page(Filter((Term("state", ("open",)),)), limit=100)) == 11
 
 
-def test_a_message_is_stored_sealed_with_a_key_of_its_own(database: str, store: PostgresStore) -> None:
+def test_each_message_is_encrypted_with_its_own_key(database: str, store: PostgresStore) -> None:
     letters = letters_of(store)
     secrets = b"Ada Lovelace", b"Ada Byron"
     first, second = (letters.keep(message(secret, headers={"x-customer": "c-77"})) for secret in secrets)
@@ -92,36 +92,36 @@ def test_a_message_is_stored_sealed_with_a_key_of_its_own(database: str, store: 
     assert len({owner for owner, _, _ in rows}) == 2
     assert not any(word in body + row.encode() for _, body, row in rows for word in (b"Ada", b"c-77", b"416461"))
     store.person_keys.destroy([rows[0][0]])
-    [erased, whole] = letters_of(store).get([first, second])
+    [erased, intact] = letters_of(store).get([first, second])
     assert (erased.body, erased.headers, erased.is_whole) == (None, {}, False)
-    assert (whole.body, whole.headers) == (b"Ada Byron", {"x-customer": "c-77"})
+    assert (intact.body, intact.headers) == (b"Ada Byron", {"x-customer": "c-77"})
 
 
-def test_a_message_that_is_brought_again_needs_no_other_key(database: str, letters: Letters) -> None:
+def test_redelivered_message_reuses_its_key(database: str, letters: Letters) -> None:
     assert len({letters.keep(message(copy_id=copy)) for copy in ("a", "b", "c")}) == 1
     with psycopg.connect(database) as connection:
         assert connection.execute("SELECT count(*) FROM person_keys WHERE owner <> 'index'").fetchone() == (1,)
 
 
-def test_letters_of_earlier_releases_are_read_and_copied(store: PostgresStore) -> None:
-    kept = PostgresDeadLetters(store).keep(message(b"{", headers={"content-type": "text/plain"}))
+def test_unencrypted_dead_letters_can_be_read_and_copied(store: PostgresStore) -> None:
+    letter_id = PostgresDeadLetters(store).keep(message(b"{", headers={"content-type": "text/plain"}))
     letters = letters_of(store)
-    [former] = letters.get([kept])
-    assert (former.body, former.headers, former.owner) == (b"{", {"content-type": "text/plain"}, "")
+    [legacy] = letters.get([letter_id])
+    assert (legacy.body, legacy.headers, legacy.owner) == (b"{", {"content-type": "text/plain"}, "")
     with letters.deciding() as decision:
-        note = Note(letter_id=kept, state=DeadLetterState.EDITED, by="ada", reason="comma")
-        copy = decision.copy(former, b"{}", hashlib.sha256(b"{}").hexdigest(), note)
+        note = Note(letter_id=letter_id, state=DeadLetterState.EDITED, by="ada", reason="comma")
+        copy = decision.copy(legacy, b"{}", hashlib.sha256(b"{}").hexdigest(), note)
     [edited] = letters.get([copy])
-    assert (edited.body, edited.headers, edited.noted_reason) == (b"{}", former.headers, "comma")
+    assert (edited.body, edited.headers, edited.noted_reason) == (b"{}", legacy.headers, "comma")
     assert edited.owner
 
 
-def test_what_was_said_about_a_letter_is_stored_sealed(database: str, store: PostgresStore) -> None:
-    letters, safe = letters_of(store), safe_of(store)
-    kept = letters.keep(message())
-    said = safe.note(letters.get([kept])[0].owner, "Mrs Lovelace called")
+def test_operator_notes_are_stored_encrypted(database: str, store: PostgresStore) -> None:
+    letters, key_store = letters_of(store), safe_of(store)
+    letter_id = letters.keep(message())
+    encrypted_note = key_store.note(letters.get([letter_id])[0].owner, "Mrs Lovelace called")
     with letters.deciding() as decision:
-        decision.note([Note(letter_id=kept, state=DeadLetterState.DISCARDED, by="ada", reason=said)])
+        decision.note([Note(letter_id=letter_id, state=DeadLetterState.DISCARDED, by="ada", reason=encrypted_note)])
     assert [letter.noted_reason for letter in letters.page(Filter())] == ["Mrs Lovelace called"]
     with psycopg.connect(database) as connection:
         assert "Lovelace" not in str(connection.execute("SELECT noted_reason FROM dead_letters").fetchall())

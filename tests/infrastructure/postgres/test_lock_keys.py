@@ -1,4 +1,4 @@
-"""The locks of a transaction: one for each key, or one for all when there are more than the server has room for."""
+"""Tests for `lock_keys`, which takes one lock per key or escalates to a single exclusive lock."""
 
 import psycopg
 import pytest
@@ -15,29 +15,29 @@ def locks(connection: psycopg.Connection) -> int:
     return int(row.fetchone()[0])
 
 
-def room(connection: psycopg.Connection) -> int:
+def lock_capacity(connection: psycopg.Connection) -> int:
     names = ("max_locks_per_transaction", "max_connections")
-    one, other = (int(connection.execute(f"SHOW {name}").fetchone()[0]) for name in names)
-    return one * other
+    first, second = (int(connection.execute(f"SHOW {name}").fetchone()[0]) for name in names)
+    return first * second
 
 
-def test_who_locks_other_keys_does_not_wait(database: str) -> None:
-    with psycopg.connect(database) as one, psycopg.connect(database) as other:
-        lock(one, "A", "B")
-        lock(other, "C")
+def test_different_keys_do_not_block_each_other(database: str) -> None:
+    with psycopg.connect(database) as first, psycopg.connect(database) as second:
+        lock(first, "A", "B")
+        lock(second, "C")
         with pytest.raises(LockNotAvailable):
-            lock(other, "B")
+            lock(second, "B")
 
 
-def test_more_keys_than_there_is_room_for_are_one_lock_that_keeps_others_out(database: str) -> None:
-    with psycopg.connect(database) as one, psycopg.connect(database) as other:
-        lock(one, *map(str, range(2 * room(one))))
-        lock(one, "A")
-        assert locks(one) < 5
+def test_too_many_keys_escalate_to_one_exclusive_lock(database: str) -> None:
+    with psycopg.connect(database) as first, psycopg.connect(database) as second:
+        lock(first, *map(str, range(2 * lock_capacity(first))))
+        lock(first, "A")
+        assert locks(first) < 5
         with pytest.raises(LockNotAvailable):
-            lock(other, "B")
-        other.rollback()
-        one.rollback()
-        lock(other, "B")
+            lock(second, "B")
+        second.rollback()
+        first.rollback()
+        lock(second, "B")
         with pytest.raises(LockNotAvailable):
-            lock(one, *map(str, range(2 * room(other))))
+            lock(first, *map(str, range(2 * lock_capacity(second))))

@@ -1,4 +1,4 @@
-"""Random lives of the store on Postgres: few, because each step is several round trips."""
+"""Model-based tests of the PostgreSQL store. Uses few examples, because each step takes several round trips."""
 
 from contextlib import closing
 from functools import partial
@@ -11,14 +11,14 @@ from tests.contracts.store_machine import Harness, run_store_machine
 from tests.infrastructure.postgres.stores import age
 
 
-def test_random_lives_of_a_store_agree_with_the_model(database: str) -> None:
+def test_random_operation_sequences_match_the_model(database: str) -> None:
     numbers = count()
 
     with closing(PostgresStore(database)) as store:
 
-        def fresh() -> Harness:
+        def make_harness() -> Harness:
             with psycopg.connect(database) as connection:
                 connection.execute("DELETE FROM step_runs")
             return Harness(store=store, advance=partial(age, database), prefix=f"p{next(numbers)}-")
 
-        run_store_machine(fresh, max_examples=20, stateful_step_count=20)
+        run_store_machine(make_harness, max_examples=20, stateful_step_count=20)

@@ -1,4 +1,4 @@
-"""Keys of people that several processes make at the same moment."""
+"""Tests for concurrent creation of encryption keys."""
 
 from concurrent.futures import ThreadPoolExecutor
 from threading import Barrier
@@ -11,21 +11,21 @@ ROUNDS = 60
 
 
 def test_the_first_processes_of_an_installation_agree_on_its_key(database: str) -> None:
-    """They all give it the same name, so they meet on the owner as well as on what it is found by."""
-    store, begin = PostgresStore(database, size=WRITERS), Barrier(WRITERS)
+    """All writers use the same name, so their inserts conflict on both `owner` and `lookup`."""
+    store, barrier = PostgresStore(database, size=WRITERS), Barrier(WRITERS)
 
-    def make(writer: int) -> list[bytes | None]:
-        found = []
+    def create_keys(writer: int) -> list[bytes | None]:
+        wrapped_keys = []
         for number in range(ROUNDS):
             name = f"installation {number}"
             row = KeyRow(owner=name, lookup=name.encode(), wrapped=bytes([writer]), master="m")
-            begin.wait(30)
-            found.append(store.person_keys.add([row])[row.lookup].wrapped)
-        return found
+            barrier.wait(30)
+            wrapped_keys.append(store.person_keys.add([row])[row.lookup].wrapped)
+        return wrapped_keys
 
     try:
         with ThreadPoolExecutor(WRITERS) as writers:
-            keys = list(writers.map(make, range(WRITERS)))
+            keys = list(writers.map(create_keys, range(WRITERS)))
     finally:
         store.close()
-    assert all(found == keys[0] for found in keys)
+    assert all(wrapped_keys == keys[0] for wrapped_keys in keys)

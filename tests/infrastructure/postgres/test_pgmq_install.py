@@ -1,4 +1,4 @@
-"""PGMQ as plain SQL: where it goes, whom it needs, and that every server we promise takes it."""
+"""Tests for installing PGMQ as plain SQL."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -13,7 +13,7 @@ from orderwright.infrastructure.embedded import EmbeddedPostgres, binaries
 from orderwright.infrastructure.postgres import migrate
 
 OTHER_SERVERS = [
-    found for root in binaries.SYSTEM_DIRECTORIES for found in map(binaries.inspect, Path(root).glob("*/bin")) if found
+    installation for root in binaries.SYSTEM_DIRECTORIES for installation in map(binaries.inspect, Path(root).glob("*/bin")) if installation
 ]
 
 
@@ -53,7 +53,7 @@ def test_a_wiped_schema_is_installed_again(empty_database: str, tmp_path: Path) 
     assert passes_a_message(empty_database)
 
 
-def test_a_schema_that_is_there_already_is_left_alone(empty_database: str, tmp_path: Path) -> None:
+def test_existing_pgmq_schema_is_left_unchanged(empty_database: str, tmp_path: Path) -> None:
     with psycopg.connect(empty_database) as connection:
         connection.execute("CREATE SCHEMA pgmq")
     assert migrate.up(empty_database, folder=tmp_path) == ["pgmq (found)"]
@@ -61,9 +61,9 @@ def test_a_schema_that_is_there_already_is_left_alone(empty_database: str, tmp_p
         assert connection.execute("SELECT to_regclass('pgmq.meta')").fetchone() == (None,)
 
 
-@pytest.mark.parametrize("found", OTHER_SERVERS, ids=lambda found: f"PostgreSQL {found.major}")
-def test_our_schema_fits_the_other_servers_of_this_machine(tmp_path: Path, found: binaries.Binaries) -> None:
-    with EmbeddedPostgres(tmp_path / "server", binaries=found, durable=False) as address:
+@pytest.mark.parametrize("installation", OTHER_SERVERS, ids=lambda installation: f"PostgreSQL {installation.major}")
+def test_migrations_apply_on_every_installed_postgres_version(tmp_path: Path, installation: binaries.Binaries) -> None:
+    with EmbeddedPostgres(tmp_path / "server", binaries=installation, durable=False) as address:
         migrate.up(address.dsn)
         assert migrate.check(address.dsn) == []
         assert passes_a_message(address.dsn)

@@ -1,4 +1,4 @@
-"""Behind pgbouncer in transaction mode: what needs a session of its own is left out or refused, and nothing is left in a stranger's."""
+"""Tests behind PgBouncer in transaction mode: session features are skipped or rejected, and no session state leaks."""
 
 import re
 from collections.abc import Iterator
@@ -14,7 +14,7 @@ from orderwright.application.ports.leases import LeaseLost
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.process.runs import Step
 from orderwright.infrastructure.postgres import migrate
-from orderwright.infrastructure.postgres.database import _say_pooled, connect, is_pooled, same_database
+from orderwright.infrastructure.postgres.database import _warn_pooled_once, connect, is_pooled, same_database
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.projections import PostgresProjector, PostgresRebuild, verify
 from orderwright.infrastructure.postgres.store import PostgresStore
@@ -24,7 +24,7 @@ from tests.infrastructure.postgres.test_leases import age
 
 ROOT = Path(__file__).parents[3]
 TIME = timedelta(seconds=10)
-OTHERS = """SELECT count(*) FROM pg_locks l JOIN pg_stat_activity a USING (pid)
+IDLE_ADVISORY_LOCKS = """SELECT count(*) FROM pg_locks l JOIN pg_stat_activity a USING (pid)
 WHERE l.locktype = 'advisory' AND a.datname = current_database() AND a.state = 'idle'"""
 
 
@@ -35,8 +35,8 @@ def store(pooled: str) -> Iterator[PostgresStore]:
     store.close()
 
 
-def test_a_pooler_is_noticed_and_said_once(database: str, pooled: str) -> None:
-    _say_pooled.cache_clear()
+def test_pooler_is_detected_and_logged_once(database: str, pooled: str) -> None:
+    _warn_pooled_once.cache_clear()
     with capture_logs() as logs:
         for dsn, expected in ((pooled, True), (database, False), (pooled, True)):
             with closing(connect(dsn, application="test")) as connection:
@@ -44,25 +44,25 @@ def test_a_pooler_is_noticed_and_said_once(database: str, pooled: str) -> None:
     assert [log["log_level"] for log in logs] == ["warning"]
 
 
-def test_settings_are_given_to_sessions_of_our_own_only(database: str, pooled: str) -> None:
-    ask = "SELECT current_setting('statement_timeout'), current_setting('timezone')"
+def test_session_settings_apply_only_to_direct_connections(database: str, pooled: str) -> None:
+    query = "SELECT current_setting('statement_timeout'), current_setting('timezone')"
     with closing(connect(database, application="test", statement_timeout="7s")) as connection:
-        assert connection.execute(ask).fetchone() == ("7s", "UTC")
+        assert connection.execute(query).fetchone() == ("7s", "UTC")
     with closing(connect(pooled, application="test", statement_timeout="7s")) as connection:
-        assert connection.execute(ask).fetchone() == ("0", "UTC")
+        assert connection.execute(query).fetchone() == ("0", "UTC")
 
 
-def test_a_transaction_in_a_session_that_is_lent_has_time_outs_and_takes_them_along(
+def test_pooled_transaction_has_timeouts_that_do_not_leak(
     store: PostgresStore, pooled: str
 ) -> None:
-    ask = "SELECT current_setting('idle_in_transaction_session_timeout'), current_setting('timezone')"
+    query = "SELECT current_setting('idle_in_transaction_session_timeout'), current_setting('timezone')"
     with store.transaction() as transaction:
-        assert transaction.connection.execute(ask).fetchone() == ("10s", "UTC")
-    with closing(connect(pooled, application="stranger")) as stranger:
-        assert stranger.execute(ask).fetchone() == ("0", "UTC")
+        assert transaction.connection.execute(query).fetchone() == ("10s", "UTC")
+    with closing(connect(pooled, application="stranger")) as other_client:
+        assert other_client.execute(query).fetchone() == ("0", "UTC")
 
 
-def test_a_holder_has_no_beacon_and_is_an_orphan_only_after_its_time(database: str, store: PostgresStore) -> None:
+def test_pooled_owner_has_no_liveness_lock_and_must_expire(database: str, store: PostgresStore) -> None:
     holder = store.register("worker", TIME)
     want(store, run_key())
     run = claim(store, run_key(), holder)
@@ -75,14 +75,14 @@ def test_a_holder_has_no_beacon_and_is_an_orphan_only_after_its_time(database: s
     assert settle(store, run, "done") == "fenced"
 
 
-def test_a_store_with_a_way_past_the_pooler_has_its_beacon(database: str, pooled: str) -> None:
+def test_direct_dsn_enables_the_liveness_lock(database: str, pooled: str) -> None:
     with closing(PostgresStore(pooled, direct=database)) as store:
         store.register("worker", TIME)
         with psycopg.connect(database) as observer:
             assert observer.execute("SELECT has_beacon FROM holders").fetchall() == [(True,)]
 
 
-def test_the_store_keeps_its_promises(store: PostgresStore) -> None:
+def test_store_works_behind_a_pooler(store: PostgresStore) -> None:
     holder = store.register("worker", TIME)
     assert outcomes(store.append([unit({}, ("order-o1", "a"), ("order-o1", "b"))])) == ["appended"]
     assert outcomes(store.append([unit({"order-o1": 1}, ("order-o1", "c"))])) == ["conflict"]
@@ -123,7 +123,7 @@ def test_a_projector_works_and_leaves_nothing_in_the_session(database: str, pool
     assert verify(database) == []
 
 
-def test_what_needs_a_session_of_its_own_is_refused_with_the_way_out(pooled: str) -> None:
+def test_session_operations_fail_and_suggest_direct_url(pooled: str) -> None:
     with pytest.raises(Misconfigured, match="direct_url"):
         migrate.up(pooled)
     with pytest.raises(Misconfigured, match="direct_url"):
@@ -137,24 +137,24 @@ def test_no_session_of_the_pooler_keeps_a_lock_or_a_setting(database: str, poole
     store.register("worker", TIME)
     store.append([unit({}, ("order-o1", "a"))])
     with psycopg.connect(database) as observer:
-        assert observer.execute(OTHERS).fetchone() == (0,)
-    with psycopg.connect(pooled, autocommit=True, prepare_threshold=None) as stranger:
+        assert observer.execute(IDLE_ADVISORY_LOCKS).fetchone() == (0,)
+    with psycopg.connect(pooled, autocommit=True, prepare_threshold=None) as other_client:
         for name in ("idle_session_timeout", "statement_timeout"):
-            assert stranger.execute("SELECT current_setting(%s)", [name]).fetchone() == ("0",)
+            assert other_client.execute("SELECT current_setting(%s)", [name]).fetchone() == ("0",)
 
 
-def test_two_ways_to_one_database_are_told_from_ways_to_two(database: str, pooled: str, empty_database: str) -> None:
+def test_same_database_sees_through_a_pooler(database: str, pooled: str, empty_database: str) -> None:
     assert same_database(database, pooled) is True
     assert same_database(empty_database, pooled) is False
 
 
-def test_session_locks_are_taken_on_connections_of_their_own_only() -> None:
-    """A pool of connections hands a forgotten lock to the next user. So nobody takes one who uses a pool."""
+def test_session_locks_are_used_only_on_dedicated_connections() -> None:
+    """A pool would pass a leaked session lock to the next borrower, so pooled code must not take one."""
     sources = [path for path in (ROOT / "infrastructure").rglob("*") if path.suffix in {".py", ".sql"}]
-    takers = {path.name for path in sources if re.search(r"pg_(try_)?advisory_lock", path.read_text(encoding="utf-8"))}
-    assert takers == {
-        "work.sql",  # the beacon
+    files = {path.name for path in sources if re.search(r"pg_(try_)?advisory_lock", path.read_text(encoding="utf-8"))}
+    assert files == {
+        "work.sql",  # the liveness lock
         "migration_lock.py",
         "projections.sql",  # a rebuild
-        "pgmq_transport.py",  # the reader of an answers' queue
+        "pgmq_transport.py",  # the consumer of a reply queue
     }

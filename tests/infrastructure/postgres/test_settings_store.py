@@ -1,4 +1,4 @@
-"""The contract of settings stores, against Postgres; and what only a database can do to them."""
+"""Settings store contract tests and PostgreSQL-specific failure tests."""
 
 from collections.abc import Iterator
 from contextlib import closing
@@ -13,7 +13,8 @@ from tests.contracts import settings
 from tests.contracts.settings import put
 from tests.contracts.settings_machine import run_settings_machine
 
-SESSIONS = "SELECT pid FROM pg_stat_activity WHERE application_name LIKE 'orderwright settings%%' AND datname = current_database()"
+SESSIONS = ("SELECT pid FROM pg_stat_activity "
+"WHERE application_name LIKE 'orderwright settings%%' AND datname = current_database()")
 
 
 @pytest.fixture
@@ -29,22 +30,22 @@ def other(module_database: str) -> Iterator[PostgresSettings]:
 
 
 class TestChanging(settings.ChangingContract):
-    """Against Postgres."""
+    """Runs the contract against PostgreSQL."""
 
 
 class TestHistory(settings.HistoryContract):
-    """Against Postgres."""
+    """Runs the contract against PostgreSQL."""
 
 
 class TestWaiting(settings.WaitingContract):
-    """Against Postgres."""
+    """Runs the contract against PostgreSQL."""
 
 
 class TestConcurrency(settings.ConcurrencyContract):
-    """Against Postgres."""
+    """Runs the contract against PostgreSQL."""
 
 
-def test_random_lives_agree_with_the_model(store: PostgresSettings, other: PostgresSettings) -> None:
+def test_random_operation_sequences_match_the_model(store: PostgresSettings, other: PostgresSettings) -> None:
     run_settings_machine(store, other, max_examples=15, stateful_step_count=15)
 
 
@@ -52,7 +53,7 @@ def test_random_lives_agree_with_the_model(store: PostgresSettings, other: Postg
     "statement",
     ["UPDATE settings_changes SET who = 'nobody'", "DELETE FROM settings_changes", "TRUNCATE settings_changes"],
 )
-def test_the_record_of_changes_cannot_be_altered(module_database: str, store: PostgresSettings, statement: str) -> None:
+def test_settings_history_is_append_only(module_database: str, store: PostgresSettings, statement: str) -> None:
     put(store, {"batch": 5})
     with (
         psycopg.connect(module_database) as connection,
@@ -61,17 +62,17 @@ def test_the_record_of_changes_cannot_be_altered(module_database: str, store: Po
         connection.execute(statement)
 
 
-def test_who_lost_his_connection_gets_another(module_database: str, store: PostgresSettings) -> None:
-    made = put(store, {"batch": 5})
+def test_store_reconnects_after_a_lost_connection(module_database: str, store: PostgresSettings) -> None:
+    revision = put(store, {"batch": 5})
     with psycopg.connect(module_database) as connection:
         connection.execute(f"SELECT pg_terminate_backend(p.pid, 5000) FROM ({SESSIONS}) p")
     with pytest.raises(StoreUnavailable):
         store.read()
-    assert store.read() == made
+    assert store.read() == revision
 
 
-def test_a_server_that_is_not_there_is_unavailable() -> None:
-    with closing(PostgresSettings("host=127.0.0.1 port=1 dbname=none")) as store:
+def test_unreachable_server_raises_store_unavailable(tmp_path) -> None:
+    with closing(PostgresSettings(f"host={tmp_path} dbname=none")) as store:
         with pytest.raises(StoreUnavailable):
             store.wait(0, 0.0)
         with pytest.raises(StoreUnavailable):
@@ -86,9 +87,9 @@ def test_a_closed_store_opens_no_more_connections(module_database: str) -> None:
         store.read()
 
 
-def test_behind_a_pooler_changes_are_seen_by_looking(database: str, pooled: str) -> None:
+def test_changes_are_polled_for_behind_a_pooler(database: str, pooled: str) -> None:
     with closing(PostgresSettings(pooled)) as store, closing(PostgresSettings(database)) as other:
-        made = put(other, {"batch": 5})
-        assert store.wait(0, 5.0) == made
-        assert store.wait(made.version, 0.6) is None
-        assert put(store, {"batch": 6}) == other.wait(made.version, 0.0)
+        revision = put(other, {"batch": 5})
+        assert store.wait(0, 5.0) == revision
+        assert store.wait(revision.version, 0.6) is None
+        assert put(store, {"batch": 6}) == other.wait(revision.version, 0.0)

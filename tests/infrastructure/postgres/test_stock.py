@@ -1,4 +1,4 @@
-"""Snapshots of stock are a help: whatever becomes of their rows, what is read is true."""
+"""Tests that stock is loaded correctly with valid, corrupt or missing snapshots."""
 
 from collections.abc import Iterator
 
@@ -18,7 +18,7 @@ def store(database: str) -> Iterator[PostgresStore]:
 
 
 @pytest.mark.parametrize(
-    "accident",
+    "corruption",
     [
         "UPDATE stock_snapshots SET format = 99, state = '[]'",
         "UPDATE stock_snapshots SET position = position + 1, state = '{}'",
@@ -28,44 +28,44 @@ def store(database: str) -> Iterator[PostgresStore]:
     ],
     ids=["another release's", "another history's", "beyond the stream", "emptied", "dropped"],
 )
-def test_a_stock_is_read_from_its_events_when_its_snapshot_is_no_help(
-    store: PostgresStore, database: str, accident: str
+def test_stock_is_read_from_events_when_the_snapshot_is_unusable(
+    store: PostgresStore, database: str, corruption: str
 ) -> None:
     state = happen(store, CUPS, *[TEN] * 3)
     store.stock.keep({CUPS: (state, 3)})
     with psycopg.connect(database) as connection:
-        connection.execute(accident.encode())
-    memory = StockCache(store.stock, store.now)
-    memory.read([CUPS])
-    assert memory.book([CUPS])[CUPS] == state
+        connection.execute(corruption.encode())
+    cache = StockCache(store.stock, store.now)
+    cache.read([CUPS])
+    assert cache.book([CUPS])[CUPS] == state
 
 
-def test_only_the_events_behind_a_snapshot_are_read(store: PostgresStore, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_events_after_the_snapshot_are_read(store: PostgresStore, monkeypatch: pytest.MonkeyPatch) -> None:
     state = happen(store, CUPS, *[TEN] * 250)
     StockCache(store.stock, store.now).read([CUPS])
-    asked: list[int] = []
+    read_from: list[int] = []
     events = store.stock.events
-    monkeypatch.setattr(store.stock, "events", lambda after, most: asked.append(after[CUPS]) or events(after, most))
-    memory = StockCache(store.stock, store.now)
-    memory.read([CUPS])
-    assert memory.book([CUPS])[CUPS] == state
-    assert asked == [250]
+    monkeypatch.setattr(store.stock, "events", lambda after, most: read_from.append(after[CUPS]) or events(after, most))
+    cache = StockCache(store.stock, store.now)
+    cache.read([CUPS])
+    assert cache.book([CUPS])[CUPS] == state
+    assert read_from == [250]
 
 
-def test_what_was_read_a_moment_ago_is_read_again_under_the_locks_alone(
+def test_recently_read_stock_is_refreshed_only_under_lock(
     store: PostgresStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    now, asked, events = [store.now()], list[int](), store.stock.events
-    monkeypatch.setattr(store.stock, "events", lambda after, most: asked.append(after[CUPS]) or events(after, most))
-    memory = StockCache(store.stock, lambda: now[0])
-    memory.read([CUPS])
+    now, read_from, events = [store.now()], list[int](), store.stock.events
+    monkeypatch.setattr(store.stock, "events", lambda after, most: read_from.append(after[CUPS]) or events(after, most))
+    cache = StockCache(store.stock, lambda: now[0])
+    cache.read([CUPS])
     state = happen(store, CUPS, TEN, TEN, TEN)
-    memory.read([CUPS])
+    cache.read([CUPS])
     with store.transaction() as transaction:
-        book = memory.locked_book(transaction, [CUPS], beside=())
+        book = cache.locked_book(transaction, [CUPS], beside=())
         assert (book[CUPS], book.version(CUPS)) == (state, 3)
-    memory.settle([CUPS])
-    assert asked == [0]
+    cache.settle([CUPS])
+    assert read_from == [0]
     now[0] += 2 * FRESH_FOR
-    memory.read([CUPS])
-    assert asked == [0, 3]
+    cache.read([CUPS])
+    assert read_from == [0, 3]

@@ -1,4 +1,4 @@
-"""Small helpers of the tests on a real database."""
+"""Helpers for read model tests on a real database."""
 
 from typing import Any
 
@@ -14,7 +14,7 @@ OF_ORDERS = [name for name, model in READ_MODELS.items() if "order" in model.cat
 
 
 def catch_up(dsn: str, *, page: int = 4000) -> None:
-    """Advance until there is nothing more to do."""
+    """Run a projector until it has applied all events."""
     projector = PostgresProjector(dsn, page=page)
     try:
         while projector.advance().more:
@@ -30,7 +30,7 @@ def execute(dsn: str, statement: str, *arguments: object) -> list[tuple[Any, ...
 
 
 def tables(dsn: str) -> dict[str, list[tuple[Any, ...]]]:
-    """All rows of all read models, and how far they are."""
+    """Return the rows and checkpoints of all read models."""
     names = [table.name for model in READ_MODELS.values() for table in model.tables]
     with psycopg.connect(dsn) as connection:
         rows = {
@@ -42,7 +42,7 @@ def tables(dsn: str) -> dict[str, list[tuple[Any, ...]]]:
 
 
 def row_versions(dsn: str) -> dict[str, list[tuple[Any, ...]]]:
-    """All rows of all read models and checkpoints, and who wrote them: a row that is written again as it was is another one."""
+    """Return all read model and checkpoint rows with xmin and ctid, to detect even writes that change no value."""
     names = [table.name for model in READ_MODELS.values() for table in model.tables]
     statement = "SELECT t.xmin::text, t.ctid::text, t::text FROM {} AS t ORDER BY t.ctid"
     with psycopg.connect(dsn) as connection:
@@ -57,7 +57,7 @@ def queries(dsn: str) -> ReadModelQueries:
 
 
 def add_event_from_the_future(dsn: str, stream: str) -> int:
-    """An event that a newer program wrote; returns its position. Its version leaves room for what the test appends."""
+    """Insert an event of an unknown type and return its position. Its high version avoids conflicts with the test."""
     (row,) = execute(
         dsn,
         "INSERT INTO events (stream, version, type, schema, data, meta) "

@@ -1,4 +1,4 @@
-"""Tables on the side are never taken for those that people read, whatever the search path of a login says."""
+"""Tests that writes to shadow tables never reach the live tables, regardless of the search path."""
 
 import psycopg
 import pytest
@@ -13,7 +13,7 @@ from orderwright.infrastructure.postgres.projections.shadow_tables import BUILD,
 from tests.application.projections.histories import company, store_events
 from tests.infrastructure.postgres.projections.read_side import catch_up, execute, row_versions
 
-LAST = "SET search_path = public, pg_temp, orderwright_build"
+LIVE_TABLES_FIRST = "SET search_path = public, pg_temp, orderwright_build"
 
 
 @pytest.fixture
@@ -23,7 +23,7 @@ def stored(database: str) -> str:
     return database
 
 
-def test_the_check_writes_to_none_of_the_real_tables_where_they_come_first(stored: str) -> None:
+def test_verify_leaves_live_tables_unchanged_when_they_are_first_on_the_path(stored: str) -> None:
     login = make_conninfo(stored, options="-c search_path=public,pg_temp")
     execute(stored, "UPDATE stock_levels_v1 SET on_hand = on_hand + 1 WHERE sku = 'mug'")
     before = row_versions(stored)
@@ -32,21 +32,21 @@ def test_the_check_writes_to_none_of_the_real_tables_where_they_come_first(store
 
 
 @pytest.mark.parametrize("schema", [TEMPORARY, BUILD])
-def test_nothing_is_filled_while_names_lead_to_the_real_tables(stored: str, schema: str) -> None:
+def test_fill_fails_when_names_resolve_to_live_tables(stored: str, schema: str) -> None:
     before = row_versions(stored)
     model = READ_MODELS["stock_levels"]
     with connect_alone(stored, application="test") as connection:
-        connection.execute(LAST)
-        aside = ShadowTables(connection, model, schema=schema)
-        aside.create()
+        connection.execute(LIVE_TABLES_FIRST)
+        shadow = ShadowTables(connection, model, schema=schema)
+        shadow.create()
         with pytest.raises(Misconfigured, match=r"stock_levels_v1, stock_backorders_v1: .*nothing was written"):
-            aside.fill(Pages(size=100, models=[model]), up_to=10**9)
-        aside.drop()
+            shadow.fill(Pages(size=100, models=[model]), up_to=10**9)
+        shadow.drop()
     assert row_versions(stored) == before
 
 
-def test_the_check_lets_no_code_of_a_read_model_write_elsewhere(stored: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    def overwrite(_model: StockLevels, connection: psycopg.Connection, _facts: object) -> None:
+def test_verify_blocks_explicit_writes_to_live_tables(stored: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    def overwrite(_model: StockLevels, connection: psycopg.Connection, _events: object) -> None:
         connection.execute("UPDATE public.stock_levels_v1 SET on_hand = 0")
 
     before = row_versions(stored)

@@ -1,4 +1,4 @@
-"""A database that is frozen while its kernel still answers: no time-out of its own ends that wait."""
+"""Tests the projector against a frozen backend, which neither server nor TCP timeouts can detect."""
 
 import os
 import signal
@@ -21,7 +21,7 @@ def frozen(backend: int) -> Iterator[None]:
         os.kill(backend, signal.SIGCONT)
 
 
-def test_a_projector_gives_a_frozen_connection_up_and_goes_on_with_another(
+def test_projector_abandons_a_frozen_connection_and_reconnects(
     database: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     projector = PostgresProjector(database)

@@ -1,4 +1,4 @@
-"""Partitions on a real database: whoever works on them, in whatever number, the rows are those of one fold of all events."""
+"""Tests that partitioned read models match a sequential replay, for any number of partitions and projectors."""
 
 import multiprocessing
 from collections import defaultdict
@@ -37,7 +37,7 @@ from tests.infrastructure.postgres.projections.read_side import (
 )
 
 HOUR = timedelta(hours=1)
-TWINS = """SELECT partition_key(s.stream), partition_of(partition_key(s.stream), %s)
+PARTITION_QUERY = """SELECT partition_key(s.stream), partition_of(partition_key(s.stream), %s)
 FROM unnest(%s::text[]) WITH ORDINALITY AS s(stream, place) ORDER BY s.place"""
 
 keys = st.text(st.characters(exclude_characters="\0", exclude_categories=["Cs"]), max_size=20)
@@ -50,11 +50,11 @@ streams = st.one_of(
 
 @given(st.lists(streams, min_size=20, max_size=60), st.integers(1, 64))
 def test_the_database_and_the_program_agree_on_the_partition(
-    module_database: str, some: list[str], partitions: int
+    module_database: str, names: list[str], partitions: int
 ) -> None:
     with psycopg.connect(module_database) as connection:
-        found = connection.execute(TWINS, [partitions, some]).fetchall()
-    assert found == [(partition_key(one), partition_of(partition_key(one), partitions)) for one in some]
+        results = connection.execute(PARTITION_QUERY, [partitions, names]).fetchall()
+    assert results == [(partition_key(name), partition_of(partition_key(name), partitions)) for name in names]
 
 
 def test_every_stream_of_an_order_is_in_one_partition_and_orders_are_spread() -> None:
@@ -68,11 +68,11 @@ def test_every_stream_of_an_order_is_in_one_partition_and_orders_are_spread() ->
 
 
 @pytest.mark.parametrize("partitions", [2, 5, 64])
-def test_read_models_in_partitions_are_the_fold_of_all_events(database: str, partitions: int) -> None:
+def test_partitioned_read_models_match_a_full_replay(database: str, partitions: int) -> None:
     history = company(61, 300).finish().appended
     store_events(database, history[:200])
     catch_up(database, page=40)
-    assert all(one.done for one in partition(database, partitions))
+    assert all(result.done for result in partition(database, partitions))
     store_events(database, history[200:])
     catch_up(database, page=40)
     assert {(line.partitions, line.lag_events) for line in status(database)} == {(partitions, 0)}
@@ -80,7 +80,7 @@ def test_read_models_in_partitions_are_the_fold_of_all_events(database: str, par
     assert sum(queries(database).counts().values()) == execute(database, "SELECT count(*) FROM order_summary_v1")[0][0]
 
 
-def holding(dsn: str, *names: str) -> tuple[PostgresLeases, Holder, dict[str, Any]]:
+def acquire_leases(dsn: str, *names: str) -> tuple[PostgresLeases, Holder, dict[str, Any]]:
     table = PostgresLeases(dsn)
     holder = table.enter("some projector", HOUR)
     return table, holder, {name: table.take(f"projector:{name}", holder, HOUR) for name in names}
@@ -89,26 +89,26 @@ def holding(dsn: str, *names: str) -> tuple[PostgresLeases, Holder, dict[str, An
 def test_a_projector_moves_the_partitions_that_it_holds_and_no_others(database: str) -> None:
     partition(database, 4)
     store_events(database, company(62, 200).appended)
-    table, holder, held = holding(database, "order_summary/1", "order_summary/3", "stock_levels/3")
+    table, holder, held = acquire_leases(database, "order_summary/1", "order_summary/3", "stock_levels/3")
     projector = PostgresProjector(database, page=50)
     while projector.advance(held).more:
         pass
     projector.close()
     moved = {name for (name,) in execute(database, "SELECT name FROM checkpoints WHERE position > 0")}
     assert moved == held.keys()
-    seen = {partition_of(row[0], 4) for row in execute(database, "SELECT order_id FROM order_summary_v1")}
-    assert seen == {1, 3}
-    assert verify(database) == [], "partitions at different positions are no difference"
+    projected = {partition_of(row[0], 4) for row in execute(database, "SELECT order_id FROM order_summary_v1")}
+    assert projected == {1, 3}
+    assert verify(database) == [], "partitions at different positions must still verify"
     table.leave(holder)
     catch_up(database, page=30)
     assert verify(database) == []
 
 
-def test_partitions_that_were_left_behind_come_to_where_the_others_are(database: str) -> None:
+def test_lagging_partitions_catch_up(database: str) -> None:
     partition(database, 3, ["stock_levels"])
     history = company(63, 300).appended
     store_events(database, history[:250])
-    table, holder, held = holding(database, "stock_levels/0")
+    table, holder, held = acquire_leases(database, "stock_levels/0")
     first = PostgresProjector(database, ["stock_levels"], page=20)
     while first.advance(held).more:
         pass
@@ -123,49 +123,49 @@ def test_partitions_that_were_left_behind_come_to_where_the_others_are(database:
     assert verify(database) == []
 
 
-def test_a_rebuild_takes_no_partition_back(database: str) -> None:
+def test_rebuild_never_moves_a_checkpoint_backward(database: str) -> None:
     partition(database, 3, ["stock_levels"])
     history = company(71, 300).appended
     store_events(database, history[:200])
     catch_up(database)
-    with PostgresRebuild(database, ["stock_levels"], page=10_000) as work:
-        while len(set(work.fill())) > 1:
+    with PostgresRebuild(database, ["stock_levels"], page=10_000) as rebuild:
+        while len(set(rebuild.fill())) > 1:
             pass
         store_events(database, history[200:])
-        table, holder, held = holding(database, "stock_levels/1")
+        table, holder, held = acquire_leases(database, "stock_levels/1")
         projector = PostgresProjector(database, ["stock_levels"])
         while projector.advance(held).more:
             pass
         projector.close()
         table.leave(holder)
         furthest = status(database)[1].head
-        assert [one.position for one in work.switch()] == [furthest]
+        assert [result.position for result in rebuild.switch()] == [furthest]
     positions = execute(database, "SELECT position FROM checkpoints WHERE partition >= 0 AND model = 'stock_levels'")
     assert positions == [(furthest,)] * 3
     assert verify(database) == []
 
 
-class Witness(OrderSummaries):
-    """Writes down what it is given, in that order; writes nothing else."""
+class RecordingModel(OrderSummaries):
+    """Records the positions it receives per stream and writes no rows."""
 
     def __init__(self) -> None:
-        self.seen: dict[str, list[int]] = defaultdict(list)
+        self.positions: dict[str, list[int]] = defaultdict(list)
 
-    def apply(self, connection: psycopg.Connection[Any], facts: Sequence[EventEnvelope]) -> None:
-        for fact in facts:
-            self.seen[fact.stream].append(fact.position)
+    def apply(self, connection: psycopg.Connection[Any], events: Sequence[EventEnvelope]) -> None:
+        for event in events:
+            self.positions[event.stream].append(event.position)
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_whatever_happens_in_between_every_event_comes_once_and_in_the_order_of_its_stream(
+def test_events_are_applied_once_in_stream_order_during_repartitioning(
     database: str, seed: int
 ) -> None:
     random = Random(seed)
     history, stored = company(64 + seed, 250).appended, 0
-    witness = Witness()
+    recorder = RecordingModel()
     projectors = [PostgresProjector(database, ["order_summary"], page=page) for page in (3, 17, 400)]
     for projector in projectors:
-        projector._models = [witness]
+        projector._models = [recorder]
     while stored < len(history):
         match random.choice(("append", "advance", "advance", "advance", "change")):
             case "append":
@@ -182,22 +182,22 @@ def test_whatever_happens_in_between_every_event_comes_once_and_in_the_order_of_
     for projector in projectors:
         projector.close()
     events = execute(database, "SELECT stream, array_agg(position ORDER BY position) FROM events GROUP BY 1")
-    assert witness.seen == {stream: positions for stream, positions in events if not stream.startswith("stock-")}
+    assert recorder.positions == {stream: positions for stream, positions in events if not stream.startswith("stock-")}
 
 
-def test_the_number_changes_once_every_partition_is_at_the_barrier(database: str) -> None:
+def test_partition_count_changes_when_all_partitions_reach_the_barrier(database: str) -> None:
     partition(database, 2, ["order_summary"])
     store_events(database, company(68, 150).appended)
-    table, holder, held = holding(database, "order_summary/1")
+    table, holder, held = acquire_leases(database, "order_summary/1")
     projector = PostgresProjector(database, page=10_000)
     projector.advance(held)
-    (asked,) = partition(database, 3, ["order_summary"])
-    assert not asked.done
+    (request,) = partition(database, 3, ["order_summary"])
+    assert not request.done
     line = status(database)[0]
     assert (line.state, line.partitions, line.wanted, line.barrier) == ("repartitioning", 2, 3, max(line.positions))
     store_events(database, company(69, 50).appended)
     projector.advance(held)
-    assert status(database)[0].positions == line.positions, "nobody goes beyond the barrier"
+    assert status(database)[0].positions == line.positions, "no partition passes the barrier"
     table.leave(holder)
     assert projector.advance().changed
     line = status(database)[0]
@@ -207,17 +207,17 @@ def test_the_number_changes_once_every_partition_is_at_the_barrier(database: str
     assert verify(database) == []
 
 
-def test_a_change_can_be_given_up_and_asked_for_twice(database: str) -> None:
+def test_repartitioning_is_idempotent_and_can_be_cancelled(database: str) -> None:
     partition(database, 2, ["stock_levels"])
     store_events(database, company(70, 60).appended)
-    table, holder, held = holding(database, "stock_levels/0")
+    table, holder, held = acquire_leases(database, "stock_levels/0")
     projector = PostgresProjector(database)
     projector.advance(held)
-    assert [one.done for one in (*partition(database, 5, NAMES[1:2]), *partition(database, 5, NAMES[1:2]))] == [
+    assert [result.done for result in (*partition(database, 5, NAMES[1:2]), *partition(database, 5, NAMES[1:2]))] == [
         False,
         False,
     ]
-    assert [one.done for one in partition(database, 2, NAMES[1:2])] == [True]
+    assert [result.done for result in partition(database, 2, NAMES[1:2])] == [True]
     line = status(database)[1]
     assert (line.state, line.wanted, line.barrier) == ("running", None, None)
     projector.close()
@@ -227,7 +227,7 @@ def test_a_change_can_be_given_up_and_asked_for_twice(database: str) -> None:
 
 
 @pytest.mark.parametrize("number", [0, 65])
-def test_a_number_of_partitions_that_makes_no_sense_is_refused(database: str, number: int) -> None:
+def test_out_of_range_partition_count_is_rejected(database: str, number: int) -> None:
     with pytest.raises(Misconfigured, match="1 to 64"):
         partition(database, number)
 
@@ -240,11 +240,11 @@ def test_an_unknown_event_stops_its_partition_and_no_other(database: str) -> Non
     store_events(database, history[100:])
     stopped = partition_of("order.1", 4)
     projector = PostgresProjector(database)
-    found = projector.advance().stopped
+    results = projector.advance().stopped
     while projector.advance().more:
         pass
     projector.close()
-    assert {(stop.name, stop.position) for stop in found} == {(f"{name}/{stopped}", position) for name in OF_ORDERS}
+    assert {(stop.name, stop.position) for stop in results} == {(f"{name}/{stopped}", position) for name in OF_ORDERS}
     line = status(database)[0]
     assert (line.state, line.positions[stopped]) == ("stopped", position - 1)
     assert f"partition {stopped}: " in line.reason
@@ -255,7 +255,7 @@ def test_an_unknown_event_stops_its_partition_and_no_other(database: str) -> Non
 def test_a_rebuild_brings_all_partitions_to_one_position(database: str) -> None:
     partition(database, 4)
     store_events(database, company(72, 200).appended)
-    table, holder, held = holding(database, "order_summary/1", "stock_levels/0")
+    table, holder, held = acquire_leases(database, "order_summary/1", "stock_levels/0")
     projector = PostgresProjector(database)
     projector.advance(held)
     projector.close()
@@ -263,26 +263,26 @@ def test_a_rebuild_brings_all_partitions_to_one_position(database: str) -> None:
     with PostgresRebuild(database, ["order_summary", "stock_levels"]) as rebuild:
         while len(set(rebuild.fill())) > 1:
             pass
-        assert [one.reason for one in rebuild.switch()] == ["", ""]
+        assert [result.reason for result in rebuild.switch()] == ["", ""]
     for line in status(database)[:2]:
         assert (set(line.positions), line.rebuilds, line.partitions) == ({line.head}, 1, 4)
     catch_up(database)
     assert verify(database) == []
 
 
-def test_a_program_that_knows_no_partitions_finds_no_position_to_go_on_from(database: str) -> None:
-    """It compares the position with the mark, so it ends with an error before it has written anything."""
+def test_release_without_partition_support_reads_a_null_position(database: str) -> None:
+    """Such a release compares the NULL with the low-water mark, so it fails before writing anything."""
     store_events(database, company(73, 50).appended)
     catch_up(database)
-    former = "SELECT c.position, c.stopped_at FROM checkpoints c WHERE c.name = %s FOR UPDATE"
-    assert execute(database, former, "order_summary") == [(status(database)[0].head, None)]
+    legacy_query = "SELECT c.position, c.stopped_at FROM checkpoints c WHERE c.name = %s FOR UPDATE"
+    assert execute(database, legacy_query, "order_summary") == [(status(database)[0].head, None)]
     partition(database, 2)
-    assert execute(database, former, "order_summary") == [(None, None)]
+    assert execute(database, legacy_query, "order_summary") == [(None, None)]
     partition(database, 1)
-    assert execute(database, former, "order_summary") == [(status(database)[0].head, None)]
+    assert execute(database, legacy_query, "order_summary") == [(status(database)[0].head, None)]
 
 
-def test_the_rows_are_those_of_a_fresh_rebuild_in_one_partition(database: str) -> None:
+def test_partitioned_rows_match_an_unpartitioned_rebuild(database: str) -> None:
     history = company(74, 300).appended
     partition(database, 4)
     store_events(database, history)

@@ -1,4 +1,4 @@
-"""The projector on a real database: every event once, whatever is killed, doubled or unknown."""
+"""Tests that the projector applies each event exactly once despite crashes and concurrency, and tests its queries."""
 
 import multiprocessing
 import os
@@ -40,7 +40,7 @@ def test_the_read_models_are_a_fold_of_the_events(database: str) -> None:
     assert verify(database) == []
 
 
-def test_pages_of_any_size_end_in_the_same_rows(database: str) -> None:
+def test_page_size_does_not_affect_the_rows(database: str) -> None:
     history = company(2, 300).appended
     store_events(database, history[:150])
     catch_up(database, page=1000)
@@ -57,7 +57,7 @@ def test_counts_of_stages_are_those_of_the_orders(database: str) -> None:
     assert len(counted) > 3
 
 
-def test_a_second_projector_passes_by_what_the_first_one_works_on(database: str) -> None:
+def test_projector_skips_a_locked_read_model(database: str) -> None:
     store_events(database, company(4, 100).appended)
     first, second = PostgresProjector(database, page=10), PostgresProjector(database, page=10)
     with psycopg.connect(database) as holder:
@@ -95,8 +95,8 @@ def test_a_projector_that_lost_its_lease_moves_no_checkpoint(database: str) -> N
     assert list(grants) == NAMES
     projector = PostgresProjector(database)
     table.release(grants["order_summary"])
-    done = projector.advance(grants)
-    assert done.lost == ["order_summary"]
+    result = projector.advance(grants)
+    assert result.lost == ["order_summary"]
     positions = {line.name: line.position for line in status(database)}
     assert positions.pop("order_summary") == 0
     assert all(positions.values())
@@ -106,10 +106,10 @@ def test_a_projector_that_lost_its_lease_moves_no_checkpoint(database: str) -> N
 
 
 class KilledAfterApplying(OrderSummaries):
-    """Dies when the rows are changed and the checkpoint is not."""
+    """Kills the process after writing rows and before updating the checkpoint."""
 
-    def apply(self, connection: psycopg.Connection[Any], facts: Sequence[EventEnvelope]) -> None:
-        super().apply(connection, facts)
+    def apply(self, connection: psycopg.Connection[Any], events: Sequence[EventEnvelope]) -> None:
+        super().apply(connection, events)
         os.kill(os.getpid(), signal.SIGKILL)
 
 
@@ -152,7 +152,7 @@ def test_an_unknown_event_stops_the_projections_that_read_it_and_no_other(databa
     assert verify(database) == []
 
 
-def test_a_stopped_projection_goes_on_with_a_program_that_knows_the_event(
+def test_stopped_projection_resumes_after_an_upgrade(
     database: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     store_events(database, company(8, 100).appended)
@@ -164,7 +164,7 @@ def test_a_stopped_projection_goes_on_with_a_program_that_knows_the_event(
     assert verify(database) == []
 
 
-def test_an_old_program_goes_on_behind_an_upgraded_one(database: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_old_projector_resumes_after_a_newer_one_passes_the_unknown_event(database: str, monkeypatch: pytest.MonkeyPatch) -> None:
     history = company(9, 160).appended
     store_events(database, history[:80])
     add_event_from_the_future(database, "order-order.1")
@@ -180,7 +180,7 @@ def test_an_old_program_goes_on_behind_an_upgraded_one(database: str, monkeypatc
 
 
 def upgrade(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The program now reads the event as one that it knows."""
+    """Simulate a release that can decode the unknown event."""
     from orderwright.domain.order import CancellationRefused, CancelReason
     from orderwright.infrastructure.serialization import codec
     from tests.application.projections.histories import START
@@ -195,14 +195,14 @@ def upgrade(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 class Poisoned(StockLevels):
-    """Cannot take one event."""
+    """Fails on the event at the given position."""
 
     def __init__(self, position: int) -> None:
         self._position = position
 
-    def apply(self, connection: psycopg.Connection[Any], facts: Sequence[EventEnvelope]) -> None:
-        super().apply(connection, facts)
-        if any(fact.position == self._position for fact in facts):
+    def apply(self, connection: psycopg.Connection[Any], events: Sequence[EventEnvelope]) -> None:
+        super().apply(connection, events)
+        if any(event.position == self._position for event in events):
             connection.execute("SELECT 1 / 0")
 
 
@@ -220,7 +220,7 @@ def test_a_failing_apply_stops_right_before_the_event_at_fault(database: str) ->
     assert verify(database) == []
 
 
-def test_the_mark_is_not_passed_while_an_appender_is_under_way(database: str) -> None:
+def test_projector_waits_for_an_append_in_progress(database: str) -> None:
     store_events(database, company(11, 50).appended)
     with psycopg.connect(database) as appender:
         appender.execute("SELECT pg_advisory_xact_lock_shared(7301, 1)")
@@ -236,11 +236,11 @@ def test_orders_are_listed_newest_first_and_page_by_page(database: str) -> None:
     store_events(database, company(12, 400).appended)
     catch_up(database)
     read = queries(database)
-    seen, before = list[str](), None
+    order_ids, before = list[str](), None
     while page := read.list_orders(limit=3, before=before):
-        seen += [row.order_id for row in page]
+        order_ids += [row.order_id for row in page]
         before = page[-1].placed_position
-    assert seen == [
+    assert order_ids == [
         row[0] for row in execute(database, "SELECT order_id FROM order_summary_v1 ORDER BY placed_position DESC")
     ]
 
@@ -252,7 +252,7 @@ STUCK = "(stage = 'held' OR payment = 'unpaid' AND outcome IS NULL)"
 
 
 @pytest.mark.parametrize(
-    ("wanted", "condition"),
+    ("criteria", "condition"),
     [
         (OrderFilter(stage="closed"), "stage = 'closed'"),
         (OrderFilter(payment="paid"), "payment = 'paid'"),
@@ -270,22 +270,22 @@ STUCK = "(stage = 'held' OR payment = 'unpaid' AND outcome IS NULL)"
         (OrderFilter(stuck=True, article="mug", hold="OTHER"), f"{STUCK} AND {HAS_MUG} AND 'OTHER' = ANY (holds)"),
     ],
 )
-def test_a_filter_lists_what_it_names_page_by_page(
-    many_orders: ReadModelQueries, wanted: OrderFilter, condition: str
+def test_filters_return_matching_orders_across_pages(
+    many_orders: ReadModelQueries, criteria: OrderFilter, condition: str
 ) -> None:
     rows = execute(
         many_orders._database.dsn,
         f"SELECT order_id FROM order_summary_v1 s WHERE {condition} ORDER BY placed_position DESC",
     )
-    found, before = list[str](), None
-    while page := many_orders.list_orders(wanted, limit=3, before=before):
-        found += [row.order_id for row in page]
+    order_ids, before = list[str](), None
+    while page := many_orders.list_orders(criteria, limit=3, before=before):
+        order_ids += [row.order_id for row in page]
         before = page[-1].placed_position
-    assert found == [row[0] for row in rows]
-    assert found
+    assert order_ids == [row[0] for row in rows]
+    assert order_ids
 
 
-def test_old_orders_are_found_behind_very_many_others(
+def test_prefix_search_finds_orders_beyond_the_recent_scan_limit(
     many_orders: ReadModelQueries, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (oldest,) = execute(
@@ -296,11 +296,12 @@ def test_old_orders_are_found_behind_very_many_others(
     assert oldest in [row.order_id for row in many_orders.list_orders(OrderFilter(prefix=oldest))]
 
 
-def test_the_lists_know_every_status_that_a_row_may_have(database: str) -> None:
-    """Whoever adds one to the table and not to the lists would miss its orders."""
+def test_status_lists_match_the_table_constraints(database: str) -> None:
+    """If the table allowed a status that the lists lack, list queries would miss those orders."""
     rows = execute(
         database,
-        "SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'order_summary_v1'::regclass AND contype = 'c'",
+        "SELECT pg_get_constraintdef(oid) FROM pg_constraint "
+"WHERE conrelid = 'order_summary_v1'::regclass AND contype = 'c'",
     )
     allowed = {frozenset(re.findall("'([a-z_]+)'", text)) for (text,) in rows}
     assert {frozenset(PAYMENTS), frozenset(FULFILLMENTS)} <= allowed
@@ -325,7 +326,7 @@ def many_orders(module_database: str) -> ReadModelQueries:
     return queries(module_database)
 
 
-def test_a_timeline_tells_every_event_of_its_order_in_order(many_orders: ReadModelQueries) -> None:
+def test_timeline_lists_the_events_of_an_order_in_sequence(many_orders: ReadModelQueries) -> None:
     (order,) = many_orders.list_orders(OrderFilter(stage="closed"), limit=1)
     entries = many_orders.timeline(order.order_id)
     assert [entry.position for entry in entries] == sorted(entry.position for entry in entries)
@@ -344,7 +345,7 @@ def test_stock_is_listed_by_warehouse_and_sku(many_orders: ReadModelQueries) -> 
     assert many_orders.stock(after=(first.warehouse, first.sku)) == everything[1:]
 
 
-def test_an_order_that_nobody_placed_is_not_there(many_orders: ReadModelQueries) -> None:
+def test_unknown_order_has_no_summary_or_timeline(many_orders: ReadModelQueries) -> None:
     assert many_orders.get_order("nobody") is None
     assert many_orders.timeline("nobody") == []
 

@@ -1,4 +1,4 @@
-"""Rebuild and check: the new tables are what the old ones were, and nobody sees them before they are."""
+"""Tests for rebuilding and verifying read models."""
 
 import multiprocessing
 import os
@@ -23,33 +23,34 @@ from tests.waiting import await_that
 
 
 def rebuild(dsn: str, names: list[str] | None = None, *, page: int = 100) -> list[str]:
-    """Rebuild; returns the reasons of those that could not be."""
+    """Run a rebuild and return the failure reasons."""
     outcomes = Replay(PostgresRebuild(dsn, names, page=page)).run()
     assert outcomes is not None
     return [outcome.reason for outcome in outcomes if outcome.reason]
 
 
-def shape(dsn: str) -> list[tuple[object, ...]]:
+def table_definitions(dsn: str) -> list[tuple[object, ...]]:
     """Indexes, constraints and options of every read model's tables."""
     return execute(
         dsn,
         """SELECT c.relname, c.relnamespace::regnamespace::text, c.relkind, c.reloptions,
                   coalesce(pg_get_indexdef(i.indexrelid), ''),
-                  (SELECT array_agg(pg_get_constraintdef(k.oid) ORDER BY pg_get_constraintdef(k.oid))::text FROM pg_constraint k WHERE k.conrelid = c.oid)
+                  (SELECT array_agg(pg_get_constraintdef(k.oid) ORDER BY pg_get_constraintdef(k.oid))::text
+                   FROM pg_constraint k WHERE k.conrelid = c.oid)
            FROM pg_class c LEFT JOIN pg_index i ON i.indexrelid = c.oid
            WHERE c.relname ~ '_v1' AND c.relkind IN ('r', 'i') ORDER BY 1, 2""",
     )
 
 
-def test_a_rebuild_gives_what_was_there(database: str) -> None:
+def test_rebuild_reproduces_rows_and_table_definitions(database: str) -> None:
     store_events(database, company(21, 400).appended)
     catch_up(database)
-    before = tables(database), shape(database)
+    before = tables(database), table_definitions(database)
     assert rebuild(database) == []
-    assert (tables(database), shape(database)) == before
+    assert (tables(database), table_definitions(database)) == before
 
 
-def test_a_rebuild_mends_what_was_changed_by_hand(database: str) -> None:
+def test_rebuild_repairs_manually_changed_rows(database: str) -> None:
     store_events(database, company(22, 200).appended)
     catch_up(database)
     execute(database, "UPDATE order_summary_v1 SET captured = captured + 1")
@@ -60,14 +61,14 @@ def test_a_rebuild_mends_what_was_changed_by_hand(database: str) -> None:
 
 def test_a_second_rebuild_works_like_the_first(database: str) -> None:
     store_events(database, company(23, 100).appended)
-    before = shape(database)
+    before = table_definitions(database)
     assert rebuild(database) == []
     assert rebuild(database) == []
-    assert shape(database) == before
+    assert table_definitions(database) == before
     assert {line.rebuilds for line in status(database)} == {2}
 
 
-def test_the_projector_goes_on_with_the_new_tables(database: str) -> None:
+def test_projector_continues_on_rebuilt_tables(database: str) -> None:
     history = company(24, 300).appended
     projector = PostgresProjector(database)
     for start in range(0, len(history), 50):
@@ -80,15 +81,15 @@ def test_the_projector_goes_on_with_the_new_tables(database: str) -> None:
     assert {line.lag_events for line in status(database)} == {0}
 
 
-def test_what_happens_during_a_rebuild_is_in_the_new_tables(database: str) -> None:
+def test_rebuild_includes_events_appended_while_it_runs(database: str) -> None:
     history = company(25, 300).appended
     store_events(database, history[:200])
     catch_up(database)
-    with PostgresRebuild(database, page=50) as work:
-        work.fill()
+    with PostgresRebuild(database, page=50) as rebuilder:
+        rebuilder.fill()
         store_events(database, history[200:])
         catch_up(database)
-        work.switch()
+        rebuilder.switch()
     assert verify(database) == []
     assert {line.lag_events for line in status(database)} == {0}
 
@@ -97,8 +98,8 @@ def test_readers_see_the_old_rows_until_the_switch(database: str) -> None:
     store_events(database, company(26, 200).appended)
     catch_up(database)
     before = tables(database)
-    with PostgresRebuild(database, page=10_000) as work:
-        work.fill()
+    with PostgresRebuild(database, page=10_000) as rebuilder:
+        rebuilder.fill()
         assert {line.state for line in status(database)} == {"rebuilding"}
         assert tables(database) == before
     assert tables(database) == before
@@ -108,7 +109,7 @@ def test_readers_see_the_old_rows_until_the_switch(database: str) -> None:
 def test_a_rebuild_that_is_stopped_changes_nothing(database: str) -> None:
     store_events(database, company(27, 200).appended)
     catch_up(database)
-    before = tables(database), shape(database)
+    before = tables(database), table_definitions(database)
     pages = list[tuple[int, int]]()
     replay = Replay(
         PostgresRebuild(database, page=20),
@@ -117,13 +118,13 @@ def test_a_rebuild_that_is_stopped_changes_nothing(database: str) -> None:
     )
     assert replay.run() is None
     assert [done for done, _ in pages] == [20, 40, 60]
-    assert (tables(database), shape(database)) == before
+    assert (tables(database), table_definitions(database)) == before
 
 
 def die_half_way(dsn: str) -> None:
-    with PostgresRebuild(dsn, page=20) as work:
-        work.fill()
-        work.fill()
+    with PostgresRebuild(dsn, page=20) as rebuilder:
+        rebuilder.fill()
+        rebuilder.fill()
         os.kill(os.getpid(), signal.SIGKILL)
 
 
@@ -140,7 +141,7 @@ def test_a_rebuild_killed_half_way_leaves_the_old_tables_and_can_be_started_agai
     assert tables(database) == before
 
 
-def test_the_second_rebuild_of_a_projection_at_once_is_refused(database: str) -> None:
+def test_concurrent_rebuild_of_one_projection_is_rejected(database: str) -> None:
     with PostgresRebuild(database, ["stock_levels"]):
         with pytest.raises(CommandRefused, match="stock_levels is being rebuilt"):
             rebuild(database)
@@ -161,15 +162,15 @@ def test_an_unknown_event_keeps_the_old_tables_of_the_projections_that_read_it(d
     }
 
 
-def test_a_table_that_is_read_without_a_pause_is_not_switched(database: str) -> None:
+def test_switch_times_out_behind_a_long_reader(database: str) -> None:
     store_events(database, company(30, 60).appended)
     catch_up(database)
     before = tables(database)
-    with psycopg.connect(database) as reader, PostgresRebuild(database, switch_timeout_s=0.1) as work:
+    with psycopg.connect(database) as reader, PostgresRebuild(database, switch_timeout_s=0.1) as rebuilder:
         reader.execute("SELECT FROM order_summary_v1")
-        work.fill()
+        rebuilder.fill()
         with pytest.raises(StoreUnavailable, match="nothing was switched"):
-            work.switch()
+            rebuilder.switch()
     assert tables(database) == before
 
 
@@ -187,17 +188,17 @@ TAMPERINGS = {
 
 
 @pytest.mark.parametrize("table", TAMPERINGS)
-def test_the_check_finds_a_row_that_was_changed_by_hand(database: str, table: str) -> None:
+def test_verify_detects_a_manually_changed_row(database: str, table: str) -> None:
     store_events(database, company(31, 12).appended)
     catch_up(database)
     assert verify(database, page=11) == []
     execute(database, TAMPERINGS[table])
-    found = verify(database)
-    assert {difference.table for difference in found} == {table}
-    assert {difference.side for difference in found} <= {"stored", "folded"}
+    differences = verify(database)
+    assert {difference.table for difference in differences} == {table}
+    assert {difference.side for difference in differences} <= {"stored", "folded"}
 
 
-def test_the_check_finds_a_checkpoint_that_moved_alone(database: str) -> None:
+def test_verify_detects_a_checkpoint_that_skipped_events(database: str) -> None:
     history = company(32, 100).appended
     store_events(database, history[:80])
     catch_up(database)
@@ -206,24 +207,24 @@ def test_the_check_finds_a_checkpoint_that_moved_alone(database: str) -> None:
     assert {difference.projection for difference in verify(database)} == set(NAMES)
 
 
-def test_the_check_may_run_while_the_projector_works(database: str) -> None:
+def test_verify_can_run_alongside_the_projector(database: str) -> None:
     history = company(33, 300).appended
     store_events(database, history[:200])
     catch_up(database)
     projector = PostgresProjector(database)
 
-    def more(done: int, total: int) -> None:
+    def append_more(done: int, total: int) -> None:
         if done == total and not appended:
             store_events(database, history[200:])
             appended.append(projector.advance().events)
 
     appended = list[int]()
-    assert verify(database, on_progress=more, page=50) == []
+    assert verify(database, on_progress=append_more, page=50) == []
     projector.close()
     assert appended[0] > 0
 
 
-def test_a_rebuild_that_is_frozen_is_overtaken_and_writes_nothing_when_it_wakes_up(
+def test_frozen_rebuild_loses_its_lock_and_cannot_write(
     database: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     store_events(database, company(19, 50).appended)
@@ -231,12 +232,12 @@ def test_a_rebuild_that_is_frozen_is_overtaken_and_writes_nothing_when_it_wakes_
     with PostgresRebuild(database, ["order_summary"]) as frozen:
         monkeypatch.undo()
         await_that(lambda: can_begin(database), within_s=20.0)
-        with PostgresRebuild(database, ["order_summary"]) as heir:
+        with PostgresRebuild(database, ["order_summary"]) as successor:
             with pytest.raises(StoreUnavailable):
                 frozen.fill()
-            while len(set(heir.fill())) > 1:
+            while len(set(successor.fill())) > 1:
                 pass
-            assert [one.reason for one in heir.switch()] == [""]
+            assert [result.reason for result in successor.switch()] == [""]
     assert verify(database) == []
 
 

@@ -1,4 +1,4 @@
-"""Rows that earlier releases wrote of payments with a second authorization, or a refused capture, are corrected by a migration."""
+"""Tests the migration that corrects order summaries for payments with a second authorization or a rejected capture."""
 
 from pathlib import Path
 
@@ -11,7 +11,7 @@ from tests.infrastructure.postgres.projections.read_side import catch_up
 
 MIGRATION = next((Path(__file__).parents[4] / "migrations").glob("*_settled_payments.sql"))
 
-AS_BEFORE = """
+WRITE_LEGACY_VALUES = """
 UPDATE order_summary_v1 s SET
     voided = (SELECT coalesce(sum((e.data #>> '{amount,amount}')::bigint), 0) FROM events e WHERE e.type = 'Voided'),
     payment = 'partially_paid',
@@ -20,19 +20,19 @@ UPDATE order_summary_v1 s SET
 ROW = "SELECT payment, authorized, captured, voided, parcel_details FROM order_summary_v1"
 
 
-@pytest.mark.parametrize(("known", "payment"), [(True, "paid"), (False, "unpaid")])
-def test_stored_payments_are_told_right(database: str, known: bool, payment: str) -> None:
-    shop = make_shop(cups=0, one_capture=True, configured=known)
+@pytest.mark.parametrize(("configured", "payment"), [(True, "paid"), (False, "unpaid")])
+def test_migration_corrects_stored_payment_summaries(database: str, configured: bool, payment: str) -> None:
+    shop = make_shop(cups=0, one_capture=True, configured=configured)
     place(shop)
     shop.run_until_idle()
     restock(shop, CUPS_NORTH, 3)
     store_events(database, shop.appended)
     catch_up(database)
     with psycopg.connect(database, autocommit=True) as connection:
-        right = connection.execute(ROW).fetchone()
-        assert right is not None
-        assert right[0] == payment
-        connection.execute(AS_BEFORE)
-        assert connection.execute(ROW).fetchone() != right
+        expected = connection.execute(ROW).fetchone()
+        assert expected is not None
+        assert expected[0] == payment
+        connection.execute(WRITE_LEGACY_VALUES)
+        assert connection.execute(ROW).fetchone() != expected
         connection.execute(MIGRATION.read_bytes())
-        assert connection.execute(ROW).fetchone() == right
+        assert connection.execute(ROW).fetchone() == expected

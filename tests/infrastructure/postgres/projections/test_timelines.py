@@ -1,4 +1,4 @@
-"""Earlier releases copied the events of orders into a table of timelines: that goes, and whoever read or named it still can."""
+"""Tests backward compatibility after the `order_timeline` table was replaced by reading events directly."""
 
 from pathlib import Path
 
@@ -15,10 +15,11 @@ NAME = ["order_timeline"]
 FORMER_TABLE = """
 CREATE TABLE order_timeline_v1 (
     order_id text, position bigint, at timestamptz, stream text, version integer, type text, summary text);
-INSERT INTO checkpoints (name, position, partitions) VALUES ('order_timeline', NULL, 2), ('order_timeline/0', 7, 2), ('order_timeline/1', 7, 2)"""
+INSERT INTO checkpoints (name, position, partitions)
+    VALUES ('order_timeline', NULL, 2), ('order_timeline/0', 7, 2), ('order_timeline/1', 7, 2)"""
 
 
-def test_the_former_table_goes_with_its_checkpoints(database: str) -> None:
+def test_migration_drops_the_timeline_table_and_its_checkpoints(database: str) -> None:
     execute(database, FORMER_TABLE)
     store_events(database, company(83, 60).appended)
     catch_up(database)
@@ -29,22 +30,22 @@ def test_the_former_table_goes_with_its_checkpoints(database: str) -> None:
     assert verify(database) == []
 
 
-def test_a_timeline_has_the_rows_that_were_stored(database: str) -> None:
+def test_timeline_matches_the_rows_of_the_former_table(database: str) -> None:
     history = company(84, 300).appended
     store_events(database, history)
     rows = execute(database, "SELECT position, stream, version, recorded_at FROM events ORDER BY position")
-    facts = [fact(at, stream, n, event, time) for (at, stream, n, time), (_, event) in zip(rows, history, strict=True)]
-    stored = order_timeline.project(one for one in facts if one.category != "stock")
+    envelopes = [fact(at, stream, n, event, time) for (at, stream, n, time), (_, event) in zip(rows, history, strict=True)]
+    stored = order_timeline.project(envelope for envelope in envelopes if envelope.category != "stock")
     read = queries(database)
     for order_id in {row[0] for row in stored}:
-        found = [
+        entries = [
             (e.order_id, e.position, e.at, e.stream, e.version, e.type, e.summary) for e in read.timeline(order_id)
         ]
-        assert found == [row for row in stored if row[0] == order_id]
+        assert entries == [row for row in stored if row[0] == order_id]
 
 
-def test_its_name_is_still_taken_and_asks_for_nothing(database: str) -> None:
+def test_retired_projection_name_is_accepted_and_ignored(database: str) -> None:
     assert (status(database, NAME), partition(database, 4, NAME), verify(database, NAME)) == ([], [], [])
-    with PostgresRebuild(database, NAME) as work:
-        assert len(set(work.fill())) == 1
-        assert work.switch() == []
+    with PostgresRebuild(database, NAME) as rebuild:
+        assert len(set(rebuild.fill())) == 1
+        assert rebuild.switch() == []
