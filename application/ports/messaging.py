@@ -89,13 +89,13 @@ class Publisher(Protocol):
         """
 
     def depth(self, queue: str) -> int | None:
-        """Return the number of queued messages: None if the queue is missing, 0 if it is exclusive to another client."""
+        """Return the number of queued messages: None for a missing queue, 0 if it is exclusive to another client."""
 
     def drop(self, queue: str) -> None:
         """Delete the queue and its messages, if it exists."""
 
     def tidy(self) -> int:
-        """Delete abandoned temporary reply queues, unless the broker does so itself. Return the number deleted."""
+        """Delete abandoned temporary reply queues, unless the broker does so itself. Return their number."""
 
     def close(self) -> None: ...
 

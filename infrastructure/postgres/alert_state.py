@@ -5,7 +5,7 @@ from collections.abc import Callable
 from orderwright.infrastructure.postgres.database import Connection, connect, transaction, translated
 from orderwright.infrastructure.postgres.queries import load
 
-_SQL = load("watch")
+_SQL = load("alerts")
 _APPLICATION_NAME = "orderwright watch"
 
 

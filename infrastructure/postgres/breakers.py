@@ -16,9 +16,27 @@ from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("breakers")
 _COLUMNS = (
-    "dependency", "version", "state", "since", "why", "forced", "forced_until", "failure_rate", "troubled_since", "openings",
-    "probe_at", "hold_until", "issued", "succeeded", "failed", "normal_rate", "release_rate", "steady_until", "tokens", "tokens_at",
-)  # fmt: skip
+    "dependency",
+    "version",
+    "state",
+    "since",
+    "why",
+    "forced",
+    "forced_until",
+    "failure_rate",
+    "troubled_since",
+    "openings",
+    "probe_at",
+    "hold_until",
+    "issued",
+    "succeeded",
+    "failed",
+    "normal_rate",
+    "release_rate",
+    "steady_until",
+    "tokens",
+    "tokens_at",
+)
 _CALL_COUNT_RETENTION_S = 7200
 _TEXT_LIMIT = 1000
 
@@ -49,7 +67,9 @@ class PostgresBreakers:
         arguments = {"dependencies": names, "slots": slots, "calls": list(calls.values())}
         with self._database.connection() as connection:
             connection.execute(_SQL["count"], arguments)
-            connection.execute(_SQL["forget_calls"], {"before": max(slots) - int(_CALL_COUNT_RETENTION_S / slot_s)})
+            connection.execute(
+                _SQL["delete_old_counts"], {"before": max(slots) - int(_CALL_COUNT_RETENTION_S / slot_s)}
+            )
 
     def normal_rate(self, dependency: str, *, slot_s: float) -> float:
         with self._database.connection() as connection:

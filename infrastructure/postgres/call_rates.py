@@ -23,10 +23,10 @@ class PostgresCallRates:
         with self._database.connection() as connection:
             row = connection.execute(_SQL["take"], arguments).fetchone()
             if row is None:
-                connection.execute(_SQL["begin"], arguments)
+                connection.execute(_SQL["create"], arguments)
                 row = connection.execute(_SQL["take"], arguments).fetchone()
         return int(row[0]) if row else 0
 
     def give_back(self, dependency: str, count: int, rate: float) -> None:
         with self._database.connection() as connection:
-            connection.execute(_SQL["give_back"], {"dependency": dependency, "seconds": count / rate})
+            connection.execute(_SQL["return_unused"], {"dependency": dependency, "seconds": count / rate})

@@ -11,7 +11,7 @@ from orderwright.infrastructure.postgres.database import Connection, connect, tr
 from orderwright.infrastructure.postgres.diagnosis import OPEN
 from orderwright.infrastructure.postgres.queries import load
 
-_SQL = load("watch")
+_SQL = load("alerts")
 _BATCH_SIZE = 100_000
 
 
@@ -23,7 +23,7 @@ def day(dsn: str, since: datetime, until: datetime) -> DailyStats:
         first, last = (_position_before(connection, moment) for moment in (since, until))
         for after in range(first, last, _BATCH_SIZE):
             arguments = {"after": after, "up_to": min(last, after + _BATCH_SIZE)}
-            for metric, currency, count, amount in connection.execute(_SQL["happened"], arguments):
+            for metric, currency, count, amount in connection.execute(_SQL["event_totals"], arguments):
                 orders[metric] += count
                 money[metric][currency] += amount
         waiting = connection.execute(_SQL["waiting"], {"stages": OPEN}).fetchall()

@@ -6,7 +6,7 @@ from orderwright.infrastructure.postgres.database import connect, translated
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.tls_warning import is_this_machine
 
-_SQL = load("watch")
+_SQL = load("alerts")
 _DEBIAN_DEFAULT = Path("/var/lib/postgresql")
 
 
@@ -18,5 +18,5 @@ def server_folder(dsn: str) -> Path | None:
     with translated(), connect(dsn, application="orderwright watch") as connection:
         if not is_this_machine(connection.info.host):
             return None
-        row = connection.execute(_SQL["folder"]).fetchone()
+        row = connection.execute(_SQL["data_directory"]).fetchone()
     return Path(row[0]) if row else _DEBIAN_DEFAULT

@@ -55,7 +55,8 @@ _IDLE_CHECK_S = 10.0
 _CHECK_DEADLINE_S = 3.0
 _USE_DEADLINE_S = 35.0  # a little more than the server's own statement_timeout
 # Sets nothing behind a pooler. There, only the time zone is set, because poolers preserve it across sessions.
-_CONFIGURE_SESSION = """SELECT count(set_config(s.name, s.value, false)) FROM unnest(%s::text[], %s::text[]) AS s(name, value)
+_CONFIGURE_SESSION = """SELECT count(set_config(s.name, s.value, false))
+FROM unnest(%s::text[], %s::text[]) AS s(name, value)
 WHERE pg_backend_pid() = %s"""
 _CONFIGURE_TRANSACTION = (
     "SELECT set_config(s.name, s.value, true) FROM unnest(%s::text[], %s::text[]) AS s(name, value)"

@@ -38,7 +38,7 @@ from orderwright.infrastructure.postgres.person_keys import NotAllowed
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.store import PostgresStore, PostgresTransaction
 
-_SQL = load("letters")
+_SQL = load("dead_letters")
 _COLUMN = {
     "id": SQL("d.id"),
     "kind": SQL("d.kind"),
@@ -86,7 +86,7 @@ class PostgresDeadLetters:
             **_encrypt_message(key, message.body[:BODY_LIMIT], message.headers),
         }
         with self._connection() as connection:
-            return int(_fetch_one(connection, "keep", arguments)[0])
+            return int(_fetch_one(connection, "add", arguments)[0])
 
     def page(
         self, criteria: Filter, *, after: int = 0, limit: int = 100, newest: bool = False
@@ -114,13 +114,13 @@ class PostgresDeadLetters:
         tail = SQL("GROUP BY d.cause_hash ORDER BY count(*) DESC, d.cause_hash LIMIT %s")
         largest = SQL("({}) AS g").format(SQL(" ").join([_fragment("groups"), where, tail]))
         with_newest = SQL("JOIN dead_letters l ON l.id = g.newest ORDER BY g.letters DESC, g.cause_hash")
-        statement = SQL(" ").join([_fragment("of_groups"), largest, with_newest])
+        statement = SQL(" ").join([_fragment("group_details"), largest, with_newest])
         with self._connection() as connection:
             return [_group(row) for row in connection.execute(statement, [*arguments, limit])]
 
     def get(self, ids: Sequence[int]) -> Sequence[DeadLetterRecord]:
         with self._connection() as connection:
-            rows = connection.execute(_SQL["whole"], {"ids": list(ids)}).fetchall()
+            rows = connection.execute(_SQL["get"], {"ids": list(ids)}).fetchall()
         return _to_records(self._key_store, rows)
 
     def erase(self, ids: Sequence[int]) -> None:
@@ -136,7 +136,8 @@ class PostgresDeadLetters:
             key = _message_key(self._key_store, letter.origin, letter.message_id, letter.sha256)
             with self._connection() as connection:
                 connection.execute(
-                    _SQL["seal"], {"id": letter.id, **_encrypt_message(key, letter.body or b"", letter.headers)}
+                    _SQL["store_encrypted"],
+                    {"id": letter.id, **_encrypt_message(key, letter.body or b"", letter.headers)},
                 )
         return len(ids)
 
@@ -154,7 +155,7 @@ class PostgresDeadLetters:
             "reasons": [note.text for note in notes.values()],
         }
         with self._connection() as connection:
-            connection.execute(_SQL["seal_notes"], arguments)
+            connection.execute(_SQL["store_encrypted_notes"], arguments)
 
     def unknown_orders(self, order_ids: Sequence[str]) -> Sequence[str]:
         """Return the order IDs that have no events."""
@@ -190,7 +191,7 @@ class PostgresDecision:
         return self._transaction.append(requests, holder=holder)
 
     def take(self, ids: Sequence[int]) -> Mapping[int, DeadLetterRecord]:
-        rows = self._connection.execute(_SQL["take"], {"ids": list(ids)}).fetchall()
+        rows = self._connection.execute(_SQL["get_for_update"], {"ids": list(ids)}).fetchall()
         return {letter.id: letter for letter in _to_records(self._key_store, rows)}
 
     def note(self, notes: Sequence[Note]) -> None:
@@ -200,7 +201,7 @@ class PostgresDecision:
             "by": [note.by for note in notes],
             **_note_columns(notes),
         }
-        self._connection.execute(_SQL["note"], arguments)
+        self._connection.execute(_SQL["resolve"], arguments)
 
     def copy(self, original: DeadLetterRecord, body: bytes, sha256: str, note: Note) -> int:
         message_id = f"letter-{original.id}-{sha256[:8]}"

@@ -38,7 +38,7 @@ class Diagnosis:
 
     def work(self, *, resting: Iterable[Step] = ()) -> Work:
         """Return job queue counts. Runs of the given paused steps are counted but do not affect `oldest_due_s`."""
-        return Work(*self._fetch_one("work", {"resting": list(resting)}))
+        return Work(*self._fetch_one("job_counts", {"resting": list(resting)}))
 
     def unplanned(self) -> Unplanned:
         """Return the backlog and progress of fulfillment planning."""
@@ -83,7 +83,7 @@ class Diagnosis:
 
     def strain(self) -> Strain:
         """Return server load figures."""
-        return Strain(*self._fetch_one("strain"))
+        return Strain(*self._fetch_one("server_load"))
 
     def pgmq(self) -> str:
         """Return the PGMQ version recorded by the migrations."""
@@ -104,7 +104,7 @@ class Diagnosis:
 
     def unaccounted(self, limit: int) -> list[str]:
         """Return open orders with no run, hold or open dead letter. Recheck them, since orders advance concurrently."""
-        return [order_id for (order_id,) in self._rows("unaccounted", {"stages": OPEN, "limit": limit})]
+        return [order_id for (order_id,) in self._rows("orders_without_jobs", {"stages": OPEN, "limit": limit})]
 
     def unpaid(self, limit: int) -> list[str]:
         """Return orders with a shipped parcel whose payment could not be captured, oldest first."""
@@ -112,7 +112,7 @@ class Diagnosis:
 
     def silent_parcels(self, limit: int, silence_s: float) -> list[tuple[str, int, str]]:
         """Return (order ID, parcel number, tracking number) for parcels in transit with no update for `silence_s`."""
-        results = self._rows("silent_parcels", {"stages": OPEN, "limit": limit, "silence_s": silence_s})
+        results = self._rows("stalled_parcels", {"stages": OPEN, "limit": limit, "silence_s": silence_s})
         return [(order_id, number, tracking or "") for order_id, number, tracking in results]
 
     def late_picks(self, limit: int) -> list[tuple[str, int, str]]:
@@ -121,16 +121,16 @@ class Diagnosis:
 
     def sent_anyway(self, limit: int, *, newest: int) -> list[tuple[str, int, str]]:
         """Return (order ID, parcel number, tracking number) for unresolved parcels shipped despite a cancelled pick."""
-        results = self._rows("sent_anyway", {"stages": list(STAGES), "newest": newest, "limit": limit})
+        results = self._rows("shipped_after_cancellation", {"stages": list(STAGES), "newest": newest, "limit": limit})
         return [(order_id, number, tracking or "") for order_id, number, tracking in results]
 
     def held_money(self, limit: int, *, newest: int | None = None) -> list[HeldMoney]:
         """Return closed orders with an active authorization, optionally searching only the `newest` orders."""
-        return [HeldMoney(*row) for row in self._rows("held_money", {"limit": limit, "newest": newest})]
+        return [HeldMoney(*row) for row in self._rows("open_authorizations", {"limit": limit, "newest": newest})]
 
     def unbound(self) -> dict[str, list[str]]:
         """Return the connected Orderwright roles that have privileges to modify events, with their applications."""
-        return dict(self._rows("unbound", {}))
+        return dict(self._rows("overprivileged_roles", {}))
 
     def _fetch_one(self, name: str, arguments: dict[str, Any] | None = None) -> tuple[Any, ...]:
         return self._rows(name, arguments or {})[0]

@@ -16,7 +16,7 @@ from orderwright.infrastructure.postgres.database import Database, transaction
 from orderwright.infrastructure.postgres.liveness_lock import LivenessLock
 from orderwright.infrastructure.postgres.queries import load
 
-_SQL = load("work")
+_SQL = load("job_queue")
 ANNOUNCED_AHEAD = timedelta(seconds=10)  # how long a wake-up postpones the next one for the same run
 
 
@@ -42,16 +42,18 @@ class WorkQueries:
         return next(iter(self._claim("claim_suspect", {"steps": list(steps), "holder": holder.id})), None)
 
     def suspects_wait(self, steps: Sequence[Step], patience: timedelta) -> bool:
-        [(waiting,)] = self._rows("suspects_wait", {"steps": list(steps), "patience": patience})
+        [(waiting,)] = self._rows("has_overdue_suspects", {"steps": list(steps), "patience": patience})
         return bool(waiting)
 
     def forgive(self, steps: Sequence[Step], since: datetime) -> int:
         with self._database.connection() as connection:
-            return connection.execute(_SQL["forgive"], {"steps": list(steps), "since": since}).rowcount
+            return connection.execute(_SQL["restore_attempts"], {"steps": list(steps), "since": since}).rowcount
 
     def overlook(self, steps: Sequence[Step], began: datetime, ended: datetime) -> int:
         with self._database.connection() as connection:
-            return connection.execute(_SQL["overlook"], {"steps": list(steps), "began": began, "ended": ended}).rowcount
+            return connection.execute(
+                _SQL["exclude_outage_time"], {"steps": list(steps), "began": began, "ended": ended}
+            ).rowcount
 
     def wake(
         self, limit: int, steps: Sequence[Step], *, portion: PartitionSet | None = None
@@ -70,7 +72,7 @@ class WorkQueries:
 
     def calm_s(self) -> float:
         """Return the seconds until the next wake-up is due, or 0 while any run is in progress."""
-        [(seconds,)] = self._rows("calm", {})
+        [(seconds,)] = self._rows("seconds_until_due", {})
         return float(seconds)
 
     def partitions(self, role: str) -> int:
@@ -83,7 +85,7 @@ class WorkQueries:
             connection.execute(_SQL["set_partitions"], {"role": role, "partitions": partitions})
 
     def orphans(self, *, thorough: bool = False) -> int:
-        return self._requeue_runs_of("gone_holders") + (self._requeue_runs_of("unknown_holders") if thorough else 0)
+        return self._requeue_runs_of("dead_owners") + (self._requeue_runs_of("unregistered_owners") if thorough else 0)
 
     def register(self, name: str, lease: timedelta) -> Holder:
         lock = LivenessLock(self._direct_dsn, name, lease)
@@ -97,15 +99,15 @@ class WorkQueries:
 
     def release(self, holder: Holder) -> int:
         with self._database.connection() as connection, transaction(connection):
-            count = connection.execute(_SQL["give_back"], {"holder": holder.id}).rowcount
+            count = connection.execute(_SQL["release_runs"], {"holder": holder.id}).rowcount
             connection.execute(_SQL["unregister"], {"holder": holder.id})
         self.forget(holder)
         return count
 
     def excuse(self, former: Holder) -> int:
         with self._database.connection() as connection, transaction(connection):
-            count = connection.execute(_SQL["give_back"], {"holder": former.id}).rowcount
-            count += connection.execute(_SQL["excuse"], {"holder": former.id}).rowcount
+            count = connection.execute(_SQL["release_runs"], {"holder": former.id}).rowcount
+            count += connection.execute(_SQL["clear_false_crashes"], {"holder": former.id}).rowcount
             connection.execute(_SQL["unregister"], {"holder": former.id})
         return count
 
@@ -115,7 +117,7 @@ class WorkQueries:
         names = ("orders", "steps", "parts", "ordinals", "epochs")
         arguments: dict[str, Any] = {name: [row[index] for row in rows] for index, name in enumerate(names)}
         with self._database.connection() as connection:
-            return connection.execute(_SQL["disown"], {**arguments, "holder": holder}).rowcount
+            return connection.execute(_SQL["release_untracked"], {**arguments, "holder": holder}).rowcount
 
     def forget(self, holder: Holder) -> None:
         """Close the liveness lock of a lost lease without changing any rows."""
@@ -131,7 +133,7 @@ class WorkQueries:
     def forget_holders(self) -> int:
         """Delete long-expired lease owners that hold nothing."""
         with self._database.connection() as connection:
-            return connection.execute(_SQL["forget_holders"]).rowcount
+            return connection.execute(_SQL["delete_expired_owners"]).rowcount
 
     def runs(self, order_id: str | None = None) -> list[RunRow]:
         """Return the runs of one order, or of all orders."""
@@ -160,7 +162,7 @@ class WorkQueries:
         if not dead_owners:
             return 0
         with self._database.connection() as connection:
-            return connection.execute(_SQL["orphans"], {"holders": dead_owners}).rowcount
+            return connection.execute(_SQL["requeue_orphans"], {"holders": dead_owners}).rowcount
 
     def _claim_due(self, limit: int, steps: Sequence[Step], holder: Holder, ahead: timedelta) -> list[Run]:
         arguments = {"limit": limit, "steps": list(steps), "holder": holder.id, "ahead": ahead}

@@ -21,7 +21,7 @@ from orderwright.infrastructure.postgres.liveness_lock import LivenessLock
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("leases")
-_JOB_QUEUE_SQL = load("work")
+_JOB_QUEUE_SQL = load("job_queue")
 
 
 class PostgresLeases:

@@ -29,7 +29,7 @@ from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.primary import is_passed_over
 
 log = structlog.get_logger()
-_SQL = load("work")
+_SQL = load("job_queue")
 
 
 class LivenessLock:
@@ -100,8 +100,8 @@ class LivenessLock:
 
     def _detect_timeline_change(self) -> None:
         with translated(), watched(self._connection, self._timeout_s):
-            if self._connection.execute(_SQL["notice_history"]).fetchone() == (True,):
+            if self._connection.execute(_SQL["detect_timeline_change"]).fetchone() == (True,):
                 log.warning("the database timeline changed: a standby was promoted, or a backup restored")
 
     def _try_lock(self, holder: int) -> bool:
-        return self._connection.execute(_SQL["beacon"], {"holder": holder}).fetchone() == (True,)
+        return self._connection.execute(_SQL["take_liveness_lock"], {"holder": holder}).fetchone() == (True,)

@@ -79,7 +79,7 @@ class PostgresPersonKeys:
 
     def wrapped_otherwise(self, master: str, limit: int) -> list[KeyRow]:
         """Return up to `limit` keys that are wrapped by a different master key."""
-        return self._rows("wrapped_otherwise", {"master": master, "limit": limit})
+        return self._rows("needing_rewrap", {"master": master, "limit": limit})
 
     def rewrap(self, former: Sequence[KeyRow], rows: Sequence[KeyRow]) -> int:
         """Store rewrapped keys, skipping any that were changed or destroyed concurrently."""

@@ -94,7 +94,7 @@ class PostgresSettings:
         name = f"{_APPLICATION_NAME}@{version}"
         if connection.__dict__.get("name") != name and not is_pooled(connection):
             with watched(connection, _CALL_TIMEOUT_S):
-                connection.execute(_SQL["say"], {"name": name})
+                connection.execute(_SQL["set_application_name"], {"name": name})
             connection.__dict__["name"] = name
 
     @contextmanager

@@ -38,7 +38,7 @@ class PostgresStock:
             "versions": [version for _, version in stocks.values()],
             "states": [stock_snapshot.encode(stock).decode() for stock, _ in stocks.values()],
         }
-        self._query_snapshots("keep", {**columns, "format": stock_snapshot.FORMAT})
+        self._query_snapshots("save_snapshots", {**columns, "format": stock_snapshot.FORMAT})
 
     def events(self, after: Mapping[str, int], most: int) -> Mapping[str, Sequence[StockEvent]]:
         arguments = {"streams": list(after), "after": list(after.values()), "most": most}
@@ -55,7 +55,7 @@ class PostgresStock:
         return [
             stream
             for (stream,) in self._query_snapshots(
-                "known", {"after": after, "limit": limit, "format": stock_snapshot.FORMAT}
+                "snapshot_streams", {"after": after, "limit": limit, "format": stock_snapshot.FORMAT}
             )
         ]
 

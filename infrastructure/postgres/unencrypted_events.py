@@ -12,7 +12,7 @@ from orderwright.infrastructure.postgres.database import transaction, translated
 from orderwright.infrastructure.postgres.projections.session import connect_alone
 from orderwright.infrastructure.postgres.queries import load
 
-_SQL, _PROJECTIONS = load("plain_text"), load("projections")
+_SQL, _PROJECTIONS = load("unencrypted_events"), load("projections")
 _MODEL = "order_summary"
 
 
@@ -69,7 +69,7 @@ class PlainText:
 
     def letters(self, ids: Sequence[int]) -> Mapping[int, str]:
         """Map dead-letter IDs to key owners, omitting unencrypted dead letters."""
-        return dict(self._rows(_SQL["letters"], {"ids": list(ids)}))
+        return dict(self._rows(_SQL["dead_letter_owners"], {"ids": list(ids)}))
 
     def seal(self, events: Sequence[StoredEvent], customers: Mapping[str, str]) -> None:
         """Replace events by position. `customers` maps order IDs to the pseudonyms to store in the read model."""
@@ -81,7 +81,7 @@ class PlainText:
         record = {"first": events[0].position, "last": events[-1].position, "events": len(events)}
         with translated(), transaction(self._connection):
             self._connection.execute(_SQL["begin"])
-            self._connection.execute(_SQL["seal"], arguments)
+            self._connection.execute(_SQL["replace"], arguments)
             self._connection.execute(_SQL["rename"], {"orders": list(customers), "owners": list(customers.values())})
             self._connection.execute(_SQL["record"], record)
 

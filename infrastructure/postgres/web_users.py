@@ -69,36 +69,36 @@ class WebUsers:
 
     def begin(self, token: bytes, name: str) -> None:
         """Create a session and delete expired ones."""
-        self._execute("tidy")
-        self._execute("begin", token=token, name=name)
+        self._execute("delete_expired")
+        self._execute("create_session", token=token, name=name)
 
     def end(self, token: bytes) -> None:
         """Sign out."""
-        self._execute("end", token=token)
+        self._execute("delete_session", token=token)
 
     def session(self, token: bytes, *, is_seen: bool = True) -> WebUser | None:
         """Return the user of a valid session. By default, also record activity, at most once a minute."""
         for name, role, needs_refresh in self._rows("session", token=token):
             if needs_refresh and is_seen:
-                self._execute("seen", token=token)
+                self._execute("record_activity", token=token)
             return WebUser(name, role, None)
         return None
 
     def count_try(self, who: str) -> int:
         """Record a login attempt and return the count for the 15-minute window. Call before checking the password."""
-        return int(self._rows("try", who=who)[0][0])
+        return int(self._rows("record_login_attempt", who=who)[0][0])
 
     def forgive(self, who: str) -> None:
         """Reset the count of login attempts."""
-        self._execute("forgive", who=who)
+        self._execute("reset_login_attempts", who=who)
 
     def note_openings(self, who: str, whats: Sequence[str]) -> None:
         """Log a user's access to personal data."""
-        self._execute("opened", who=who, whats=list(whats))
+        self._execute("log_data_access", who=who, whats=list(whats))
 
     def openings(self, limit: int) -> list[DataAccessRecord]:
         """Return the access log, newest first."""
-        return [DataAccessRecord(*row) for row in self._rows("openings", limit=limit)]
+        return [DataAccessRecord(*row) for row in self._rows("data_access_log", limit=limit)]
 
     def _execute(self, statement: str, /, **arguments: Any) -> bool:  # noqa: ANN401 - columns
         with self._database.connection() as connection:

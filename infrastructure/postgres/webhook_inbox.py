@@ -12,7 +12,7 @@ from orderwright.domain.process.runs import Step
 from orderwright.infrastructure.postgres.database import Connection, transaction
 from orderwright.infrastructure.postgres.queries import load
 
-_SQL = load("hints")
+_SQL = load("webhook_inbox")
 _MAX_ERROR_LENGTH = 500
 
 
@@ -23,26 +23,26 @@ class PostgresWebhookInbox:
     def keep(self, webhook: WebhookEvent) -> bool:
         """Store a webhook. Return False if it is a duplicate."""
         with self._connection() as connection:
-            return connection.execute(_SQL["keep"], asdict(webhook)).rowcount == 1
+            return connection.execute(_SQL["add"], asdict(webhook)).rowcount == 1
 
     def take(self, limit: int) -> Sequence[tuple[WebhookEvent, int]]:
         """Claim up to `limit` due webhooks and return each with its attempt count."""
         with self._connection() as connection:
-            rows = connection.execute(_SQL["take"], {"limit": limit}).fetchall()
+            rows = connection.execute(_SQL["claim"], {"limit": limit}).fetchall()
         names = WebhookEvent.__struct_fields__
         return [(WebhookEvent(**dict(zip(names, row, strict=False))), row[-1]) for row in rows]
 
     def settle(self, webhook: WebhookEvent, *, order_id: str = "", trouble: str = "") -> None:
         """Mark a webhook as processed or abandoned."""
-        self._update("settle", webhook, trouble, order_id=order_id or webhook.order_id)
+        self._update("complete", webhook, trouble, order_id=order_id or webhook.order_id)
 
     def put_off(self, webhook: WebhookEvent, pause: timedelta, trouble: str) -> None:
-        self._update("put_off", webhook, trouble, pause=pause)
+        self._update("postpone", webhook, trouble, pause=pause)
 
     def forget(self) -> int:
         """Delete webhooks that are past their retention period."""
         with self._connection() as connection:
-            return connection.execute(_SQL["forget"], {}).rowcount
+            return connection.execute(_SQL["delete_expired"], {}).rowcount
 
     def hasten(self, order_id: str, steps: Sequence[Step], part: int | None) -> tuple[Sequence[Step], bool]:
         """Make the runs that are polling an external service due now.
@@ -51,13 +51,13 @@ class PostgresWebhookInbox:
         """
         arguments = {"order": order_id, "steps": list(steps), "part": part}
         with self._connection() as connection, transaction(connection):
-            expedited = [Step(step) for (step,) in connection.execute(_SQL["hasten"], arguments)]
-            [(in_progress,)] = connection.execute(_SQL["is_asking"], arguments).fetchall()
+            expedited = [Step(step) for (step,) in connection.execute(_SQL["expedite"], arguments)]
+            [(in_progress,)] = connection.execute(_SQL["is_lookup_running"], arguments).fetchall()
         return expedited, bool(in_progress)
 
     def tally(self) -> Tally:
         with self._connection() as connection:
-            [row] = connection.execute(_SQL["tally"]).fetchall()
+            [row] = connection.execute(_SQL["counts"]).fetchall()
         return Tally(*row)
 
     def disputes(self, limit: int) -> Sequence[tuple[str, str]]:

@@ -1,20 +1,20 @@
--- Writes many units in one call: locks, fences, versions, events and the work that follows. Nothing else inserts events.
+-- Applies a batch of append requests ("units"): takes locks, checks fencing tokens and versions, inserts events and
+-- updates the job queue. This is the only code that inserts events.
 --
--- Every argument whose name starts with u_, c_, e_, s_, w_, d_, v_ or n_ is one column of a table passed as arrays:
---   u units (group, command or NULL, metadata)     c version checks        e events         s settled runs
---   w wanted runs       d dropped runs             v revived runs          n orders whose waiting plans are due now
--- Units that write to the same stream share a group; a refused unit takes its group with it. Returns a row for each refused unit
--- and a last row (unit -1) with the time.
+-- Each prefixed argument is one column of a table passed as arrays: u_ requests (group, command or NULL, metadata), c_
+-- version checks, e_ events, s_ results of claimed runs, w_ runs to enqueue, d_ runs to drop, v_ dead runs to retry, n_
+-- orders whose waiting plans become due. Requests that write to the same stream share a group and are rejected
+-- together. Returns one row per rejected request and a final row (unit -1) with the current time.
 --
--- Statements are separate on purpose: at READ COMMITTED each sees what was committed while the locks before it were waited for. The
--- shared advisory lock is taken before the sequence gives out positions, which is how readers know that no hole is left behind them.
--- Versions are compared in one plan and metadata are parsed once a unit: an order's seven units look at some 27 versions, which take 3.5 us
--- each in this way and 6 us by calls of stream_version.
+-- The statements are separate so that, at READ COMMITTED, each sees what was committed while earlier locks were
+-- awaited. The shared advisory lock is taken before positions are allocated, which lets readers compute the low-water
+-- mark. Metadata is parsed once per request, and versions are compared in one query: an order's seven requests check
+-- about 27 versions, at 3.5 us each instead of 6 us with stream_version.
 --
--- What is looked up is looked up by its whole key, row by row. The planner may think otherwise: it keeps plans that it made while the tables
--- were small, and the next statistics are a minute and many thousand events away. So it is told to take the indexes, and conditions that
--- would let it walk through one of the small indexes of step_runs instead are left out or written so that it does not see it.
--- There is nothing else to choose, so each statement is planned once a session: for a single order that took longer than all the rest.
+-- Every lookup must use its full key. The planner caches plans made while the tables were small, and new statistics can
+-- be a minute and thousands of events away. The function therefore forces index scans, and omits or hides conditions
+-- that would allow a scan of a partial index on step_runs. With only one possible plan, each statement is planned once
+-- per session; for a single order, planning would otherwise take longer than execution.
 
 CREATE OR REPLACE FUNCTION append_units(
     locks text[],

@@ -1,5 +1,5 @@
--- The work list after the units in `good` (NULL: all of them); append_units calls it with its own arguments. A run that is settled as
--- `answered` only wants to look again later: it begins anew, so failures before that answer count no longer.
+-- Applies the job queue changes of the requests in `good` (NULL means all). Called by append_units with its own
+-- arguments. A run in state `answered` will poll again later, so its earlier failures are cleared.
 
 CREATE OR REPLACE FUNCTION change_work(
     good integer[],

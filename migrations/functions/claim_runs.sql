@@ -1,6 +1,7 @@
--- Takes on what is due of these orders and steps; each attempt is counted before anything is tried.
+-- Claims the due runs of these orders and steps. The attempt is counted at claim time.
 --
--- Order by order, and not `state = 'ready'`: either would let the planner walk through all that is ready (see append_units).
+-- Looks up each order separately and avoids `state = 'ready'`, so that the planner cannot choose to scan all ready runs
+-- (see append_units).
 
 CREATE OR REPLACE FUNCTION claim_runs(orders text[], steps text[], by_holder integer) RETURNS TABLE (
     order_id text, step text, part integer, ordinal integer, attempts integer, epoch bigint, crashes integer,

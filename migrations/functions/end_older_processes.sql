@@ -1,8 +1,9 @@
--- For a migration that processes of the releases before must not outlive: `SELECT end_older_processes();` in its last line is all. Whoever does
--- not know that migration can be no holder from then on and claims nothing, and ends by the error that he gets. What he had in hand is due once
--- he cannot believe any more that it is his; whoever has it next asks the outside first, and it costs neither an attempt nor a suspicion.
+-- Locks out processes of earlier releases. An incompatible migration ends with `SELECT end_older_processes();`. A
+-- process that does not know that migration can then neither register nor claim runs, and exits with an error. Its runs
+-- become due when its lease expires. The next worker starts with a status lookup, and the runs neither lose an attempt
+-- nor become suspected poison runs.
 --
--- A process registers with the number of the newest migration that it knows. Whoever registered before has a smaller id than all who follow.
+-- Each process registers with the newest migration number that it knows. Owner IDs increase in registration order.
 
 CREATE OR REPLACE FUNCTION end_older_processes() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE

@@ -1,5 +1,5 @@
--- Refuses to change or remove events, whoever asks: the trigger of the same name calls it. The one exception is the owner who seals what is still in
--- plain text, row by row under the eyes of `events_are_only_sealed`.
+-- Trigger function that rejects updates and deletes of events for every role. The only exception is the table owner
+-- encrypting plain-text personal data, which `events_are_only_sealed` checks row by row.
 
 CREATE OR REPLACE FUNCTION events_are_for_ever() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN

@@ -1,4 +1,4 @@
--- What may change of an event that is sealed (`orderwright customers seal`): whatever is personal, and nothing else.
+-- Trigger function that allows `orderwright customers seal` to change only the personal data in an event.
 
 CREATE OR REPLACE FUNCTION events_are_only_sealed() RETURNS trigger LANGUAGE plpgsql AS $$
 DECLARE

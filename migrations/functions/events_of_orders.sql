@@ -1,4 +1,4 @@
--- All events of each order, in the order in which they were written. Its settings are there for the reasons of events_of_streams.
+-- Returns all events of each order in append order. See events_of_streams for the planner settings.
 
 CREATE OR REPLACE FUNCTION events_of_orders(orders text[]) RETURNS TABLE (
     "position" bigint, stream text, version integer, type text, schema smallint, data text, meta text, recorded_at timestamptz

@@ -1,4 +1,4 @@
--- The next events of each stock behind a version, at most so many a stock. Looked up as by events_of_streams, and for the same reasons.
+-- Returns a limited number of events per stock stream after a version. See events_of_streams for the planner settings.
 
 CREATE OR REPLACE FUNCTION events_of_stocks(streams text[], after integer[], most integer) RETURNS TABLE (
     stream text, type text, schema smallint, data text

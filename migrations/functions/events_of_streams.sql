@@ -1,8 +1,8 @@
--- The events of each stream behind a version, stream by stream.
+-- Returns each stream's events after a given version.
 --
--- Every stream is looked up in the index, however many there are and whatever the planner believes: it thinks of a table without statistics
--- that each stream has a large part of it, and keeps plans that it made while the table was small. Then it would read the whole table for
--- every batch. Its estimates are also high enough to have such a plan compiled (jit), which takes longer than to run it.
+-- The settings force an index lookup per stream. Without statistics, or with a plan cached while the table was small,
+-- the planner would scan the whole table for every batch. Its estimates would also trigger JIT compilation, which takes
+-- longer than the query.
 
 CREATE OR REPLACE FUNCTION events_of_streams(streams text[], after integer[]) RETURNS TABLE (
     "position" bigint, stream text, version integer, type text, schema smallint, data text, meta text, recorded_at timestamptz

@@ -1,4 +1,5 @@
--- True if the holder's row is gone, or if it has a beacon and the beacon is out. The beacon is the advisory lock (7302, holder) of its session.
+-- Returns true if the lease owner's row is missing, or if it uses a liveness lock and no longer holds it. The liveness
+-- lock is the session advisory lock (7302, holder).
 
 CREATE OR REPLACE FUNCTION holder_is_gone(of_holder integer) RETURNS boolean LANGUAGE sql VOLATILE AS $$
     SELECT NOT EXISTS (

@@ -1,5 +1,5 @@
--- Nobody may have the lease now: somebody does whose time is not over and who is not seen to be gone. An outside lease protects what cannot
--- check an epoch, so it is held until its time is over in any case.
+-- Returns true if the lease has not expired and its owner is not known to be dead. An `outside` lease protects a
+-- resource that cannot check fencing tokens, so it always counts as held until it expires.
 
 CREATE OR REPLACE FUNCTION lease_is_held(wanted text) RETURNS boolean LANGUAGE sql VOLATILE AS $$
     SELECT EXISTS (

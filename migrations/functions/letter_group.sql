@@ -1,5 +1,5 @@
--- The group of letters of one cause: a hash of the step or queue and of the words of the reason. The column `cause_hash` of dead_letters is
--- stored from it. `tests/memory/causes.py` is its twin in Python; one test compares them.
+-- Returns a hash of the step or queue and the normalized reason, for grouping by dead_letters.cause_hash. A test
+-- compares this with the Python version in `tests/memory/causes.py`.
 
 CREATE OR REPLACE FUNCTION letter_group(place text, reason text) RETURNS text LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
     SELECT left(encode(sha256(replace(place || ' ' || letter_words(reason), '\', '/')::bytea), 'hex'), 8)

@@ -1,5 +1,5 @@
--- A reason without what varies from case to case: quoted texts and words with a digit in them. A number of three digits is a status code and
--- says something, so it stays. `tests/memory/causes.py` is its twin in Python; one test compares them.
+-- Normalizes a failure reason by masking quoted text and words that contain digits. Three-digit status codes are kept.
+-- A test compares this with the Python version in `tests/memory/causes.py`.
 
 CREATE OR REPLACE FUNCTION letter_words(reason text) RETURNS text LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
     SELECT regexp_replace(

@@ -1,4 +1,5 @@
--- Takes consistency keys until the end of the transaction, then reads what was committed in these streams before the keys were granted.
+-- Locks consistency keys until the transaction ends, then reads the streams, including events committed during the
+-- wait.
 
 CREATE OR REPLACE FUNCTION lock_and_read(keys text[], streams text[], after integer[]) RETURNS TABLE (
     "position" bigint, stream text, version integer, type text, schema smallint, data text, meta text, recorded_at timestamptz

@@ -1,7 +1,7 @@
--- Takes consistency keys until the end of the transaction, in the order of their hashes, so that no two takers wait for each other.
+-- Locks consistency keys until the transaction ends, in hash order to prevent deadlocks.
 --
--- A server has room for so many locks of all transactions together, and an order of ten thousand lines needs a lock for each article and
--- warehouse. Whoever would take more than half of the room takes one lock instead that keeps everybody else out: the others share it.
+-- The server's lock table is limited, and a 10,000-line order needs a lock per SKU and warehouse. A transaction that
+-- would use more than half of the table instead takes one exclusive lock, which all others take in shared mode.
 
 CREATE OR REPLACE FUNCTION lock_keys(keys text[]) RETURNS void LANGUAGE plpgsql
 SET plan_cache_mode = force_generic_plan AS $$

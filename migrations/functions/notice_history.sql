@@ -1,6 +1,6 @@
--- Lets epochs, holders and settings go on far beyond whatever was given out, if the database has begun a new timeline: after a failover or a
--- restore, numbers that processes still remember would be given to others. True: this was the first who noticed. Two at once meet on the
--- primary key, so the second goes on only after the jump.
+-- Detects a new database timeline after a failover or restore, and moves fencing tokens, owner IDs and settings
+-- versions far ahead so that values still in use are not issued again. Returns true for the first caller to detect it.
+-- Concurrent callers conflict on the primary key, so the second waits until the values have moved.
 
 CREATE OR REPLACE FUNCTION notice_history() RETURNS boolean LANGUAGE plpgsql SECURITY DEFINER AS $$
 DECLARE

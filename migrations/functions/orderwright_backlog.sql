@@ -1,9 +1,9 @@
--- Runs of a step (or of all) that are due and that nobody has: zero in a fleet that keeps up, however busy it is. What waits for its time or
--- for a person is not counted; what waits for a breaker is.
+-- Counts the due, unclaimed runs of one step or of all steps. The result is zero while workers keep up. Runs that wait
+-- for a circuit breaker are counted; runs scheduled for later or awaiting an operator are not.
 --
--- A contract with the world outside (KEDA, alarms): name, argument and meaning stay. It has the rights of its owner, so such a role needs
--- EXECUTE on it and nothing else; PUBLIC does not have it. It counts to 100,000, so that a question cannot slow down what it is about.
--- Announcements lie ahead by at most ten seconds of what is due, so their index serves to find it.
+-- This is a public interface for KEDA and alerting: its name, argument and meaning are stable. It is SECURITY DEFINER,
+-- so a caller needs only EXECUTE, which PUBLIC does not have. The count is capped at 100,000 to limit its cost. It can
+-- use the wake-up index because a due run's next wake-up is at most ten seconds away.
 
 CREATE OR REPLACE FUNCTION orderwright_backlog(of_step text DEFAULT NULL) RETURNS bigint LANGUAGE sql STABLE SECURITY DEFINER AS $$
     SELECT count(*)

@@ -1,5 +1,6 @@
--- Runs of a step (or of all) that are due or in the hands of workers. It follows the rate of orders, so it is what to scale by: a backlog that
--- is worked off would let a fleet shrink that is just large enough. Contract, rights and bound are those of orderwright_backlog.
+-- Counts the due and running runs of one step or of all steps. Use it for autoscaling: it follows the order rate,
+-- whereas an empty backlog would scale down workers that are only just keeping up. Stability, privileges and cap are
+-- the same as for orderwright_backlog.
 
 CREATE OR REPLACE FUNCTION orderwright_load(of_step text DEFAULT NULL) RETURNS bigint LANGUAGE sql STABLE SECURITY DEFINER AS $$
     SELECT least(100000, orderwright_backlog(of_step) + (

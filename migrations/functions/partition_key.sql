@@ -1,4 +1,4 @@
--- What the partition of a stream's events depends on: the order's id, for stock the warehouse and SKU.
+-- Returns a stream's partition key: the order ID or, for stock, the warehouse and SKU.
 
 CREATE OR REPLACE FUNCTION partition_key(stream text) RETURNS text LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
     SELECT CASE WHEN starts_with(stream, 'fulfillment-')

@@ -1,5 +1,6 @@
--- True if the epoch is the greatest now, false if a greater one was there, NULL if it cannot be told now: somebody writes under the lease, or
--- the lease of that name in this database is held, because not everybody has moved to the other table of leases yet.
+-- Raises a fence to a fencing token. Returns true on success and false if the fence is already higher. Returns NULL if
+-- a guarded write is in progress, or if a process that has not yet switched lease stores holds the PostgreSQL lease of
+-- the same name.
 
 CREATE OR REPLACE FUNCTION raise_fence(of_name text, to_epoch bigint) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE

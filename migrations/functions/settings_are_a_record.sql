@@ -1,4 +1,4 @@
--- Refuses to change or remove versions of the settings: they tell who changed what and why. The trigger of the same name calls it.
+-- Trigger function that keeps the settings history append-only, because it is an audit log.
 
 CREATE OR REPLACE FUNCTION settings_are_a_record() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN

@@ -1,5 +1,5 @@
--- Changes the number of partitions, if that is wanted and every partition is at the barrier; tells whether it did. Whoever sees a partition
--- there may call it. Rows are locked in the order of their names, the one without a partition first.
+-- Applies a requested partition count if every partition has reached the barrier, and returns whether it did. Any
+-- projector may call it. Locks rows in name order, starting with the unpartitioned row.
 
 CREATE OR REPLACE FUNCTION swap_partitions(of_model text) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE

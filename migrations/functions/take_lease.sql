@@ -1,5 +1,6 @@
--- The new epoch, or NULL if the lease is not to be had. Who waits asks often, so a lease that is held is looked at without a lock, and nobody
--- waits for a locked row: who finds one comes again. The sequence is asked while the row is locked, so that epochs of a name only grow.
+-- Acquires a lease and returns its new fencing token, or NULL if it is unavailable. Callers poll, so a held lease is
+-- checked without locking and a locked row is skipped. The token is allocated under the row lock, so a lease's tokens
+-- always increase.
 
 CREATE OR REPLACE FUNCTION take_lease(wanted text, by_holder integer, for_time interval, is_outside boolean) RETURNS bigint
 LANGUAGE plpgsql AS $$

@@ -1,4 +1,4 @@
--- Notifies of new settings, by the trigger of the same name. Settings change seldom, and whoever misses it looks for himself.
+-- Trigger function that sends NOTIFY when settings change. Changes are rare, and listeners also poll.
 
 CREATE OR REPLACE FUNCTION tell_of_settings() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN

@@ -1,4 +1,5 @@
--- The system and the timeline that this database lives on; zeros where the server does not tell, and then there is nothing to notice.
+-- Returns the database's system identifier and timeline. Returns zeros if they are unavailable, which disables
+-- detection of timeline changes.
 
 CREATE OR REPLACE FUNCTION this_history(OUT system bigint, OUT timeline bigint) LANGUAGE plpgsql AS $$
 BEGIN

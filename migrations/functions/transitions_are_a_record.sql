@@ -1,4 +1,4 @@
--- Refuses to change or remove transitions of breakers: they tell who wanted what and why. The trigger of the same name calls it.
+-- Trigger function that keeps circuit breaker transitions append-only, because they are an audit log.
 
 CREATE OR REPLACE FUNCTION transitions_are_a_record() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN

@@ -1,6 +1,6 @@
--- Gives a read model another number of partitions while projectors run: the furthest position becomes the barrier, and no partition goes
--- beyond it. True: it has that many now. False: not before every partition is at the barrier. Asked for what there is, it gives up a change.
--- Rows are locked in the order of their names, the one without a partition first.
+-- Requests a new partition count while projectors run. The highest checkpoint becomes a barrier that no partition may
+-- pass. Returns true if the count is in effect, or false if the partitions must first reach the barrier. Requesting the
+-- current count cancels a pending change. Locks rows in name order, starting with the unpartitioned row.
 
 CREATE OR REPLACE FUNCTION want_partitions(of_model text, n integer) RETURNS boolean LANGUAGE plpgsql AS $$
 DECLARE

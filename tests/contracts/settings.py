@@ -79,7 +79,7 @@ class ChangingContract:
         overhead = len('{"text":""}')
         fits: dict[str, Value] = {"text": "x" * (DOCUMENT_LIMIT - overhead)}
         assert put(store, fits).values == fits
-        with pytest.raises(CommandRefused, match="values: has 65537 bytes, 65536 are allowed"):
+        with pytest.raises(CommandRefused, match="values: has 65537 bytes, but the limit is 65536"):
             put(store, {"text": "x" * (DOCUMENT_LIMIT - overhead + 1)})
         assert store.read().values == fits
 

@@ -2,7 +2,7 @@
 
 from tests.mutants.patch import Edit, Mutant
 
-JOB_QUEUE_SQL = "infrastructure/postgres/queries/work.sql"
+JOB_QUEUE_SQL = "infrastructure/postgres/queries/job_queue.sql"
 JOB_QUEUE = "infrastructure/postgres/job_queue.py"
 APPEND = "migrations/functions/append_units.sql"
 CLAIMS = "migrations/functions/claim_runs.sql"
@@ -146,8 +146,8 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
         Edit(
             JOB_QUEUE,
-            'self._claim("claim_due", wanted)',
-            'self._claim("claim_due", {"now": __import__("time").time(), **wanted})',
+            'self._claim("claim_due", arguments)',
+            'self._claim("claim_due", {"now": __import__("time").time(), **arguments})',
         ),
     ),
     _mutant(
@@ -174,7 +174,7 @@ MUTANTS: tuple[Mutant, ...] = (
             "WHERE h.expires_at <= clock_timestamp()\n   OR (h.has_beacon",
             "WHERE h.expires_at <= to_timestamp(%(now)s)\n   OR (h.has_beacon",
         ),
-        Edit(JOB_QUEUE, "self._rows(who, {})", 'self._rows(who, {"now": __import__("time").time()})'),
+        Edit(JOB_QUEUE, "self._rows(owners_query, {})", 'self._rows(owners_query, {"now": __import__("time").time()})'),
     ),
     _mutant(
         *("M19", "money is stored as a float", "flaky_services", "K6 K37"),

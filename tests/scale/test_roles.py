@@ -274,7 +274,7 @@ def test_login_without_privileges_waits_for_grants(logins: Logins, database: str
     writer = str(conninfo_to_dict(logins["writer"])["user"])
     with psycopg.connect(database, autocommit=True) as connection:
         connection.execute(sql.SQL("REVOKE ALL ON ALL TABLES IN SCHEMA public FROM {}").format(sql.Identifier(writer)))
-    with pytest.raises(Misconfigured, match="may see nothing yet: run `orderwright migrate grants`"):
+    with pytest.raises(Misconfigured, match="has no privileges yet: run `orderwright migrate grants`"):
         migrate.wait(logins["writer"], timeout_s=0)
     grants.grant(database, {"writer": writer})
     migrate.wait(logins["writer"], timeout_s=0)

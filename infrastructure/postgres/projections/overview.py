@@ -35,27 +35,27 @@ class Overview:
     )
     tables = (articles, rates, decisions)
 
-    def apply(self, connection: Connection, facts: Sequence[EventEnvelope]) -> None:
+    def apply(self, connection: Connection, events: Sequence[EventEnvelope]) -> None:
         """Update the counts last: other partitions update the same rows and block until this commit."""
-        if articles := {(line.sku, f.position) for f in facts if f.kind is OrderPlaced for line in f.event.lines}:
+        if articles := {(line.sku, f.position) for f in events if f.kind is OrderPlaced for line in f.event.lines}:
             self.articles.insert(connection, sorted(articles))
-        if decisions := [(f.position, f.at, actor, f.stream, f.kind.__name__) for f in facts if (actor := _actor(f))]:
+        if decisions := [(f.position, f.at, actor, f.stream, f.kind.__name__) for f in events if (actor := _actor(f))]:
             self.decisions.insert(connection, decisions)
-        self._count(connection, [fact for fact in facts if fact.kind in COUNTED])
+        self._count(connection, [envelope for envelope in events if envelope.kind in COUNTED])
 
     @staticmethod
-    def _count(connection: Connection, facts: Sequence[EventEnvelope]) -> None:
-        found = Counter((fact.at.replace(second=0, microsecond=0), COUNTED[fact.kind]) for fact in facts)
-        if minutes := sorted({minute for minute, _ in found}):
-            counts = {name: [found[minute, name] for minute in minutes] for name in COUNTED.values()}
+    def _count(connection: Connection, events: Sequence[EventEnvelope]) -> None:
+        totals = Counter((envelope.at.replace(second=0, microsecond=0), COUNTED[envelope.kind]) for envelope in events)
+        if minutes := sorted({minute for minute, _ in totals}):
+            counts = {name: [totals[minute, name] for minute in minutes] for name in COUNTED.values()}
             connection.execute(_SQL["add_rates"], {"minutes": minutes, **counts})
 
 
-def _actor(fact: EventEnvelope) -> str:
+def _actor(envelope: EventEnvelope) -> str:
     """Return the actor to list in the audit log, or "" to omit the event."""
-    if fact.audit_actor is not None:
-        return fact.audit_actor
+    if envelope.audit_actor is not None:
+        return envelope.audit_actor
     # Dead-letter actions and commands of earlier releases name the operator only in the event.
-    if fact.kind in EVENTS_WITH_ACTOR and fact.event.by.partition(":")[0] in OPERATOR_PREFIXES:
-        return str(fact.event.by)
+    if envelope.kind in EVENTS_WITH_ACTOR and envelope.event.by.partition(":")[0] in OPERATOR_PREFIXES:
+        return str(envelope.event.by)
     return ""

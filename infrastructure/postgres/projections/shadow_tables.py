@@ -24,7 +24,7 @@ BUILD = "orderwright_build"
 
 def put_first(connection: Connection, schema: str) -> None:
     """Put `schema` first on the session's search path."""
-    connection.execute(_SQL["put_first"], {"schema": schema})
+    connection.execute(_SQL["prepend_search_path"], {"schema": schema})
 
 
 class ShadowTables:
@@ -85,7 +85,7 @@ class ShadowTables:
 
     def _apply(self, page: Page) -> None:
         arguments = {"schema": self.schema, "names": [table.name for table in self.model.tables]}
-        if misresolved := self._connection.execute(_SQL["lead_elsewhere"], arguments).fetchall():
+        if misresolved := self._connection.execute(_SQL["misresolved_tables"], arguments).fetchall():
             names = ", ".join(name for (name,) in misresolved)
             raise Misconfigured(f"{names}: the search path does not resolve to the shadow tables; nothing was written")
         self.stop = apply(self._connection, self.model, page.facts)
@@ -101,7 +101,9 @@ class ShadowTables:
             self._run("ALTER TABLE {} SET ({})", self.copy(name), SQL(options))
 
     def _privileges(self, name: str) -> list[tuple[Any, ...]]:
-        return self._connection.execute(_SQL["rights"], {"schema": self._live_schemas[name], "table": name}).fetchall()
+        return self._connection.execute(
+            _SQL["privileges"], {"schema": self._live_schemas[name], "table": name}
+        ).fetchall()
 
     def _run(self, statement: LiteralString, *parts: Identifier | SQL) -> Cursor[tuple[Any, ...]]:
         return self._connection.execute(SQL(statement).format(*parts))

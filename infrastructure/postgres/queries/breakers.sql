@@ -2,20 +2,24 @@
 
 -- name: read
 -- Returns the database time even if there are no breakers.
-SELECT t.at, b.dependency, b.version, b.state, b.since, b.why, b.forced, b.forced_until, b.failure_rate, b.troubled_since, b.openings,
-    b.probe_at, b.hold_until, b.issued, b.succeeded, b.failed, b.normal_rate, b.release_rate, b.steady_until, b.tokens, b.tokens_at,
+SELECT t.at, b.dependency, b.version, b.state, b.since, b.why, b.forced, b.forced_until, b.failure_rate,
+    b.troubled_since, b.openings,
+    b.probe_at, b.hold_until, b.issued, b.succeeded, b.failed, b.normal_rate, b.release_rate, b.steady_until, b.tokens,
+        b.tokens_at,
     b.permit_ids, b.permit_holders, b.permit_expiries, b.failing_orders, b.failing_passed, b.failing_times
 FROM (SELECT clock_timestamp() AS at) AS t
 LEFT JOIN breakers b ON true
 
 -- name: insert
 INSERT INTO breakers (
-    dependency, version, state, since, why, forced, forced_until, failure_rate, troubled_since, openings, probe_at, hold_until,
+    dependency, version, state, since, why, forced, forced_until, failure_rate, troubled_since, openings, probe_at,
+        hold_until,
     issued, succeeded, failed, normal_rate, release_rate, steady_until, tokens, tokens_at,
     permit_ids, permit_holders, permit_expiries, failing_orders, failing_passed, failing_times)
 VALUES (
     %(dependency)s, 1, %(state)s, %(since)s, %(why)s, %(forced)s, %(forced_until)s, %(failure_rate)s,
-    %(troubled_since)s, %(openings)s, %(probe_at)s, %(hold_until)s, %(issued)s, %(succeeded)s, %(failed)s, %(normal_rate)s,
+    %(troubled_since)s, %(openings)s, %(probe_at)s, %(hold_until)s, %(issued)s, %(succeeded)s, %(failed)s,
+        %(normal_rate)s,
     %(release_rate)s, %(steady_until)s, %(tokens)s, %(tokens_at)s,
     %(permit_ids)s::bigint[], %(permit_holders)s::text[], %(permit_expiries)s::timestamptz[],
     %(failing_orders)s::text[], %(failing_passed)s::boolean[], %(failing_times)s::integer[])
@@ -54,7 +58,7 @@ FROM unnest(%(slots)s::bigint[], %(dependencies)s::text[], %(calls)s::bigint[]) 
 ORDER BY c.slot, c.dependency
 ON CONFLICT (slot, dependency) DO UPDATE SET calls = breaker_calls.calls + excluded.calls
 
--- name: forget_calls
+-- name: delete_old_counts
 DELETE FROM breaker_calls c WHERE c.slot < %(before)s
 
 -- name: normal_calls

@@ -1,6 +1,6 @@
 -- Token buckets that rate-limit calls to external services across all workers.
 
--- name: begin
+-- name: create
 INSERT INTO call_rates (dependency, next_at) VALUES (%(dependency)s, '-infinity') ON CONFLICT DO NOTHING
 
 -- name: take
@@ -18,6 +18,6 @@ FROM (
 WHERE r.dependency = %(dependency)s
 RETURNING greatest(g.granted, 0)::integer
 
--- name: give_back
+-- name: return_unused
 UPDATE call_rates r SET next_at = r.next_at - make_interval(secs => %(seconds)s::double precision)
 WHERE r.dependency = %(dependency)s

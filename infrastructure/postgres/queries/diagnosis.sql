@@ -4,7 +4,7 @@
 SELECT current_setting('server_version'), current_setting('server_version_num')::integer, current_setting('fsync'),
     current_setting('synchronous_commit'), current_setting('full_page_writes'), current_setting('in_hot_standby') = 'on'
 
--- name: work
+-- name: job_counts
 SELECT count(*) FILTER (WHERE r.state = 'ready' AND r.due_at <= clock_timestamp()),
     count(*) FILTER (WHERE r.state = 'ready' AND r.due_at > clock_timestamp()),
     count(*) FILTER (WHERE r.state = 'running'),
@@ -12,7 +12,8 @@ SELECT count(*) FILTER (WHERE r.state = 'ready' AND r.due_at <= clock_timestamp(
     count(*) FILTER (WHERE r.state = 'running' AND NOT EXISTS (
         SELECT FROM holders h WHERE h.id = r.holder AND h.expires_at > clock_timestamp())),
     coalesce(extract(epoch FROM clock_timestamp() - min(r.due_at) FILTER (
-        WHERE r.state = 'ready' AND r.due_at <= clock_timestamp() AND r.step <> ALL (%(resting)s::text[]))), 0)::double precision
+        WHERE r.state = 'ready' AND r.due_at <= clock_timestamp() AND r.step <> ALL (%(resting)s::text[]))),
+            0)::double precision
 FROM step_runs r
 
 -- Planning calls no external service, so it should finish quickly. Only recent events are searched for plans.
@@ -23,7 +24,8 @@ SELECT count(*), coalesce(extract(epoch FROM clock_timestamp() - min(r.due_at)),
      WHERE e.type = 'FulfillmentPlanned'),
     count(*) FILTER (WHERE r.state = 'running'),
     coalesce((SELECT h.name FROM holders h WHERE h.id = min(r.holder)), ''),
-    coalesce((array_agg(r.order_id ORDER BY r.due_at) FILTER (WHERE r.due_at <= clock_timestamp() - interval '1 min'))[1:1000], '{}')
+    coalesce((array_agg(r.order_id
+    ORDER BY r.due_at) FILTER (WHERE r.due_at <= clock_timestamp() - interval '1 min'))[1:1000], '{}')
 FROM step_runs r
 WHERE r.step = 'allocate' AND r.state IN ('ready', 'running') AND r.due_at <= clock_timestamp()
 
@@ -67,7 +69,7 @@ WHERE e.type = 'LabelPurchased'
 GROUP BY 1 HAVING count(*) > 1
 ORDER BY min(e.position) LIMIT 5
 
--- name: strain
+-- name: server_load
 SELECT (SELECT count(*) FROM pg_prepared_xacts x WHERE x.database = current_database()),
     coalesce(extract(epoch FROM clock_timestamp() - a.xact_start), 0)::double precision,
     coalesce(a.pid, 0), coalesce(a.application_name, ''),
@@ -84,10 +86,11 @@ LEFT JOIN (
 SELECT m.name FROM orderwright_migrations m WHERE m.version = 0
 
 -- name: older_processes
-SELECT DISTINCT h.name FROM holders h WHERE h.migration < %(newest)s AND h.expires_at > clock_timestamp() ORDER BY h.name
+SELECT DISTINCT h.name FROM holders h WHERE h.migration < %(newest)s AND h.expires_at > clock_timestamp()
+ORDER BY h.name
 
 -- Finds open orders by stage, or in the events if they are not yet projected. A dead run counts until discarded.
--- name: unaccounted
+-- name: orders_without_jobs
 WITH placed AS (
     SELECT s.order_id
     FROM order_summary_v1 s
@@ -110,7 +113,7 @@ ORDER BY p.order_id
 LIMIT %(limit)s
 
 -- Searches the newest orders of each final stage using the stage index, or all of them if `newest` is NULL.
--- name: held_money
+-- name: open_authorizations
 SELECT s.order_id, a.until,
     EXISTS (SELECT FROM events e WHERE e.stream = 'payment-' || s.order_id AND e.type = 'VoidFailed')
 FROM (VALUES ('closed'), ('cancelled')) AS ended(stage)
@@ -136,7 +139,7 @@ WHERE s.stage = ANY (%(stages)s::text[]) AND s.payment = 'unpaid'
 ORDER BY s.placed_position LIMIT %(limit)s
 
 -- Parcels for which polling the carrier has produced no new event.
--- name: silent_parcels
+-- name: stalled_parcels
 SELECT s.order_id, (p ->> 'number')::int, p ->> 'tracking'
 FROM order_summary_v1 s CROSS JOIN jsonb_array_elements(s.parcel_details) AS p
 WHERE s.stage = ANY (%(stages)s::text[]) AND s.updated_at < clock_timestamp() - make_interval(secs => %(silence_s)s)
@@ -146,11 +149,12 @@ ORDER BY s.placed_position LIMIT %(limit)s
 -- name: late_picks
 SELECT s.order_id, (p ->> 'number')::int, p ->> 'due'
 FROM order_summary_v1 s CROSS JOIN jsonb_array_elements(s.parcel_details) AS p
-WHERE s.stage = ANY (%(stages)s::text[]) AND p ->> 'state' = 'picking' AND (p ->> 'due')::timestamptz < clock_timestamp()
+WHERE s.stage = ANY (%(stages)s::text[]) AND p ->> 'state' = 'picking'
+    AND (p ->> 'due')::timestamptz < clock_timestamp()
 ORDER BY s.placed_position LIMIT %(limit)s
 
 -- Searches only the newest orders of each stage.
--- name: sent_anyway
+-- name: shipped_after_cancellation
 SELECT s.order_id, (p ->> 'number')::int, p ->> 'tracking'
 FROM unnest(%(stages)s::text[]) AS ended(stage)
 CROSS JOIN LATERAL (
@@ -160,7 +164,7 @@ CROSS JOIN jsonb_array_elements(s.parcel_details) AS p
 WHERE p ->> 'state' = 'sent_anyway'
 ORDER BY s.placed_position DESC LIMIT %(limit)s
 
--- name: unbound
+-- name: overprivileged_roles
 SELECT a.usename::text, array_agg(DISTINCT a.application_name ORDER BY a.application_name)
 FROM pg_stat_activity a
 WHERE a.datname = current_database() AND a.application_name LIKE 'orderwright%%'

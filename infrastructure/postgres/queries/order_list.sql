@@ -3,7 +3,8 @@
 
 -- name: page
 SELECT s.order_id, s.customer_id, s.country, s.currency, s.payment, s.fulfillment, s.holds, s.stage, s.outcome, s.risk,
-    s.cancelling, s.cancel_reason, s.failed_steps, s.total, s.authorized, s.captured, s.voided, s.refunded, s.lines, s.units,
+    s.cancelling, s.cancel_reason, s.failed_steps, s.total, s.authorized, s.captured, s.voided, s.refunded, s.lines,
+        s.units,
     s.units_cancelled, s.units_backordered, s.units_shipped, s.units_delivered, s.parcels, s.parcel_details,
     s.placed_at, s.updated_at, s.placed_position, s.position, s.last_event,
     ARRAY(
@@ -31,7 +32,8 @@ FROM (
     SELECT * FROM order_summary_v1 s
     WHERE s.placed_position < coalesce(%(before)s, 9223372036854775807)
     ORDER BY s.placed_position DESC LIMIT %(looked_through)s) AS s
-WHERE {conditions} AND (SELECT count(*) FROM (SELECT FROM order_summary_v1 s WHERE {narrow} LIMIT %(many)s) AS m) = %(many)s
+WHERE {conditions} AND (SELECT count(*)
+FROM (SELECT FROM order_summary_v1 s WHERE {narrow} LIMIT %(many)s) AS m) = %(many)s
 ORDER BY s.placed_position DESC LIMIT %(limit)s)
 
 -- name: by_article

@@ -45,12 +45,13 @@ WHERE wrapped IS NOT NULL AND owner > %(after)b
 ORDER BY owner
 LIMIT %(limit)b
 
--- name: wrapped_otherwise
+-- name: needing_rewrap
 SELECT owner, lookup, wrapped, master, emails, name FROM person_keys
 WHERE wrapped IS NOT NULL AND master <> %(master)b
 LIMIT %(limit)b
 
 -- name: rewrap
 UPDATE person_keys k SET wrapped = n.wrapped, master = n.master
-FROM unnest(%(owners)b::text[], %(wrapped)b::bytea[], %(masters)b::text[], %(former)b::bytea[]) AS n(owner, wrapped, master, former)
+FROM unnest(%(owners)b::text[], %(wrapped)b::bytea[], %(masters)b::text[], %(former)b::bytea[])
+    AS n(owner, wrapped, master, former)
 WHERE k.owner = n.owner AND k.wrapped = n.former

@@ -102,17 +102,18 @@ LEFT JOIN checkpoints c ON c.name = n.name
 CROSS JOIN (SELECT coalesce(max(e.position), 0) AS head FROM events e) AS h
 CROSS JOIN LATERAL (
     SELECT coalesce(min(r.position), 0) AS position, coalesce(bool_or(r.state = 'stopped'), false) AS stopped,
-        coalesce(string_agg(CASE WHEN r.partition IS NULL THEN '' ELSE 'partition ' || r.partition || ': ' END || r.reason, '; '
+        coalesce(string_agg(CASE WHEN r.partition IS NULL THEN ''
+            ELSE 'partition ' || r.partition || ': ' END || r.reason, '; '
             ORDER BY r.partition) FILTER (WHERE r.reason <> ''), '') AS reason,
         coalesce(array_agg(r.position ORDER BY r.partition), '{0}') AS positions
     FROM checkpoints r
     WHERE r.model = n.name AND r.position IS NOT NULL) AS p
 ORDER BY n.place
 
--- name: put_first
+-- name: prepend_search_path
 SELECT set_config('search_path', quote_ident(%(schema)s::text) || ', ' || current_setting('search_path'), false)
 
--- name: lead_elsewhere
+-- name: misresolved_tables
 SELECT n.name
 FROM unnest(%(names)s::text[]) AS n(name)
 WHERE to_regclass(n.name) IS NULL OR to_regclass(n.name) IS DISTINCT FROM to_regclass(%(schema)s::text || '.' || n.name)
@@ -122,7 +123,7 @@ SELECT c.relnamespace::regnamespace::text, coalesce(array_to_string(c.reloptions
 FROM pg_class c
 WHERE c.oid = %(table)s::regclass
 
--- name: rights
+-- name: privileges
 SELECT string_agg(right_to.privilege_type, ', '), coalesce(quote_ident(r.rolname), 'PUBLIC')
 FROM pg_class c
 CROSS JOIN LATERAL aclexplode(c.relacl) AS right_to

@@ -2,7 +2,8 @@
 
 -- name: summaries
 SELECT s.order_id, s.customer_id, s.country, s.currency, s.payment, s.fulfillment, s.holds, s.stage, s.outcome, s.risk,
-    s.cancelling, s.cancel_reason, s.failed_steps, s.total, s.authorized, s.captured, s.voided, s.refunded, s.lines, s.units,
+    s.cancelling, s.cancel_reason, s.failed_steps, s.total, s.authorized, s.captured, s.voided, s.refunded, s.lines,
+        s.units,
     s.units_cancelled, s.units_backordered, s.units_shipped, s.units_delivered, s.parcels, s.parcel_details,
     s.placed_at, s.updated_at, s.placed_position, s.position, s.last_event
 FROM order_summary_v1 s
@@ -19,10 +20,12 @@ SELECT n.minute, n.accepted, n.closed, n.died
 FROM unnest(%(minutes)s::timestamptz[], %(accepted)s::bigint[], %(closed)s::bigint[], %(died)s::bigint[])
     AS n(minute, accepted, closed, died)
 ON CONFLICT (minute) DO UPDATE
-SET accepted = rates.accepted + excluded.accepted, closed = rates.closed + excluded.closed, died = rates.died + excluded.died
+SET accepted = rates.accepted + excluded.accepted, closed = rates.closed + excluded.closed,
+    died = rates.died + excluded.died
 
 -- name: levels
-SELECT l.warehouse, l.sku, l.on_hand, l.allocated, l.backordered, l.received, l.shipped, l.adjusted, l.position, l.updated_at
+SELECT l.warehouse, l.sku, l.on_hand, l.allocated, l.backordered, l.received, l.shipped, l.adjusted, l.position,
+    l.updated_at
 FROM unnest(%(warehouses)b::text[], %(skus)b::text[]) AS k(warehouse, sku)
 JOIN stock_levels_v1 l USING (warehouse, sku)
 
@@ -54,7 +57,8 @@ ORDER BY e.position
 LIMIT %(limit)s
 
 -- name: stock
-SELECT l.warehouse, l.sku, l.on_hand, l.allocated, l.backordered, greatest(l.available, 0), l.received, l.shipped, l.adjusted, l.updated_at
+SELECT l.warehouse, l.sku, l.on_hand, l.allocated, l.backordered, greatest(l.available, 0), l.received, l.shipped,
+    l.adjusted, l.updated_at
 FROM stock_levels_v1 l
 WHERE (%(sku)s::text IS NULL OR l.sku = %(sku)s) AND (%(warehouse)s::text IS NULL OR l.warehouse = %(warehouse)s)
   AND (%(after_warehouse)s::text IS NULL OR (l.warehouse, l.sku) > (%(after_warehouse)s, %(after_sku)s))

@@ -3,7 +3,7 @@
 -- name: listen
 LISTEN orderwright_settings
 
--- name: say
+-- name: set_application_name
 SELECT set_config('application_name', %(name)s, false)
 
 -- name: followers

@@ -6,7 +6,7 @@ FROM stock_snapshots s
 WHERE s.stream = ANY (%(streams)b::text[]) AND s.format = %(format)s
   AND s.position = (SELECT e.position FROM events e WHERE e.stream = s.stream AND e.version = s.version)
 
--- name: keep
+-- name: save_snapshots
 INSERT INTO stock_snapshots AS s (stream, version, position, format, state)
 SELECT k.stream, k.version, k.position, %(format)s, k.state::json
 FROM (
@@ -22,5 +22,6 @@ SET version = excluded.version, position = excluded.position, format = excluded.
 SELECT e.stream, e.type, e.schema, e.data
 FROM events_of_stocks(%(streams)b::text[], %(after)b::integer[], %(most)s::integer) AS e
 
--- name: known
-SELECT s.stream FROM stock_snapshots s WHERE s.stream > %(after)s AND s.format = %(format)s ORDER BY s.stream LIMIT %(limit)s
+-- name: snapshot_streams
+SELECT s.stream FROM stock_snapshots s WHERE s.stream > %(after)s AND s.format = %(format)s
+ORDER BY s.stream LIMIT %(limit)s

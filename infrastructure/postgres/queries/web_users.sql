@@ -22,39 +22,40 @@ SELECT name, role, password IS NOT NULL, made_at FROM web_users ORDER BY name
 -- name: is_empty
 SELECT NOT EXISTS (SELECT FROM web_users)
 
--- name: begin
+-- name: create_session
 INSERT INTO web_sessions (token, name) VALUES (%(token)s, %(name)s)
 
--- name: end
+-- name: delete_session
 DELETE FROM web_sessions WHERE token = %(token)s
 
 -- A session expires after 30 idle minutes or 12 hours in total.
 -- name: session
 SELECT u.name, u.role, s.seen_at < clock_timestamp() - interval '1 min'
 FROM web_sessions s JOIN web_users u USING (name)
-WHERE s.token = %(token)s AND s.seen_at > clock_timestamp() - interval '30 min' AND s.began_at > clock_timestamp() - interval '12 h'
+WHERE s.token = %(token)s AND s.seen_at > clock_timestamp() - interval '30 min'
+    AND s.began_at > clock_timestamp() - interval '12 h'
 
--- name: seen
+-- name: record_activity
 UPDATE web_sessions SET seen_at = clock_timestamp() WHERE token = %(token)s
 
--- name: tidy
+-- name: delete_expired
 WITH ended AS (
     DELETE FROM web_sessions
     WHERE seen_at <= clock_timestamp() - interval '30 min' OR began_at <= clock_timestamp() - interval '12 h')
 DELETE FROM web_tries WHERE since <= clock_timestamp() - interval '15 min'
 
--- name: try
+-- name: record_login_attempt
 INSERT INTO web_tries AS t (who) VALUES (%(who)s)
 ON CONFLICT (who) DO UPDATE SET
     tries = CASE WHEN t.since <= clock_timestamp() - interval '15 min' THEN 1 ELSE t.tries + 1 END,
     since = CASE WHEN t.since <= clock_timestamp() - interval '15 min' THEN clock_timestamp() ELSE t.since END
 RETURNING tries
 
--- name: forgive
+-- name: reset_login_attempts
 DELETE FROM web_tries WHERE who = %(who)s
 
--- name: opened
+-- name: log_data_access
 INSERT INTO web_openings (who, what) SELECT %(who)s, n.what FROM unnest(%(whats)s::text[]) AS n(what)
 
--- name: openings
+-- name: data_access_log
 SELECT at, who, what FROM web_openings ORDER BY id DESC LIMIT %(limit)s

@@ -13,15 +13,15 @@ MISBEHAVIOR = "tests/infrastructure/gateways/test_misbehavior.py"
 proven(
     "F34",
     "a migration under load and behind a long reader",
-    f"{MIGRATE}::test_behind_a_long_reader_other_readers_go_on_and_the_migration_comes_after",
-    f"{MIGRATE}::test_behind_a_long_reader_the_migration_gives_way_and_says_who_it_is",
+    f"{MIGRATE}::test_blocked_migration_lets_readers_through_and_then_completes",
+    f"{MIGRATE}::test_table_lock_timeout_names_the_blocking_reader",
 )
 proven(
     "F35b",
     "a migration killed half-way, two migrators at once",
-    f"{MIGRATE}::test_a_killed_migrator_leaves_whole_files_and_the_next_one_goes_on",
+    f"{MIGRATE}::test_killed_migration_is_rolled_back_and_the_next_runner_applies_it",
     f"{MIGRATE}::test_two_migrators_at_once_apply_every_file_once",
-    f"{MIGRATE}::test_who_waits_too_long_is_told_who_migrates",
+    f"{MIGRATE}::test_lock_timeout_names_the_other_runner",
     "tests/application/support/test_failpoints.py::test_the_program_dies_at_a_fail_point_only_in_test_mode",
 )
 proven(
@@ -78,7 +78,7 @@ proven(
     f"{PROJECTOR}::test_an_unknown_event_stops_the_projections_that_read_it_and_no_other",
     "tests/infrastructure/messaging/test_wakeup_codec.py::test_invalid_message_is_rejected_without_quoting_its_body",
     "tests/application/settings/test_watcher.py::test_invalid_revision_keeps_the_last_valid_one",
-    f"{MIGRATE}::test_a_newer_database_is_refused",
+    f"{MIGRATE}::test_a_newer_database_is_rejected",
     level="R",
 )
 proven(
@@ -90,10 +90,10 @@ proven(
 proven(
     "F86",
     "a pooler in transaction mode in between",
-    f"{POOLER}::test_a_pooler_is_noticed_and_said_once",
-    f"{POOLER}::test_a_holder_has_no_beacon_and_is_an_orphan_only_after_its_time",
+    f"{POOLER}::test_pooler_is_detected_and_logged_once",
+    f"{POOLER}::test_pooled_owner_has_no_liveness_lock_and_must_expire",
     f"{POOLER}::test_a_lease_is_kept_guarded_and_taken_over_after_its_time",
-    f"{POOLER}::test_what_needs_a_session_of_its_own_is_refused_with_the_way_out",
+    f"{POOLER}::test_session_operations_fail_and_suggest_direct_url",
     f"{POOLER}::test_no_session_of_the_pooler_keeps_a_lock_or_a_setting",
     "tests/e2e/test_pooler.py::test_orders_go_from_submission_to_delivery_behind_a_pooler",
     level="R",

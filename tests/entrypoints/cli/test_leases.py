@@ -17,7 +17,7 @@ LEASE_DURATION = timedelta(seconds=30)
 def table(database: str, monkeypatch: pytest.MonkeyPatch) -> Iterator[PostgresLeases]:
     monkeypatch.setenv("DATABASE_URL", database)
     yield (table := PostgresLeases(database))
-    for beacon in list(table._beacons.values()):
+    for beacon in list(table._liveness_locks.values()):
         table.forget(beacon.holder)
 
 

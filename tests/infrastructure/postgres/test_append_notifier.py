@@ -60,9 +60,7 @@ def test_committed_transaction_wakes_the_listener(database: str, store: Postgres
         await_that(notified.is_set)
 
 
-def test_notifications_are_rate_limited(
-    database: str, store: PostgresStore, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_notifications_are_rate_limited(database: str, store: PostgresStore, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(append_notifier, "RING_EVERY_S", 3600.0)
     with psycopg.connect(database, autocommit=True) as connection:
         connection.execute("LISTEN orderwright_bell")

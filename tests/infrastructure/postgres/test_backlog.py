@@ -28,7 +28,9 @@ def connection(database: str) -> Iterator[psycopg.Connection[Any]]:
 
 
 def backlog(connection: psycopg.Connection[Any], step: Step | None = None) -> tuple[int, int]:
-    row = connection.execute("SELECT orderwright_backlog(%(step)s), orderwright_load(%(step)s)", {"step": step}).fetchone()
+    row = connection.execute(
+        "SELECT orderwright_backlog(%(step)s), orderwright_load(%(step)s)", {"step": step}
+    ).fetchone()
     assert row is not None
     return row[0], row[1]
 
@@ -88,9 +90,7 @@ def test_autoscaler_role_needs_execute_and_cannot_read_tables(
         connection.execute(f"DROP ROLE {name}")
 
 
-def test_temporary_table_cannot_shadow_step_runs(
-    store: PostgresStore, connection: psycopg.Connection[Any]
-) -> None:
+def test_temporary_table_cannot_shadow_step_runs(store: PostgresStore, connection: psycopg.Connection[Any]) -> None:
     want(store, run_key("o1"))
     connection.execute("CREATE TEMP TABLE step_runs AS SELECT * FROM step_runs WHERE false")
     assert backlog(connection) == (1, 1)

@@ -132,8 +132,10 @@ def _positions(dsn: str) -> list[int]:
 
 def _last_position(dsn: str) -> int:
     """Return the last position after the backends of killed clients have exited."""
-    others = ("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND classid = 7301 "
-"AND database = (SELECT oid FROM pg_database WHERE datname = current_database())")
+    others = (
+        "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND classid = 7301 "
+        "AND database = (SELECT oid FROM pg_database WHERE datname = current_database())"
+    )
     with psycopg.connect(dsn, autocommit=True) as connection:
         await_that(lambda: connection.execute(others).fetchone() == (0,))
     return _positions(dsn)[-1]

@@ -9,7 +9,7 @@ import pytest
 from orderwright.domain.process.runs import Step
 from orderwright.infrastructure.postgres.queries import load
 
-_SQL = load("work")
+_SQL = load("job_queue")
 PARTITION_ARGUMENTS = {"partitions": 4, "patience": timedelta(seconds=10)}
 
 

@@ -36,7 +36,7 @@ def age(dsn: str, time: timedelta) -> None:
 def table(database: str) -> Iterator[PostgresLeases]:
     table = PostgresLeases(database)
     yield table
-    for holder in list(table._beacons.values()):
+    for holder in list(table._liveness_locks.values()):
         table.forget(holder.holder)
 
 
@@ -85,9 +85,7 @@ def test_lease_cannot_be_taken_over_during_a_guarded_transaction(
     assert table.take("thing", rival, TIME) is not None
 
 
-def test_frozen_guarded_transaction_is_terminated_when_the_lease_expires(
-    database: str, table: PostgresLeases
-) -> None:
+def test_frozen_guarded_transaction_is_terminated_when_the_lease_expires(database: str, table: PostgresLeases) -> None:
     short = timedelta(seconds=1)
     holder, rival = table.enter("first", short), table.enter("second", TIME)
     grant = table.take("thing", holder, short)
@@ -138,9 +136,7 @@ def test_unregistering_deletes_the_owner_and_closes_its_session(database: str, t
         await_that(lambda: observer.execute(LIVENESS_SESSIONS).fetchall() == [])
 
 
-def test_guard_sets_a_transaction_timeout(
-    database: str, table: PostgresLeases
-) -> None:
+def test_guard_sets_a_transaction_timeout(database: str, table: PostgresLeases) -> None:
     grant = take(table, table.enter("first", TIME))
     with closing(connect(database, application="test")) as connection, connection.transaction():
         if connection.info.server_version < 170_000:

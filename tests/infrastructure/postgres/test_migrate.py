@@ -179,9 +179,7 @@ def test_table_lock_timeout_names_the_blocking_reader(empty_database: str, direc
     assert applied(empty_database) == ["0001_orders", "0002_notes"]
 
 
-def test_blocked_migration_lets_readers_through_and_then_completes(
-    empty_database: str, directory: Path
-) -> None:
+def test_blocked_migration_lets_readers_through_and_then_completes(empty_database: str, directory: Path) -> None:
     migrate.up(empty_database, folder=directory)
     (directory / "0003_more.sql").write_text("ALTER TABLE orders ADD COLUMN more int;\n")
     runner = threading.Thread(target=migrate.up, args=[empty_database], kwargs={"folder": directory})
@@ -203,7 +201,9 @@ def _waits_for_orders(dsn: str) -> bool:
 
 
 def test_wait_returns_after_another_runner_migrates(empty_database: str, directory: Path) -> None:
-    waiting = threading.Thread(target=migrate.wait, args=[empty_database], kwargs={"timeout_s": 30, "folder": directory})
+    waiting = threading.Thread(
+        target=migrate.wait, args=[empty_database], kwargs={"timeout_s": 30, "folder": directory}
+    )
     waiting.start()
     migrate.up(empty_database, folder=directory)
     waiting.join(timeout=30)

@@ -13,7 +13,10 @@ from orderwright.infrastructure.embedded import EmbeddedPostgres, binaries
 from orderwright.infrastructure.postgres import migrate
 
 OTHER_SERVERS = [
-    installation for root in binaries.SYSTEM_DIRECTORIES for installation in map(binaries.inspect, Path(root).glob("*/bin")) if installation
+    installation
+    for root in binaries.SYSTEM_DIRECTORIES
+    for installation in map(binaries.inspect, Path(root).glob("*/bin"))
+    if installation
 ]
 
 

@@ -52,9 +52,7 @@ def test_session_settings_apply_only_to_direct_connections(database: str, pooled
         assert connection.execute(query).fetchone() == ("0", "UTC")
 
 
-def test_pooled_transaction_has_timeouts_that_do_not_leak(
-    store: PostgresStore, pooled: str
-) -> None:
+def test_pooled_transaction_has_timeouts_that_do_not_leak(store: PostgresStore, pooled: str) -> None:
     query = "SELECT current_setting('idle_in_transaction_session_timeout'), current_setting('timezone')"
     with store.transaction() as transaction:
         assert transaction.connection.execute(query).fetchone() == ("10s", "UTC")
@@ -153,7 +151,7 @@ def test_session_locks_are_used_only_on_dedicated_connections() -> None:
     sources = [path for path in (ROOT / "infrastructure").rglob("*") if path.suffix in {".py", ".sql"}]
     files = {path.name for path in sources if re.search(r"pg_(try_)?advisory_lock", path.read_text(encoding="utf-8"))}
     assert files == {
-        "work.sql",  # the liveness lock
+        "job_queue.sql",  # the liveness lock
         "migration_lock.py",
         "projections.sql",  # a rebuild
         "pgmq_transport.py",  # the consumer of a reply queue

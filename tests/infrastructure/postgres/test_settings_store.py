@@ -13,8 +13,10 @@ from tests.contracts import settings
 from tests.contracts.settings import put
 from tests.contracts.settings_machine import run_settings_machine
 
-SESSIONS = ("SELECT pid FROM pg_stat_activity "
-"WHERE application_name LIKE 'orderwright settings%%' AND datname = current_database()")
+SESSIONS = (
+    "SELECT pid FROM pg_stat_activity "
+    "WHERE application_name LIKE 'orderwright settings%%' AND datname = current_database()"
+)
 
 
 @pytest.fixture

@@ -21,9 +21,7 @@ def frozen(backend: int) -> Iterator[None]:
         os.kill(backend, signal.SIGCONT)
 
 
-def test_projector_abandons_a_frozen_connection_and_reconnects(
-    database: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_projector_abandons_a_frozen_connection_and_reconnects(database: str, monkeypatch: pytest.MonkeyPatch) -> None:
     projector = PostgresProjector(database)
     projector.advance()
     assert projector._connection is not None

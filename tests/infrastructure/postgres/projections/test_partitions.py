@@ -157,9 +157,7 @@ class RecordingModel(OrderSummaries):
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_events_are_applied_once_in_stream_order_during_repartitioning(
-    database: str, seed: int
-) -> None:
+def test_events_are_applied_once_in_stream_order_during_repartitioning(database: str, seed: int) -> None:
     random = Random(seed)
     history, stored = company(64 + seed, 250).appended, 0
     recorder = RecordingModel()

@@ -152,9 +152,7 @@ def test_an_unknown_event_stops_the_projections_that_read_it_and_no_other(databa
     assert verify(database) == []
 
 
-def test_stopped_projection_resumes_after_an_upgrade(
-    database: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_stopped_projection_resumes_after_an_upgrade(database: str, monkeypatch: pytest.MonkeyPatch) -> None:
     store_events(database, company(8, 100).appended)
     add_event_from_the_future(database, "order-order.1")
     catch_up(database)
@@ -164,7 +162,9 @@ def test_stopped_projection_resumes_after_an_upgrade(
     assert verify(database) == []
 
 
-def test_old_projector_resumes_after_a_newer_one_passes_the_unknown_event(database: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_old_projector_resumes_after_a_newer_one_passes_the_unknown_event(
+    database: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     history = company(9, 160).appended
     store_events(database, history[:80])
     add_event_from_the_future(database, "order-order.1")
@@ -301,7 +301,7 @@ def test_status_lists_match_the_table_constraints(database: str) -> None:
     rows = execute(
         database,
         "SELECT pg_get_constraintdef(oid) FROM pg_constraint "
-"WHERE conrelid = 'order_summary_v1'::regclass AND contype = 'c'",
+        "WHERE conrelid = 'order_summary_v1'::regclass AND contype = 'c'",
     )
     allowed = {frozenset(re.findall("'([a-z_]+)'", text)) for (text,) in rows}
     assert {frozenset(PAYMENTS), frozenset(FULFILLMENTS)} <= allowed

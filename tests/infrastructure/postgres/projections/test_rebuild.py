@@ -224,9 +224,7 @@ def test_verify_can_run_alongside_the_projector(database: str) -> None:
     assert appended[0] > 0
 
 
-def test_frozen_rebuild_loses_its_lock_and_cannot_write(
-    database: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_frozen_rebuild_loses_its_lock_and_cannot_write(database: str, monkeypatch: pytest.MonkeyPatch) -> None:
     store_events(database, company(19, 50).appended)
     monkeypatch.setattr(session, "IDLE", "100ms")
     with PostgresRebuild(database, ["order_summary"]) as frozen:

@@ -34,7 +34,9 @@ def test_timeline_matches_the_rows_of_the_former_table(database: str) -> None:
     history = company(84, 300).appended
     store_events(database, history)
     rows = execute(database, "SELECT position, stream, version, recorded_at FROM events ORDER BY position")
-    envelopes = [fact(at, stream, n, event, time) for (at, stream, n, time), (_, event) in zip(rows, history, strict=True)]
+    envelopes = [
+        fact(at, stream, n, event, time) for (at, stream, n, time), (_, event) in zip(rows, history, strict=True)
+    ]
     stored = order_timeline.project(envelope for envelope in envelopes if envelope.category != "stock")
     read = queries(database)
     for order_id in {row[0] for row in stored}:

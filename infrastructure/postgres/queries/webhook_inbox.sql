@@ -1,11 +1,11 @@
 -- The inbox for incoming webhooks (table `hints`), and the runs that wait for them.
 
--- name: keep
+-- name: add
 INSERT INTO hints (service, id, kind, about, payment, order_id)
 VALUES (%(service)s, %(id)s, %(kind)s, %(about)s, %(payment)s, %(order_id)s)
 ON CONFLICT DO NOTHING
 
--- name: take
+-- name: claim
 -- A claim expires after a minute, in case the process dies.
 UPDATE hints h
 SET attempts = h.attempts + 1, due_at = clock_timestamp() + interval '1 min'
@@ -19,37 +19,41 @@ FROM (
 WHERE (h.service, h.id) = (due.service, due.id)
 RETURNING h.service, h.id, h.kind, h.about, h.payment, h.order_id, h.attempts
 
--- name: settle
+-- name: complete
 UPDATE hints h SET followed_at = clock_timestamp(), order_id = %(order_id)s, trouble = %(trouble)s
 WHERE (h.service, h.id) = (%(service)s, %(id)s)
 
--- name: put_off
+-- name: postpone
 UPDATE hints h SET due_at = clock_timestamp() + %(pause)s, trouble = %(trouble)s
 WHERE (h.service, h.id) = (%(service)s, %(id)s)
 
--- name: forget
+-- name: delete_expired
 -- Disputes are kept longer, because they can take months.
 DELETE FROM hints h
-WHERE h.received_at < clock_timestamp() - CASE WHEN h.kind LIKE 'charge.dispute.%%' THEN interval '180 days' ELSE interval '30 days' END
+WHERE h.received_at < clock_timestamp() - CASE WHEN h.kind LIKE 'charge.dispute.%%' THEN interval '180 days'
+    ELSE interval '30 days' END
 
--- name: hasten
+-- name: expedite
 -- Only runs that got a pending response. An untried run has its own schedule, and a failed one would use up attempts.
 UPDATE step_runs r
 SET due_at = clock_timestamp(), wake_at = clock_timestamp()
 WHERE r.order_id = %(order)s AND r.step = ANY (%(steps)b::text[]) AND r.part = coalesce(%(part)s, r.part)
-  AND r.state NOT IN ('running', 'dead') AND r.attempts = 0 AND r.first_tried_at IS NOT NULL AND r.due_at > clock_timestamp()
+  AND r.state NOT IN ('running', 'dead') AND r.attempts = 0 AND r.first_tried_at IS NOT NULL
+      AND r.due_at > clock_timestamp()
 RETURNING r.step
 
--- name: is_asking
+-- name: is_lookup_running
 SELECT EXISTS (
     SELECT FROM step_runs r
-    WHERE r.order_id = %(order)s AND r.step = ANY (%(steps)b::text[]) AND r.part = coalesce(%(part)s, r.part) AND r.state = 'running')
+    WHERE r.order_id = %(order)s AND r.step = ANY (%(steps)b::text[]) AND r.part = coalesce(%(part)s, r.part)
+        AND r.state = 'running')
 
--- name: tally
+-- name: counts
 SELECT count(*) FILTER (WHERE h.received_at > clock_timestamp() - interval '1 day'),
     count(*) FILTER (WHERE h.followed_at IS NULL AND h.received_at < clock_timestamp() - interval '5 min'),
     count(*) FILTER (WHERE h.followed_at > clock_timestamp() - interval '1 day' AND h.trouble <> ''),
-    coalesce(max(h.trouble) FILTER (WHERE h.followed_at IS NULL OR h.followed_at > clock_timestamp() - interval '1 day'), ''),
+    coalesce(max(h.trouble) FILTER (WHERE h.followed_at IS NULL
+        OR h.followed_at > clock_timestamp() - interval '1 day'), ''),
     max(h.received_at)
 FROM hints h
 
@@ -57,6 +61,7 @@ FROM hints h
 SELECT h.about, h.order_id
 FROM hints h
 WHERE h.kind = 'charge.dispute.created' AND h.order_id <> ''
-  AND NOT EXISTS (SELECT FROM hints c WHERE c.service = h.service AND c.about = h.about AND c.kind = 'charge.dispute.closed')
+  AND NOT EXISTS (SELECT FROM hints c WHERE c.service = h.service AND c.about = h.about
+      AND c.kind = 'charge.dispute.closed')
 ORDER BY h.received_at
 LIMIT %(limit)s

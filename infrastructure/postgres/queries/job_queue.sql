@@ -60,7 +60,7 @@ FROM due
 WHERE (r.order_id, r.step, r.part, r.ordinal) = (due.order_id, due.step, due.part, due.ordinal)
 RETURNING r.step, r.order_id
 
--- name: calm
+-- name: seconds_until_due
 -- Returns zero while a run is in progress, because its owner could die.
 SELECT CASE WHEN EXISTS (SELECT FROM step_runs r WHERE r.state = 'running') THEN 0 ELSE coalesce((
     SELECT extract(epoch FROM least(r.wake_at, clock_timestamp() + interval '1 hour') - clock_timestamp())
@@ -93,13 +93,13 @@ FROM due
 WHERE (r.order_id, r.step, r.part, r.ordinal) = (due.order_id, due.step, due.part, due.ordinal)
 RETURNING r.order_id, r.step, r.part, r.ordinal, r.attempts, r.epoch, r.crashes, r.failed_at[1], clock_timestamp()
 
--- name: suspects_wait
+-- name: has_overdue_suspects
 SELECT EXISTS (
     SELECT FROM step_runs r
     WHERE r.state = 'ready' AND r.crashes >= 2 AND r.due_at <= clock_timestamp() - %(patience)s::interval
       AND r.step = ANY (%(steps)b::text[]))
 
--- name: forgive
+-- name: restore_attempts
 UPDATE step_runs r
 SET attempts = greatest(r.attempts - cardinality(r.failed_at) + cardinality(k.kept), 0), failed_at = k.kept
 FROM (
@@ -111,19 +111,20 @@ FROM (
 ) k
 WHERE (r.order_id, r.step, r.part, r.ordinal) = (k.order_id, k.step, k.part, k.ordinal)
 
--- name: overlook
+-- name: exclude_outage_time
 UPDATE step_runs r
 SET failed_at = k.moved
 FROM (
     SELECT s.order_id, s.step, s.part, s.ordinal,
-        ARRAY(SELECT CASE WHEN f < %(began)s THEN f + (%(ended)s - %(began)s) ELSE f END FROM unnest(s.failed_at) f ORDER BY 1) AS moved
+        ARRAY(SELECT CASE WHEN f < %(began)s THEN f + (%(ended)s - %(began)s) ELSE f END FROM unnest(s.failed_at) f
+        ORDER BY 1) AS moved
     FROM step_runs s
     WHERE s.step = ANY (%(steps)b::text[]) AND s.state <> 'dead' AND s.failed_at[1] < %(began)s
     FOR UPDATE SKIP LOCKED
 ) k
 WHERE (r.order_id, r.step, r.part, r.ordinal) = (k.order_id, k.step, k.part, k.ordinal)
 
--- name: gone_holders
+-- name: dead_owners
 -- Runs several times a second, so it does not read the job queue while all owners are alive.
 SELECT h.id
 FROM holders h
@@ -133,7 +134,7 @@ WHERE h.expires_at <= clock_timestamp()
           WHERE l.locktype = 'advisory' AND l.classid = 7302 AND l.objid = h.id::oid AND l.objsubid = 2 AND l.granted
             AND l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database())))
 
--- name: orphans
+-- name: requeue_orphans
 -- A short random delay keeps the runs of a crashed batch from being batched together again.
 WITH lost AS (
     SELECT r.order_id, r.step, r.part, r.ordinal,
@@ -143,22 +144,23 @@ WITH lost AS (
     FOR UPDATE SKIP LOCKED
 )
 UPDATE step_runs r
-SET state = 'ready', attempts = r.attempts - 1, crashes = r.crashes + 1, lost_by = r.holder, holder = NULL, epoch = NULL,
+SET state = 'ready', attempts = r.attempts - 1, crashes = r.crashes + 1, lost_by = r.holder, holder = NULL,
+    epoch = NULL,
     due_at = lost.due, wake_at = lost.due
 FROM lost
 WHERE (r.order_id, r.step, r.part, r.ordinal) = (lost.order_id, lost.step, lost.part, lost.ordinal)
 
--- name: unknown_holders
+-- name: unregistered_owners
 SELECT DISTINCT r.holder
 FROM step_runs r
 WHERE r.state = 'running' AND NOT EXISTS (SELECT FROM holders h WHERE h.id = r.holder)
 
--- name: excuse
+-- name: clear_false_crashes
 UPDATE step_runs r
 SET crashes = greatest(r.crashes - 1, 0), lost_by = NULL
 WHERE r.lost_by = %(holder)s AND r.state = 'ready'
 
--- name: notice_history
+-- name: detect_timeline_change
 SELECT notice_history()
 
 -- name: register
@@ -166,7 +168,7 @@ INSERT INTO holders (name, has_beacon, migration, expires_at)
 VALUES (%(name)s, %(beacon)s, %(migration)s, clock_timestamp() + %(lease)s)
 RETURNING id, epoch
 
--- name: beacon
+-- name: take_liveness_lock
 SELECT pg_try_advisory_lock(7302, %(holder)s)
 
 -- name: renew
@@ -174,24 +176,27 @@ UPDATE holders SET expires_at = clock_timestamp() + %(lease)s
 WHERE id = %(holder)s AND expires_at > clock_timestamp()
 RETURNING id
 
--- name: give_back
+-- name: release_runs
 UPDATE step_runs r
-SET state = 'ready', attempts = r.attempts - 1, holder = NULL, epoch = NULL, due_at = clock_timestamp(), wake_at = clock_timestamp()
+SET state = 'ready', attempts = r.attempts - 1, holder = NULL, epoch = NULL, due_at = clock_timestamp(),
+    wake_at = clock_timestamp()
 WHERE r.holder = %(holder)s AND r.state = 'running'
 
--- name: disown
+-- name: release_untracked
 UPDATE step_runs r -- these runs never started, so restore the attempt that the claim counted
-SET state = 'ready', attempts = attempts - 1, holder = NULL, epoch = NULL, due_at = clock_timestamp(), wake_at = clock_timestamp()
+SET state = 'ready', attempts = attempts - 1, holder = NULL, epoch = NULL, due_at = clock_timestamp(),
+    wake_at = clock_timestamp()
 WHERE r.holder = %(holder)s AND r.state = 'running'
   AND NOT EXISTS (
-      SELECT FROM unnest(%(orders)b::text[], %(steps)b::text[], %(parts)b::integer[], %(ordinals)b::integer[], %(epochs)b::bigint[])
+      SELECT FROM unnest(%(orders)b::text[], %(steps)b::text[], %(parts)b::integer[], %(ordinals)b::integer[],
+          %(epochs)b::bigint[])
           AS h(order_id, step, part, ordinal, epoch)
       WHERE (h.order_id, h.step, h.part, h.ordinal, h.epoch) = (r.order_id, r.step, r.part, r.ordinal, r.epoch))
 
 -- name: unregister
 DELETE FROM holders WHERE id = %(holder)s
 
--- name: forget_holders
+-- name: delete_expired_owners
 DELETE FROM holders h
 WHERE h.expires_at < clock_timestamp() - interval '1 hour'
   AND NOT EXISTS (SELECT FROM step_runs r WHERE r.holder = h.id)
@@ -207,12 +212,14 @@ ORDER BY r.order_id, r.due_at
 INSERT INTO step_runs (order_id, step, part, ordinal, state, due_at, wake_at)
 SELECT w.order_id, w.step, w.part, w.ordinal, 'ready',
     coalesce(w.due, clock_timestamp()), coalesce(w.due, clock_timestamp())
-FROM unnest(%(orders)b::text[], %(steps)b::text[], %(parts)b::integer[], %(ordinals)b::integer[], %(dues)b::timestamptz[])
+FROM unnest(%(orders)b::text[], %(steps)b::text[], %(parts)b::integer[], %(ordinals)b::integer[],
+    %(dues)b::timestamptz[])
     AS w(order_id, step, part, ordinal, due)
 ON CONFLICT DO NOTHING
 
 -- name: dead_letters
-SELECT d.id, d.kind, d.order_id, d.step, d.part, d.ordinal, d.attempts, d.reason, d.origin, d.body, d.first_tried_at, d.died_at
+SELECT d.id, d.kind, d.order_id, d.step, d.part, d.ordinal, d.attempts, d.reason, d.origin, d.body, d.first_tried_at,
+    d.died_at
 FROM dead_letters d
 ORDER BY d.id
 

@@ -11,9 +11,7 @@ VALUES ('fulfillment-order.1+1', 30000, 'LabelStarted', %s, '{}', '{}')"""
 
 
 @pytest.mark.parametrize(("schema", "state"), [(1, "running"), (77, "stopped")])
-def test_undecoded_event_needs_only_a_known_type_and_schema(
-    database: str, schema: int, state: str
-) -> None:
+def test_undecoded_event_needs_only_a_known_type_and_schema(database: str, schema: int, state: str) -> None:
     store_events(database, company(85, 30).appended)
     execute(database, INSERT_EMPTY_EVENT, schema)
     catch_up(database)

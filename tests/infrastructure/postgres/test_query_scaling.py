@@ -16,7 +16,7 @@ from orderwright.infrastructure.postgres.event_rows import AppendCall
 from orderwright.infrastructure.postgres.queries import load
 from tests.contracts.stores import run_key, unit
 
-SQL = load("events") | load("work")
+SQL = load("events") | load("job_queue")
 USES_UNTIL_PLAN_IS_CACHED = 7
 FILLER_ROWS = 20_000
 HOLDER = Holder(id=1_000_000, epoch=7)

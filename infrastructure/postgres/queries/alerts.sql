@@ -22,7 +22,7 @@ WITH RECURSIVE search (low, high) AS (
     WHERE s.high - s.low > 1)
 SELECT s.low FROM search s WHERE s.high - s.low <= 1
 
--- name: happened
+-- name: event_totals
 SELECT CASE
         WHEN e.type = 'OrderPlaced' THEN 'accepted'
         WHEN e.type = 'OrderClosed' THEN CASE e.data ->> 'outcome' WHEN 'cancelled' THEN 'cancelled' ELSE 'closed' END
@@ -30,7 +30,8 @@ SELECT CASE
         ELSE 'refunded'
     END,
     coalesce(e.data #>> '{amount,currency}', ''), count(*),
-    coalesce(sum((e.data #>> '{amount,amount}')::bigint * CASE e.type WHEN 'RefundBounced' THEN -1 ELSE 1 END), 0)::bigint
+    coalesce(sum((e.data #>> '{amount,amount}')::bigint * CASE e.type WHEN 'RefundBounced' THEN -1 ELSE 1 END),
+        0)::bigint
 FROM events e
 WHERE e.position > %(after)s AND e.position <= %(up_to)s
   AND (e.type IN ('OrderPlaced', 'OrderClosed', 'Captured', 'Refunded', 'RefundBounced')
@@ -44,5 +45,5 @@ WHERE s.stage = ANY (%(stages)s::text[])
 GROUP BY s.stage
 
 -- Returns no row if the role may not read the setting.
--- name: folder
+-- name: data_directory
 SELECT s.setting FROM pg_settings s WHERE s.name = 'data_directory'
