@@ -55,7 +55,7 @@ def _dashboard(runtime: Runtime) -> Mount:
     return Mount("", dashboard, startup_path=dashboard.startup_path)
 
 
-OFFERS: Mapping[str, Callable[[Runtime], Mount]] = {"hooks": _webhooks, "pages": _dashboard}
+OFFERS: Mapping[str, Callable[[Runtime], Mount]] = {"webhooks": _webhooks, "dashboard": _dashboard}
 
 
 class WebRole:

@@ -41,7 +41,7 @@ def test_legacy_resolve_form(shop, admin):
     create_dead_letters(shop, outside.AuthorizePayment, OutcomeUnknown("timeout"), "o1")
     form = {"happened": "yes", "taken": "on", "reference": "auth_1", "note": "verified"}
     assert "Resolved manually" in admin.follow(admin.post("/conclude/1", form))
-    assert shop.store.sql("SELECT data->>'taken' FROM events WHERE type = 'Authorized'") == [("true",)]
+    assert shop.store.sql("SELECT data->>'taken' FROM events WHERE type = 'Authorized'") == [("auth_1",)]
 
 
 @pytest.mark.parametrize("defaults", [{}, {"scope": "all"}])

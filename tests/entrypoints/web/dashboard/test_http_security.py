@@ -61,7 +61,7 @@ def client(database: str) -> Iterator[SessionClient]:
     """A client for a user with the operate role, not yet signed in."""
     with Runtime(load({"database_url": database, "broker_url": "memory://"})[0]) as runtime:
         web_users(runtime).add("ada", "operate", hashed(PASSWORD))
-        web = Web(web_role(runtime, ["pages"], Address(), pulse=NullHeartbeat()), runtime)
+        web = Web(web_role(runtime, ["dashboard"], Address(), pulse=NullHeartbeat()), runtime)
         yield SessionClient(web.port)
         web.stop()
 
