@@ -44,7 +44,8 @@ def test_links_and_anchors_resolve(page: Path) -> None:
 @each_page
 def test_source_paths_exist(page: Path) -> None:
     paths = [path for path in SOURCE_PATH.findall(prose(page)) if "NNNN" not in path]
-    missing = [path for path in paths if not any(ROOT.glob(path)) and not any(page.parent.glob(path))]
+    roots = (ROOT, ROOT / "tests")  # tests may be cited relative to their directory
+    missing = [path for path in paths if not any(any(root.glob(path)) for root in roots)]
     assert not missing
 
 

@@ -36,7 +36,7 @@ def test_documented_webhook_request_is_accepted(tmp_path: Path, database: str) -
         ORDERWRIGHT_SERVICE_TOKEN="shared with the warehouse",
         PYTHONWARNINGS=os.environ.get("PYTHONWARNINGS", ""),
     )
-    assert "kept" in result.stdout
+    assert "stored" in result.stdout
     assert "1 in the last day" in result.stdout
 
 
