@@ -43,6 +43,9 @@ def _check(name: str, choice: str, settings: Settings) -> Checked:
             with ExitStack() as exit_stack:
                 return Checked(name, choice, trouble=Services(settings, exit_stack).mail().check() or "")
         service_mode = mode(name, settings)
+        if choice == "stripe":
+            with ExitStack() as exit_stack:
+                Services(settings, exit_stack).stripe().check_permissions()
     except OrderwrightError as error:
         return Checked(name, choice, trouble=str(error))
     return Checked(name, choice, remark=f"{service_mode} mode" if service_mode else "")

@@ -11,15 +11,22 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
+from email.message import Message
+from io import BytesIO
 from threading import Thread
 from typing import Any
+from urllib.error import HTTPError
 from urllib.parse import urlencode
-from urllib.request import Request, urlopen
 
 import pytest
 import stripe
 
+from orderwright.domain.errors import OutcomeUnknown
+from orderwright.infrastructure.gateways.connection import HttpAnswer
+from orderwright.infrastructure.gateways.stripe import StripeGateway
+from orderwright.infrastructure.gateways.stripe.client import Client
 from orderwright.infrastructure.simulator.stripe.idempotency import Reply
+from orderwright.infrastructure.simulator.stripe.request_handler import Request, RequestHandler
 from orderwright.infrastructure.simulator.stripe.server import StripeServer
 
 SECRET_KEY = "sk_test_of_nobody"
@@ -32,6 +39,31 @@ def signed(body: bytes, secret: str = WEBHOOK_SECRET, at: float | None = None) -
     seconds = int(time.time() if at is None else at)
     signature = stripe.WebhookSignature._compute_signature(f"{seconds}.{body.decode()}", secret)
     return f"t={seconds},v1={signature}"
+
+
+class _InProcessPool:
+    """Replaces the client's connection pool with direct calls to the fake."""
+
+    def __init__(self, handler: RequestHandler, secret_key: str) -> None:
+        self._handler, self._secret_key = handler, secret_key
+
+    def get(self, path: str) -> HttpAnswer:
+        return self.request("GET", path)
+
+    def post(self, path: str, *, key: str, body: bytes) -> HttpAnswer:
+        return self.request("POST", path, body.decode(), key)
+
+    def request(self, method: str, target: str, body: str = "", key: str = "") -> HttpAnswer:
+        path, _, query = target.partition("?")
+        headers = {"authorization": f"Bearer {self._secret_key}", "idempotency-key": key}
+        reply = self._handler.answer(Request(method=method, path=path, form=body or query, headers=headers))
+        if reply.lost:
+            raise OutcomeUnknown("the response was lost")
+        headers = {"content-type": "application/json", **{name.lower(): value for name, value in reply.headers}}
+        return HttpAnswer(status=reply.status, headers=headers, body=reply.body)
+
+    def close(self) -> None:
+        """There are no connections to close."""
 
 
 class StripeAccount:
@@ -97,16 +129,30 @@ class StripeAccount:
         """Complete a Checkout Session or 3D Secure authentication as the customer."""
         return self._request(f"/customers/{identity}", "POST", json.dumps({"payment_method": card}))
 
+    def dispute(self, payment: str, **fields: Any) -> str:
+        """Open a dispute on a captured PaymentIntent and return its ID. Accepts `amount` and `status`."""
+        return str(self._request(f"/bank/{payment}", "POST", json.dumps(fields))["id"])
+
+    def set_status(self, object_id: str, status: str) -> dict[str, Any]:
+        """Decide a dispute or refund as the bank."""
+        return self._request(f"/bank/{object_id}", "POST", json.dumps({"status": status}))
+
+    def gateway(self, secret_key: str = SECRET_KEY) -> StripeGateway:
+        """Return a real gateway that uses this account and its clock without sockets."""
+        client = Client(secret_key, base_url=self.url, threads=1, deadline_s=10)
+        client.close()
+        client._pool = _InProcessPool(self._server.site, secret_key)  # type: ignore[assignment]
+        return StripeGateway(client, now=self.now)
+
     def all(self, kind: str) -> list[dict[str, Any]]:
         """Return all objects of a type, oldest first."""
         return self._server.site.all(kind)
 
     def _request(self, path: str, method: str, body: str | None = None) -> dict[str, Any]:
-        data = None if body is None else body.encode()
-        request = Request(self.url + path, data, {"authorization": f"Bearer {SECRET_KEY}"}, method=method)
-        with urlopen(request, timeout=10) as response:
-            payload: dict[str, Any] = json.load(response)
-            return payload
+        response = _InProcessPool(self._server.site, SECRET_KEY).request(method, path, body or "")
+        if response.status != 200:
+            raise HTTPError(path, response.status, response.body.decode(), Message(), BytesIO(response.body))
+        return dict(json.loads(response.body))
 
 
 @pytest.fixture

@@ -2,7 +2,7 @@
 
     authorize               verify and tag a payment made at checkout (`checkout_payments`), or authorize a saved
                             payment method off-session (`saved_payment_methods`)
-    capture, void, refund   one API call each; a non-final capture first retrieves the PaymentIntent
+    capture, void, refund   one API call each; a non-final capture and a void first retrieve the PaymentIntent
     inquire                 find an operation by the metadata that it left on Stripe objects (`metadata`)
 
 Stripe stores the first response to an idempotency key for 24 hours, even an error. A request body must therefore depend

@@ -16,6 +16,7 @@ _BUSINESS_CODES = WRONG_STATE | {
     "charge_disputed",
 }
 _TRANSLATED_CODES = {
+    "refund_disputed_payment": "charge_disputed",
     "amount_too_large": "amount_exceeds_authorized",
     "capture_charge_authorization_expired": "authorization_expired",
     "charge_expired_for_capture": "authorization_expired",

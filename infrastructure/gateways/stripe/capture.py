@@ -4,6 +4,8 @@ Without multicapture, the first capture releases the remainder and `final_captur
 capture therefore retrieves the PaymentIntent first.
 """
 
+from datetime import datetime
+
 from orderwright.domain.outside import CapturePayment, PaymentCaptured, Refused
 from orderwright.infrastructure.gateways.stripe import metadata
 from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_stripe
@@ -13,39 +15,41 @@ from orderwright.infrastructure.gateways.stripe.intent_status import cancellatio
 from orderwright.infrastructure.gateways.stripe.objects import Intent, Problem
 
 
-def capture(client: Client, request: CapturePayment) -> PaymentCaptured | Refused:
+def capture(client: Client, request: CapturePayment, now: datetime) -> PaymentCaptured | Refused:
     path, fields = intent_path(request.authorization), {"amount_to_capture": to_stripe(request.amount)}
     extra_fields: dict[str, str | int] = {f"metadata[{metadata.CAPTURE}]": _capture_tag(request), **WITH_CHARGE}
     if not request.last:
         current = client.find(path, Intent, WITH_CHARGE)
-        if (result := outcome(current, request)) is not None:
+        if (result := outcome(current, request, now)) is not None:
             return result
         if _supports_multicapture(current):
             extra_fields["final_capture"] = "false"
     intent = client.send(f"{path}/capture", to_stripe_key(request.key), {**fields, **extra_fields}, Intent)
     if not isinstance(intent, Problem):
         return _captured(intent, request)
-    result = outcome(client.find(path, Intent, WITH_CHARGE), request) if intent.code in WRONG_STATE else None
+    result = outcome(client.find(path, Intent, WITH_CHARGE), request, now) if intent.code in WRONG_STATE else None
     return result or to_rejection(intent)
 
 
-def find(client: Client, request: CapturePayment) -> PaymentCaptured | Refused | None:
-    return outcome(client.find(intent_path(request.authorization), Intent, WITH_CHARGE), request)
+def find(client: Client, request: CapturePayment, now: datetime) -> PaymentCaptured | Refused | None:
+    return outcome(client.find(intent_path(request.authorization), Intent, WITH_CHARGE), request, now)
 
 
-def outcome(intent: Intent, request: CapturePayment) -> PaymentCaptured | Refused | None:
+def outcome(intent: Intent, request: CapturePayment, now: datetime) -> PaymentCaptured | Refused | None:
     """Return the outcome of the capture, or None if it was not made or cannot be determined."""
     if intent.metadata.get(metadata.CAPTURE) != _capture_tag(request) or not intent.amount_received:
-        return _rejection_if_closed(intent)  # metadata alone is no proof: a rejected capture may also set it
+        return _rejection_if_closed(intent, now)  # metadata alone is no proof: a rejected capture may also set it
     if intent.status == "canceled" or intent.amount_received < to_stripe(request.amount):
         return None
     return _captured(intent, request)
 
 
-def _rejection_if_closed(intent: Intent) -> Refused | None:
+def _rejection_if_closed(intent: Intent, now: datetime) -> Refused | None:
     """Return a rejection if the PaymentIntent can no longer be captured, otherwise None."""
     if intent.status == "succeeded" and metadata.CAPTURE not in intent.metadata:
         return Refused(code="captured_elsewhere")
+    if _is_expired_multicapture(intent, now):
+        return Refused(code="authorization_expired")
     return Refused(code=cancellation_code(intent)) if intent.status in {"canceled", "succeeded"} else None
 
 
@@ -66,3 +70,10 @@ def _captured(intent: Intent, request: CapturePayment) -> PaymentCaptured:
 
 def _supports_multicapture(intent: Intent) -> bool:
     return intent.latest_charge is not None and intent.latest_charge.supports_multicapture
+
+
+def _is_expired_multicapture(intent: Intent, now: datetime) -> bool:
+    """A partly captured payment expires as `succeeded`, without a cancellation reason (/payments/multicapture)."""
+    deadline = intent.latest_charge.card.capture_before if intent.latest_charge else None
+    released = intent.status == "succeeded" and intent.amount_received < intent.amount
+    return released and _supports_multicapture(intent) and deadline is not None and now.timestamp() >= deadline

@@ -102,6 +102,10 @@ def _waits_for_customer(response: Authorization) -> bool:
 
 
 def _saved_method(intent: Intent) -> SavedMethod | None:
+    """Return the card that the checkout saved. Other methods, such as Link, are never authorized again."""
+    details = intent.latest_charge.payment_method_details if intent.latest_charge else None
+    if details is not None and details.type != "card":
+        return None
     if intent.customer and intent.payment_method and intent.setup_future_usage == "off_session":
         return SavedMethod(intent.customer, intent.payment_method)
     return None

@@ -24,11 +24,18 @@ from orderwright.infrastructure.gateways.stripe.checkout_payments import Checkou
 from orderwright.infrastructure.gateways.stripe.classify import KeyRefused
 from orderwright.infrastructure.gateways.stripe.client import Client
 from orderwright.infrastructure.gateways.stripe.intent_status import Authorization
-from orderwright.infrastructure.gateways.stripe.objects import IntentSummary, Page
+from orderwright.infrastructure.gateways.stripe.objects import IntentSummary, Page, Resource
 from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod, parse_token
 from orderwright.infrastructure.gateways.stripe.saved_payment_methods import SavedPaymentMethods
 
 API = "https://api.stripe.com"
+_REQUIRED_READS = {
+    "payment_intents": "payment intents",
+    "charges": "charges",
+    "refunds": "refunds",
+    "disputes": "disputes",
+    "checkout/sessions": "checkout sessions",
+}
 
 
 def _now() -> datetime:
@@ -40,6 +47,7 @@ class StripeGateway:
 
     def __init__(self, client: Client, *, now: Callable[[], datetime] = _now) -> None:
         self._client = client
+        self._now = now
         self._checkout_payments = CheckoutPayments(client, now)
         self._saved_methods = SavedPaymentMethods(client, now)
 
@@ -50,7 +58,7 @@ class StripeGateway:
         return self._checkout_payments.accept(request, payment_method, self._saved_methods.charge)
 
     def capture(self, request: CapturePayment) -> PaymentCaptured | Refused | Pending:
-        return capture.capture(self._client, request)
+        return capture.capture(self._client, request, self._now())
 
     def void(self, request: VoidPayment) -> PaymentVoided | Refused | Pending:
         return void.void(self._client, request)
@@ -67,7 +75,7 @@ class StripeGateway:
             case AuthorizePayment():
                 return self._find_authorization(request)
             case CapturePayment():
-                return capture.find(self._client, request)
+                return capture.find(self._client, request, self._now())
             case VoidPayment():
                 return void.find(self._client, request)
             case RefundPayment():
@@ -86,6 +94,19 @@ class StripeGateway:
         except KeyRefused as error:
             raise Misconfigured(f"Stripe rejected the secret key: {error.reason}") from None
         return "live" if self._client.is_live else "test"
+
+    def check_permissions(self) -> None:
+        """Try each kind of read. Raise `Misconfigured`, naming the resources that a restricted key cannot read."""
+        denied = []
+        for path, name in _REQUIRED_READS.items():
+            try:
+                self._client.find(path, Page[Resource], {"limit": 1})
+            except KeyRefused:
+                denied.append(name)
+        if denied:
+            raise Misconfigured(
+                f"the Stripe key cannot read {', '.join(denied)}: grant access under API keys in the Stripe Dashboard"
+            )
 
     def close(self) -> None:
         self._client.close()

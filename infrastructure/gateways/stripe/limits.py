@@ -1,6 +1,6 @@
 """Check Stripe's amount limits, so that an order that can never be paid is rejected on submission.
 
-The minimums assume that the account settles in the order's currency. They apply only to saved cards, because other
+The minimums assume that the account settles in the order's currency. Limits apply only to saved cards, as other
 payments are made before the order is submitted. Supported currencies depend on the account's country and are not
 checked. See docs.stripe.com/currencies#minimum-and-maximum-charge-amounts.
 """
@@ -10,8 +10,9 @@ from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways.stripe.amounts import amount_increment, to_stripe
 from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod, parse_token
 
-DEFAULT_MAX_DIGITS = 8
-_MAX_DIGITS = {"COP": 12, "HUF": 12, "IDR": 12, "INR": 9, "JPY": 10, "LBP": 14}
+DEFAULT_MAX_DIGITS = 12
+"""The limit of most card networks. Stripe declines a card whose network has a lower one."""
+_MAX_DIGITS = {"LBP": 14}
 _MIN_AMOUNTS = {
     **dict.fromkeys(("AUD", "BRL", "CAD", "CHF", "EUR", "INR", "JPY", "NZD", "SGD", "USD"), 50),
     **dict.fromkeys(("AED", "MYR", "PLN", "RON"), 200),
@@ -33,9 +34,11 @@ def insist_on_payable(amount: Money, token: str) -> None:
     if amount.amount % (step := amount_increment(currency)):
         raise CommandRefused(f"Stripe accepts {currency} only in multiples of {step} (minor units)", field="total")
     units = to_stripe(amount)
+    if not isinstance(payment_method, SavedMethod):
+        return
     if units >= 10 ** _MAX_DIGITS.get(currency, DEFAULT_MAX_DIGITS):
         raise CommandRefused(f"exceeds Stripe's maximum charge amount for {currency}", field="total")
-    if isinstance(payment_method, SavedMethod) and units < _MIN_AMOUNTS.get(currency, 1):
+    if units < _MIN_AMOUNTS.get(currency, 1):
         raise CommandRefused(f"is below Stripe's minimum charge amount for {currency}", field="total")
 
 

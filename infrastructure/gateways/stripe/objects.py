@@ -2,7 +2,7 @@
 
 from typing import Annotated, Generic, Literal, TypeVar
 
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field
+from pydantic import AfterValidator, BaseModel, BeforeValidator, ConfigDict, Field
 
 from orderwright.infrastructure.gateways.card_numbers import mask_card_numbers, reject_card_number
 from orderwright.infrastructure.gateways.stripe.secret_key import redact_keys
@@ -11,6 +11,7 @@ Id = Annotated[str, Field(min_length=1, max_length=255), AfterValidator(reject_c
 Code = Annotated[str, Field(max_length=200), AfterValidator(mask_card_numbers), AfterValidator(redact_keys)]
 Message = Annotated[str, Field(max_length=10_000), AfterValidator(mask_card_numbers), AfterValidator(redact_keys)]
 Amount = Annotated[int, Field(ge=0, le=10**15)]
+Metadata = Annotated[dict[str, str], BeforeValidator(lambda value: {} if value is None else value)]
 Timestamp = Annotated[int, Field(ge=0, le=10**11)]
 """Unix time in seconds."""
 
@@ -60,6 +61,7 @@ class Card(_Object):
 
 
 class PaymentMethodDetails(_Object):
+    type: Code = "card"
     card: Card | None = None
 
 
@@ -100,7 +102,7 @@ class Intent(Resource):
     customer: Id | None = None
     payment_method: Id | None = None
     setup_future_usage: Code | None = None
-    metadata: dict[str, str] = {}
+    metadata: Metadata = {}
     last_payment_error: Problem | None = None
     latest_charge: Charge | None = None
 
@@ -108,7 +110,7 @@ class Intent(Resource):
 class IntentSummary(Resource):
     """A PaymentIntent in a list, with only the fields needed to identify it."""
 
-    metadata: dict[str, str] = {}
+    metadata: Metadata = {}
 
 
 class Session(Resource):
@@ -117,7 +119,7 @@ class Session(Resource):
     status: Code | None = None
     payment_intent: Id | None = None
     created: Timestamp
-    metadata: dict[str, str] = {}
+    metadata: Metadata = {}
 
 
 class Refund(Resource):
@@ -125,7 +127,7 @@ class Refund(Resource):
     amount: Amount
     currency: Code
     failure_reason: Code | None = None
-    metadata: dict[str, str] = {}
+    metadata: Metadata = {}
 
 
 class Dispute(Resource):

@@ -15,7 +15,14 @@ from orderwright.infrastructure.gateways.stripe.objects import Intent, Problem
 
 def void(client: Client, request: VoidPayment) -> PaymentVoided | Refused:
     path = intent_path(request.authorization)
-    intent = client.send(f"{path}/cancel", to_stripe_key(request.key), WITH_CHARGE, Intent)
+    current = client.find(path, Intent, WITH_CHARGE)
+    if current.status == "requires_capture" and current.amount_received:
+        # A multicapture ends with a final capture of 0 (/payments/multicapture). It needs its own idempotency key,
+        # because an earlier attempt may have used the request's key for /cancel.
+        fields = {"amount_to_capture": 0, "final_capture": "true", **WITH_CHARGE}
+        intent = client.send(f"{path}/capture", to_stripe_key(f"{request.key}:release"), fields, Intent)
+    else:
+        intent = client.send(f"{path}/cancel", to_stripe_key(request.key), WITH_CHARGE, Intent)
     if isinstance(intent, Problem) and intent.code in WRONG_STATE:
         intent = client.find(path, Intent, WITH_CHARGE)
     response = outcome(require_success(intent))

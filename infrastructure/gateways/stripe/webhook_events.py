@@ -16,7 +16,7 @@ from orderwright.domain.errors import CommandRefused, UndecodableMessage
 from orderwright.infrastructure.gateways.stripe import metadata as tags
 from orderwright.infrastructure.gateways.stripe.amounts import from_stripe
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path
-from orderwright.infrastructure.gateways.stripe.objects import Dispute, Intent, Refund
+from orderwright.infrastructure.gateways.stripe.objects import Dispute, Intent, Metadata, Refund
 
 SERVICE = "stripe"
 _PAYMENT_EVENTS = re.compile(r"payment_intent\.\w+|checkout\.session\.\w+")
@@ -33,7 +33,7 @@ class _Model(BaseModel):
 class _EventObject(_Model):
     id: _Name
     payment_intent: _Name | None = None
-    metadata: dict[str, str] = {}
+    metadata: Metadata = {}
 
 
 class _Data(_Model):

@@ -25,5 +25,8 @@ class Behavior(BaseModel):
     late_s: Annotated[float, Field(ge=0, le=60)] = 0.0
     share: Annotated[float, Field(ge=0, le=1)] = 1.0
     multicapture: Annotated[bool, Field(description="whether the account supports multicapture")] = False
+    low_balance: Annotated[bool, Field(description="whether new refunds stay pending for lack of funds")] = False
+    null_metadata: Annotated[bool, Field(description="whether sessions and refunds have null for no metadata")] = False
+    denied: Annotated[tuple[str, ...], Field(description="permissions that rk_ keys lack, e.g. dispute_read")] = ()
     hold_s: Annotated[float, Field(ge=0, description="lifetime of an authorization")] = 7 * DAY_S
     bank_s: Annotated[float, Field(ge=0, description="time until a bank debit or a delayed refund settles")] = 3 * DAY_S

@@ -8,16 +8,23 @@ from typing import Literal
 class Card:
     """The simulated behavior of a payment method.
 
-    `debit` marks a bank debit, which settles days later. `refund` is the final outcome of refunds. `disputed` opens a
+    `max_digits` limits the amount. `refund` is the final outcome of refunds. `disputed` opens a
     dispute as soon as the payment is captured.
     """
 
     decline: str = ""
     advice: str = "try_again_later"
     requires_authentication: bool = False
-    debit: bool = False
+    code: str = "card_declined"
+    type: Literal["card", "link", "us_bank_account"] = "card"
+    max_digits: int = 12
     refund: Literal["succeeds", "takes_time", "fails_later"] = "succeeds"
     disputed: bool = False
+
+    @property
+    def debit(self) -> bool:
+        """Whether this is a bank debit, which settles days later."""
+        return self.type == "us_bank_account"
 
 
 DO_NOT_RETRY = "do_not_try_again"
@@ -34,5 +41,10 @@ CARDS = {
     "pm_card_createDispute": Card(disputed=True),
     "pm_card_pendingRefund": Card(refund="takes_time"),
     "pm_card_refundFail": Card(refund="fails_later"),
-    "pm_usBankAccount_success": Card(debit=True),
+    "pm_usBankAccount_success": Card(type="us_bank_account", max_digits=8),
+    "pm_card_amex": Card(max_digits=9),
+    "pm_card_chargeDeclinedIncorrectCvc": Card(
+        code="incorrect_cvc", decline="incorrect_cvc", advice="confirm_card_data"
+    ),
+    "pm_link": Card(type="link", max_digits=8),  # this ID exists only in the fake
 }

@@ -3,11 +3,16 @@
 from orderwright.infrastructure.simulator.stripe import intents
 from orderwright.infrastructure.simulator.stripe.behavior import DAY_S, Behavior
 from orderwright.infrastructure.simulator.stripe.errors import invalid_request
-from orderwright.infrastructure.simulator.stripe.request_bodies import CreateIntent, CreateSession, UpdateSession
+from orderwright.infrastructure.simulator.stripe.request_bodies import (
+    ConfirmIntent,
+    CreateIntent,
+    CreateSession,
+    UpdateSession,
+)
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
 
-def create(store: ObjectStore, body: CreateSession) -> StripeObject:
+def create(store: ObjectStore, behavior: Behavior, body: CreateSession) -> StripeObject:
     """Create a session. Its PaymentIntent is not created until the customer pays."""
     return store.add(
         "cs_test",
@@ -17,7 +22,7 @@ def create(store: ObjectStore, body: CreateSession) -> StripeObject:
         currency=body.line_items[0].price_data.currency,
         customer=body.customer,
         expires_at=store.now() + int(DAY_S),
-        metadata=dict(body.metadata),
+        metadata=dict(body.metadata) or (None if behavior.null_metadata else {}),
         mode=body.mode,
         payment_intent=None,
         payment_intent_data=body.payment_intent_data.model_dump(),
@@ -30,15 +35,13 @@ def create(store: ObjectStore, body: CreateSession) -> StripeObject:
 
 def update(store: ObjectStore, object_id: str, body: UpdateSession) -> StripeObject:
     session = store.get("checkout.session", object_id)
-    session["metadata"].update(body.metadata)
+    session["metadata"] = {**(session["metadata"] or {}), **body.metadata}
     return session
 
 
 def pay(store: ObjectStore, behavior: Behavior, object_id: str, method: str) -> StripeObject:
     """Pay as the customer. With manual capture, the session stays `unpaid` although the funds are authorized."""
-    session = store.get("checkout.session", object_id)
-    if session["status"] != "open":
-        raise invalid_request(f"This session is {session['status']}.")
+    session = _get_open(store, object_id)
     body = CreateIntent(
         amount=session["amount_total"],
         currency=session["currency"],
@@ -47,15 +50,31 @@ def pay(store: ObjectStore, behavior: Behavior, object_id: str, method: str) -> 
         payment_method_options=session["payment_method_options"],
         **session["payment_intent_data"],
     )
-    intent = intents.create(store, behavior, body.model_copy(update={"confirm": True}))
-    paid = "paid" if intent["status"] == "succeeded" else "unpaid"
-    session.update(status="complete", payment_intent=intent["id"], payment_status=paid)
-    store.emit_event("checkout.session.completed", session)
+    session["payment_intent"] = session["payment_intent"] or intents.create(store, behavior, body)["id"]
+    complete(store, intents.confirm(store, behavior, session["payment_intent"], ConfirmIntent(payment_method=method)))
     return session
 
 
-def expire(store: ObjectStore, session: StripeObject) -> None:
-    """Expire the session if it is still open at its deadline."""
-    if session["status"] == "open" and store.now() >= session["expires_at"]:
-        session["status"] = "expired"
-        store.emit_event("checkout.session.expired", session)
+def complete(store: ObjectStore, intent: StripeObject) -> None:
+    """Complete the intent's session, if it has one and the customer has paid."""
+    session = store.session_of(intent)
+    if session and intent["status"] in {"succeeded", "requires_capture", "processing"}:
+        session.update(status="complete", payment_status="paid" if intent["status"] == "succeeded" else "unpaid")
+        store.emit_event("checkout.session.completed", session)
+
+
+def expire(store: ObjectStore, object_id: str) -> StripeObject:
+    """Expire an open session and cancel its PaymentIntent."""
+    session = _get_open(store, object_id)
+    session["status"] = "expired"
+    if session["payment_intent"]:
+        intents.mark_cancelled(store, store.get("payment_intent", session["payment_intent"]), "automatic")
+    store.emit_event("checkout.session.expired", session)
+    return session
+
+
+def _get_open(store: ObjectStore, object_id: str) -> StripeObject:
+    session = store.get("checkout.session", object_id)
+    if session["status"] != "open":
+        raise invalid_request(f"This session is {session['status']}.")
+    return session

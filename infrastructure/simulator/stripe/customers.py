@@ -37,6 +37,6 @@ def get_card(store: ObjectStore, method: str | None) -> Card:
 
 
 def _copy(store: ObjectStore, method: str, customer: str | None) -> StripeObject:
-    copy = store.add("pm", "payment_method", type="card", customer=customer, metadata={})
+    copy = store.add("pm", "payment_method", type=CARDS[method].type, customer=customer, metadata={})
     store.cards[copy["id"]] = CARDS[method]
     return copy

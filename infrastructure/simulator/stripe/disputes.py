@@ -1,28 +1,58 @@
 """Fake Stripe disputes (chargebacks). The evidence text determines the outcome (docs.stripe.com/testing)."""
 
+from orderwright.infrastructure.simulator.stripe.errors import invalid_request
 from orderwright.infrastructure.simulator.stripe.request_bodies import UpdateDispute
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
+_TRANSITIONS = {
+    "warning_needs_response": {"warning_closed", "needs_response"},
+    "needs_response": {"under_review", "won", "lost"},
+    "under_review": {"won", "lost"},
+    "lost": {"won"},
+}
 
-def create(store: ObjectStore, charge: StripeObject) -> None:
+
+def create(
+    store: ObjectStore, charge: StripeObject, amount: int | None = None, status: str = "needs_response"
+) -> StripeObject:
+    """Open a chargeback, or an inquiry (`warning_needs_response`), which withdraws no funds."""
+    if not charge["amount_captured"]:
+        raise invalid_request(f"Charge {charge['id']} cannot be disputed, because nothing was captured.")
+    if status not in {"needs_response", "warning_needs_response"}:
+        raise invalid_request(f"A dispute cannot open as {status}.", param="status")
+    charge["disputed"] = True
     dispute = store.add(
         "dp",
         "dispute",
-        amount=charge["amount_captured"],
+        amount=amount or charge["amount_captured"],
         charge=charge["id"],
         currency=charge["currency"],
         metadata={},
         payment_intent=charge["payment_intent"],
         reason="fraudulent",
-        status="needs_response",
+        status=status,
+        is_charge_refundable=status != "needs_response",
     )
     store.emit_event("charge.dispute.created", dispute)
+    if status == "needs_response":
+        store.emit_event("charge.dispute.funds_withdrawn", dispute)
+    return dispute
+
+
+def set_status(store: ObjectStore, dispute: StripeObject, status: str) -> StripeObject:
+    if status not in _TRANSITIONS.get(dispute["status"], ()):
+        raise invalid_request(f"A dispute cannot change from {dispute['status']} to {status}.", param="status")
+    dispute.update(status=status, is_charge_refundable=status in {"won", "warning_closed"})
+    closed = status in {"won", "lost", "warning_closed"}
+    store.emit_event("charge.dispute.closed" if closed else "charge.dispute.updated", dispute)
+    if movement := {"needs_response": "funds_withdrawn", "won": "funds_reinstated"}.get(status):
+        store.emit_event(f"charge.dispute.{movement}", dispute)
+    return dispute
 
 
 def submit_evidence(store: ObjectStore, object_id: str, body: UpdateDispute) -> StripeObject:
     dispute = store.get("dispute", object_id)
     verdict = {"winning_evidence": "won", "losing_evidence": "lost"}.get(body.evidence.uncategorized_text)
     if verdict and dispute["status"] == "needs_response":
-        dispute["status"] = verdict
-        store.emit_event("charge.dispute.closed", dispute)
+        set_status(store, dispute, verdict)
     return dispute

@@ -20,9 +20,12 @@ CANCELLABLE_STATUSES = {"requires_payment_method", "requires_confirmation", "req
 def create(store: ObjectStore, behavior: Behavior, body: CreateIntent) -> StripeObject:
     if body.customer is not None:
         store.get("customer", body.customer)
+    if body.payment_method:
+        _check_method(get_card(store, body.payment_method), body.amount, body.allowed_payment_method_types)
     intent = store.add(
         "pi",
         "payment_intent",
+        allowed_payment_method_types=body.allowed_payment_method_types or None,
         amount=body.amount,
         amount_capturable=0,
         amount_received=0,
@@ -56,7 +59,10 @@ def update(store: ObjectStore, object_id: str, body: UpdateIntent) -> StripeObje
 
 def confirm(store: ObjectStore, behavior: Behavior, object_id: str, body: ConfirmIntent) -> StripeObject:
     intent = store.get("payment_intent", object_id)
-    _require_status(intent, {"requires_payment_method", "requires_confirmation"}, "confirmed")
+    _require_status(intent, {"requires_payment_method", "requires_confirmation", "requires_action"}, "confirmed")
+    card = get_card(store, body.payment_method or intent["payment_method"])
+    _check_method(card, intent["amount"], intent["allowed_payment_method_types"])
+    intent.update(next_action=None, last_payment_error=None)
     intent["payment_method"] = body.payment_method or intent["payment_method"]
     _confirm(store, behavior, intent, off_session=False)
     return intent
@@ -75,7 +81,9 @@ def capture(store: ObjectStore, object_id: str, body: CaptureIntent) -> StripeOb
     intent = store.get("payment_intent", object_id)
     _require_status(intent, {"requires_capture"}, "captured")
     charge = store.get("charge", intent["latest_charge"])
-    amount = body.amount_to_capture or intent["amount_capturable"]
+    amount = intent["amount_capturable"] if body.amount_to_capture is None else body.amount_to_capture
+    if amount == 0 and not (intent["amount_received"] and body.final_capture):
+        raise invalid_request("A capture of 0 can only finalize a multicapture", param="amount_to_capture")
     if amount > intent["amount_capturable"]:
         raise invalid_request(
             "The amount exceeds the capturable amount", code="amount_too_large", param="amount_to_capture"
@@ -88,16 +96,23 @@ def capture(store: ObjectStore, object_id: str, body: CaptureIntent) -> StripeOb
     charge["amount_captured"] += amount
     intent["amount_received"] += amount
     if body.final_capture or amount == intent["amount_capturable"]:
-        _finish(store, intent, charge)
+        finish(store, intent, charge)
     else:
         intent["amount_capturable"] -= amount
         store.emit_event("charge.updated", charge)
+        store.emit_event("payment_intent.amount_capturable_updated", intent)
     return intent
 
 
 def cancel(store: ObjectStore, object_id: str, body: CancelIntent) -> StripeObject:
     intent = store.get("payment_intent", object_id)
     _require_status(intent, CANCELLABLE_STATUSES, "canceled")
+    if intent["amount_received"]:  # Stripe's response is undocumented, so callers must not rely on success
+        raise invalid_request(
+            "Release the remainder with a final capture of 0.", code="payment_intent_unexpected_state"
+        )
+    if intent["status"] != "requires_capture" and store.session_of(intent):
+        raise invalid_request("This PaymentIntent was created by Checkout. Expire the session instead.")
     mark_cancelled(store, intent, body.cancellation_reason)
     return intent
 
@@ -112,7 +127,16 @@ def succeed(store: ObjectStore, intent: StripeObject) -> None:
     """Capture the full amount, for automatic capture or a settled bank debit."""
     charge = store.get("charge", intent["latest_charge"])
     charge["amount_captured"] = intent["amount_received"] = intent["amount"]
-    _finish(store, intent, charge)
+    finish(store, intent, charge)
+
+
+def _check_method(card: Card, amount: int, allowed_types: list[str] | None) -> None:
+    if allowed_types and card.type not in allowed_types:
+        raise invalid_request(f"The PaymentMethod provided ({card.type}) is not allowed for this PaymentIntent.")
+    if amount >= 10**card.max_digits:
+        raise invalid_request(
+            f"Amount must have at most {card.max_digits} digits.", code="amount_too_large", param="amount"
+        )
 
 
 def _confirm(store: ObjectStore, behavior: Behavior, intent: StripeObject, *, off_session: bool) -> None:
@@ -129,8 +153,6 @@ def _confirm(store: ObjectStore, behavior: Behavior, intent: StripeObject, *, of
 
 
 def _charge(store: ObjectStore, behavior: Behavior, intent: StripeObject, card: Card) -> None:
-    if card.decline:
-        raise _decline(store, intent, code="card_declined", decline=card.decline, advice=card.advice)
     charge = store.add(
         "ch",
         "charge",
@@ -138,6 +160,9 @@ def _charge(store: ObjectStore, behavior: Behavior, intent: StripeObject, card: 
         amount_captured=0,
         amount_refunded=0,
         captured=False,
+        disputed=False,
+        refunded=False,
+        paid=not (card.decline or card.debit),
         currency=intent["currency"],
         customer=intent["customer"],
         metadata=dict(intent["metadata"]),
@@ -147,10 +172,16 @@ def _charge(store: ObjectStore, behavior: Behavior, intent: StripeObject, card: 
         status="pending" if card.debit else "succeeded",
     )
     intent.update(latest_charge=charge["id"], last_payment_error=None)
+    if card.decline:
+        charge.update(status="failed", failure_code=card.code)
+        store.emit_event("charge.failed", charge)
+        raise _decline(store, intent, code=card.code, decline=card.decline, advice=card.advice)
     if card.debit:
+        store.emit_event("charge.pending", charge)
         intent["status"] = "processing"
         store.emit_event("payment_intent.processing", intent)
     elif intent["capture_method"] == "manual":
+        store.emit_event("charge.succeeded", charge)
         intent.update(status="requires_capture", amount_capturable=intent["amount"])
         store.emit_event("payment_intent.amount_capturable_updated", intent)
     else:
@@ -158,11 +189,11 @@ def _charge(store: ObjectStore, behavior: Behavior, intent: StripeObject, card: 
 
 
 def _details(store: ObjectStore, behavior: Behavior, intent: StripeObject, card: Card) -> StripeObject:
-    if card.debit:
-        return {"type": "us_bank_account", "us_bank_account": {"last4": "6789"}}
+    if card.type != "card":
+        return {"type": card.type, card.type: {}}
     requested = intent["payment_method_options"].get("card", {}).get("request_multicapture") == "if_available"
     details = {"brand": "visa", "last4": "4242"}
-    if intent["capture_method"] != "manual":
+    if intent["capture_method"] != "manual" or card.decline:
         return {"type": "card", "card": details}
     multicapture = {"status": "available" if requested and behavior.multicapture else "unavailable"}
     expires_at = store.now() + int(behavior.hold_s)
@@ -173,15 +204,17 @@ def _decline(store: ObjectStore, intent: StripeObject, *, code: str, decline: st
     codes: StripeObject = {"code": code, "decline_code": decline, **({"advice_code": advice} if advice else {})}
     message = "Your card was declined."
     error = {"type": "card_error", "message": message, **codes}
-    intent.update(status="requires_payment_method", last_payment_error=error)
+    intent.update(status="requires_payment_method", last_payment_error=error, payment_method=None)
     store.emit_event("payment_intent.payment_failed", intent)
     return ApiError(402, "card_error", message, **codes, payment_intent=dict(intent))
 
 
-def _finish(store: ObjectStore, intent: StripeObject, charge: StripeObject) -> None:
-    charge.update(captured=True, status="succeeded")
+def finish(store: ObjectStore, intent: StripeObject, charge: StripeObject) -> None:
+    """End the payment with the amount captured so far, and release the remainder."""
+    charge["refunded"] = charge["amount_refunded"] == charge["amount_captured"]
+    charge.update(captured=True, paid=True, status="succeeded")
     intent.update(status="succeeded", amount_capturable=0)
-    store.emit_event("charge.captured", charge)
+    store.emit_event("charge.captured" if intent["capture_method"] == "manual" else "charge.succeeded", charge)
     store.emit_event("payment_intent.succeeded", intent)
     if get_card(store, intent["payment_method"]).disputed:
         disputes.create(store, charge)

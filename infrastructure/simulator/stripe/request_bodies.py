@@ -10,7 +10,7 @@ Metadata = dict[
     Annotated[str, StringConstraints(max_length=40)],
     Annotated[str, StringConstraints(max_length=500)],
 ]
-Amount = Annotated[int, Field(gt=0, lt=10**8)]
+Amount = Annotated[int, Field(gt=0, lt=10**12)]
 CaptureMethod = Literal["automatic", "automatic_async", "manual"]
 
 
@@ -23,12 +23,21 @@ class Body(BaseModel):
 class Created(BaseModel):
     """A list filter on the creation time (Unix seconds)."""
 
+    model_config = ConfigDict(frozen=True, extra="forbid")
+
+    gt: int = -1
     gte: int = 0
+    lt: int = 2**63
+    lte: int = 2**63
+
+    def includes(self, created: int) -> bool:
+        return self.gt < created < self.lt and self.gte <= created <= self.lte
 
 
 class Page(Body):
     limit: Annotated[int, Field(ge=1, le=100)] = 10
     starting_after: str | None = None
+    ending_before: str | None = None
     created: Created = Created()
 
 
@@ -36,16 +45,19 @@ class ListIntents(Page):
     customer: str | None = None
 
 
-class ListRefunds(Page):
+class ListChargesOrSessions(Page):
+    customer: str | None = None
     payment_intent: str | None = None
 
 
-class ListDisputes(Page):
+class ListRefundsOrDisputes(Page):
+    charge: str | None = None
     payment_intent: str | None = None
 
 
 class ListEvents(Page):
     type: str | None = None
+    types: Annotated[list[str], Field(max_length=20)] = []
 
 
 class CreateIntent(Body):
@@ -77,7 +89,7 @@ class ConfirmIntent(Body):
 
 
 class CaptureIntent(Body):
-    amount_to_capture: Amount | None = None
+    amount_to_capture: Annotated[int, Field(ge=0)] | None = None
     final_capture: bool = True
     metadata: Metadata = {}
 
@@ -144,6 +156,13 @@ class CreateCustomer(Body):
 
 class Attach(Body):
     customer: str
+
+
+class BankAction(Body):
+    """Parameters of the `/bank` control endpoint."""
+
+    status: str = "needs_response"
+    amount: Amount | None = None
 
 
 class NoParameters(Body):

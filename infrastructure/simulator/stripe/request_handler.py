@@ -12,12 +12,12 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from orderwright.infrastructure.simulator.stripe import checkout, intents, routes
+from orderwright.infrastructure.simulator.stripe import checkout, disputes, intents, refunds, routes
 from orderwright.infrastructure.simulator.stripe.behavior import Behavior
 from orderwright.infrastructure.simulator.stripe.errors import ApiError, invalid_request, not_found
 from orderwright.infrastructure.simulator.stripe.form_encoding import decode
 from orderwright.infrastructure.simulator.stripe.idempotency import IdempotencyStore, Reply
-from orderwright.infrastructure.simulator.stripe.request_bodies import to_api_error
+from orderwright.infrastructure.simulator.stripe.request_bodies import BankAction, to_api_error
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 from orderwright.infrastructure.simulator.stripe.timers import catch_up
 
@@ -48,6 +48,7 @@ class RequestHandler:
             if not request.path.startswith("/v1/"):
                 return self._handle_control(request)
             _authenticate(request)
+            _check_permission(request, self._behavior)
             return self._perform(request, "") if request.method == "GET" else self._handle_post(request)
         except ApiError as error:
             return _error_reply(error)
@@ -107,13 +108,38 @@ class RequestHandler:
                 return _json(self._behavior.model_dump())
             if request.path.startswith("/customers/"):
                 return _json(self._act_as_customer(request.path.removeprefix("/customers/"), params))
+            if request.path.startswith("/bank/"):
+                return _json(self._act_as_bank(request.path.removeprefix("/bank/"), params))
         raise not_found("page", request.path)
 
     def _act_as_customer(self, object_id: str, params: dict[str, Any]) -> StripeObject:
         catch_up(self._store, self._behavior)
         if object_id.startswith("cs_"):
             return checkout.pay(self._store, self._behavior, object_id, params.get("payment_method", "pm_card_visa"))
-        return intents.authenticate(self._store, self._behavior, object_id)
+        intent = intents.authenticate(self._store, self._behavior, object_id)
+        checkout.complete(self._store, intent)
+        return intent
+
+    def _act_as_bank(self, object_id: str, params: dict[str, Any]) -> StripeObject:
+        try:
+            action = BankAction.model_validate(params)
+        except ValidationError as error:
+            raise to_api_error(error, params) from None
+        store = self._store
+        catch_up(store, self._behavior)
+        if object_id.startswith("re_"):
+            return refunds.set_status(store, store.get("refund", object_id), action.status)
+        if object_id.startswith("dp_"):
+            return disputes.set_status(store, store.get("dispute", object_id), action.status)
+        charge = store.get("charge", store.get("payment_intent", object_id)["latest_charge"])
+        return disputes.create(store, charge, action.amount, action.status)
+
+
+def _check_permission(request: Request, behavior: Behavior) -> None:
+    resource = request.path.replace("checkout/", "checkout_").split("/")[2].removesuffix("s")
+    permission = f"{resource}_{'read' if request.method == 'GET' else 'write'}"
+    if request.headers["authorization"].startswith("Bearer rk_") and permission in behavior.denied:
+        raise ApiError(403, "invalid_request_error", f"The provided key lacks the 'rak_{permission}' permission.")
 
 
 def _authenticate(request: Request) -> None:

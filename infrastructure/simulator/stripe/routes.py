@@ -3,10 +3,12 @@
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from fnmatch import fnmatchcase
 from typing import Any
 
 from orderwright.infrastructure.simulator.stripe import checkout, customers, disputes, intents, refunds, request_bodies
-from orderwright.infrastructure.simulator.stripe.behavior import Behavior
+from orderwright.infrastructure.simulator.stripe.behavior import DAY_S, Behavior
+from orderwright.infrastructure.simulator.stripe.errors import invalid_request
 from orderwright.infrastructure.simulator.stripe.store import ObjectStore, StripeObject
 
 _ID = re.compile(r"(?:pi|ch|re|evt|cus|pm|cs|dp)_")
@@ -34,26 +36,50 @@ def _retrieve_route(kind: str) -> Route:
     return Route(request_bodies.NoParameters, lambda store, _, object_id, __: store.get(kind, object_id))
 
 
-def _list_route(kind: str, body: type[request_bodies.Page], filter_field: str) -> Route:
-    """Build a list route with an optional filter on one field."""
+def _list_route(kind: str, body: type[request_bodies.Page]) -> Route:
+    """Build a list route. Each parameter that `body` adds to `Page` filters on the field of that name."""
 
     def perform(store: ObjectStore, _: Behavior, __: str, page: request_bodies.Page) -> StripeObject:
-        value = getattr(page, filter_field)
-        matches = [obj for obj in store.all(kind) if value is None or obj[filter_field] == value]
-        return store.page(matches, page, f"/v1/{kind}s")
+        filters = page.model_dump(exclude=set(request_bodies.Page.model_fields), exclude_none=True)
+        matches = [obj for obj in store.all(kind) if filters.items() <= obj.items()]
+        return store.page(matches, page, f"/v1/{kind.replace('.', '/')}s")
 
     return Route(body, perform)
 
 
+def _list_events(store: ObjectStore, _: Behavior, __: str, page: request_bodies.ListEvents) -> StripeObject:
+    """List the events of the last 30 days. Only `type` accepts wildcards."""
+    if page.type and page.types:
+        raise invalid_request("Specify only one of type and types.")
+    matches = [
+        event
+        for event in store.all("event")
+        if (event["type"] in page.types if page.types else fnmatchcase(event["type"], page.type or "*"))
+        and event["created"] >= store.now() - 30 * DAY_S
+    ]
+    return store.page(matches, page, "/v1/events")
+
+
+def _confirm(
+    store: ObjectStore, behavior: Behavior, object_id: str, body: request_bodies.ConfirmIntent
+) -> StripeObject:
+    if store.session_of(store.get("payment_intent", object_id)):
+        raise invalid_request("A PaymentIntent created by Checkout cannot be confirmed through the API.")
+    return intents.confirm(store, behavior, object_id, body)
+
+
 _GET_ROUTES: Mapping[str, Route] = {
-    "payment_intents": _list_route("payment_intent", request_bodies.ListIntents, "customer"),
+    "payment_intents": _list_route("payment_intent", request_bodies.ListIntents),
     "payment_intents/*": _retrieve_route("payment_intent"),
-    "refunds": _list_route("refund", request_bodies.ListRefunds, "payment_intent"),
+    "payment_methods/*": _retrieve_route("payment_method"),
+    "refunds": _list_route("refund", request_bodies.ListRefundsOrDisputes),
     "refunds/*": _retrieve_route("refund"),
-    "events": _list_route("event", request_bodies.ListEvents, "type"),
+    "events": Route(request_bodies.ListEvents, _list_events),
     "events/*": _retrieve_route("event"),
+    "charges": _list_route("charge", request_bodies.ListChargesOrSessions),
     "charges/*": _retrieve_route("charge"),
-    "disputes": _list_route("dispute", request_bodies.ListDisputes, "payment_intent"),
+    "checkout/sessions": _list_route("checkout.session", request_bodies.ListChargesOrSessions),
+    "disputes": _list_route("dispute", request_bodies.ListRefundsOrDisputes),
     "disputes/*": _retrieve_route("dispute"),
     "customers/*": _retrieve_route("customer"),
     "checkout/sessions/*": _retrieve_route("checkout.session"),
@@ -64,20 +90,27 @@ _POST_ROUTES: Mapping[str, Route] = {
         request_bodies.CreateIntent, lambda store, behavior, _, body: intents.create(store, behavior, body)
     ),
     "payment_intents/*": Route(request_bodies.UpdateIntent, lambda store, _, pi, body: intents.update(store, pi, body)),
-    "payment_intents/*/confirm": Route(request_bodies.ConfirmIntent, intents.confirm),
+    "payment_intents/*/confirm": Route(request_bodies.ConfirmIntent, _confirm),
     "payment_intents/*/capture": Route(
         request_bodies.CaptureIntent, lambda store, _, pi, body: intents.capture(store, pi, body)
     ),
     "payment_intents/*/cancel": Route(
         request_bodies.CancelIntent, lambda store, _, pi, body: intents.cancel(store, pi, body)
     ),
-    "refunds": Route(request_bodies.CreateRefund, lambda store, _, __, body: refunds.create(store, body)),
+    "refunds": Route(
+        request_bodies.CreateRefund, lambda store, behavior, _, body: refunds.create(store, behavior, body)
+    ),
     "disputes/*": Route(
         request_bodies.UpdateDispute, lambda store, _, dp, body: disputes.submit_evidence(store, dp, body)
     ),
-    "checkout/sessions": Route(request_bodies.CreateSession, lambda store, _, __, body: checkout.create(store, body)),
+    "checkout/sessions": Route(
+        request_bodies.CreateSession, lambda store, behavior, _, body: checkout.create(store, behavior, body)
+    ),
     "checkout/sessions/*": Route(
         request_bodies.UpdateSession, lambda store, _, cs, body: checkout.update(store, cs, body)
+    ),
+    "checkout/sessions/*/expire": Route(
+        request_bodies.NoParameters, lambda store, _, cs, __: checkout.expire(store, cs)
     ),
     "customers": Route(request_bodies.CreateCustomer, lambda store, _, __, body: customers.create(store, body)),
     "payment_methods/*/attach": Route(

@@ -8,7 +8,7 @@ from secrets import token_hex
 from typing import Any
 
 from orderwright.infrastructure.simulator.stripe.cards import Card
-from orderwright.infrastructure.simulator.stripe.errors import not_found
+from orderwright.infrastructure.simulator.stripe.errors import invalid_request, not_found
 from orderwright.infrastructure.simulator.stripe.request_bodies import Page
 
 StripeObject = dict[str, Any]
@@ -46,6 +46,10 @@ class ObjectStore:
     def all(self, kind: str) -> list[StripeObject]:
         return list(self.by_type[kind])
 
+    def session_of(self, intent: StripeObject) -> StripeObject | None:
+        """Return the Checkout Session that created the intent, if any."""
+        return next((obj for obj in self.all("checkout.session") if obj["payment_intent"] == intent["id"]), None)
+
     def emit_event(self, kind: str, obj: StripeObject) -> None:
         """Record an event with a snapshot of the object."""
         data = {"object": json.loads(json.dumps(obj))}
@@ -53,21 +57,34 @@ class ObjectStore:
 
     def page(self, objects: Iterable[StripeObject], page: Page, url: str) -> StripeObject:
         """Return one page of a list, newest first."""
-        matches = [obj for obj in objects if obj["created"] >= page.created.gte][::-1]
-        if page.starting_after is not None:
-            ids = [obj["id"] for obj in matches]
-            if page.starting_after not in ids:
-                raise not_found("starting_after", page.starting_after)
-            matches = matches[ids.index(page.starting_after) + 1 :]
-        return {"object": "list", "url": url, "data": matches[: page.limit], "has_more": len(matches) > page.limit}
+        matches, cursor = list(objects), page.ending_before or page.starting_after
+        if page.ending_before and page.starting_after:
+            raise invalid_request("Specify only one of ending_before and starting_after.")
+        if cursor is not None:
+            if cursor not in self.objects:
+                raise not_found("ending_before" if page.ending_before else "starting_after", cursor)
+            ids = list(self.objects)
+            position = ids.index(cursor)
+            in_range = set(ids[position + 1 :] if page.ending_before else ids[:position])
+            matches = [obj for obj in matches if obj["id"] in in_range]
+        matches = [obj for obj in matches if page.created.includes(obj["created"])]
+        data = matches[: page.limit] if page.ending_before else matches[-page.limit :]
+        return {"object": "list", "url": url, "data": data[::-1], "has_more": len(matches) > page.limit}
 
     def expand(self, obj: StripeObject, expand: Iterable[str]) -> StripeObject:
         """Return the object with the IDs at the `expand` paths replaced by their objects."""
         for path in expand:
             name, _, rest = path.partition(".")
-            value = obj.get(name)
+            if name == "refunds" and obj.get("object") == "charge" and name not in obj:
+                refunds = [refund for refund in self.all("refund") if refund["charge"] == obj["id"]]
+                obj = {**obj, name: self.page(refunds, Page(), f"/v1/charges/{obj['id']}/refunds")}
+            if name not in obj:
+                raise invalid_request(f"This property cannot be expanded ({name}).")
+            value, nested = obj[name], [rest] if rest else []
             if isinstance(value, list):
-                obj = {**obj, name: [self.expand(item, [rest]) for item in value]}
+                obj = {**obj, name: [self.expand(item, nested) for item in value]}
+            elif isinstance(value, dict):
+                obj = {**obj, name: self.expand(value, nested)}
             elif value in self.objects:
-                obj = {**obj, name: self.expand(self.objects[value], [rest] if rest else [])}
+                obj = {**obj, name: self.expand(self.objects[value], nested)}
         return obj

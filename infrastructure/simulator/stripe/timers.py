@@ -12,16 +12,21 @@ def catch_up(store: ObjectStore, behavior: Behavior) -> None:
         if intent["status"] == "processing" and now >= intent["created"] + behavior.bank_s:
             intents.succeed(store, intent)
         if intent["status"] == "requires_capture":
-            _expire(store, intent)
+            _expire(store, behavior, intent)
     for refund in store.all("refund"):
-        if now >= refund["created"] + behavior.bank_s:
-            refunds.settle(store, refund)
+        refunds.settle(store, behavior, refund)
     for session in store.all("checkout.session"):
-        checkout.expire(store, session)
+        if session["status"] == "open" and now >= session["expires_at"]:
+            checkout.expire(store, session["id"])
 
 
-def _expire(store: ObjectStore, intent: StripeObject) -> None:
+def _expire(store: ObjectStore, behavior: Behavior, intent: StripeObject) -> None:
     charge = store.get("charge", intent["latest_charge"])
-    if store.now() >= charge["payment_method_details"]["card"]["capture_before"]:
+    card = charge["payment_method_details"].get("card", {})
+    if store.now() < card.get("capture_before", charge["created"] + behavior.hold_s):
+        return
+    if intent["amount_received"]:
+        intents.finish(store, intent, charge)
+    else:
         store.emit_event("charge.expired", charge)
         intents.mark_cancelled(store, intent, "expired")

@@ -66,14 +66,21 @@ class StripeHarness(Harness):
 
     def summary(self) -> dict[str, dict[str, int]]:
         intents, refunds = self._account.all("payment_intent"), self._account.all("refund")
-        captures = [
-            item for item in self._account.all("event") if item["type"] in {"charge.updated", "charge.captured"}
+        charges = [
+            item["data"]["object"]
+            for item in self._account.all("event")
+            if item["type"] in {"charge.updated", "charge.captured"}
         ]
+        captures = {(charge["id"], charge["amount_captured"]) for charge in charges}  # a capture of 0 adds none
         captured = sum(intent["amount_received"] for intent in intents)
         return {
             "authorized": {"EUR": sum(intent["amount"] for intent in intents)},
             "captured": {"EUR": captured},
-            "voided": {"EUR": sum(item["amount"] - item["amount_received"] for item in intents if item["canceled_at"])},
+            "voided": {
+                "EUR": sum(
+                    item["amount"] - item["amount_received"] for item in intents if not item["amount_capturable"]
+                )
+            },
             "refunded": {"EUR": sum(refund["amount"] for refund in refunds)},
             "counts": {"captures": len(captures), "refunds": len(refunds)},
         }

@@ -14,8 +14,8 @@ CHECKOUT_TOKEN, SAVED_CARD_TOKEN = "pi_1", "cus_1/pm_1"
     [
         (1234, "KWD", CHECKOUT_TOKEN, "total: Stripe accepts KWD only in multiples of 10 "),
         (50050, "MGA", CHECKOUT_TOKEN, "total: Stripe accepts MGA only in multiples of 100 "),
-        (100_000_000, "EUR", CHECKOUT_TOKEN, "total: exceeds Stripe's maximum charge amount for EUR"),
-        (1_000_000, "ISK", CHECKOUT_TOKEN, "total: exceeds Stripe's maximum charge amount for ISK"),
+        (10**12, "EUR", SAVED_CARD_TOKEN, "total: exceeds Stripe's maximum charge amount for EUR"),
+        (10**10, "ISK", SAVED_CARD_TOKEN, "total: exceeds Stripe's maximum charge amount for ISK"),
         (49, "EUR", SAVED_CARD_TOKEN, "total: is below Stripe's minimum charge amount for EUR"),
         (1000, "EUR", "tok_visa", "payment.token: invalid Stripe payment token"),
     ],
@@ -30,7 +30,9 @@ def test_unpayable_order_is_rejected(amount: int, currency: str, token: str, mes
     ("amount", "currency", "token"),
     [
         (1230, "KWD", CHECKOUT_TOKEN),
-        (99_999_999, "EUR", SAVED_CARD_TOKEN),
+        (120_000_000, "ARS", CHECKOUT_TOKEN),
+        (10**12, "IDR", CHECKOUT_TOKEN),
+        (10**12 - 1, "EUR", SAVED_CARD_TOKEN),
         (100_000_000, "JPY", SAVED_CARD_TOKEN),
         (50, "EUR", SAVED_CARD_TOKEN),
         (1, "TRY", SAVED_CARD_TOKEN),

@@ -88,10 +88,11 @@ def test_invalid_object_is_an_unknown_outcome(changes: dict[str, object]) -> Non
 def test_errors_are_classified(payload: bytes, error: type[OrderwrightError]) -> None:
     for operation in ("capture", "void", "refund"):
         request = {"capture": FINAL_CAPTURE, "void": void("pi_1"), "refund": refund("pi_1")}[operation]
+        expected = Transient if (operation, error) == ("void", OutcomeUnknown) else error  # a void reads first
         with hostile(answering(payload)) as server, closing(gateway_for(server)) as gateway:
-            with pytest.raises(error) as caught:
+            with pytest.raises(expected) as caught:
                 getattr(gateway, operation)(request)
-            assert isinstance(caught.value, OutcomeUnknown) == (error is OutcomeUnknown)
+            assert isinstance(caught.value, OutcomeUnknown) == (expected is OutcomeUnknown)
 
 
 def test_error_includes_the_request_id(stripe_account: StripeAccount) -> None:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from typing import Any
+from urllib.error import HTTPError
 
 import pytest
 import stripe
@@ -43,7 +44,8 @@ def test_multicapture_must_be_enabled_and_requested(client: stripe.StripeClient,
     intent = authorize(client, payment_method_options=MULTICAPTURE)
     part = client.v1.payment_intents.capture(intent.id, {"amount_to_capture": 600, "final_capture": False})
     assert (part.status, part.amount_capturable, part.amount_received) == ("requires_capture", 400, 600)
-    assert client.v1.payment_intents.cancel(intent.id).status == "canceled"
+    done = client.v1.payment_intents.capture(intent.id, {"amount_to_capture": 0, "final_capture": True})
+    assert (done.status, done.amount_capturable, done.amount_received) == ("succeeded", 0, 600)
 
 
 def test_a_declined_card_is_a_card_error_with_its_intent(client: stripe.StripeClient) -> None:
@@ -134,3 +136,68 @@ def test_only_test_mode_keys_are_accepted(stripe_account: StripeAccount) -> None
     with pytest.raises(stripe.AuthenticationError):
         live_client.v1.payment_intents.list()
     http.close()
+
+
+def test_failed_attempt_can_be_confirmed_again(client):
+    with pytest.raises(stripe.CardError) as caught:
+        authorize(client, payment_method="pm_card_chargeDeclinedIncorrectCvc")
+    error = caught.value.error
+    assert (error.code, error.advice_code) == ("incorrect_cvc", "confirm_card_data")
+    intent = client.v1.payment_intents.confirm(error.payment_intent.id, {"payment_method": "pm_card_visa"})
+    assert (intent.status, intent.last_payment_error) == ("requires_capture", None)
+    assert [item.status for item in client.v1.charges.list({"payment_intent": intent.id})] == ["succeeded", "failed"]
+
+
+def test_disputed_charge_is_refundable_only_after_a_win(client, stripe_account):
+    payment = authorize(client, capture_method="automatic").id
+    dispute = stripe_account.dispute(payment)
+    for status in ("lost", "won"):
+        with pytest.raises(stripe.InvalidRequestError) as caught:
+            client.v1.refunds.create({"payment_intent": payment})
+        assert caught.value.code == "charge_disputed"
+        stripe_account.set_status(dispute, status)
+    client.v1.refunds.create({"payment_intent": payment})
+    (found,) = client.v1.disputes.list({"expand": ["data.charge", "data.charge.refunds"]})
+    assert (found.charge.disputed, found.charge.refunded, found.charge.refunds.data[0].amount) == (True, True, 1000)
+
+
+def test_refund_is_pending_while_the_balance_is_low(client, stripe_account):
+    stripe_account.behave(low_balance=True)
+    refund = client.v1.refunds.create({"payment_intent": authorize(client, capture_method="automatic").id})
+    stripe_account.later(days=9)
+    assert client.v1.refunds.retrieve(refund.id).pending_reason == "insufficient_funds"
+    stripe_account.behave(low_balance=False)
+    assert client.v1.refunds.retrieve(refund.id).status == "succeeded"
+    stripe_account.set_status(refund.id, "failed")
+    assert client.v1.charges.retrieve(refund.charge).amount_refunded == 0
+
+
+def test_unpaid_checkout_is_cancelled_by_expiring_its_session(client, stripe_account):
+    item = {"price_data": {"currency": "eur", "unit_amount": 500}}
+    session = client.v1.checkout.sessions.create({"mode": "payment", "line_items": [item]})
+    with pytest.raises(HTTPError, match="402"):
+        stripe_account.acts(session.id, "pm_card_visa_chargeDeclined")
+    payment = client.v1.checkout.sessions.retrieve(session.id).payment_intent
+    with pytest.raises(stripe.InvalidRequestError, match="Expire the session"):
+        client.v1.payment_intents.cancel(payment)
+    assert client.v1.checkout.sessions.expire(session.id).status == "expired"
+    assert client.v1.payment_intents.retrieve(payment).status == "canceled"
+
+
+def test_events_are_filtered_paged_and_kept_for_30_days(client, stripe_account):
+    payments = [authorize(client).id for _ in range(4)]
+    filters = {"types": ["payment_intent.created"], "limit": 2}
+    *_, oldest = client.v1.events.list(filters).auto_paging_iter()
+    newer = client.v1.events.list({**filters, "ending_before": oldest.id}).auto_paging_iter()
+    assert [event.data.object.id for event in newer] == payments[1:]
+    assert not client.v1.events.list({"created": {"lt": oldest.created}}).data
+    stripe_account.later(days=31)
+    assert not client.v1.events.list(filters).data
+
+
+def test_payment_method_limits_the_amount_and_must_be_allowed(client):
+    assert authorize(client, amount=10**9).status == "requires_capture"
+    with pytest.raises(stripe.InvalidRequestError, match="9 digits"):
+        authorize(client, amount=10**9, payment_method="pm_card_amex")
+    with pytest.raises(stripe.InvalidRequestError, match="not allowed"):
+        authorize(client, payment_method="pm_link", allowed_payment_method_types=["card"])
