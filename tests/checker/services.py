@@ -14,14 +14,18 @@ ORDER, KEY = "orderwright_order", "orderwright_key"
 
 def books_of_stripe(intents: Iterable[Row], refunds: Iterable[Row], events: Iterable[Row]) -> dict[str, list[Row]]:
     """Build the payment tables for a single-capture account, where a capture releases the remaining amount."""
-    own_intents = {intent["id"]: intent for intent in intents if intent["latest_charge"] and KEY in intent["metadata"]}
+    own_intents = {
+        intent["id"]: intent
+        for intent in intents
+        if intent["latest_charge"] and not intent.get("last_payment_error") and KEY in intent["metadata"]
+    }
     requested = [event for event in events if event["request"]["idempotency_key"]]
     return {
         "authorizations": [_authorization(intent) for intent in own_intents.values()],
         "captures": [
             _movement(event, charge, own_intents[charge["payment_intent"]], charge["id"], charge["amount_captured"])
-            for event, charge in _events_with_objects(requested, "charge.captured")
-            if charge["payment_intent"] in own_intents
+            for event, charge in _events_with_objects(requested, "charge.captured", "charge.succeeded")
+            if charge["payment_intent"] in own_intents and charge["amount_captured"]
         ],
         "voids": [
             _movement(event, intent, intent, intent["id"], intent["amount"] - intent["amount_received"])
@@ -34,8 +38,8 @@ def books_of_stripe(intents: Iterable[Row], refunds: Iterable[Row], events: Iter
     }
 
 
-def _events_with_objects(events: Iterable[Row], kind: str) -> list[tuple[Row, Row]]:
-    return [(event, event["data"]["object"]) for event in events if event["type"] == kind]
+def _events_with_objects(events: Iterable[Row], *kinds: str) -> list[tuple[Row, Row]]:
+    return [(event, event["data"]["object"]) for event in events if event["type"] in kinds]
 
 
 def _authorization(intent: Row) -> Row:
