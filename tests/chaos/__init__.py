@@ -1,1 +1,1 @@
-"""Chaos: real processes on a private database, killed at any moment; then the checker judges what they left behind."""
+"""Chaos tests: inject faults into real processes, then verify the invariants with `tests.checker`."""

@@ -1,10 +1,7 @@
-"""`python -m tests.chaos`: run the fault matrix and print it row by row. Exit code 1 if any row is red.
+"""Run the fault matrix and print one line per row. Exit with 1 if any row fails.
 
-python -m tests.chaos [--level C] [--level N] [--row F24 ...] [--group database ...] [--seed 1] [--jobs 2] [--again 4] [--live] [--markdown FILE]
-python -m tests.chaos --list
-
-The whole table of the run is written to `chaos-evidence/table.md`, or to FILE. A red row leaves its evidence (history, logs, tables, books,
-verdict) in `chaos-evidence/` and says how to run it again.
+See `python -m tests.chaos --help` for the options. The results are also written to `chaos-evidence/table.md`. A failed
+row saves its history, logs, tables, ledger and verdict in `chaos-evidence/` and prints a command to rerun it.
 """
 
 import argparse
@@ -30,7 +27,7 @@ TABLE = EVIDENCE / "table.md"
 
 
 class Matrix:
-    """One run of some rows."""
+    """One execution of the selected rows."""
 
     def __init__(self, rows: Sequence[Row], seed: int, folder: Path) -> None:
         self.rows = rows
@@ -40,37 +37,37 @@ class Matrix:
         self._lock = Lock()
 
     def run(self, jobs: int) -> None:
-        """Proofs and groups side by side, the large ones first; a line is told as soon as its row has ended."""
+        """Run the groups (largest first) and the test-backed rows in parallel, printing each result as it arrives."""
         tell(HEAD)
         sizes = Counter(row.group for row in self.rows if row.inject)
         groups = [group for group, _ in sizes.most_common()]
         with ThreadPoolExecutor(jobs) as pool:
-            waiting = [pool.submit(self._run_group, group) for group in groups]
-            waiting.append(pool.submit(self._prove))
-            for one in waiting:
-                one.result()
+            futures = [pool.submit(self._run_group, group) for group in groups]
+            futures.append(pool.submit(self._run_test_rows))
+            for future in futures:
+                future.result()
 
-    def run_again(self, most: int) -> None:
-        """Rerun red rows one at a time with the same seed, if all of them are retryable. The verdict records it."""
-        red = [outcome for outcome in self.outcomes if not outcome.green]
-        if not red or len(red) > most or not all(outcome.retryable for outcome in red):
+    def run_again(self, limit: int) -> None:
+        """Rerun failed rows one at a time with the same seed, if all are retryable. The verdict records the rerun."""
+        failed = [outcome for outcome in self.outcomes if not outcome.green]
+        if not failed or len(failed) > limit or not all(outcome.retryable for outcome in failed):
             return
-        tell(f"\nrerunning: {', '.join(outcome.row.number for outcome in red)}")
-        for outcome in red:
+        tell(f"\nrerunning: {', '.join(outcome.row.number for outcome in failed)}")
+        for outcome in failed:
             self.outcomes.remove(outcome)
-            place = self.folder / "again" / outcome.row.number
-            run_group(outcome.row.group, [outcome.row], seed=self.seed, folder=place, done=self._done)
+            directory = self.folder / "again" / outcome.row.number
+            run_group(outcome.row.group, [outcome.row], seed=self.seed, folder=directory, done=self._record)
             self.outcomes[-1].verdict += f" (second attempt; the first: {outcome.verdict})"
 
     def _run_group(self, group: str) -> None:
         rows = [row for row in self.rows if row.group == group and row.inject]
-        run_group(group, rows, seed=self.seed, folder=self.folder / group, done=self._done)
+        run_group(group, rows, seed=self.seed, folder=self.folder / group, done=self._record)
 
-    def _prove(self) -> None:
+    def _run_test_rows(self) -> None:
         for outcome in run_proofs([row for row in self.rows if row.tests]):
-            self._done(outcome)
+            self._record(outcome)
 
-    def _done(self, outcome: Outcome) -> None:
+    def _record(self, outcome: Outcome) -> None:
         with self._lock:
             self.outcomes.append(outcome)
             tell(line(outcome))
@@ -79,21 +76,21 @@ class Matrix:
 def main(arguments: list[str] | None = None) -> int:
     parser = _parser()
     options = parser.parse_args(arguments)
-    known = list(load_rows().values())
+    all_rows = list(load_rows().values())
     if options.list:
-        tell(faults(known).rstrip())
+        tell(faults(all_rows).rstrip())
         return 0
-    rows = select(known, options.row, options.level or ["C"])
+    rows = select(all_rows, options.row, options.level or ["C"])
     rows = [row for row in rows if not options.group or row.group in options.group]
     rows = [row for row in rows if row.inject or not options.live]
-    if not rows or not all(select(known, [number], []) for number in options.row):
-        parser.error("there is no such row; --list shows all")
-    whole = not options.row and not options.group and {"C", "N"} <= set(options.level or ())
-    return _run(rows, options, must_reach=POINTS if whole else ())
+    if not rows or not all(select(all_rows, [number], []) for number in options.row):
+        parser.error("no such row; use --list to see the available rows")
+    is_full_run = not options.row and not options.group and {"C", "N"} <= set(options.level or ())
+    return _run(rows, options, must_reach=POINTS if is_full_run else ())
 
 
 def _run(rows: Sequence[Row], options: argparse.Namespace, *, must_reach: Collection[str]) -> int:
-    """Run them, and tell and write down how it went. A whole run must have reached every fail point, too."""
+    """Run the rows and report the results. Fail if a failpoint in `must_reach` was never reached."""
     started = monotonic()
     folder = Path(tempfile.mkdtemp(prefix="orderwright-chaos-"))
     folder.chmod(0o755)
@@ -102,58 +99,60 @@ def _run(rows: Sequence[Row], options: argparse.Namespace, *, must_reach: Collec
     if options.again:
         matrix.run_again(options.again)
     outcomes = sorted(matrix.outcomes, key=lambda outcome: place(outcome.row.number))
-    red = [outcome for outcome in outcomes if not outcome.green]
-    for outcome in red:
-        _keep(outcome, folder)
-        tell(f"\n{outcome.row.number} is red: {outcome.verdict}\n  evidence: {outcome.evidence or 'see above'}")
-        tell(f"  again:    make chaos ROW={outcome.row.number} SEED={options.seed}")
-    missed = sorted(set(must_reach) - _reached(folder))
+    failed = [outcome for outcome in outcomes if not outcome.green]
+    for outcome in failed:
+        _save_evidence(outcome, folder)
+        tell(f"\n{outcome.row.number} failed: {outcome.verdict}\n  evidence: {outcome.evidence or 'see above'}")
+        tell(f"  rerun:    make chaos ROW={outcome.row.number} SEED={options.seed}")
+    missed = sorted(set(must_reach) - _reached_failpoints(folder))
     shutil.rmtree(folder, ignore_errors=True)
-    result = f"{_result(outcomes)}, seed {options.seed}, {monotonic() - started:.0f} s"
+    result = f"{_summary(outcomes)}, seed {options.seed}, {monotonic() - started:.0f} s"
     if missed:
-        result += f"; fail points that no row has reached: {', '.join(missed)}"
+        result += f"; failpoints never reached: {', '.join(missed)}"
     tell(f"\n{result}")
     write(options.markdown, outcomes, result)
-    tell(f"the whole table: {options.markdown}")
-    return 1 if red or missed else 0
+    tell(f"full results: {options.markdown}")
+    return 1 if failed or missed else 0
 
 
-def _result(outcomes: Sequence[Outcome]) -> str:
+def _summary(outcomes: Sequence[Outcome]) -> str:
     ran = [outcome for outcome in outcomes if outcome.tested]
-    return f"{sum(outcome.green for outcome in ran)} of {len(ran)} rows green, {len(outcomes) - len(ran)} not tested"
+    return f"{sum(outcome.green for outcome in ran)} of {len(ran)} rows passed, {len(outcomes) - len(ran)} not tested"
 
 
-def _reached(folder: Path) -> set[str]:
+def _reached_failpoints(folder: Path) -> set[str]:
     logs = folder.rglob("failpoints.log")
     lines = [line for log in logs for line in log.read_text(encoding="utf-8").splitlines()]
     return {line.split()[1] for line in lines if line.startswith("reached ")}
 
 
-def _keep(outcome: Outcome, folder: Path) -> None:
-    """Everything but the server's own files."""
+def _save_evidence(outcome: Outcome, folder: Path) -> None:
+    """Copy a failed row's files, except the database's data directory, to the evidence directory."""
     if not outcome.evidence:
         return
-    kept = EVIDENCE / f"{outcome.row.number}"
-    shutil.rmtree(kept, ignore_errors=True)
-    shutil.copytree(folder / outcome.evidence, kept, ignore=shutil.ignore_patterns("postgres", "data", "*.pipe"))
-    outcome.evidence = str(kept)
+    destination = EVIDENCE / f"{outcome.row.number}"
+    shutil.rmtree(destination, ignore_errors=True)
+    shutil.copytree(folder / outcome.evidence, destination, ignore=shutil.ignore_patterns("postgres", "data", "*.pipe"))
+    outcome.evidence = str(destination)
 
 
 def _parser() -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(prog="chaos", description="Runs the fault matrix.")
-    parser.add_argument("--level", action="append", choices=["C", "N", "R"], help="rows of this level")
+    parser = argparse.ArgumentParser(prog="chaos", description="Run the fault matrix.")
+    parser.add_argument(
+        "--level", action="append", choices=["C", "N", "R"], help="C: every commit, N: on demand, R: every release"
+    )
     parser.add_argument("--row", action="append", default=[], help="only this row")
     parser.add_argument("--group", action="append", default=[], help="only the live rows of this group")
-    parser.add_argument("--live", action="store_true", help="leave out the rows that tests prove: they ran already")
+    parser.add_argument("--live", action="store_true", help="skip the rows that are covered by pytest tests")
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--jobs", type=int, default=2, help="groups side by side")
+    parser.add_argument("--jobs", type=int, default=2, help="number of groups to run in parallel")
     parser.add_argument(
         "--again", type=int, default=0, metavar="N", help="rerun up to N rows that failed because of the environment"
     )
     parser.add_argument(
-        "--markdown", type=Path, default=TABLE, metavar="FILE", help="where the table goes (default: %(default)s)"
+        "--markdown", type=Path, default=TABLE, metavar="FILE", help="results file (default: %(default)s)"
     )
-    parser.add_argument("--list", action="store_true", help="show all rows and run none")
+    parser.add_argument("--list", action="store_true", help="list the rows and exit")
     return parser
 
 

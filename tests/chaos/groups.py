@@ -1,4 +1,4 @@
-"""The installations that groups of rows share. Each is made for its group and ends with it."""
+"""The deployment that each group of fault matrix rows runs against."""
 
 import tempfile
 from collections.abc import Callable, Iterator, Mapping
@@ -18,9 +18,9 @@ from tests.servers.etcd import EtcdCluster, find_etcd
 from tests.servers.rabbitmq import RabbitNode, find_server_script
 
 LEASE_S = 3.0
-ENOUGH = 3000 * LENGTH  # goods for so many orders
+STOCKED_ORDERS = 3000 * LENGTH  # the number of orders to stock for
 DISK_MB = 200
-SMALL = {"max_wal_size": "48MB", "min_wal_size": "32MB", "shared_buffers": "16MB"}
+SMALL_DISK_SETTINGS = {"max_wal_size": "48MB", "min_wal_size": "32MB", "shared_buffers": "16MB"}
 QUIET = {**NO_PERSON_NEEDED, "faults": {}, "latency": {"fixed_ms": 5, "jitter_ms": 10}}
 FAST = {
     "ORDERWRIGHT_LEASE_S": str(LEASE_S),
@@ -38,7 +38,7 @@ NO_RABBITMQ = "RabbitMQ is not installed"
 
 @dataclass(kw_only=True)
 class Installation:
-    """A shop, and the broker's node if it has one of its own."""
+    """A running deployment and the optional resources that its rows inject faults into."""
 
     shop: Shop
     node: RabbitNode | None = None
@@ -47,17 +47,17 @@ class Installation:
     disk: power.Disk | None = None
 
 
-Open = Callable[[Path, Random], AbstractContextManager[Installation]]
+InstallationFactory = Callable[[Path, Random], AbstractContextManager[Installation]]
 
 
-def _on_pgmq(plan: Plan, settings: Mapping[str, str] | None = None) -> Open:
+def _on_pgmq(plan: Plan, settings: Mapping[str, str] | None = None) -> InstallationFactory:
     @contextmanager
-    def opened(folder: Path, chance: Random) -> Iterator[Installation]:
+    def start(folder: Path, chance: Random) -> Iterator[Installation]:
         with open_shop(folder, chance, plan, settings) as shop:
-            shop.stock_up(orders=ENOUGH, rare=2 * ENOUGH)
+            shop.stock_up(orders=STOCKED_ORDERS, rare=2 * STOCKED_ORDERS)
             yield Installation(shop=shop)
 
-    return opened
+    return start
 
 
 @contextmanager
@@ -65,24 +65,24 @@ def _on_rabbitmq(folder: Path, chance: Random) -> Iterator[Installation]:
     script = find_server_script()
     if script is None:
         raise NotHere(NO_RABBITMQ)
-    with tempfile.TemporaryDirectory(prefix="orderwright-rabbitmq-") as place:
-        node = RabbitNode(Path(place), script)
+    with tempfile.TemporaryDirectory(prefix="orderwright-rabbitmq-") as node_directory:
+        node = RabbitNode(Path(node_directory), script)
         try:
             plan = Plan(broker_url=node.start(), settings=FAST, behaviour=QUIET, behind_proxy=["worker-1"])
             with open_shop(folder, chance, plan) as shop:
-                shop.stock_up(orders=ENOUGH, rare=2 * ENOUGH)
+                shop.stock_up(orders=STOCKED_ORDERS, rare=2 * STOCKED_ORDERS)
                 yield Installation(shop=shop, node=node)
         finally:
             node.stop()
 
 
 @contextmanager
-def _with_real_services(folder: Path, chance: Random) -> Iterator[Installation]:
+def _with_stripe_and_smtp(folder: Path, chance: Random) -> Iterator[Installation]:
     with real_services() as services:
         settings = {**FAST, "ORDERWRIGHT_RETRIES": "payment:attempts=8,backoff_cap_s=1"}
         plan = Plan(settings=settings, behaviour=QUIET, roles=[*ROLES, "web"], services=services)
         with open_shop(folder, chance, plan) as shop:
-            shop.stock_up(orders=ENOUGH, rare=2 * ENOUGH)
+            shop.stock_up(orders=STOCKED_ORDERS, rare=2 * STOCKED_ORDERS)
             yield Installation(shop=shop)
 
 
@@ -91,50 +91,50 @@ def _on_a_small_disk(folder: Path, chance: Random) -> Iterator[Installation]:
     if reason := why_not():
         raise NotHere(reason)
     plan = Plan(settings=FAST, behaviour=QUIET)
-    with small_disk(folder / "postgres", DISK_MB), open_shop(folder, chance, plan, SMALL) as shop:
-        shop.stock_up(orders=ENOUGH, rare=2 * ENOUGH)
+    with small_disk(folder / "postgres", DISK_MB), open_shop(folder, chance, plan, SMALL_DISK_SETTINGS) as shop:
+        shop.stock_up(orders=STOCKED_ORDERS, rare=2 * STOCKED_ORDERS)
         yield Installation(shop=shop)
 
 
 @contextmanager
-def _on_a_disk_with_a_plug(folder: Path, chance: Random) -> Iterator[Installation]:
+def _with_power_loss(folder: Path, chance: Random) -> Iterator[Installation]:
     if reason := power.why_not():
         raise NotHere(reason)
     plan = Plan(settings=FAST, behaviour=QUIET)
     with (
         power.disk(folder / "disk.image", folder / "postgres", 3 * DISK_MB) as disk,
-        open_shop(folder, chance, plan, SMALL) as shop,
+        open_shop(folder, chance, plan, SMALL_DISK_SETTINGS) as shop,
     ):
-        shop.stock_up(orders=ENOUGH, rare=2 * ENOUGH)
+        shop.stock_up(orders=STOCKED_ORDERS, rare=2 * STOCKED_ORDERS)
         disk.synchronize()
         yield Installation(shop=shop, disk=disk)
 
 
 @contextmanager
-def _by_a_wrong_clock(folder: Path, chance: Random) -> Iterator[Installation]:
+def _with_adjustable_clock(folder: Path, chance: Random) -> Iterator[Installation]:
     if reason := why_no_server_clock():
         raise NotHere(reason)
     clock, plan = ServerClock(folder / "clock"), Plan(settings=FAST, behaviour=QUIET)
     with open_shop(folder, chance, plan, binaries=clock.binaries) as shop:
-        shop.stock_up(orders=ENOUGH, rare=2 * ENOUGH)
+        shop.stock_up(orders=STOCKED_ORDERS, rare=2 * STOCKED_ORDERS)
         yield Installation(shop=shop, clock=clock)
 
 
 @contextmanager
-def _by_etcd(folder: Path, chance: Random) -> Iterator[Installation]:
+def _with_etcd(folder: Path, chance: Random) -> Iterator[Installation]:
     if find_etcd() is None:
         raise NotHere("etcd is not installed")
     cluster = EtcdCluster(folder / "etcd")
     try:
         settings = {**FAST, "ORDERWRIGHT_COORDINATION_URL": cluster.start()}
         with open_shop(folder, chance, Plan(settings=settings, behaviour=QUIET)) as shop:
-            shop.stock_up(orders=ENOUGH, rare=2 * ENOUGH)
+            shop.stock_up(orders=STOCKED_ORDERS, rare=2 * STOCKED_ORDERS)
             yield Installation(shop=shop, etcd=cluster)
     finally:
         cluster.stop()
 
 
-GROUPS: dict[str, Open] = {
+GROUPS: dict[str, InstallationFactory] = {
     "workers": _on_pgmq(Plan(settings=FAST, behaviour=NO_PERSON_NEEDED)),
     "poison": _on_pgmq(
         Plan(settings={**FAST, "ORDERWRIGHT_ATTEMPTS": "4", "ORDERWRIGHT_STUCK_S": "5"}, behaviour=QUIET)
@@ -144,13 +144,13 @@ GROUPS: dict[str, Open] = {
     "pgmq": _on_pgmq(Plan(settings=FAST, behaviour=QUIET)),
     "rabbitmq": _on_rabbitmq,
     "gateway": _on_pgmq(Plan(settings=FAST, behaviour=QUIET)),
-    "services": _with_real_services,
+    "services": _with_stripe_and_smtp,
     "sending": _on_pgmq(Plan(settings=FAST, behaviour=NO_PERSON_NEEDED, warehouse=True)),
     "reading": _on_pgmq(Plan(settings=FAST, behaviour=QUIET)),
     "doors": _on_pgmq(Plan(settings=FAST, behaviour=QUIET, roles=[*ROLES, "intake", "keeper"])),
     "capacity": _on_pgmq(Plan(settings=FAST, behaviour=QUIET)),
     "disk": _on_a_small_disk,
-    "power": _on_a_disk_with_a_plug,
-    "clock": _by_a_wrong_clock,
-    "coordination": _by_etcd,
+    "power": _with_power_loss,
+    "clock": _with_adjustable_clock,
+    "coordination": _with_etcd,
 }

@@ -1,7 +1,7 @@
-"""The load: orders of every kind, submitted through the command line, and a history of what the client was told.
+"""Load generator: submit random orders through the CLI and record the responses.
 
-An answer is acknowledged, refused, or unknown; no answer is unknown and never a refusal. A line of the history is on disk before
-the next command begins, so a history is whole whenever it is read.
+A submission is acknowledged, refused or unknown. A missing response always counts as unknown. Each history entry is
+written before the next command starts, so the file is complete whenever it is read.
 """
 
 import json
@@ -44,13 +44,13 @@ def _order(order_id: str, chance: Random) -> Order:
 
 
 def _line(sku: str, chance: Random) -> dict[str, Any]:
-    """Prices that do not divide by their quantity, so that splits must round; some are gifts, some cost next to nothing."""
+    """Build an order line. Amounts include 0, 1 and values that force rounding when the line is split."""
     quantity, amount = chance.randint(1, 4), chance.choice((0, 1, *[chance.randint(100, 9_999)] * 8))
     return {"sku": sku, "quantity": quantity, "amount": amount, "name": sku.title()}
 
 
 class History:
-    """What the load was told, for the checker."""
+    """A JSON Lines log of what the client observed, read by the checker."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -61,11 +61,11 @@ class History:
         self._write([{"order_id": order["order_id"], "outcome": outcome, "order": order} for order in orders])
 
     def mark(self, name: str, at: str) -> None:
-        """A moment that the checker should know of."""
+        """Record a named timestamp."""
         self._write([{"mark": name, "at": at}])
 
     def plant(self, order_id: str) -> None:
-        """A run of this order is meant to become a dead letter."""
+        """Declare that this order is expected to produce a dead letter."""
         self._write([{"planted": {"order_id": order_id}}])
 
     def sample(self, sample: dict[str, Any] | None) -> None:
@@ -77,11 +77,11 @@ class History:
             file.write("".join(json.dumps(line) + "\n" for line in lines))
 
 
-ANSWER_S = 90.0
+RESPONSE_TIMEOUT_S = 90.0
 
 
 class Submission:
-    """One file of orders on its way in. `rate` orders a second, so that it is under way when something dies."""
+    """A running `submit` command, limited to `rate` orders per second so that it overlaps with the fault."""
 
     def __init__(
         self,
@@ -91,40 +91,40 @@ class Submission:
         folder: Path,
         *,
         rate: float = 0,
-        **more: str,
+        **extra_env: str,
     ) -> None:
-        self._more = more
+        self._extra_env = extra_env
         self._command_line = command_line
         self._history = history
         self._orders = orders
         self._file = folder / f"{orders[0]['order_id']}.jsonl"
         self._file.write_text("".join(json.dumps(order) + "\n" for order in orders), encoding="utf-8")
         pace = int(rate or max(20, len(orders)))
-        self._within_s = ANSWER_S + 2 * len(orders) / pace
-        self._process = self._begin(rate=pace)
+        self._timeout_s = RESPONSE_TIMEOUT_S + 2 * len(orders) / pace
+        self._process = self._start(rate=pace)
 
     def kill(self) -> None:
-        """The client dies: nobody knows what was accepted. Then it is submitted again, as a client would."""
+        """Kill the client, record the outcome as unknown and resubmit."""
         self._process.kill()
         self._process.wait(30)
         self._history.tell(self._orders, "unknown")
-        self._process = self._begin(rate=0)
+        self._process = self._start(rate=0)
 
     def code(self) -> int:
-        """How the first try ended."""
+        """Wait for the current attempt and return its exit code."""
         return int(self._process.wait(60))
 
     def finish(self, tries: int = 20) -> None:
-        """Wait for the answer; a client that got none asks again."""
+        """Wait until the orders are acknowledged, resubmitting after each failure."""
         for _ in range(tries):
-            if self._process.wait(self._within_s) == 0:
+            if self._process.wait(self._timeout_s) == 0:
                 self._history.tell(self._orders, "acknowledged")
                 return
             self._history.tell(self._orders, "unknown")
-            self._process = self._begin(rate=0)
+            self._process = self._start(rate=0)
         pytest.fail("the orders were never accepted; see commands.log")
 
-    def _begin(self, *, rate: int) -> Any:
+    def _start(self, *, rate: int) -> Any:
         pace = ["--rate", str(rate), "--batch", "10"] if rate else []
-        more, self._more = self._more, {}
-        return self._command_line.begin("submit", str(self._file), *pace, **more)
+        extra_env, self._extra_env = self._extra_env, {}
+        return self._command_line.begin("submit", str(self._file), *pace, **extra_env)

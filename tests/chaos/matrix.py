@@ -1,9 +1,9 @@
-"""The fault matrix: one row a fault, registered where its injection is written.
+"""Registry of fault scenarios (the rows of the fault matrix).
 
-@row("F14", "kill -9 of one PostgreSQL backend", group="database")
-def a_backend_dies(run: Run) -> None: ...
+A live row, registered with `@row`, injects a fault into real processes and then runs the checker. The live rows of a
+group run in sequence on one deployment. A test-backed row runs the pytest tests that it names.
 
-A row is `live` (real processes, a real fault, the checker's verdict) or `proven` (by tests that are named and run). Rows of one group share an installation and follow each other in it. Level C runs on every commit, N on demand.
+Level C runs on every commit, N on demand and R before a release.
 """
 
 import importlib
@@ -30,13 +30,17 @@ MODULES = (
     "capacity",
     "machine",
     "coordination",
-    "proven",
+    "covered_by_tests",
 )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Row:
-    """`errors`: log lines that this fault may cause (see `tests.checker.expect`); `outage_s`: the longest time without any progress."""
+    """One fault scenario.
+
+    `errors` lists the log patterns that the fault may cause (see `tests.checker.expect`). `outage_s` is the longest
+    allowed time without progress.
+    """
 
     number: str
     fault: str
@@ -52,7 +56,7 @@ class Row:
 
 
 class NotHere(Exception):
-    """This machine cannot run the group, or the row; it says why."""
+    """This machine cannot run the group or row. The message gives the reason."""
 
 
 MATRIX: dict[str, Row] = {}
@@ -60,7 +64,7 @@ MATRIX: dict[str, Row] = {}
 
 @dataclass(slots=True)
 class Outcome:
-    """What became of a row. `verdict` is the checker's: valid, broken, unknown; of a proof: passed or failed."""
+    """A row's result. `verdict` is valid, broken or unknown for a live row, and passed or failed for tests."""
 
     row: Row
     verdict: str = "not run"
@@ -75,41 +79,41 @@ class Outcome:
     evidence: str = ""
 
 
-def row(number: str, fault: str, *, group: str, level: Level = "C", **more: Any) -> Callable[[Inject], Inject]:
+def row(number: str, fault: str, *, group: str, level: Level = "C", **options: Any) -> Callable[[Inject], Inject]:
     """Register a live row."""
 
     def register(inject: Inject) -> Inject:
-        _add(Row(number=number, fault=fault, level=level, group=group, inject=inject, name=inject.__name__, **more))
+        _add(Row(number=number, fault=fault, level=level, group=group, inject=inject, name=inject.__name__, **options))
         return inject
 
     return register
 
 
 def proven(number: str, fault: str, *tests: str, level: Level = "C") -> None:
-    """Register a row that tests prove; `path::name` of each, without parameters."""
+    """Register a row that is covered by pytest tests, each given as `path::name` without parameters."""
     _add(Row(number=number, fault=fault, level=level, tests=tests))
 
 
 def load_rows() -> dict[str, Row]:
-    """All rows, in the order of their numbers."""
+    """Import and return all rows, sorted by number."""
     for name in MODULES:
         importlib.import_module(f"tests.chaos.rows.{name}")
     return {number: MATRIX[number] for number in sorted(MATRIX, key=place)}
 
 
 def place(number: str) -> tuple[int, str]:
-    """F2 before F10, F31 before F31b."""
+    """Return a key that sorts F2 before F10 and F31 before F31b."""
     digits = number[1:].rstrip("abcdefghijklmnopqrstuvwxyz")
     return int(digits), number
 
 
 def select(rows: Sequence[Row], numbers: Sequence[str], levels: Sequence[Level]) -> list[Row]:
-    """The rows that are named, or else those of the levels."""
+    """Select rows by number or, if no numbers are given, by level."""
     if numbers:
-        return [one for one in rows if one.number in numbers or one.number.rstrip("abcdefgh") in numbers]
-    return [one for one in rows if one.level in levels]
+        return [entry for entry in rows if entry.number in numbers or entry.number.rstrip("abcdefgh") in numbers]
+    return [entry for entry in rows if entry.level in levels]
 
 
-def _add(one: Row) -> None:
-    assert one.number not in MATRIX, f"{one.number} is there already"
-    MATRIX[one.number] = one
+def _add(entry: Row) -> None:
+    assert entry.number not in MATRIX, f"{entry.number} is already registered"
+    MATRIX[entry.number] = entry

@@ -1,4 +1,4 @@
-"""Looks at the run from outside, by SQL, over every outage of the database."""
+"""Query pipeline progress with SQL, tolerating database outages."""
 
 from typing import Any
 
@@ -12,8 +12,8 @@ SAMPLE = """
     SELECT to_json(clock_timestamp())#>>'{}', (SELECT count(*) FROM order_summary_v1),
         (SELECT jsonb_object_agg(stage, orders) FROM pipeline_counts_v1)
 """
-# in one statement: a letter that is sent between two questions would be counted in neither
-QUIET = """
+# One statement, because an email sent between two separate queries would be missed by both.
+IS_IDLE = """
     SELECT count(*) FILTER (WHERE type = 'OrderPlaced') > 0
         AND count(*) FILTER (WHERE type = 'OrderPlaced') = count(*) FILTER (WHERE type = 'OrderClosed')
         AND NOT EXISTS (SELECT FROM step_runs WHERE state <> 'dead')
@@ -23,7 +23,7 @@ QUIET = """
 
 
 class Observer:
-    """One connection, made anew when it broke; None as an answer means that the database is away."""
+    """A database connection that reconnects after errors. Queries return None while the database is unavailable."""
 
     def __init__(self, dsn: str) -> None:
         self._dsn = dsn
@@ -44,15 +44,15 @@ class Observer:
             self._connection = None
 
     def progress(self) -> tuple[int, int, int]:
-        """Orders placed, orders closed, the last position; zeros while the database is away."""
+        """Return (orders placed, orders closed, last position), or zeros if the database is unavailable."""
         rows = self.ask(PROGRESS)
         return (rows[0][0], rows[0][1], rows[0][2] or 0) if rows else (0, 0, 0)
 
     def is_quiet(self) -> bool:
-        """Every order is closed, no work is left, and the read models have seen all of it."""
-        return self.ask(QUIET) == [(True,)]
+        """Return whether all orders are closed, no jobs are pending and the read models have caught up."""
+        return self.ask(IS_IDLE) == [(True,)]
 
     def sample(self) -> dict[str, Any] | None:
-        """The read models' counts, as of one moment."""
+        """Return a consistent snapshot of the read models' counts."""
         rows = self.ask(SAMPLE)
         return {"at": rows[0][0], "orders": rows[0][1], "stages": rows[0][2] or {}} if rows else None

@@ -1,7 +1,7 @@
-"""The program as a user runs it: processes of the command line, in a folder of their own, ended by pid.
+"""Start, stop and supervise Orderwright CLI processes.
 
-They are forked from one nursery, which saves the start of an interpreter each. A `Supervisor` starts again what died, as an init system
-would; it is what makes many kills in a short time possible.
+Processes come from a fork server, which avoids interpreter startup time. `Supervisor` restarts crashed processes like
+an init system, so that a test can kill them many times in quick succession.
 """
 
 import os
@@ -15,18 +15,18 @@ from time import monotonic
 from tests.faults.nursery import ROOT, Child, nursery
 
 STOP_S = 40.0
-LOOK_S = 0.02
+POLL_INTERVAL_S = 0.02
 
 
 class Role:
-    """A long-running role; `kill` and `start` as often as you like. Its output goes to one log."""
+    """A restartable long-running process, such as a worker, with one log file."""
 
     def __init__(self, name: str, arguments: list[str], environment: Mapping[str, str], folder: Path) -> None:
         self.name = name
         self.log = folder / f"{name}.log"
         self.arguments = arguments
-        self.more: dict[str, str] = {}
-        self.wanted = False
+        self.extra_env: dict[str, str] = {}
+        self.should_run = False
         self.lock = threading.RLock()
         self._environment = environment
         self._folder = folder
@@ -39,24 +39,24 @@ class Role:
 
     @property
     def code(self) -> int | None:
-        """How it ended, if it has."""
+        """The exit code, or None if the process has not exited."""
         return None if self._process is None else self._process.poll()
 
     def start(self) -> None:
         with self.lock:
-            self.wanted = True
-            environment = {**self._environment, **self.more}
+            self.should_run = True
+            environment = {**self._environment, **self.extra_env}
             self._process = nursery().start(self.arguments, environment=environment, folder=self._folder, log=self.log)
 
-    def restart(self, **more: str) -> None:
-        """Kill it and start it with these variables in its environment, and no others than the first ones."""
+    def restart(self, **extra_env: str) -> None:
+        """Kill and restart the process with its original environment plus `extra_env`."""
         with self.lock:
             self.kill()
-            self.more = more
+            self.extra_env = extra_env
             self.start()
 
     def ensure(self) -> bool:
-        """Start it if it does not run; True if that was so. Two that ensure at once start one."""
+        """Start the process unless it is running, and return whether it was started. Thread-safe."""
         with self.lock:
             if self.is_running():
                 return False
@@ -67,28 +67,28 @@ class Role:
         return self._process is not None and self._process.poll() is None
 
     def kill(self) -> None:
-        """As a crash would: signal 9."""
-        self._end(signal.SIGKILL)
+        """Send SIGKILL and wait for the process to exit."""
+        self._terminate(signal.SIGKILL)
 
     def stop(self) -> int:
-        """Ask it to drain; returns its exit code."""
-        return self._end(signal.SIGTERM)
+        """Shut down gracefully and return the exit code."""
+        return self._terminate(signal.SIGTERM)
 
     def ask(self, number: signal.Signals) -> None:
-        """Send a signal and do not wait; it is not started again."""
+        """Send a signal without waiting, and disable automatic restarts."""
         with self.lock:
-            self.wanted = False
+            self.should_run = False
             if self._process is not None:
                 self._process.send_signal(number)
 
     def wait(self, timeout_s: float) -> int:
-        """Its exit code; raises `TimeoutExpired`."""
+        """Return the exit code, or raise `TimeoutExpired`."""
         assert self._process is not None
         return self._process.wait(timeout_s)
 
-    def _end(self, number: signal.Signals) -> int:
+    def _terminate(self, number: signal.Signals) -> int:
         with self.lock:
-            process, self.wanted = self._process, False
+            process, self.should_run = self._process, False
         if process is None:
             return 0
         process.send_signal(number)
@@ -101,7 +101,7 @@ class Role:
 
 
 class Supervisor:
-    """Starts again what was started and has died. A role that ended on request stays ended."""
+    """Restart roles that exit without having been stopped through `Role`."""
 
     def __init__(self, roles: Callable[[], Sequence[Role]]) -> None:
         self._roles = roles
@@ -116,29 +116,29 @@ class Supervisor:
         self._thread.join(STOP_S)
 
     def _watch(self) -> None:
-        while not self._stop.wait(LOOK_S):
+        while not self._stop.wait(POLL_INTERVAL_S):
             for role in list(self._roles()):
                 with role.lock:
-                    if role.wanted and not role.is_running() and not self._stop.is_set():
+                    if role.should_run and not role.is_running() and not self._stop.is_set():
                         self.restarts += 1
                         self.codes.append((role.name, role.code or 0))
                         role.start()
 
 
 class CommandLine:
-    """Short commands of a person."""
+    """Runner for short-lived CLI commands."""
 
     def __init__(self, environment: Mapping[str, str], folder: Path) -> None:
         self._environment = environment
         self._folder = folder
 
-    def begin(self, *arguments: str, log: str = "commands.log", **more: str) -> Child:
-        """Start a command whose end is somebody else's concern."""
-        environment = {**self._environment, **more}
+    def begin(self, *arguments: str, log: str = "commands.log", **extra_env: str) -> Child:
+        """Start a command. The caller must wait for it."""
+        environment = {**self._environment, **extra_env}
         return nursery().start(arguments, environment=environment, folder=self._folder, log=self._folder / log)
 
     def run(self, *arguments: str, within_s: float = 60.0, log: str = "commands.log") -> int:
-        """Run a command to its end; returns its exit code."""
+        """Run a command and return its exit code."""
         process = self.begin(*arguments, log=log)
         try:
             return process.wait(within_s)
@@ -148,17 +148,17 @@ class CommandLine:
             raise
 
     def read(self, *arguments: str, within_s: float = 60.0) -> str:
-        """What a command prints, on both streams."""
+        """Run a command and return its combined stdout and stderr."""
         name = f"command-{monotonic()}.log"
         self.run(*arguments, within_s=within_s, log=name)
         return (self._folder / name).read_text(encoding="utf-8")
 
 
 def environment_of(folder: Path, settings: Mapping[str, str]) -> dict[str, str]:
-    """What the processes see: their settings, and nobody else's."""
+    """Build a process environment with `settings` and no inherited Orderwright or PostgreSQL configuration."""
     (folder / "orderwright.toml").touch()
-    mine = {name: value for name, value in os.environ.items() if not name.startswith(("PG", "ORDERWRIGHT_"))}
-    mine.pop("DATABASE_URL", None)
-    mine["ORDERWRIGHT_CONFIG"] = str(folder / "orderwright.toml")
-    mine["ORDERWRIGHT_DATA_DIR"] = str(folder / "data")
-    return {**mine, "PYTHONPATH": str(ROOT), **settings}
+    environment = {name: value for name, value in os.environ.items() if not name.startswith(("PG", "ORDERWRIGHT_"))}
+    environment.pop("DATABASE_URL", None)
+    environment["ORDERWRIGHT_CONFIG"] = str(folder / "orderwright.toml")
+    environment["ORDERWRIGHT_DATA_DIR"] = str(folder / "data")
+    return {**environment, "PYTHONPATH": str(ROOT), **settings}

@@ -1,4 +1,4 @@
-"""Rows that tests prove: all of their tests in one run of pytest, and each row's share of the result."""
+"""Run the test-backed rows of the fault matrix in one pytest process and report a result per row."""
 
 import re
 import subprocess
@@ -13,11 +13,11 @@ from time import monotonic
 from tests.chaos.matrix import Outcome, Row
 from tests.faults.nursery import ROOT
 
-PROOFS_S = 600.0
+TIMEOUT_S = 600.0
 
 
 def run_proofs(rows: Sequence[Row]) -> list[Outcome]:
-    """Run them; a row is green if all tests that it names ran and passed."""
+    """Run the rows' tests. A row fails if any of its tests fails or is missing."""
     if not rows:
         return []
     started = monotonic()
@@ -25,11 +25,11 @@ def run_proofs(rows: Sequence[Row]) -> list[Outcome]:
         report = Path(folder) / "report.xml"
         tests = {test for row in rows for test in row.tests}
         files = sorted({test.partition("::")[0] for test in tests})
-        names = ["-k", " or ".join(sorted({test.rpartition("::")[2] for test in tests}))]  # wherever in the file it is
+        names = ["-k", " or ".join(sorted({test.rpartition("::")[2] for test in tests}))]  # also matches methods
         command = [sys.executable, "-m", "pytest", "-q", "-n", "2", "--dist", "loadgroup", "-p", "no:randomly"]
         options = [f"--junitxml={report}", "-o", "junit_family=xunit1"]
         subprocess.run(
-            [*command, *options, *files, *names], cwd=ROOT, check=False, timeout=PROOFS_S, stdout=subprocess.DEVNULL
+            [*command, *options, *files, *names], cwd=ROOT, check=False, timeout=TIMEOUT_S, stdout=subprocess.DEVNULL
         )
         results = _results(report)
     took = monotonic() - started
@@ -37,7 +37,7 @@ def run_proofs(rows: Sequence[Row]) -> list[Outcome]:
 
 
 def _results(report: Path) -> dict[str, list[str]]:
-    """What became of each test, by `path::name` without parameters, and without the group that xdist adds."""
+    """Parse a JUnit report into results by `path::name`, ignoring parameters and xdist group suffixes."""
     results = defaultdict[str, list[str]](list)
     for case in ET.parse(report).getroot().iter("testcase") if report.exists() else ():
         kinds = {child.tag for child in case} & {"failure", "error", "skipped"}
@@ -47,16 +47,19 @@ def _results(report: Path) -> dict[str, list[str]]:
 
 
 def _path(name: str) -> str:
-    """The file of `tests.chaos.test_matrix.TestThis`, which may have inherited the test from another file."""
+    """Convert a JUnit class name to the file that collected the test, which may not be the file that defines it."""
     parts = name.split(".")
-    last = max(place for place, part in enumerate(parts) if part.startswith("test"))
+    last = max(index for index, part in enumerate(parts) if part.startswith("test"))
     return "/".join(parts[: last + 1]) + ".py"
 
 
 def _outcome(row: Row, results: dict[str, list[str]], took_s: float) -> Outcome:
-    found = {test: results.get(test, ["missing"]) for test in row.tests}
-    bad = {test: states for test, states in found.items() if set(states) - {"passed"}}
-    skipped = bad and all(set(states) <= {"passed", "skipped"} for states in bad.values())
-    verdict = "skipped" if skipped else "failed" if bad else "passed"
-    notes = [f"{sum(map(len, found.values()))} tests", *(f"{test} {states[0]}" for test, states in bad.items())]
-    return Outcome(row=row, verdict=verdict, green=not bad or bool(skipped), took_s=took_s, notes=notes)
+    by_test = {test: results.get(test, ["missing"]) for test in row.tests}
+    not_passed = {test: states for test, states in by_test.items() if set(states) - {"passed"}}
+    skipped = not_passed and all(set(states) <= {"passed", "skipped"} for states in not_passed.values())
+    verdict = "skipped" if skipped else "failed" if not_passed else "passed"
+    notes = [
+        f"{sum(map(len, by_test.values()))} tests",
+        *(f"{test} {states[0]}" for test, states in not_passed.items()),
+    ]
+    return Outcome(row=row, verdict=verdict, green=not not_passed or bool(skipped), took_s=took_s, notes=notes)

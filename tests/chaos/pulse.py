@@ -1,21 +1,21 @@
-"""The pulse of an installation: how long nothing was appended though orders were open, over every outage."""
+"""Measure the longest time in which orders were open but no event was appended."""
 
 import threading
 from time import monotonic
 
 from tests.chaos.observer import Observer
 
-LOOK_S = 0.05
+POLL_INTERVAL_S = 0.05
 
 
 class Pulse:
-    """Looks from a thread of its own until it is stopped; `longest_s` is what it saw."""
+    """Poll progress in a background thread and keep the longest stall in `longest_s`."""
 
     def __init__(self, dsn: str) -> None:
         self._observer = Observer(dsn)
         self._stop = threading.Event()
         self.longest_s = 0.0
-        self._thread = threading.Thread(target=self._watch, name="pulse", daemon=True)
+        self._thread = threading.Thread(target=self._watch, name="stall-monitor", daemon=True)
         self._thread.start()
 
     def stop(self) -> float:
@@ -26,7 +26,7 @@ class Pulse:
 
     def _watch(self) -> None:
         last, since = -1, monotonic()
-        while not self._stop.wait(LOOK_S):
+        while not self._stop.wait(POLL_INTERVAL_S):
             placed, closed, position = self._observer.progress()
             idle = position > 0 and placed == closed
             if idle or (position > 0 and position != last):

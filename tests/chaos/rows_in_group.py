@@ -1,4 +1,4 @@
-"""The rows of one group, one after the other in one installation; after a red one in a new one."""
+"""Run a group of fault matrix rows in sequence on one deployment, replacing it after a failure."""
 
 import shutil
 import traceback
@@ -22,62 +22,64 @@ from tests.failures import is_environmental
 from tests.waiting import comes_true
 
 QUIET_S = 90.0
-Done = Callable[[Outcome], None]
+OutcomeCallback = Callable[[Outcome], None]
 
 
-def run_group(group: str, rows: Sequence[Row], *, seed: int, folder: Path, done: Done) -> None:
-    """Run them all; each gets its outcome told as soon as it is known."""
-    left = list(rows)
-    while left:
-        place = folder / left[0].number
-        place.mkdir(parents=True)
+def run_group(group: str, rows: Sequence[Row], *, seed: int, folder: Path, done: OutcomeCallback) -> None:
+    """Run the rows and call `done` with each outcome."""
+    remaining = list(rows)
+    while remaining:
+        directory = folder / remaining[0].number
+        directory.mkdir(parents=True)
         try:
-            left = _in_one_installation(group, left, seed, place, done)
+            remaining = _in_one_installation(group, remaining, seed, directory, done)
         except NotHere as reason:
-            for row in left:
+            for row in remaining:
                 done(Outcome(row=row, verdict=f"not tested here: {reason}", green=True, tested=False))
             return
-        except (Exception, pytest.fail.Exception) as error:  # noqa: BLE001 - a red row must not end the others
-            done(_failed(left[0], error, place))
-            left = left[1:]
+        except (Exception, pytest.fail.Exception) as error:  # noqa: BLE001 - the remaining rows must still run
+            done(_startup_failure(remaining[0], error, directory))
+            remaining = remaining[1:]
 
 
-def _in_one_installation(group: str, rows: Sequence[Row], seed: int, place: Path, done: Done) -> list[Row]:
-    """Runs rows until one is red; returns what is left."""
+def _in_one_installation(
+    group: str, rows: Sequence[Row], seed: int, directory: Path, done: OutcomeCallback
+) -> list[Row]:
+    """Run rows until one fails, and return the remaining rows."""
     errors: list[str] = []
-    letters = doubled = False  # those of an earlier row are there still
-    with GROUPS[group](place, Random(seed)) as installation:
+    dead_letters = doubled = False  # cumulative, because the data of earlier rows remains
+    with GROUPS[group](directory, Random(seed)) as installation:
         installation.shop.watch()
         shop = installation.shop
         supervisor = Supervisor(lambda: [*shop.roles, shop.simulator])
         try:
             for number, row in enumerate(rows):
                 errors += row.errors
-                letters, doubled = letters or row.letters, doubled or row.doubled_numbers
-                allowed = Allowed(errors=errors, letters=letters, doubled_numbers=doubled)
+                dead_letters, doubled = dead_letters or row.letters, doubled or row.doubled_numbers
+                allowed = AllowedAnomalies(errors=errors, letters=dead_letters, doubled_numbers=doubled)
                 outcome = _run(installation, row, seed, supervisor, allowed)
                 done(outcome)
                 if not outcome.green:
                     return list(rows[number + 1 :])
         finally:
             supervisor.close()
-    if place.exists():
-        shutil.rmtree(place / "postgres", ignore_errors=True)
+    if directory.exists():
+        shutil.rmtree(directory / "postgres", ignore_errors=True)
     return []
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Allowed:
-    """What this row and those before it may have left in the logs, among the dead letters and at the carrier."""
+class AllowedAnomalies:
+    """The log errors, dead letters and duplicate tracking numbers that the rows so far may have caused."""
 
     errors: Sequence[str]
     letters: bool
     doubled_numbers: bool
 
 
-def _run(installation: Installation, row: Row, seed: int, supervisor: Supervisor, allowed: Allowed) -> Outcome:
+def _run(installation: Installation, row: Row, seed: int, supervisor: Supervisor, allowed: AllowedAnomalies) -> Outcome:
     shop, started = installation.shop, monotonic()
-    pulse = Pulse(shop.dsn)
+    monitor = Pulse(shop.dsn)
     run = Run(shop, row, seed, supervisor)
     run.node, run.clock = installation.node, installation.clock
     run.etcd, run.disk = installation.etcd, installation.disk
@@ -87,12 +89,12 @@ def _run(installation: Installation, row: Row, seed: int, supervisor: Supervisor
         row.inject(run)
         run.heal()
         assert comes_true(shop.is_quiet, within_s=QUIET_S), f"work is still open {QUIET_S:g} s after the fault"
-        _judge(run, outcome, allowed)
+        _check_invariants(run, outcome, allowed)
     except NotHere as reason:
         outcome.verdict, outcome.green, outcome.tested = f"not tested here: {reason}", True, False
-    except (Exception, pytest.fail.Exception) as error:  # noqa: BLE001 - whatever it was, the row is red
+    except (Exception, pytest.fail.Exception) as error:  # noqa: BLE001 - any error fails the row
         _record_error(run, outcome, error, allowed)
-    outcome.outage_s = pulse.stop()
+    outcome.outage_s = monitor.stop()
     outcome.injected, outcome.took_s = run.injected, monotonic() - started
     outcome.notes += run.notes
     if outcome.green and outcome.outage_s > row.outage_s:
@@ -102,7 +104,7 @@ def _run(installation: Installation, row: Row, seed: int, supervisor: Supervisor
     return outcome
 
 
-def _judge(run: Run, outcome: Outcome, allowed: Allowed) -> None:
+def _check_invariants(run: Run, outcome: Outcome, allowed: AllowedAnomalies) -> None:
     evidence, verdict = judge_shop(
         run.shop, allowed.errors, letters=allowed.letters, doubled_numbers=allowed.doubled_numbers
     )
@@ -113,14 +115,14 @@ def _judge(run: Run, outcome: Outcome, allowed: Allowed) -> None:
         outcome.notes.append("nothing was injected")
         outcome.retryable = verdict.valid is True
     if verdict.valid is not True:
-        outcome.notes.append(", ".join(verdict.broken()) or "not all could be judged")
+        outcome.notes.append(", ".join(verdict.broken()) or "some invariants could not be checked")
         folder = run.shop.folder
         (folder / "verdict.txt").write_text(verdict.as_text(), encoding="utf-8")
         (folder / "evidence.jsonl").write_text("\n".join(record(evidence)) + "\n", encoding="utf-8")
         (folder / "findings.txt").write_text(broken(verdict), encoding="utf-8")
 
 
-def _record_error(run: Run, outcome: Outcome, error: BaseException, allowed: Allowed) -> None:
+def _record_error(run: Run, outcome: Outcome, error: BaseException, allowed: AllowedAnomalies) -> None:
     """Save the error and the verdict. A timeout is retryable only if all work then ends and every invariant holds."""
     outcome.verdict, outcome.green = f"{type(error).__name__}: {error}"[:200].replace("\n", " "), False
     folder = run.shop.folder
@@ -132,15 +134,17 @@ def _record_error(run: Run, outcome: Outcome, error: BaseException, allowed: All
             run.shop, allowed.errors, letters=allowed.letters, doubled_numbers=allowed.doubled_numbers
         )
         outcome.retryable = recovered and verdict.valid is True
-    except Exception as worse:  # noqa: BLE001 - there is an error to be told already
-        (folder / "error.txt").open("a", encoding="utf-8").write(f"\nand then: {worse!r}\n")
+    except Exception as secondary_error:  # noqa: BLE001 - must not hide the original error
+        (folder / "error.txt").open("a", encoding="utf-8").write(
+            f"\ncollecting evidence also failed: {secondary_error!r}\n"
+        )
         return
     outcome.counts = counts_of(evidence, f"{run.row.number}-")
     (folder / "verdict.txt").write_text(verdict.as_text(), encoding="utf-8")
     (folder / "evidence.jsonl").write_text("\n".join(record(evidence)) + "\n", encoding="utf-8")
 
 
-def _failed(row: Row, error: BaseException, place: Path) -> Outcome:
-    (place / "error.txt").write_text("".join(traceback.format_exception(error)), encoding="utf-8")
+def _startup_failure(row: Row, error: BaseException, directory: Path) -> Outcome:
+    (directory / "error.txt").write_text("".join(traceback.format_exception(error)), encoding="utf-8")
     retryable = is_environmental(error, real_processes=True)
-    return Outcome(row=row, retryable=retryable, verdict=f"could not begin: {error}"[:200], evidence=str(place))
+    return Outcome(row=row, retryable=retryable, verdict=f"startup failed: {error}"[:200], evidence=str(directory))

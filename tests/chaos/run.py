@@ -1,6 +1,6 @@
-"""What a row of the matrix works with: a load, ways to hurt, and a count of how often it did.
+"""The context passed to each fault scenario: load generation, fault injection and progress queries.
 
-Rows that are about endurance last `ORDERWRIGHT_CHAOS_LENGTH` times as long, with as many more orders.
+`ORDERWRIGHT_CHAOS_LENGTH` multiplies the duration and order count of the endurance rows.
 """
 
 import os
@@ -34,7 +34,7 @@ LENGTH = int(os.environ.get("ORDERWRIGHT_CHAOS_LENGTH", "1"))
 
 
 class Run:
-    """One row on one shop."""
+    """One execution of a row against a deployment."""
 
     def __init__(self, shop: Shop, row: Row, seed: int, supervisor: Supervisor) -> None:
         self.shop = shop
@@ -50,133 +50,135 @@ class Run:
         self.notes: list[str] = []
         self.orders: list[Order] = []
         self._armed: list[Role] = []
-        self._client: dict[str, str] = {}
+        self._client_env: dict[str, str] = {}
         self._restarts = supervisor.restarts
         self._fired_before = len(self._fired())
 
     @property
     def services(self) -> Services:
-        """Of a group that has real ones."""
+        """The fake Stripe and SMTP servers. Only the `services` group has them."""
         assert self.shop.plan.services is not None
         return self.shop.plan.services
 
-    # -- the load ------------------------------------------------------------------------------------------------------
+    # Load
 
     @contextmanager
     def load(self, orders: int = 40, *, seconds: float = 1.0) -> Iterator[list[Order]]:
-        """Submit so many orders within so many seconds, while the block does its worst; then wait until all are accepted."""
+        """Submit new orders over `seconds` while the block runs, then wait until all are accepted."""
         with self.load_these(self.make(orders), seconds=seconds) as batch:
             yield batch
 
     @contextmanager
     def load_these(self, batch: list[Order], *, seconds: float = 1.0) -> Iterator[list[Order]]:
-        """The same with orders that are made already."""
+        """Like `load`, for existing orders."""
         shop = self.shop
         rate = len(batch) / seconds
-        submission = Submission(shop.command_line, shop.history, batch, shop.folder, rate=rate, **self._client)
+        submission = Submission(shop.command_line, shop.history, batch, shop.folder, rate=rate, **self._client_env)
         try:
             yield batch
         finally:
             submission.finish()
 
     def make(self, orders: int) -> list[Order]:
-        """Orders that are this row's, not submitted yet."""
+        """Generate orders for this row without submitting them."""
         prefix = f"{self.row.number}-{len(self.orders)}"
         batch = make_orders(orders, prefix=prefix, chance=self.chance)
         self.orders += batch
         return batch
 
     def submit(self, orders: int = 40, *, seconds: float = 1.0) -> list[Order]:
-        """Submit and wait until all are accepted."""
+        """Submit new orders and wait until all are accepted."""
         with self.load(orders, seconds=seconds) as batch:
             pass
         return batch
 
     def submit_these(self, batch: list[Order], *, seconds: float = 1.0) -> None:
-        """Submit them and wait until all are accepted."""
+        """Like `submit`, for existing orders."""
         with self.load_these(batch, seconds=seconds):
             pass
 
     def await_closed(self, share: float, within_s: float = PATIENCE_S) -> None:
-        """Wait until so much of this row's load has ended."""
-        wanted = int(len(self.orders) * share)
-        await_that(lambda: self.closed() >= wanted, within_s=within_s)
+        """Wait until the fraction `share` of this row's orders is closed."""
+        target = int(len(self.orders) * share)
+        await_that(lambda: self.closed() >= target, within_s=within_s)
 
     def await_begun(self, orders: int = 5, within_s: float = PATIENCE_S) -> None:
-        """Wait until work on so many of this row's orders is under way."""
+        """Wait until the given number of this row's orders have had their risk check."""
         await_that(lambda: self.count("RiskAssessed") >= orders, within_s=within_s)
 
     def closed(self) -> int:
         return self.count("OrderClosed")
 
     def ask(self, query: str) -> list[tuple[Any, ...]]:
-        """Rows as an observer sees them; none while the database is away."""
+        """Return the query's rows, or an empty list if the database is unavailable."""
         return self.shop.observer.ask(query) or []
 
-    # -- the faults ----------------------------------------------------------------------------------------------------
+    # Faults
 
     def struck(self, times: int = 1) -> None:
         self.injected += times
 
     def arm(self, plan: str, *roles: str, **settings: str) -> None:
-        """Start these roles (all workers, if none is named) again with a plan of fail points, and with settings of their own."""
+        """Restart the roles (default: all workers) with a failpoint plan and extra settings."""
         names = roles or [role.name for role in self.shop.workers()]
         for role in map(self.shop.role, names):
             self._armed.append(role)
             role.restart(**self.fail_points(plan), **settings)
 
     def arm_clients(self, plan: str) -> None:
-        """Whoever submits orders from now on fails by this plan, the first time."""
-        self._client = self.fail_points(plan)
+        """Apply a failpoint plan to the first attempt of every later submission."""
+        self._client_env = self.fail_points(plan)
 
     def fail_points(self, plan: str) -> dict[str, str]:
-        """The environment of a process that fails by plan."""
+        """Return the environment variables that enable a failpoint plan."""
         return fail_points(self.shop.folder, plan)
 
     def fired(self) -> int:
-        """How often fail points have fired in this row."""
+        """Count the failpoints that have fired during this row."""
         return len(self._fired()) - self._fired_before
 
     def await_fired(self, times: int, within_s: float = PATIENCE_S) -> None:
         await_that(lambda: self.fired() >= times, within_s=within_s)
 
     def end_after(self, times: int) -> None:
-        """No fail points any more once they have fired so often, or found nothing left to strike."""
+        """Disable the failpoints once they have fired `times` times or all orders are closed."""
         await_that(lambda: self.fired() >= times or self.closed() >= len(self.orders), within_s=PATIENCE_S)
         self.arm("none")
 
     def last(self, seconds: float) -> None:
-        """A fault lasts for a while."""
+        """Keep the current fault state for `seconds`."""
         threading.Event().wait(seconds)
 
     def kill(self, name: str) -> None:
-        """Signal 9; whoever supervises starts it again."""
+        """Send SIGKILL to a role. The supervisor restarts it."""
         signals.kill(self.shop.role(name).pid)
         self.struck()
 
-    def take_over_s(self, victim: str, harm: Any, within_s: float = 30.0) -> float:
-        """How long the runs of a worker stay its own after it was harmed."""
+    def take_over_s(self, victim: str, inject: Any, within_s: float = 30.0) -> float:
+        """Inject a fault into a busy worker and return the seconds until it no longer owns any runs."""
         ids = f"(SELECT id FROM holders WHERE name = '{victim}')"
         held = f"SELECT count(*) FROM step_runs WHERE state = 'running' AND holder IN {ids}"
         self.keep_busy(lambda: bool((rows := self.ask(held)) and rows[0][0] >= 3))
-        ours = ",".join(str(one) for (one,) in self.ask(f"SELECT id FROM holders WHERE name = '{victim}'"))
-        mine = f"SELECT count(*) FROM step_runs WHERE state = 'running' AND holder IN ({ours})"
-        harm()
+        owner_ids = ",".join(
+            str(owner_id) for (owner_id,) in self.ask(f"SELECT id FROM holders WHERE name = '{victim}'")
+        )
+        still_owned = f"SELECT count(*) FROM step_runs WHERE state = 'running' AND holder IN ({owner_ids})"
+        inject()
         since = monotonic()
-        await_that(lambda: bool((rows := self.ask(mine)) and rows[0][0] == 0), within_s=within_s)
+        await_that(lambda: bool((rows := self.ask(still_owned)) and rows[0][0] == 0), within_s=within_s)
         took = monotonic() - since
         self.notes.append(f"taken over after {took:.2f} s")
         return took
 
-    def keep_busy(self, is_at_work: Condition) -> None:
-        """Submit more while others are quicker than the one who is to be at work."""
-        until = monotonic() + PATIENCE_S
-        while not comes_true(is_at_work, within_s=4):
-            assert monotonic() < until, "the others have taken all the work"
+    def keep_busy(self, is_busy: Condition) -> None:
+        """Submit orders until the condition holds, because other workers may claim a whole batch first."""
+        deadline = monotonic() + PATIENCE_S
+        while not comes_true(is_busy, within_s=4):
+            assert monotonic() < deadline, "the target worker never claimed enough runs"
             self.submit(20, seconds=0.5)
 
     def heal(self) -> None:
-        """Undo whatever the row has done and may have left behind, and note that the faults are over."""
+        """Remove all faults and record the time in the history."""
         self.injected += self.fired()
         shop = self.shop
         signals.thaw(shop.cluster.processes())
@@ -197,20 +199,20 @@ class Run:
             self.notes.append(f"{restarts} restarts")
 
     def command(self, *arguments: str, within_s: float = 60.0) -> int:
-        """Run a command of the program to its end; its exit code."""
+        """Run a CLI command and return its exit code, or -1 on timeout."""
         try:
             return self.shop.command_line.run(*arguments, within_s=within_s)
         except TimeoutExpired:
             return -1
 
     def count(self, event: str, category: str = "order") -> int:
-        """Events of this row's orders."""
+        """Count this row's events of one type."""
         like = f"{category}-{self.row.number}-%"
         rows = self.ask(f"SELECT count(*) FROM events WHERE type = '{event}' AND stream LIKE '{like}'")
         return int(rows[0][0]) if rows else 0
 
     def waiting_for(self, step: str) -> int:
-        """How many runs of a step this row's orders want."""
+        """Count this row's queued runs of a step."""
         like = f"{self.row.number}-%"
         rows = self.ask(f"SELECT count(*) FROM step_runs WHERE step = '{step}' AND order_id LIKE '{like}'")
         return int(rows[0][0]) if rows else 0

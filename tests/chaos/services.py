@@ -1,9 +1,4 @@
-"""Real services instead of the simulator's: payments by the stand-in of Stripe, which also tells of them, and mail by SMTP.
-
-customers ─► Stripe ─► post ─► `orderwright web` ─► the order is looked at again
-               ▲
-            workers ─► mail server
-"""
+"""Fake Stripe and SMTP servers that let chaos tests exercise the production adapters and the webhook endpoint."""
 
 import json
 from collections.abc import Iterator, Sequence
@@ -23,70 +18,70 @@ from tests.servers.postbox import PASSWORD, USER, Postbox, postbox
 from tests.servers.stripe import SECRET_KEY, WEBHOOK_SECRET, StripeAccount, signed
 
 Thing = dict[str, Any]
-LEAST = 100
-"""No bank is asked for less."""
-LOOK_S = 0.02
-USUAL = {"fault": "none", "share": 1.0, "slow_s": 0.0, "late_s": 0.0, "ahead_s": 0.0}
+MINIMUM_CHARGE = 100
+"""The smallest order total to charge, in minor units."""
+POLL_INTERVAL_S = 0.02
+NO_FAULTS = {"fault": "none", "share": 1.0, "slow_s": 0.0, "late_s": 0.0, "ahead_s": 0.0}
 
 
-class Post:
-    """Takes Stripe's events to the shop's door. What is not taken there is brought again."""
+class WebhookSender:
+    """Deliver Stripe events to the webhook endpoint and track which ones were accepted."""
 
     def __init__(self, stripe: StripeAccount, port: int) -> None:
         self._stripe = stripe
         self._url = f"http://127.0.0.1:{port}/webhooks/stripe"
-        self._taken: set[str] = set()
+        self._delivered: set[str] = set()
 
     def waiting(self) -> list[Thing]:
-        """Events that were not taken yet, the oldest first."""
-        return [event for event in self._stripe.all("event") if event["id"] not in self._taken]
+        """Return the undelivered events, oldest first."""
+        return [event for event in self._stripe.all("event") if event["id"] not in self._delivered]
 
     def bring(self, events: Sequence[Thing]) -> None:
-        """In this order; those that are refused, or find nobody, go on waiting."""
-        self._taken |= {event["id"] for event in events if self.knock(event) == 200}
+        """Send the events in order. Those that do not get HTTP 200 stay pending."""
+        self._delivered |= {event["id"] for event in events if self.knock(event) == 200}
 
-    def knock(self, event: Thing, secret: str = WEBHOOK_SECRET, **more: Any) -> int:
-        """The answer's status to one event; 0: nobody is there. `more` goes to the signature."""
+    def knock(self, event: Thing, secret: str = WEBHOOK_SECRET, **signature_options: Any) -> int:
+        """Send one signed event and return the HTTP status, or 0 if the connection fails."""
         body = json.dumps(event).encode()
-        headers = {"content-type": "application/json", "stripe-signature": signed(body, secret, **more)}
+        headers = {"content-type": "application/json", "stripe-signature": signed(body, secret, **signature_options)}
         try:
-            with urlopen(Request(self._url, body, headers), timeout=10) as answer:
-                return int(answer.status)
-        except HTTPError as refusal:
-            with refusal:
-                return refusal.code
+            with urlopen(Request(self._url, body, headers), timeout=10) as response:
+                return int(response.status)
+        except HTTPError as error:
+            with error:
+                return error.code
         except (URLError, OSError):
             return 0
 
     @contextmanager
     def at_once(self) -> Iterator[None]:
-        """Events are brought as soon as they arise."""
-        over = Event()
+        """Deliver new events from a background thread while the block runs."""
+        stopped = Event()
 
-        def carry() -> None:
-            while not over.wait(LOOK_S):
+        def poll() -> None:
+            while not stopped.wait(POLL_INTERVAL_S):
                 self.bring(self.waiting())
 
-        carrier = Thread(target=carry, name="post", daemon=True)
-        carrier.start()
+        thread = Thread(target=poll, name="webhooks", daemon=True)
+        thread.start()
         try:
             yield
         finally:
-            over.set()
-            carrier.join(30)
+            stopped.set()
+            thread.join(30)
 
 
 class Services:
-    """Those of one shop."""
+    """The fake Stripe and SMTP servers of one deployment."""
 
     def __init__(self, stripe: StripeAccount, mail: Postbox) -> None:
         self.stripe = stripe
         self.mail = mail
         self.web_port = lasting_port()
-        self.post = Post(stripe, self.web_port)
+        self.post = WebhookSender(stripe, self.web_port)
 
     def settings(self) -> dict[str, str]:
-        """By which the program finds them."""
+        """Return the environment variables that point Orderwright at these servers."""
         return {
             "ORDERWRIGHT_PAYMENT_SERVICE": "stripe",
             "ORDERWRIGHT_STRIPE_SECRET_KEY": SECRET_KEY,
@@ -98,27 +93,27 @@ class Services:
         }
 
     def check_out(self, orders: Sequence[Order], card: str = "pm_card_visa") -> None:
-        """Their customers pay in the shop's checkout, which stores their cards, and leave an address for letters."""
+        """Simulate checkout: give each order a payment with a saved card, and an email address."""
         for order in orders:
-            if order["total"] < LEAST:
-                order["shipping"] += LEAST
-                order["total"] += LEAST
-            keep = {"customer": self.stripe.customer(), "setup_future_usage": "off_session"}
-            payment = self.stripe.paid(order["total"], card, currency=order["currency"].lower(), **keep)
+            if order["total"] < MINIMUM_CHARGE:
+                order["shipping"] += MINIMUM_CHARGE
+                order["total"] += MINIMUM_CHARGE
+            save_card = {"customer": self.stripe.customer(), "setup_future_usage": "off_session"}
+            payment = self.stripe.paid(order["total"], card, currency=order["currency"].lower(), **save_card)
             order["payment"] = {"token": payment}
             order["email"] = f"{order['customer_id']}@customers.example"
 
     def heal(self) -> None:
-        """No faults any more, and Stripe's post arrives."""
-        self.stripe.behave(**USUAL)
+        """Remove all faults and deliver the pending webhooks."""
+        self.stripe.behave(**NO_FAULTS)
         self.mail.replies.clear()
         self.post.bring(self.post.waiting())
 
     def with_books(self, evidence: Evidence) -> Evidence:
-        """With what they have written down, beside the books of the simulator."""
+        """Add the Stripe and SMTP records to the simulator's ledger in `evidence`."""
         payments = books_of_stripe(*map(self.stripe.all, ("payment_intent", "refund", "event")))
-        letters = books_of_mail(self.mail.taken, evidence)
-        return replace(evidence, ledger={**(evidence.ledger or {}), **payments, "mails": letters})
+        emails = books_of_mail(self.mail.taken, evidence)
+        return replace(evidence, ledger={**(evidence.ledger or {}), **payments, "mails": emails})
 
 
 @contextmanager

@@ -1,4 +1,4 @@
-"""One installation under test: database, broker, outside world and roles, and the person who runs it."""
+"""A complete deployment under test: database, broker, simulated external services, roles and an operator."""
 
 import json
 import sys
@@ -67,12 +67,12 @@ SETTINGS = {
 
 @dataclass(kw_only=True)
 class Plan:
-    """What a shop is made of.
+    """Deployment configuration.
 
-    `dsn`: what the roles are told instead of the server's own, if there are several servers.
-    `behind_proxy`: roles that reach database, broker or gateway through the proxy of that name.
-    `warehouse`: the outside world has a service that sends the parcels.
-    `services`: payments and mail go to these instead.
+    `dsn`: overrides the server's connection string, for deployments with several servers.
+    `behind_proxy`: roles that connect to the database, broker and gateway through fault-injecting proxies.
+    `warehouse`: whether to use the simulator's warehouse service.
+    `services`: Stripe and SMTP servers to use instead of the simulator for payments and email.
     """
 
     dsn: str = ""
@@ -86,7 +86,7 @@ class Plan:
 
 
 class Shop:
-    """Everything started, with stock on its shelves; two workers, a relay and a projector at work."""
+    """The processes of a deployment. The default is two workers, a relay, a projector and the simulator."""
 
     def __init__(self, folder: Path, cluster: Cluster, chance: Random, plan: Plan) -> None:
         self.folder = folder
@@ -99,10 +99,10 @@ class Shop:
         self.ledger = folder / "ledger.db"
         self.behaviour = {**BEHAVIOUR, **plan.behaviour}
         self.proxies: dict[str, Proxy] = {}
-        served = plan.services.settings() if plan.services else {}
+        service_settings = plan.services.settings() if plan.services else {}
         settings = {
             **SETTINGS,
-            **served,
+            **service_settings,
             **plan.settings,
             "DATABASE_URL": self.dsn,
             "ORDERWRIGHT_BROKER_URL": plan.broker_url,
@@ -114,7 +114,7 @@ class Shop:
         self._watch: Child | None = None
 
     def start(self) -> None:
-        """Everything but the database, which runs already."""
+        """Start the simulator, apply migrations and start the roles. The database must be running."""
         self.simulator.start()
         self._await_port()
         self.gateway_url = f"http://127.0.0.1:{self._port()}"
@@ -129,13 +129,13 @@ class Shop:
         for name in self.plan.roles:
             self.add(name).start()
 
-    def add(self, name: str, **more: str) -> Role:
-        """One more role, not started yet; what stands before the hyphen of its name says what it is."""
+    def add(self, name: str, **extra_env: str) -> Role:
+        """Add a role without starting it. The part of `name` before the hyphen is the CLI command."""
         kind = name.split("-", maxsplit=1)[0]
         arguments = [kind, "--name", name] if kind == "worker" else [kind]
         if kind == "web" and self.plan.services:
             arguments += ["--serve", "hooks", "--port", str(self.plan.services.web_port)]
-        environment = {**self._base, **more}
+        environment = {**self._base, **extra_env}
         if name in self.plan.behind_proxy:
             environment |= self._through_proxies()
         self.roles.append(Role(name, arguments, environment, self.folder))
@@ -148,13 +148,13 @@ class Shop:
         return [role for role in self.roles if role.name.startswith("worker")]
 
     def watch(self) -> None:
-        """Let the checker's observer write down what changes while the run goes on."""
+        """Start the checker process that records state changes during the test."""
         arguments = ["watch", f"--dsn={self.dsn}", f"--out={self.watched}", "--every=0.1"]
         log = self.folder / "watch.log"
         self._watch = nursery().start(arguments, environment=self._base, folder=self.folder, log=log)
 
     def is_quiet(self) -> bool:
-        """Everything has ended, and the read models tell so; their counts go into the history."""
+        """Record the read models' counts in the history and return whether the pipeline is idle."""
         self.history.sample(self.observer.sample())
         return self.observer.is_quiet()
 
@@ -163,57 +163,57 @@ class Shop:
         return self._port()
 
     def behave(self, **changes: Any) -> None:
-        """Change how the outside world behaves; `behave(**shop.behaviour)` takes it back. It may just be starting again."""
+        """Reconfigure the simulator, waiting for it if it is restarting."""
         request = Request(
             f"{self.gateway_url}/control",
             data=json.dumps(changes).encode(),
             method="PUT",
             headers={"content-type": "application/json"},
         )
-        await_that(partial(_is_heard, request), within_s=STOP_S)
+        await_that(partial(_try_request, request), within_s=STOP_S)
 
     def stock_up(self, *, orders: int, rare: int = 5) -> None:
-        """Something of everything, enough for so many orders; of the rare, only what is said."""
+        """Receive enough of the common SKUs for `orders` orders, and `rare` units of the rare SKU per warehouse."""
         plenty = [(warehouse, sku, 2 * orders + 50) for warehouse in WAREHOUSES for sku in SKUS]
         self.operator.receive([*plenty, *((warehouse, RARE, rare) for warehouse in WAREHOUSES)])
 
     def await_progress(self, *, placed: int, closed: int, within_s: float = 60) -> None:
-        """Wait until so many orders are placed, and so many closed."""
+        """Wait until at least the given numbers of orders are placed and closed."""
 
         def reached() -> bool:
-            now = self.observer.progress()
-            return now[0] >= placed and now[1] >= closed
+            progress = self.observer.progress()
+            return progress[0] >= placed and progress[1] >= closed
 
         await_that(reached, within_s=within_s)
 
     def settle(self, within_s: float) -> None:
-        """Decide what only a person can decide, until everything has ended."""
+        """Run the simulated operator until the pipeline is idle."""
 
-        def quiet() -> bool:
+        def is_done() -> bool:
             self.operator.work()
             self.history.sample(self.observer.sample())
             return self.observer.is_quiet()
 
-        await_that(quiet, within_s=within_s)
+        await_that(is_done, within_s=within_s)
 
     def check(self) -> dict[str, int]:
-        """The checker's counts of all that is there now; fails the test unless its verdict is `valid`."""
+        """Assert that all invariants hold and return the checker's counts."""
         _, verdict = self.judge()
         assert verdict.valid, broken(verdict)
         return verdict.counts
 
-    def evidence(self, **more: Path) -> Evidence:
-        """All there is now; `more` as `gather` takes it."""
-        evidence = gather(self.dsn, ledger=self.ledger, history=self.history.path, **more)
+    def evidence(self, **sources: Path) -> Evidence:
+        """Collect the checker's input. `sources` is passed to `gather`."""
+        evidence = gather(self.dsn, ledger=self.ledger, history=self.history.path, **sources)
         return self.plan.services.with_books(evidence) if self.plan.services else evidence
 
     def judge(self) -> tuple[Evidence, Verdict]:
-        """The checker's verdict."""
+        """Run the checker."""
         evidence = self.evidence()
         return evidence, judge(evidence, expect=Expect(all_closed=True, letters=True))
 
     def keep_evidence(self) -> None:
-        """Everything the verdict rests on, and the verdict, into the folder."""
+        """Save the checker's input and verdict in the deployment's directory."""
         evidence, verdict = self.judge()
         (self.folder / "evidence.jsonl").write_text("\n".join(record(evidence)) + "\n", encoding="utf-8")
         (self.folder / "verdict.txt").write_text(verdict.as_text(), encoding="utf-8")
@@ -228,7 +228,7 @@ class Shop:
         self.observer.close()
 
     def _through_proxies(self) -> dict[str, str]:
-        """Settings that lead through proxies of our own, which are made when the first role needs them."""
+        """Return settings that route connections through proxies, creating the proxies on first use."""
         if not self.proxies:
             self.proxies["database"] = Proxy("127.0.0.1", self.cluster.port)
             self.proxies["gateway"] = Proxy("127.0.0.1", self._port())
@@ -260,13 +260,13 @@ class Shop:
 
 
 def fail_points(folder: Path, plan: str) -> dict[str, str]:
-    """The environment of a process that fails by plan; with `none` it only notes which points it reaches."""
+    """Return the environment for a failpoint plan. The plan `none` only logs which failpoints are reached."""
     log = str(folder / FIRED)
     return {"ORDERWRIGHT_TEST_MODE": "1", "ORDERWRIGHT_FAILPOINTS": plan, "ORDERWRIGHT_FAILPOINTS_LOG": log}
 
 
-def _is_heard(request: Request) -> bool:
-    """Nobody listened, or somebody did as he was told; whatever else there is to say is an error."""
+def _try_request(request: Request) -> bool:
+    """Send the request. Return False on a connection error and raise any other error."""
     try:
         with urlopen(request, timeout=10):
             return True
@@ -283,12 +283,12 @@ def _port_of(url: str) -> int:
 
 
 def broken(verdict: Verdict) -> str:
-    """What the checker found, in a few lines."""
+    """Summarize the invariants that were violated or not checked."""
     lines = []
     for judgement in verdict.judgements:
         if judgement.state != "kept":
             lines.append(f"{judgement.name} {judgement.state}: {judgement.promise}")
-            lines += [f"    {subject}: {wrong}" for subject, wrong in judgement.findings[:5]]
+            lines += [f"    {subject}: {problem}" for subject, problem in judgement.findings[:5]]
     return "\n".join(lines)
 
 
@@ -301,7 +301,7 @@ def open_shop(
     *,
     binaries: Binaries | None = None,
 ) -> Iterator[Shop]:
-    """A shop on a server of its own. When the block fails, all that is left of the run stays in the folder."""
+    """Start a deployment on its own PostgreSQL server. Save the evidence if the block raises."""
     nursery()
     cluster = Cluster(folder / "postgres", settings, binaries=binaries)
     shop = Shop(folder, cluster, chance, plan or Plan())
@@ -310,7 +310,7 @@ def open_shop(
         yield shop
     except BaseException:
         shop.keep_evidence()
-        sys.stderr.write(f"logs, books, evidence and verdict are in {folder}\n")
+        sys.stderr.write(f"logs, ledger, evidence and verdict are in {folder}\n")
         raise
     finally:
         shop.close()

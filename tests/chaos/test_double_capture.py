@@ -1,6 +1,6 @@
-"""Nobody is charged twice: workers die between the gateway's answer and their commit, again and again, and the gateway's books are read.
+"""No order is charged twice when workers crash between the gateway's response and the commit.
 
-A key of its own for every attempt would have made as many double captures as there were kills.
+With a new idempotency key per attempt, every crash would cause a duplicate capture.
 """
 
 import json
@@ -28,12 +28,12 @@ SETTINGS = {
     "ORDERWRIGHT_LOG_FORMAT": "json",
     **FORGETFUL,
 }
-DEADLY = {"ORDERWRIGHT_TEST_MODE": "1", "ORDERWRIGHT_FAILPOINTS": "after_call_before_commit:kill@28"}
-OTHERS = ",".join(sorted({step.value for step in Step} - {"capture"}))
-REST = ["worker", "--steps", OTHERS]
+CRASH_ENV = {"ORDERWRIGHT_TEST_MODE": "1", "ORDERWRIGHT_FAILPOINTS": "after_call_before_commit:kill@28"}
+OTHER_STEPS = ",".join(sorted({step.value for step in Step} - {"capture"}))
+HEALTHY_WORKER = ["worker", "--steps", OTHER_STEPS]
 
 
-def test_no_order_is_captured_twice_however_often_workers_die_between_answer_and_commit(
+def test_crashes_between_response_and_commit_never_capture_twice(
     tmp_path: Path, simulator: Simulator, database: str
 ) -> None:
     environment = environment_of(
@@ -45,17 +45,19 @@ def test_no_order_is_captured_twice_however_often_workers_die_between_answer_and
     with _roles(tmp_path, environment) as supervisor:
         await_that(lambda: _captures(simulator)[1] >= ORDERS, within_s=100)
         assert supervisor.restarts >= KILLS
-        await_that(lambda: _is_told(database), within_s=60)
+        await_that(lambda: _all_captures_recorded(database), within_s=60)
     captures, orders = _captures(simulator)
     assert captures == orders == ORDERS
 
 
 @contextmanager
 def _roles(folder: Path, environment: dict[str, str]) -> Iterator[Supervisor]:
-    """Two workers that capture and die of it, a third one for all the rest, and a relay."""
-    deadly = [["worker", "--steps", "capture", "--name", f"deadly-{number}"] for number in (1, 2)]
-    roles = [Role(command[-1], command, {**environment, **DEADLY}, folder) for command in deadly]
-    roles += [Role(name, command, environment, folder) for name, command in (("relay", ["relay"]), ("rest", REST))]
+    """Run two capture workers that keep crashing, one worker for the other steps, and a relay."""
+    crashing = [["worker", "--steps", "capture", "--name", f"crashing-{number}"] for number in (1, 2)]
+    roles = [Role(command[-1], command, {**environment, **CRASH_ENV}, folder) for command in crashing]
+    roles += [
+        Role(name, command, environment, folder) for name, command in (("relay", ["relay"]), ("rest", HEALTHY_WORKER))
+    ]
     for role in roles:
         role.start()
     supervisor = Supervisor(lambda: roles)
@@ -67,11 +69,10 @@ def _roles(folder: Path, environment: dict[str, str]) -> Iterator[Supervisor]:
             role.kill()
 
 
-def _is_told(database: str) -> bool:
-    """Every capture is an event of its order."""
+def _all_captures_recorded(database: str) -> bool:
     with psycopg.connect(database) as connection:
-        found = connection.execute("SELECT count(*) FROM events WHERE type = 'Captured'").fetchone()
-    return found == (ORDERS,)
+        row = connection.execute("SELECT count(*) FROM events WHERE type = 'Captured'").fetchone()
+    return row == (ORDERS,)
 
 
 def _orders(folder: Path) -> Path:
@@ -95,6 +96,6 @@ def _order(number: int) -> dict[str, object]:
 
 
 def _captures(simulator: Simulator) -> tuple[int, int]:
-    """By the gateway's own books: how many captures, and of how many orders."""
+    """Return the number of captures and of distinct captured orders in the gateway's ledger."""
     ((captures, orders),) = simulator.rows("SELECT count(*), count(DISTINCT order_id) FROM captures")
     return captures, orders

@@ -1,4 +1,4 @@
-"""Any process may die at any moment, without a goodbye, while orders are under way: it costs time and nothing else."""
+"""Killing any process under load delays orders but violates no invariant."""
 
 import os
 import threading
@@ -20,49 +20,49 @@ SETTLE_S = 60 + ORDERS / 20
 pytestmark = [
     pytest.mark.night,
     pytest.mark.timeout(300 + ORDERS),
-    pytest.mark.xdist_group("chaos"),  # one after the other: each takes all the processors it gets
+    pytest.mark.xdist_group("chaos"),  # run serially, because each test uses all CPUs
 ]
 
 
-def test_every_order_ends_once_and_rightly_whoever_is_killed(
+def test_every_order_closes_correctly_when_each_process_is_killed(
     tmp_path: Path,
 ) -> None:
     with open_shop(tmp_path, Random(SEED)) as shop:
-        switches: dict[str, Switch] = {"postgres": (shop.cluster.kill, shop.cluster.start)}
-        carry_through_kills(shop, VICTIMS, switches, orders=ORDERS)
+        controls: dict[str, KillAndStart] = {"postgres": (shop.cluster.kill, shop.cluster.start)}
+        run_with_kills(shop, VICTIMS, controls, orders=ORDERS)
 
 
 def test_a_killed_rabbitmq_loses_no_order(tmp_path: Path, make_rabbitmq: Callable[[], RabbitNode]) -> None:
     node = make_rabbitmq()
     with open_shop(tmp_path, Random(SEED), Plan(broker_url=node.start())) as shop:
-        carry_through_kills(shop, ["broker", "worker-1"], {"broker": (node.kill, node.start)}, orders=ORDERS // 3)
+        run_with_kills(shop, ["broker", "worker-1"], {"broker": (node.kill, node.start)}, orders=ORDERS // 3)
 
 
-Switch = tuple[Callable[[], object], Callable[[], object]]
+KillAndStart = tuple[Callable[[], object], Callable[[], object]]
 
 
-def carry_through_kills(shop: Shop, victims: Sequence[str], switches: dict[str, Switch], *, orders: int) -> None:
-    """A share of the load for each victim, which dies while that share is under way; then all must have ended well."""
+def run_with_kills(shop: Shop, victims: Sequence[str], controls: dict[str, KillAndStart], *, orders: int) -> None:
+    """Kill each victim during its own batch of orders, then check that all orders close correctly."""
     load = make_orders(orders, prefix="K", chance=shop.chance)
     shop.stock_up(orders=orders)
     for number, victim in enumerate(victims):
-        carry_through_kill(shop, load[number :: len(victims)], victim, switches.get(victim))
+        run_with_kill(shop, load[number :: len(victims)], victim, controls.get(victim))
         shop.history.sample(shop.observer.sample())
     shop.settle(within_s=SETTLE_S)
     verdict = shop.check()
     assert verdict["orders"] == verdict["closed"] == orders
 
 
-def carry_through_kill(shop: Shop, share: list[Order], victim: str, switch: Switch | None) -> None:
-    """The victim is away for a while, in which a customer changes their mind."""
+def run_with_kill(shop: Shop, batch: list[Order], victim: str, control: KillAndStart | None) -> None:
+    """Kill and restart one process while orders are submitted and one is cancelled."""
     placed, closed, _ = shop.observer.progress()
-    submission = Submission(shop.command_line, shop.history, share, shop.folder)
-    shop.await_progress(placed=placed + len(share) // 3, closed=closed + 1)
-    cancellation = shop.command_line.begin("orders", "cancel", share[len(share) // 3]["order_id"])
+    submission = Submission(shop.command_line, shop.history, batch, shop.folder)
+    shop.await_progress(placed=placed + len(batch) // 3, closed=closed + 1)
+    cancellation = shop.command_line.begin("orders", "cancel", batch[len(batch) // 3]["order_id"])
     if victim == "client":
         submission.kill()
     else:
-        kill, start = switch or _switch(shop, victim)
+        kill, start = control or _role_control(shop, victim)
         kill()
         threading.Event().wait(shop.chance.uniform(0.5, 2.0))
         start()
@@ -70,6 +70,6 @@ def carry_through_kill(shop: Shop, share: list[Order], victim: str, switch: Swit
     cancellation.wait(60)
 
 
-def _switch(shop: Shop, name: str) -> Switch:
+def _role_control(shop: Shop, name: str) -> KillAndStart:
     role = shop.simulator if name == "simulator" else shop.role(name)
     return role.kill, role.start

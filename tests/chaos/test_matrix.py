@@ -1,4 +1,4 @@
-"""The matrix itself: no fault of the list is forgotten, every proof that a row names exists, and a run leaves its whole table."""
+"""Tests of the fault matrix registry, row selection and report."""
 
 import ast
 import re
@@ -14,10 +14,10 @@ from tests.chaos.table import markdown
 ROOT = Path(__file__).parents[2]
 ROWS = load_rows()
 INHERITED = ("broker", "gateways")
-PROOFS = sorted({test for row in ROWS.values() for test in row.tests})
+REFERENCED_TESTS = sorted({test for row in ROWS.values() for test in row.tests})
 
 
-def test_every_fault_of_the_list_has_a_row() -> None:
+def test_faults_1_to_100_each_have_a_row() -> None:
     assert {place(number)[0] for number in ROWS} == set(range(1, 101))
     assert all(row.inject or row.tests for row in ROWS.values())
 
@@ -26,8 +26,8 @@ def test_every_live_row_has_an_installation() -> None:
     assert {row.group for row in ROWS.values() if row.inject} == set(GROUPS)
 
 
-@pytest.mark.parametrize("test", PROOFS)
-def test_every_proof_exists(test: str) -> None:
+@pytest.mark.parametrize("test", REFERENCED_TESTS)
+def test_referenced_test_exists(test: str) -> None:
     path, *_, name = test.split("::")
     tree = ast.parse((ROOT / path).read_text(encoding="utf-8"))
     inherited = "".join((ROOT / f"tests/contracts/{name}.py").read_text(encoding="utf-8") for name in INHERITED)
@@ -42,25 +42,23 @@ def test_a_row_is_chosen_by_its_number_or_its_level() -> None:
 
 
 @pytest.mark.slow
-def test_a_run_leaves_a_file_with_a_line_for_each_of_its_rows(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_report_has_one_line_per_row(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "new" / "table.md"
     assert main(["--row", "F55", "--row", "F99", "--markdown", str(file)]) == 0
     text = file.read_text(encoding="utf-8")
     assert re.findall(r"^\| (F\d+) \|.*\| (\w+)", text, re.MULTILINE) == [("F55", "passed"), ("F99", "passed")]
-    assert "2 of 2 rows green, 0 not tested" in text
+    assert "2 of 2 rows passed, 0 not tested" in text
     assert str(file) in capsys.readouterr().out
 
 
-def test_whatever_a_red_row_says_its_line_is_one_line_of_the_table() -> None:
-    head, _, red = markdown([Outcome(row=ROWS["F14"], verdict="Error: a | b\nc")]).splitlines()
-    assert "**red**: Error: a \\| b c |" in red
-    assert len(re.findall(r"(?<!\\)\|", red)) == head.count("|")
+def test_report_escapes_pipes_and_newlines() -> None:
+    head, _, failed = markdown([Outcome(row=ROWS["F14"], verdict="Error: a | b\nc")]).splitlines()
+    assert "**failed**: Error: a \\| b c |" in failed
+    assert len(re.findall(r"(?<!\\)\|", failed)) == head.count("|")
 
 
-def test_a_row_that_does_not_exist_is_refused_before_anything_runs(capsys: pytest.CaptureFixture[str]) -> None:
-    with pytest.raises(SystemExit) as left:
+def test_unknown_row_is_a_usage_error(capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit) as raised:
         main(["--row", "F14", "--row", "F999"])
-    assert left.value.code == 2
+    assert raised.value.code == 2
     assert "no such row" in capsys.readouterr().err

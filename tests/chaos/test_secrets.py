@@ -1,7 +1,7 @@
-"""No secret is told: not by a log, an error, an event or `config show`, whatever goes wrong, and whoever repeats what he was told.
+"""Secrets never appear in logs, errors, events or command output.
 
-A shop runs with every kind of secret set; its services take them, then they repeat them in their errors, then nobody is there. All that is left behind
-is searched for the secrets, as they are and as they are written in headers, URLs and dumps.
+A deployment runs with every secret set, against services that first work, then echo the credentials in their errors,
+and then are unreachable. All output is searched for the secrets, in plain text and in common encodings.
 """
 
 import json
@@ -29,7 +29,7 @@ from tests.waiting import await_that
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
-NOWHERE = CLOSED_ADDRESS
+UNREACHABLE = CLOSED_ADDRESS
 COMMANDS = (
     *("config show --origin", "config show --json", "doctor", "orders show S-0-00000"),
     *("dlq list", "dlq show 1", "dlq show 2 --json", "reconcile"),
@@ -39,30 +39,30 @@ SECRETS: Mapping[str, str] = {
     "previous_master_key": "canary-of-the-former-key, 32 characters and more",
     "service_token": "canary-of-the-gateway",
     "etcd_password": "canary-of-etcd",
-    "direct_url": f"postgresql://somebody:canary-of-direct@{NOWHERE}/shop",
-    "replica_url": f"postgresql://somebody:canary-of-replica@{NOWHERE}/shop",
-    "keys_url": f"postgresql://somebody:canary-of-keys@{NOWHERE}/shop",
-    "broker_url": f"amqp://somebody:canary-of-broker@{NOWHERE}",
-    "database_url": f"postgresql://somebody:canary-of-database@{NOWHERE}/shop",
+    "direct_url": f"postgresql://somebody:canary-of-direct@{UNREACHABLE}/shop",
+    "replica_url": f"postgresql://somebody:canary-of-replica@{UNREACHABLE}/shop",
+    "keys_url": f"postgresql://somebody:canary-of-keys@{UNREACHABLE}/shop",
+    "broker_url": f"amqp://somebody:canary-of-broker@{UNREACHABLE}",
+    "database_url": f"postgresql://somebody:canary-of-database@{UNREACHABLE}/shop",
 }
-ALWAYS = ("master_key", "previous_master_key", "service_token")
-OF_SERVICES = ("stripe_secret_key", "stripe_webhook_secret", "mail_password")
+BASE_SECRETS = ("master_key", "previous_master_key", "service_token")
+SERVICE_SECRETS = ("stripe_secret_key", "stripe_webhook_secret", "mail_password")
 
 
 def environment(**settings: str) -> dict[str, str]:
     return {f"ORDERWRIGHT_{name.upper()}": value for name, value in settings.items()}
 
 
-def forms(text: str) -> Iterator[bytes]:
-    """How a secret may be written; in base64 it depends on what stands before it."""
+def encodings(text: str) -> Iterator[bytes]:
+    """Yield the encodings of a secret, including all three base64 alignments."""
     plain = text.encode()
     yield from (plain, quote(text).encode(), plain.hex().encode(), ascii(text)[1:-1].encode())
     for before in range(3):
         yield b64encode(b"\0" * before + plain)[4 if before else 0 : -4]
 
 
-def left_behind(shop: Shop) -> Iterator[tuple[str, bytes]]:
-    """Logs and what commands have printed, all tables, and what everybody on this machine sees of the processes that run."""
+def collect_output(shop: Shop) -> Iterator[tuple[str, bytes]]:
+    """Yield (source, content) for logs, command output, process command lines and database tables."""
     yield from ((file.name, file.read_bytes()) for file in shop.folder.glob("*.log"))
     for file in Path("/proc").glob("[0-9]*/cmdline"):
         try:
@@ -70,79 +70,85 @@ def left_behind(shop: Shop) -> Iterator[tuple[str, bytes]]:
         except OSError:
             continue
     with psycopg.connect(shop.dsn) as connection:
-        mine = "SELECT schemaname, tablename FROM pg_tables WHERE schemaname !~ '^(pg_|information_schema)'"
-        for name in connection.execute(mine).fetchall():
+        tables = "SELECT schemaname, tablename FROM pg_tables WHERE schemaname !~ '^(pg_|information_schema)'"
+        for name in connection.execute(tables).fetchall():
             query = sql.SQL("SELECT t::text FROM {} t").format(sql.Identifier(*name))
             yield ".".join(name), "\n".join(row for (row,) in connection.execute(query)).encode()
 
 
 def test_every_kind_of_secret_is_set() -> None:
     secret = {name for name, field in Settings.model_fields.items() if "SecretStr" in str(field.annotation)}
-    assert secret == {*SECRETS, *OF_SERVICES}
+    assert secret == {*SECRETS, *SERVICE_SECRETS}
 
 
-def test_no_secret_is_told_by_anything_that_an_order_or_a_fault_leaves_behind(tmp_path: Path) -> None:
-    with real_services() as services, parrots() as (parrot, mail_parrot):
+def test_secrets_do_not_leak_into_logs_output_or_tables(tmp_path: Path) -> None:
+    with real_services() as services, parrots() as (echo_url, echo_smtp_port):
         settings = {
             **FAST,
-            **environment(**{name: SECRETS[name] for name in ALWAYS}, attempts="3", retries="mail:attempts=3"),
+            **environment(**{name: SECRETS[name] for name in BASE_SECRETS}, attempts="3", retries="mail:attempts=3"),
         }
         plan = Plan(settings=settings, behaviour=QUIET, roles=[*ROLES, "web"], services=services)
         with open_shop(tmp_path, Random(1), plan) as shop:
             shop.stock_up(orders=50, rare=50)
-            lies = (
+            overrides = (
                 {},
-                environment(risk_service=parrot),
-                environment(stripe_url=parrot, retries="payment:attempts=3"),
-                environment(mail_service=f"smtp://{quote(USER)}@127.0.0.1:{mail_parrot}"),
+                environment(risk_service=echo_url),
+                environment(stripe_url=echo_url, retries="payment:attempts=3"),
+                environment(mail_service=f"smtp://{quote(USER)}@127.0.0.1:{echo_smtp_port}"),
             )
-            for number, lie in enumerate(lies):
-                _carry(shop, services, number, lie)
-            nobody = environment(stripe_url=f"http://{NOWHERE}", mail_service=f"smtp://{quote(USER)}@{NOWHERE}")
-            wrong_key = environment(
-                master_key=SECRETS["previous_master_key"], previous_master_key=SECRETS["master_key"]
+            for number, override in enumerate(overrides):
+                _process_order(shop, services, number, override)
+            unreachable = environment(
+                stripe_url=f"http://{UNREACHABLE}", mail_service=f"smtp://{quote(USER)}@{UNREACHABLE}"
             )
-            _ask(shop, {}, *COMMANDS)
-            _ask(shop, wrong_key, "orders show S-0-00000", "doctor")
+            wrong_key = environment(master_key=SECRETS["previous_master_key"], previous_master_key=SECRETS["master_key"])
+            _run_commands(shop, {}, *COMMANDS)
+            _run_commands(shop, wrong_key, "orders show S-0-00000", "doctor")
             for fault in (
-                *lies[1:],
-                nobody,
-                environment(**{name: SECRETS[name] for name in SECRETS if name not in ALWAYS}),
+                *overrides[1:],
+                unreachable,
+                environment(**{name: SECRETS[name] for name in SECRETS if name not in BASE_SECRETS}),
             ):
-                _ask(shop, fault, "doctor")
-            _ask(shop, {"DATABASE_URL": SECRETS["database_url"]}, "doctor", "migrate up", "orders list")
-            words = [*SECRETS.values(), *_of(shop, services)]
-            heard = list(left_behind(shop))
-    told = {(who, word) for who, said in heard for word in words for form in forms(word) if form in said}
-    assert told == set()
+                _run_commands(shop, fault, "doctor")
+            _run_commands(shop, {"DATABASE_URL": SECRETS["database_url"]}, "doctor", "migrate up", "orders list")
+            secrets = [*SECRETS.values(), *_credentials(shop, services)]
+            outputs = list(collect_output(shop))
+    leaks = {
+        (source, secret)
+        for source, content in outputs
+        for secret in secrets
+        for form in encodings(secret)
+        if form in content
+    }
+    assert leaks == set()
 
 
-def _of(shop: Shop, services: Services) -> Iterator[str]:
-    """The secrets that the servers were made with, and the passwords in addresses."""
-    yield from (services.settings()[f"ORDERWRIGHT_{name.upper()}"] for name in OF_SERVICES)
+def _credentials(shop: Shop, services: Services) -> Iterator[str]:
+    """Yield the test servers' credentials and the passwords in connection URLs."""
+    yield from (services.settings()[f"ORDERWRIGHT_{name.upper()}"] for name in SERVICE_SECRETS)
     yield str(conninfo_to_dict(shop.dsn)["password"])
     yield from (url.partition("somebody:")[2].partition("@")[0] for url in SECRETS.values() if "somebody:" in url)
 
 
-def _carry(shop: Shop, services: Services, number: int, lie: Mapping[str, str]) -> None:
-    """An order whose workers are lied to becomes a dead letter; any other is closed."""
+def _process_order(shop: Shop, services: Services, number: int, override: Mapping[str, str]) -> None:
+    """Submit one order. Wait for a dead letter if `override` selects a failing service, or else for it to close."""
     [order] = orders = make_orders(1, prefix=f"S-{number}", chance=Random(number))
     services.check_out(orders)
     for worker in shop.workers():
-        worker.restart(**lie)
+        worker.restart(**override)
     file = shop.folder / f"{number}.jsonl"
     file.write_text(json.dumps(order), encoding="utf-8")
     assert shop.command_line.run("submit", str(file)) == 0
-    fate = (
+    outcome_query = (
         f"SELECT 1 FROM dead_letters WHERE order_id = '{order['order_id']}'"
-        if lie
+        if override
         else f"SELECT 1 FROM events WHERE type = 'OrderClosed' AND stream = 'order-{order['order_id']}'"
     )
-    await_that(lambda: shop.observer.ask(fate), f"{order['order_id']} with {lie}", within_s=90)
+    await_that(lambda: shop.observer.ask(outcome_query), f"{order['order_id']} with {override}", within_s=90)
 
 
-def _ask(shop: Shop, settings: Mapping[str, str], *commands: str) -> None:
-    """Whatever they answer, it is kept in a log."""
+def _run_commands(shop: Shop, settings: Mapping[str, str], *commands: str) -> None:
+    """Run the commands to get their output into the log. Exit codes are ignored."""
     running = [shop.command_line.begin(*command.split(), **settings) for command in commands]
-    for one in running:
-        one.wait(90)
+    for process in running:
+        process.wait(90)

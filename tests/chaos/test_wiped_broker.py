@@ -1,4 +1,4 @@
-"""The broker holds nothing of value: it may lose all of its queues in mid-run, or go for good, and every order still ends, without a command."""
+"""Every order closes without intervention when the broker loses its queues or goes down permanently."""
 
 import os
 from collections.abc import Callable
@@ -29,55 +29,51 @@ pytestmark = [
 ]
 
 
-def test_a_database_without_its_queues_still_ends_every_order(tmp_path: Path) -> None:
+def test_orders_close_after_pgmq_queues_are_dropped(tmp_path: Path) -> None:
     with open_shop(tmp_path, Random(SEED), Plan(behaviour=NO_PERSON_NEEDED)) as shop:
-        carry_through_a_wipe(shop, lambda: drop_pgmq_queues(shop.dsn))
+        run_with_queue_loss(shop, lambda: drop_pgmq_queues(shop.dsn))
 
 
-def test_a_rabbitmq_without_its_queues_still_ends_every_order(
-    tmp_path: Path, make_rabbitmq: Callable[[], Node]
-) -> None:
+def test_orders_close_after_rabbitmq_queues_are_deleted(tmp_path: Path, make_rabbitmq: Callable[[], Node]) -> None:
     url = make_rabbitmq().start()
     with open_shop(tmp_path, Random(SEED), Plan(broker_url=url, behaviour=NO_PERSON_NEEDED)) as shop:
-        carry_through_a_wipe(shop, lambda: rabbitmq.delete_queues(url, STEP_QUEUES))
+        run_with_queue_loss(shop, lambda: rabbitmq.delete_queues(url, STEP_QUEUES))
 
 
-def test_a_rabbitmq_that_never_comes_back_still_lets_every_order_end(
-    tmp_path: Path, make_rabbitmq: Callable[[], Node]
-) -> None:
+def test_orders_close_while_rabbitmq_stays_down(tmp_path: Path, make_rabbitmq: Callable[[], Node]) -> None:
     node = make_rabbitmq()
     with open_shop(tmp_path, Random(SEED), Plan(broker_url=node.start(), behaviour=NO_PERSON_NEEDED)) as shop:
         submission = submit(shop)
         shop.await_progress(placed=ORDERS // 5, closed=1)
         node.kill()
         submission.finish()
-        expect_every_order_to_end(shop)
+        assert_all_orders_close(shop)
 
 
-def carry_through_a_wipe(shop: Shop, wipe: Callable[[], int]) -> None:
+def run_with_queue_loss(shop: Shop, wipe: Callable[[], int]) -> None:
     submission = submit(shop)
     for share in (0.2, 0.6):
         shop.await_progress(placed=int(share * ORDERS), closed=1)
         await_that(lambda: wipe() > 0, within_s=60)
     submission.finish()
-    expect_every_order_to_end(shop)
+    assert_all_orders_close(shop)
 
 
 def submit(shop: Shop) -> Submission:
-    """Nobody decides anything here: there is stock for all, and nothing is held."""
+    """Submit orders with enough stock that none needs an operator."""
     shop.stock_up(orders=ORDERS, rare=4 * ORDERS)
     orders = make_orders(ORDERS, prefix="W", chance=shop.chance)
     return Submission(shop.command_line, shop.history, orders, shop.folder)
 
 
-def expect_every_order_to_end(shop: Shop) -> None:
+def assert_all_orders_close(shop: Shop) -> None:
     shop.await_progress(placed=ORDERS, closed=ORDERS)
     await_that(shop.observer.is_quiet, within_s=30)
     assert shop.check()["closed"] == ORDERS
 
 
 def drop_pgmq_queues(dsn: str) -> int:
-    """All queue tables, with whatever waits in them; returns how many there were."""
+    """Drop all queues with their messages and return the number of queues."""
     with psycopg.connect(dsn, autocommit=True) as connection:
         names = [name for (name,) in connection.execute("SELECT queue_name FROM pgmq.meta")]
         for name in names:

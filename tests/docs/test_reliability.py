@@ -1,4 +1,4 @@
-"""`docs/reliability.md` lists every fault of the matrix, explains every column of a run, and names commands and files that exist."""
+"""`docs/reliability.md` lists every fault, explains the report and refers to existing commands and files."""
 
 import re
 
@@ -10,18 +10,18 @@ from tests.docs.page import ROOT, Page
 PAGE = Page("docs/reliability.md")
 
 
-def test_the_page_lists_every_fault_with_the_command_that_runs_it() -> None:
-    assert faults(load_rows().values()) in PAGE.text, "take what `make chaos ARGS=--list` prints"
+def test_page_lists_every_fault() -> None:
+    assert faults(load_rows().values()) in PAGE.text, "update the table from `make chaos ARGS=--list`"
 
 
-def test_the_page_explains_the_figures_of_a_run_and_where_they_are() -> None:
+def test_page_explains_the_report_columns_and_location() -> None:
     columns = re.findall(r"[a-z. ]*[a-z.]", markdown([]).splitlines()[0])
-    told = {word for row in re.findall(r"^\| ([a-z., ]+) \|", PAGE.text, re.MULTILINE) for word in row.split(", ")}
-    assert {column.strip() for column in columns} - {"row", "fault", "how", "took"} <= told
+    documented = {word for row in re.findall(r"^\| ([a-z., ]+) \|", PAGE.text, re.MULTILINE) for word in row.split(", ")}
+    assert {column.strip() for column in columns} - {"row", "fault", "how", "took"} <= documented
     assert f"`{TABLE.relative_to(ROOT)}`" in PAGE.text
 
 
-def test_the_targets_and_files_that_the_page_names_are_there() -> None:
+def test_referenced_make_targets_and_files_exist() -> None:
     makefile = (ROOT / "Makefile").read_text(encoding="utf-8")
     targets = set(re.findall(r"\bmake ([a-z-]+)", "".join([*PAGE.blocks("sh"), *re.findall(r"`[^`\n]+`", PAGE.text)])))
     assert len(targets) >= 4

@@ -1,1 +1,1 @@
-"""The rows of the fault matrix, a module a group."""
+"""The scenarios of the fault matrix, by component."""

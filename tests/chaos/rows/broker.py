@@ -1,4 +1,4 @@
-"""The broker holds nothing of value: it may be wiped, killed, frozen, full or out of reach, and messages may be lost, doubled or mixed."""
+"""Broker faults: deleted or full queues, crashes, partitions, and lost, duplicated or reordered messages."""
 
 from collections.abc import Callable, Sequence
 
@@ -17,12 +17,12 @@ STEPS = (
     *("risk", "authorize", "allocate", "label", "hand_over", "capture", "deliver", "notify", "close", "cancel"),
     *("void", "refund_label", "expire"),
 )
-GONE = (r"relation .pgmq\.q_ow_\w+. does not exist",)
+MISSING_QUEUE_ERRORS = (r"relation .pgmq\.q_ow_\w+. does not exist",)
 QUEUES = [f"ow_{step}" for step in STEPS]
 
 
 def drop_pgmq_queues(dsn: str) -> int:
-    """All queue tables, with whatever waits in them; returns how many there were."""
+    """Drop all queues with their messages and return the number of queues."""
     with psycopg.connect(dsn, autocommit=True) as connection:
         names = [name for (name,) in connection.execute("SELECT queue_name FROM pgmq.meta")]
         for name in names:
@@ -30,8 +30,8 @@ def drop_pgmq_queues(dsn: str) -> int:
     return len(names)
 
 
-def send(run: Run, orders: Sequence[str]) -> None:
-    """A wake-up of every step for each of these orders."""
+def send_wakeups(run: Run, orders: Sequence[str]) -> None:
+    """Publish a wake-up for every step of each order."""
     broker = connect(BrokerSettings(url="pgmq://", dsn=run.shop.dsn, dead_queue="ow_dead"))
     publisher = broker.publisher()
     try:
@@ -41,59 +41,59 @@ def send(run: Run, orders: Sequence[str]) -> None:
         publisher.close()
 
 
-def under_load(run: Run, harm: Callable[[], object], times: int = 3) -> None:
+def under_load(run: Run, inject: Callable[[], object], times: int = 3) -> None:
     with run.load(60, seconds=2):
         for _ in range(times):
             run.last(0.5)
-            harm()
+            inject()
             run.struck()
 
 
-@row("F39", "every queue is dropped under load (pgmq)", group="pgmq", errors=GONE)
+@row("F39", "every queue is dropped under load (pgmq)", group="pgmq", errors=MISSING_QUEUE_ERRORS)
 def wiped_pgmq(run: Run) -> None:
     under_load(run, lambda: drop_pgmq_queues(run.shop.dsn))
 
 
-@row("F40", "queues are emptied, again and again (pgmq)", group="pgmq")
-def broken_pgmq(run: Run) -> None:
-    def harm() -> None:
+@row("F40", "queues are purged repeatedly (pgmq)", group="pgmq")
+def purged_pgmq(run: Run) -> None:
+    def inject() -> None:
         with run.shop.cluster.ask() as connection:
             for (queue,) in connection.execute("SELECT queue_name FROM pgmq.meta").fetchall():
                 connection.execute(sql.SQL("DELETE FROM {}").format(sql.Identifier("pgmq", f"q_{queue}")))
 
-    under_load(run, harm)
+    under_load(run, inject)
 
 
 @row("F46", "every message is sent twice", group="pgmq")
-def doubled(run: Run) -> None:
+def duplicate_messages(run: Run) -> None:
     run.arm("before_publish:dup", "relay", "worker-1", "worker-2")
     run.arm_clients("before_publish:dup")
     run.submit(40)
     run.await_closed(1)
 
 
-@row("F48", "messages are mixed in a window of a hundred", group="pgmq", level="N")
-def mixed(run: Run) -> None:
-    publish_by(run, "before_publish:reorder(100)")
+@row("F48", "messages are reordered within a window of 100", group="pgmq", level="N")
+def reordered_messages(run: Run) -> None:
+    run_with_publish_faults(run, "before_publish:reorder(100)")
 
 
-@row("F48b", "a broker that confirms messages and swallows nine of ten", group="pgmq", level="N", outage_s=120)
-def swallowed(run: Run) -> None:
-    publish_by(
+@row("F48b", "90% of confirmed messages are lost", group="pgmq", level="N", outage_s=120)
+def lost_messages(run: Run) -> None:
+    run_with_publish_faults(
         run, f"before_publish:lose@90%;seed={run.seed}", within_s=150
-    )  # what is lost is announced again after 10 s
+    )  # lost wake-ups are resent after 10 s
 
 
-def publish_by(run: Run, plan: str, within_s: float = PATIENCE_S) -> None:
+def run_with_publish_faults(run: Run, plan: str, within_s: float = PATIENCE_S) -> None:
     run.arm(plan, "relay", "worker-1", "worker-2")
     run.arm_clients(plan)
     run.submit(60)
     run.await_closed(1, within_s=within_s)
 
 
-@row("F44", "messages go to a queue that is gone (pgmq)", group="pgmq", level="N", errors=GONE)
+@row("F44", "messages are published to a deleted queue (pgmq)", group="pgmq", level="N", errors=MISSING_QUEUE_ERRORS)
 def unroutable_pgmq(run: Run) -> None:
-    def harm() -> None:
+    def inject() -> None:
         with psycopg.connect(run.shop.dsn, autocommit=True) as connection:
             connection.execute("SELECT pgmq.drop_queue('ow_risk'), pgmq.drop_queue('ow_allocate')")
 
@@ -101,33 +101,33 @@ def unroutable_pgmq(run: Run) -> None:
         for _ in range(3):
             run.last(0.5)
             try:
-                harm()
+                inject()
             except psycopg.Error:
                 continue
             run.struck()
 
 
-@row("F50", "wake-ups for orders that do not exist, and a run of one", group="pgmq", errors=("dead letter",))
+@row("F50", "wake-ups arrive for unknown orders", group="pgmq", errors=("dead letter",))
 def unknown_orders(run: Run) -> None:
-    send(run, ["NOBODY-1", "NOBODY-2"])
+    send_wakeups(run, ["NOBODY-1", "NOBODY-2"])
     run.submit(20)
     run.await_closed(1)
 
 
-@row("F58", "four relays at once", group="pgmq", level="N")
+@row("F58", "four relays run concurrently", group="pgmq", level="N")
 def many_relays(run: Run) -> None:
-    more = [run.shop.add(f"relay-{number}") for number in range(2, 5)]
-    for role in more:
+    extra_roles = [run.shop.add(f"relay-{number}") for number in range(2, 5)]
+    for role in extra_roles:
         role.start()
         run.struck()
     run.submit(60)
     run.await_closed(1)
-    for role in more:
+    for role in extra_roles:
         assert role.stop() == 0
         run.shop.roles.remove(role)
 
 
-@row("F59", "a relay dies between marking and publishing, and after publishing", group="pgmq", level="N")
+@row("F59", "the relay crashes before and after publishing", group="pgmq", level="N")
 def relay_dies(run: Run) -> None:
     run.shop.behave(faults={"error_before": 0.2})
     run.arm(
@@ -138,7 +138,7 @@ def relay_dies(run: Run) -> None:
     run.await_closed(0.9)
 
 
-@row("F39b", "RabbitMQ is reset: no queue, no exchange, no message is left", group="rabbitmq", outage_s=40)
+@row("F39b", "the step queues are deleted under load (RabbitMQ)", group="rabbitmq", outage_s=40)
 def wiped_rabbitmq(run: Run) -> None:
     assert run.node is not None
     with run.load(60, seconds=2):
@@ -170,8 +170,8 @@ def frozen_rabbitmq(run: Run) -> None:
             run.last(6)
 
 
-@row("F45", "a worker is cut off from RabbitMQ in silence", group="rabbitmq", outage_s=40)
-def cut_off_rabbitmq(run: Run) -> None:
+@row("F45", "network partition between a worker and RabbitMQ", group="rabbitmq", outage_s=40)
+def rabbitmq_partition(run: Run) -> None:
     proxy = run.shop.proxies["broker"]
     with run.load(60, seconds=2):
         run.await_begun(5)
@@ -184,7 +184,7 @@ def cut_off_rabbitmq(run: Run) -> None:
 
 
 @row("F9b", "SIGTERM while RabbitMQ is down", group="rabbitmq", level="N", outage_s=60)
-def asked_to_leave_without_a_broker(run: Run) -> None:
+def sigterm_without_broker(run: Run) -> None:
     import signal
 
     assert run.node is not None
@@ -200,8 +200,8 @@ def asked_to_leave_without_a_broker(run: Run) -> None:
         run.node.start()
 
 
-@row("F30", "RabbitMQ has a memory alarm for some seconds", group="rabbitmq", level="N", outage_s=40)
-def alarmed_rabbitmq(run: Run) -> None:
+@row("F30", "RabbitMQ raises a memory alarm for 6 s", group="rabbitmq", level="N", outage_s=40)
+def rabbitmq_memory_alarm(run: Run) -> None:
     assert run.node is not None
     with run.load(60, seconds=2):
         run.await_begun(5)
@@ -210,7 +210,7 @@ def alarmed_rabbitmq(run: Run) -> None:
             run.last(6)
 
 
-@row("F43", "RabbitMQ's queues are full: it refuses messages", group="rabbitmq", level="N", outage_s=40)
+@row("F43", "full RabbitMQ queues reject messages", group="rabbitmq", level="N", outage_s=40)
 def full_rabbitmq(run: Run) -> None:
     assert run.node is not None
     with run.load(60, seconds=2):
@@ -220,23 +220,23 @@ def full_rabbitmq(run: Run) -> None:
             run.last(5)
 
 
-@row("F47", "every message ten times, to four workers", group="pgmq", level="N")
-def ten_times(run: Run) -> None:
-    more = [run.shop.add(f"worker-{number}") for number in (3, 4)]
-    for role in more:
+@row("F47", "four workers receive duplicates of every message", group="pgmq", level="N")
+def many_duplicates(run: Run) -> None:
+    extra_roles = [run.shop.add(f"worker-{number}") for number in (3, 4)]
+    for role in extra_roles:
         role.start()
     plan = ",".join(["before_publish:dup"] * 3)
     run.arm(plan, "relay", "worker-1", "worker-2", "worker-3", "worker-4")
     run.arm_clients(plan)
     run.submit(60)
     run.await_closed(1)
-    for role in more:
+    for role in extra_roles:
         assert role.stop() == 0
         run.shop.roles.remove(role)
         run._armed.remove(role)
 
 
-@row("F60", "a relay takes longer to publish than anybody waits", group="pgmq", level="N")
+@row("F60", "the relay stalls for 4 s before publishing", group="pgmq", level="N")
 def slow_relay(run: Run) -> None:
     run.shop.behave(faults={"error_before": 0.3})
     run.arm("after_wake_before_publish:sleep(4);times=2", "relay")
@@ -244,10 +244,10 @@ def slow_relay(run: Run) -> None:
     run.await_closed(1, within_s=60)
 
 
-@row("F49", "messages that arrive long after their orders have ended", group="pgmq")
-def much_too_late(run: Run) -> None:
+@row("F49", "wake-ups arrive for closed orders", group="pgmq")
+def late_messages(run: Run) -> None:
     orders = run.submit(20)
     run.await_closed(1)
-    send(run, [order["order_id"] for order in orders])
+    send_wakeups(run, [order["order_id"] for order in orders])
     depth = "SELECT coalesce(sum(queue_length), 0) FROM pgmq.metrics_all()"
     await_that(lambda: run.ask(depth) == [(0,)], within_s=20)

@@ -1,4 +1,4 @@
-"""More than it can carry, and processes that run out of something."""
+"""Overload, resource exhaustion and random combinations of faults."""
 
 import fcntl
 import os
@@ -31,7 +31,7 @@ def out_of_memory(run: Run) -> None:
                 run.kill(name)
 
 
-@row("F89", "nobody reads the log: the pipe is full", group=GROUP, level="N")
+@row("F89", "a worker's log pipe is full", group=GROUP, level="N")
 def log_is_full(run: Run) -> None:
     role, pipe = run.shop.role("worker-1"), run.shop.folder / "full.pipe"
     os.mkfifo(pipe)
@@ -49,7 +49,7 @@ def log_is_full(run: Run) -> None:
     role.start()
 
 
-@row("F94", "more orders than can be carried, for a while", group=GROUP, level="N", outage_s=30)
+@row("F94", "orders arrive faster than they can be processed", group=GROUP, level="N", outage_s=30)
 def overload(run: Run) -> None:
     orders = 2000 * LENGTH
     with run.load(orders, seconds=4 * LENGTH):
@@ -57,7 +57,7 @@ def overload(run: Run) -> None:
     await_that(lambda: run.closed() == orders, within_s=120 * LENGTH)
 
 
-@row("F95", "a backlog of thousands of orders, then start", group=GROUP, level="N", outage_s=60)
+@row("F95", "workers start with a backlog of 2,000 orders", group=GROUP, level="N", outage_s=60)
 def backlog(run: Run) -> None:
     orders = 2000 * LENGTH
     for role in run.shop.workers():
@@ -74,7 +74,7 @@ def backlog(run: Run) -> None:
     run.notes.append(f"resident {before:.0f} MB at the beginning, {after:.0f} MB at the end")
 
 
-def swarm(run: Run) -> None:
+def random_faults(run: Run) -> None:
     cluster, shop = run.shop.cluster, run.shop
     shop.behave(faults={"drop_after": 0.05, "error_after": 0.03, "garbage": 0.02})
 
@@ -105,5 +105,5 @@ def swarm(run: Run) -> None:
     run.await_closed(0.9)
 
 
-for letter in ("", "b", "c", "d", "e"):  # chance depends on the number of the row
-    row(f"F100{letter}", "several faults at once, by chance", group=GROUP, level="N", outage_s=60)(swarm)
+for suffix in ("", "b", "c", "d", "e"):  # the row number is part of the random seed
+    row(f"F100{suffix}", "a random sequence of 12 faults", group=GROUP, level="N", outage_s=60)(random_faults)

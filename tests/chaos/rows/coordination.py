@@ -1,4 +1,4 @@
-"""etcd fails, where leases and live settings are: orders go on by the last good settings, and read models when there are leases again."""
+"""etcd faults. Workers keep the last valid settings, and projectors resume once leases are available again."""
 
 from tests.chaos.matrix import row
 from tests.chaos.run import Run
@@ -8,18 +8,18 @@ GROUP = "coordination"
 
 
 def set_batch(run: Run, size: int) -> int:
-    """The exit code of the command that sets it."""
+    """Change the `batch` setting and return the command's exit code."""
     return run.command("settings", "set", f"batch={size}", "--reason", "a row of the fault matrix")
 
 
-@row("F87", "the store of settings and leases loses its leader, then two of its three members", group=GROUP, level="N")
+@row("F87", "etcd loses its leader, then its quorum", group=GROUP, level="N")
 def members_fail(run: Run) -> None:
     etcd = run.etcd
     assert etcd is not None
     with run.load(120, seconds=8):
         run.await_begun(5)
-        for harm in ("kill", "freeze", "cut_off"):
-            getattr(etcd.leader(), harm)()
+        for fault in ("kill", "freeze", "cut_off"):
+            getattr(etcd.leader(), fault)()
             run.struck()
             assert set_batch(run, 50 + run.injected) == 0
             etcd.recover()

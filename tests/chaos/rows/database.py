@@ -1,4 +1,4 @@
-"""The database dies, is restarted, is full of others, or is held up by them."""
+"""PostgreSQL faults: crashes, restarts, connection exhaustion and blocking transactions."""
 
 import signal
 from contextlib import ExitStack
@@ -9,13 +9,13 @@ from tests.faults import signals
 from tests.waiting import await_that
 
 GROUP = "database"
-DYING = ("error response during SSL exchange",)  # libpq of a server that is going down or coming up
+RESTART_ERRORS = ("error response during SSL exchange",)  # from libpq while the server starts or stops
 LAG = "SELECT coalesce(max(position), 0) - (SELECT coalesce(min(position), 0) FROM checkpoints) FROM events"
 
-PASSED = """
+PROJECTED_EVENT = """
     SELECT p.position, p.data FROM events p JOIN events c ON c.stream = p.stream AND c.type = 'OrderClosed'
     WHERE p.type = 'OrderPlaced' AND c.position <= (SELECT min(position) FROM checkpoints) LIMIT 1"""
-"""The first event of an order that nobody has to look at any more."""
+"""Select the first event of a closed order that all projections have processed."""
 
 
 @row("F14", "kill -9 of one PostgreSQL backend", group=GROUP, level="N")
@@ -27,7 +27,7 @@ def a_backend_dies(run: Run) -> None:
             run.struck(run.shop.cluster.kill_backend())
 
 
-@row("F15", "stop -m immediate, and start", group=GROUP, errors=DYING)
+@row("F15", "immediate shutdown and restart of PostgreSQL", group=GROUP, errors=RESTART_ERRORS)
 def stopped_immediately(run: Run) -> None:
     with run.load(60, seconds=2):
         for _ in range(2):
@@ -37,7 +37,7 @@ def stopped_immediately(run: Run) -> None:
             run.shop.cluster.start()
 
 
-@row("F15b", "stop -m fast, and start", group=GROUP, level="N")
+@row("F15b", "fast shutdown and restart of PostgreSQL", group=GROUP, level="N")
 def stopped_fast(run: Run) -> None:
     with run.load(40):
         run.await_begun(5)
@@ -47,7 +47,13 @@ def stopped_fast(run: Run) -> None:
         run.shop.cluster.start()
 
 
-@row("F16", "kill -9 of the postmaster, restarted among its orphans", group=GROUP, level="N", errors=DYING)
+@row(
+    "F16",
+    "kill -9 of the postmaster, then a restart with orphaned backends",
+    group=GROUP,
+    level="N",
+    errors=RESTART_ERRORS,
+)
 def the_postmaster_dies(run: Run) -> None:
     with run.load(60, seconds=2):
         for _ in range(2):
@@ -58,7 +64,7 @@ def the_postmaster_dies(run: Run) -> None:
 
 
 @row("F9", "SIGTERM while the database is down", group=GROUP, level="N", errors=("drain",))
-def asked_to_leave_without_a_database(run: Run) -> None:
+def sigterm_without_database(run: Run) -> None:
     with run.load(30):
         run.await_begun(5)
         run.shop.cluster.stop(immediate=True)
@@ -66,32 +72,32 @@ def asked_to_leave_without_a_database(run: Run) -> None:
             role = run.shop.role(name)
             role.ask(signal.SIGTERM)
             run.struck()
-            code = role.wait(14)  # the time of grace is 10 s
+            code = role.wait(14)  # the grace period is 10 s
             assert code in {0, 1}, f"{name} ended with {code}"
         run.shop.cluster.start()
         for name in ("worker-1", "relay", "projector"):
             run.shop.role(name).start()
 
 
-@row("F21", "others have taken every connection", group=GROUP, errors=("too many", "FATAL"))
-def crowded_out(run: Run) -> None:
+@row("F21", "other clients use all database connections", group=GROUP, errors=("too many", "FATAL"))
+def connections_exhausted(run: Run) -> None:
     run.shop.role("worker-1").kill()
     with run.load(30), run.shop.cluster.crowded() as taken:
         run.shop.role("worker-1").start()
         run.struck(taken)
         run.last(2)
-    run.notes.append("a worker started among them")
+    run.notes.append("a worker started with no free connections")
 
 
-@row("F22", "every connection of the pools is taken for a second at a time", group=GROUP, level="N")
+@row("F22", "pooled connections are held for 1 s at a time", group=GROUP, level="N")
 def pools_are_exhausted(run: Run) -> None:
     run.arm(f"holding_connection:sleep(1)@15%;seed={run.seed}")
     run.submit(30)
     run.await_closed(0.9)
 
 
-@row("F31", "a stranger writes and does not commit, in this database and in another", group=GROUP, level="N")
-def a_stranger_holds_its_transaction(run: Run) -> None:
+@row("F31", "other clients leave write transactions open, in this and another database", group=GROUP, level="N")
+def unrelated_open_transaction(run: Run) -> None:
     cluster = run.shop.cluster
     with ExitStack() as stack:
         for database in ("orderwright", "postgres"):
@@ -100,14 +106,14 @@ def a_stranger_holds_its_transaction(run: Run) -> None:
         run.submit(30)
         await_that(run.shop.observer.is_quiet, within_s=20)
         rows = run.ask(LAG)
-        assert rows, "the database did not answer"
+        assert rows, "the database did not respond"
         assert rows[0][0] == 0, f"the read models are {rows[0][0]} positions behind"
     with cluster.ask() as connection:
         connection.execute("DROP TABLE unrelated_table")
 
 
-@row("F31b", "one of ours holds the lock of the global order, and is cut off by a time-out", group=GROUP, level="N")
-def one_of_ours_hangs(run: Run) -> None:
+@row("F31b", "a worker hangs in a stock transaction while holding its locks", group=GROUP, level="N")
+def worker_hangs_in_transaction(run: Run) -> None:
     run.arm("before_stock_commit:hang@1", "worker-1")
     run.shop.role("worker-2").kill()
     with run.load(30):
@@ -117,8 +123,8 @@ def one_of_ours_hangs(run: Run) -> None:
     run.kill("worker-1")
 
 
-@row("F85", "the sessions that listen for wake-ups are ended", group=GROUP, level="N")
-def nobody_listens(run: Run) -> None:
+@row("F85", "the sessions that listen for wake-ups are terminated", group=GROUP, level="N")
+def listeners_terminated(run: Run) -> None:
     with run.load(40, seconds=2):
         for _ in range(4):
             run.last(0.4)
@@ -126,8 +132,8 @@ def nobody_listens(run: Run) -> None:
     assert run.injected, "no session of the broker was found"
 
 
-@row("F17", "a restart every few seconds, again and again", group=GROUP, level="N", outage_s=30, errors=DYING)
-def restarted_again_and_again(run: Run) -> None:
+@row("F17", "the database restarts every few seconds", group=GROUP, level="N", outage_s=30, errors=RESTART_ERRORS)
+def repeated_restarts(run: Run) -> None:
     cluster = run.shop.cluster
     with run.load(400 * LENGTH, seconds=50 * LENGTH):
         for number in range(10 * LENGTH):
@@ -137,7 +143,13 @@ def restarted_again_and_again(run: Run) -> None:
             cluster.start()
 
 
-@row("F18", "a restart of the database in the midst of recovery", group=GROUP, level="N", errors=DYING)
+@row(
+    "F18",
+    "the database restarts while a crashed worker's runs are recovered",
+    group=GROUP,
+    level="N",
+    errors=RESTART_ERRORS,
+)
 def during_recovery(run: Run) -> None:
     with run.load(60, seconds=2):
         for point in ("before_orphans", "after_wake_before_publish", "before_register", "before_disown", "after_sweep"):
@@ -190,29 +202,29 @@ def rebuilt_under_load(run: Run) -> None:
             "VACUUM FULL events",
             "VACUUM FULL step_runs",
             "REINDEX TABLE events",
-            "CREATE INDEX a_strangers ON events (type)",
-            "DROP INDEX a_strangers",
+            "CREATE INDEX unrelated_index ON events (type)",
+            "DROP INDEX unrelated_index",
         ):
             connection.execute(statement.encode())
             run.struck()
 
 
-@row("F57", "a stored event is damaged: the doctor names its position", group=GROUP, level="N")
-def damaged(run: Run) -> None:
+@row("F57", "a stored event is corrupted; `doctor` reports its position", group=GROUP, level="N")
+def corrupt_event(run: Run) -> None:
     run.submit(10)
-    await_that(lambda: bool(run.ask(PASSED)), within_s=60)
+    await_that(lambda: bool(run.ask(PROJECTED_EVENT)), within_s=60)
     with run.shop.cluster.ask() as connection:
-        found = connection.execute(PASSED).fetchone()
-        assert found is not None
-        position, data = found
+        result = connection.execute(PROJECTED_EVENT).fetchone()
+        assert result is not None
+        position, data = result
         before = connection.execute("SELECT max(position) FROM events WHERE position < %s", [position]).fetchone()
         assert before is not None
         connection.execute("ALTER TABLE events DISABLE TRIGGER USER")
         try:
             connection.execute("UPDATE events SET data = data - 'lines' WHERE position = %s", [position])
             run.struck()
-            said = run.shop.command_line.read("doctor", "--verify-all")
-            assert f"after position {before[0]} " in said, f"the doctor does not name the place: {said[-500:]}"
+            output = run.shop.command_line.read("doctor", "--verify-all")
+            assert f"after position {before[0]} " in output, f"doctor did not report the position: {output[-500:]}"
         finally:
             from psycopg.types.json import Jsonb
 

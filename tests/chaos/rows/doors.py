@@ -1,4 +1,4 @@
-"""The doors: clients that die or repeat themselves, orders over the broker, operators who get into each other's way."""
+"""Intake and CLI faults: crashing clients, duplicate submissions, malformed messages and concurrent operators."""
 
 import json
 from collections.abc import Sequence
@@ -12,28 +12,28 @@ from tests.chaos.run import Run
 from tests.waiting import await_that
 
 GROUP = "doors"
-ANSWERS = "shop_answers"
-DEAD = "SELECT id FROM dead_letters WHERE kind = 'run' AND state = 'open'"
+REPLY_QUEUE = "shop_answers"
+OPEN_DEAD_LETTERS = "SELECT id FROM dead_letters WHERE kind = 'run' AND state = 'open'"
 
 
-@row("F92", "five clients submit the same orders at once; a sixth other ones under the same keys", group=GROUP)
-def all_at_once(run: Run) -> None:
+@row("F92", "five clients submit the same orders; a sixth reuses their IDs", group=GROUP)
+def concurrent_submissions(run: Run) -> None:
     shop, orders = run.shop, run.make(30)
     file = shop.folder / f"{run.row.number}.jsonl"
     file.write_text("".join(json.dumps(order) + "\n" for order in orders), encoding="utf-8")
     running = [shop.command_line.begin("submit", str(file), "--batch", "7") for _ in range(5)]
     run.struck(5)
-    codes = [one.wait(60) for one in running]
+    codes = [process.wait(60) for process in running]
     assert codes == [0] * 5, f"exit codes {codes}"
     shop.history.tell(orders, "acknowledged")
-    other = [{**order, "note": "something else"} for order in orders]
-    file.write_text("".join(json.dumps(order) + "\n" for order in other), encoding="utf-8")
+    conflicting = [{**order, "note": "something else"} for order in orders]
+    file.write_text("".join(json.dumps(order) + "\n" for order in conflicting), encoding="utf-8")
     run.struck()
-    assert run.command("submit", str(file)) == 1, "other content under a known key was accepted"
+    assert run.command("submit", str(file)) == 1, "a different order was accepted under an existing ID"
     run.await_closed(1)
 
 
-@row("F93", "clients die before they are answered", group=GROUP)
+@row("F93", "clients crash before they get a response", group=GROUP)
 def clients_die(run: Run) -> None:
     for plan in ("before_accept:kill@2", "after_accept_before_announce:kill@2", "after_store_append:kill@3"):
         orders = run.make(30)
@@ -47,16 +47,16 @@ def clients_die(run: Run) -> None:
 
 
 def publish(run: Run, orders: Sequence[Order]) -> None:
-    """Orders over the broker, as a program in any language would that waits for answers."""
+    """Publish orders with a reply queue, as an external producer would."""
     broker = connect(BrokerSettings(url="pgmq://", dsn=run.shop.dsn, dead_queue="ow_dead"))
-    broker.declare([ANSWERS])
+    broker.declare([REPLY_QUEUE])
     publisher = broker.publisher()
     run.shop.history.tell(orders, "unknown")
     try:
         bodies = [json.dumps(order).encode() for order in orders]
         publisher.publish(
             [
-                Outbound(queue="ow_orders", body=body, message_id=order["order_id"], reply_to=ANSWERS)
+                Outbound(queue="ow_orders", body=body, message_id=order["order_id"], reply_to=REPLY_QUEUE)
                 for order, body in zip(orders, bodies, strict=True)
             ]
         )
@@ -64,7 +64,7 @@ def publish(run: Run, orders: Sequence[Order]) -> None:
         publisher.close()
 
 
-@row("F93b", "the door for orders over the broker dies before and after its commit", group=GROUP)
+@row("F93b", "the intake consumer crashes before and after its commit", group=GROUP)
 def intake_dies(run: Run) -> None:
     plan = f"after_accept_before_reply:kill@15%;seed={run.seed},after_reply_before_ack:kill@5%,before_accept:kill@10%"
     run.arm(plan, "intake")
@@ -74,8 +74,8 @@ def intake_dies(run: Run) -> None:
     run.await_closed(1)
 
 
-@row("F54", "hostile bytes in the queue for orders; the keeper dies over them", group=GROUP, letters=True)
-def hostile(run: Run) -> None:
+@row("F54", "malformed order messages arrive while the dead-letter consumer crashes", group=GROUP, letters=True)
+def malformed_messages(run: Run) -> None:
     run.arm(f"before_bury:kill@30%;seed={run.seed},after_bury_before_ack:kill@30%", "keeper")
     broker = connect(BrokerSettings(url="pgmq://", dsn=run.shop.dsn, dead_queue="ow_dead"))
     publisher = broker.publisher()
@@ -88,8 +88,8 @@ def hostile(run: Run) -> None:
         publisher.close()
     run.struck(len(bodies))
     run.submit(10)
-    kept = "SELECT count(*) FROM dead_letters WHERE kind = 'message'"
-    await_that(lambda: bool((rows := run.ask(kept)) and rows[0][0] >= len(bodies)), within_s=60)
+    dead_messages = "SELECT count(*) FROM dead_letters WHERE kind = 'message'"
+    await_that(lambda: bool((rows := run.ask(dead_messages)) and rows[0][0] >= len(bodies)), within_s=60)
     run.await_closed(1)
 
 
@@ -106,15 +106,15 @@ def two_operators(run: Run) -> None:
         run.shop.history.plant(order["order_id"])
     run.arm(",".join(f"in_turn:raise@key={order['order_id']}" for order in orders))
     run.submit_these(orders)
-    await_that(lambda: len(run.ask(DEAD)) == len(orders), within_s=60)
+    await_that(lambda: len(run.ask(OPEN_DEAD_LETTERS)) == len(orders), within_s=60)
     run.heal()
     options = ["--all-matching", "--reason", "two at once", "--yes"]
     running = [
         run.shop.command_line.begin("dlq", action, *options) for action in ("retry", "discard", "retry", "discard")
     ]
     run.struck(len(running))
-    for one in running:
-        one.wait(60)
+    for process in running:
+        process.wait(60)
     discarded = "SELECT count(*) FROM dead_letters WHERE kind = 'run' AND state = 'discarded'"
     run.notes.append(f"{run.ask(discarded)[0][0]} of 6 were discarded first")
     run.command("dlq", "restore", "state=discarded", "kind=run", *options)
@@ -122,14 +122,14 @@ def two_operators(run: Run) -> None:
     run.await_closed(1)
 
 
-@row("F91b", "a person's command dies before its commit, and is given again", group=GROUP)
+@row("F91b", "a CLI command crashes before its commit and is repeated", group=GROUP)
 def commands_die(run: Run) -> None:
     run.shop.behave(latency={"fixed_ms": 500})
     with run.load(8) as orders:
         run.await_begun(4)
         for order in orders[:4]:
             arguments = ("orders", "cancel", order["order_id"], "--command-id", f"cancel {order['order_id']}")
-            dead = run.shop.command_line.begin(*arguments, **run.fail_points("before_command:kill"))
-            assert dead.wait(60) in {-9, 3, 0}
+            crashed = run.shop.command_line.begin(*arguments, **run.fail_points("before_command:kill"))
+            assert crashed.wait(60) in {-9, 3, 0}
             assert run.command(*arguments) in {0, 3}
     run.await_closed(1)

@@ -1,4 +1,4 @@
-"""The outside world is slow, down, flapping, forgetful, or answers nonsense. Nobody may be charged twice for it."""
+"""External service faults: latency, outages, expired idempotency keys, and lost or malformed responses."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -10,30 +10,32 @@ from tests.faults import signals
 from tests.waiting import await_that
 
 GROUP = "gateway"
-DEAD = "SELECT order_id FROM step_runs WHERE state = 'dead'"
+DEAD_RUNS = "SELECT order_id FROM step_runs WHERE state = 'dead'"
 PAYMENT = ("authorize", "capture", "void")
 
 
-def of_payment(**faults: float) -> dict[str, dict[str, float]]:
+def payment_faults(**faults: float) -> dict[str, dict[str, float]]:
     return dict.fromkeys(PAYMENT, faults)
 
 
-def calls(run: Run, *operations: str) -> int:
-    """How often the simulator was asked for these operations, by its own books."""
+def count_calls(run: Run, *operations: str) -> int:
+    """Count the calls to these operations in the simulator's ledger."""
     import sqlite3
     from contextlib import closing
 
-    with closing(sqlite3.connect(f"file:{run.shop.ledger}?mode=ro", uri=True)) as books:
-        marks = ",".join("?" * len(operations))
-        found = books.execute(f"SELECT count(*) FROM calls WHERE operation IN ({marks})", operations).fetchone()
-    return int(found[0])
+    with closing(sqlite3.connect(f"file:{run.shop.ledger}?mode=ro", uri=True)) as ledger:
+        placeholders = ",".join("?" * len(operations))
+        result = ledger.execute(
+            f"SELECT count(*) FROM calls WHERE operation IN ({placeholders})", operations
+        ).fetchone()
+    return int(result[0])
 
 
-def nobody_died(run: Run) -> None:
-    assert run.ask(DEAD) == [], "the outage has made dead letters"
+def assert_no_dead_letters(run: Run) -> None:
+    assert run.ask(DEAD_RUNS) == [], "the outage created dead letters"
 
 
-@row("F66", "the carrier takes 10 s for an answer", group=GROUP, level="N")
+@row("F66", "the carrier takes 10 s to respond", group=GROUP, level="N")
 def slow_carrier(run: Run) -> None:
     run.shop.behave(latency_of={"label": {"fixed_ms": 10_000}})
     orders = run.submit(30)
@@ -42,25 +44,25 @@ def slow_carrier(run: Run) -> None:
     await_that(lambda: bool((rows := run.ask(paid)) and rows[0][0] >= 0.8 * len(orders)), within_s=15)
     run.shop.behave(**run.shop.behaviour, latency_of={})
     run.await_closed(1)
-    nobody_died(run)
+    assert_no_dead_letters(run)
 
 
-@row("F67", "the payment gateway answers 500 to everything for 6 s", group=GROUP, level="N", outage_s=30)
-def down(run: Run) -> None:
-    before = calls(run, *PAYMENT)
-    run.shop.behave(faults_of=of_payment(error_before=1.0))
+@row("F67", "the payment gateway returns only HTTP 500 for 6 s", group=GROUP, level="N", outage_s=30)
+def payment_outage(run: Run) -> None:
+    before = count_calls(run, *PAYMENT)
+    run.shop.behave(faults_of=payment_faults(error_before=1.0))
     run.submit(60)
     run.struck()
     run.last(5)
-    asked = calls(run, *PAYMENT) - before
-    run.notes.append(f"{asked} calls while it was down")
+    call_count = count_calls(run, *PAYMENT) - before
+    run.notes.append(f"{call_count} calls while it was down")
     run.shop.behave(faults_of={})
     run.await_closed(1)
-    nobody_died(run)
+    assert_no_dead_letters(run)
 
 
-@row("F67b", "the whole outside world is down for some seconds, and back", group=GROUP, level="N", outage_s=30)
-def gone(run: Run) -> None:
+@row("F67b", "all external services are down for 4 s", group=GROUP, level="N", outage_s=30)
+def all_services_down(run: Run) -> None:
     with run.load(40):
         run.await_begun(3)
         run.shop.simulator.kill()
@@ -68,73 +70,75 @@ def gone(run: Run) -> None:
         run.last(4)
         run.shop.simulator.start()
     run.await_closed(1)
-    nobody_died(run)
+    assert_no_dead_letters(run)
 
 
-@row("F71", "the gateway has acted, and a third of its answers is lost", group=GROUP)
-def lost_answers(run: Run) -> None:
+@row("F71", "30% of responses are lost after the operation succeeded", group=GROUP)
+def lost_responses(run: Run) -> None:
     run.shop.behave(faults={"drop_after": 0.3})
     run.struck()
     run.submit(40)
     run.await_closed(0.9)
 
 
-@row("F72", "500 after acting, garbage, dripping answers", group=GROUP, errors=("dead letter",))
-def nonsense(run: Run) -> None:
+@row(
+    "F72", "HTTP 500 after success, malformed responses and slow response bodies", group=GROUP, errors=("dead letter",)
+)
+def bad_responses(run: Run) -> None:
     run.shop.behave(faults={"error_after": 0.1, "garbage": 0.1, "drip": 0.03, "error_before": 0.05})
     run.struck()
     run.submit(40)
     run.await_closed(0.9)
 
 
-@row("F73", "429 with Retry-After, for all workers", group=GROUP, level="N")
-def too_many(run: Run) -> None:
+@row("F73", "HTTP 429 with Retry-After", group=GROUP, level="N")
+def rate_limited(run: Run) -> None:
     run.shop.behave(retry_after_s=3, faults_of={"authorize": {"too_many": 1.0}})
-    before = calls(run, "authorize")
+    before = count_calls(run, "authorize")
     run.submit(40)
     run.struck()
     run.last(2)
-    asked = calls(run, "authorize") - before
-    run.notes.append(f"{asked} calls within the 3 s for which none was welcome")
+    call_count = count_calls(run, "authorize") - before
+    run.notes.append(f"{call_count} calls during the 3 s Retry-After period")
     run.shop.behave(faults_of={})
     run.await_closed(1)
-    nobody_died(run)
-    assert asked <= 80, f"{asked} calls though it was told to wait"
+    assert_no_dead_letters(run)
+    assert call_count <= 80, f"{call_count} calls despite Retry-After"
 
 
-@row("F70", "six workers at the moment when the breaker is half open", group=GROUP, level="N", outage_s=30)
+@row("F70", "six workers share a half-open circuit breaker", group=GROUP, level="N", outage_s=30)
 def half_open(run: Run) -> None:
-    with more_workers(run, 4):
-        run.shop.behave(faults_of=of_payment(error_before=1.0))
+    with extra_workers(run, 4):
+        run.shop.behave(faults_of=payment_faults(error_before=1.0))
         run.submit(80)
         run.struck()
         run.last(5)
-        before = calls(run, *PAYMENT)
+        before = count_calls(run, *PAYMENT)
         run.last(4)
-        probes = calls(run, *PAYMENT) - before
+        probes = count_calls(run, *PAYMENT) - before
         run.notes.append(f"{probes} probes of 6 workers in 4 s")
         run.shop.behave(faults_of={})
         run.await_closed(1)
-    nobody_died(run)
-    assert probes <= 40, f"{probes} calls in 4 s to a dependency that is down"
+    assert_no_dead_letters(run)
+    assert probes <= 40, f"{probes} calls in 4 s to a service that is down"
 
 
 @contextmanager
-def more_workers(run: Run, count: int) -> Iterator[None]:
-    more = [run.shop.add(f"worker-{number}") for number in range(3, 3 + count)]
-    for role in more:
+def extra_workers(run: Run, count: int) -> Iterator[None]:
+    workers = [run.shop.add(f"worker-{number}") for number in range(3, 3 + count)]
+    for role in workers:
         role.start()
     try:
         yield
-        for role in more:
+        for role in workers:
             assert role.stop() == 0
     finally:
-        for role in more:
+        for role in workers:
             role.kill()
             run.shop.roles.remove(role)
 
 
-@row("F81", "a compensation fails again and again", group=GROUP, level="N", outage_s=30)
+@row("F81", "voiding an authorization fails repeatedly", group=GROUP, level="N", outage_s=30)
 def void_fails(run: Run) -> None:
     run.shop.behave(faults_of={"void": {"error_before": 1.0}}, latency_of={"label": {"fixed_ms": 800}})
     with run.load(12) as orders:
@@ -143,11 +147,11 @@ def void_fails(run: Run) -> None:
     run.last(3)
     run.shop.behave(faults_of={}, latency_of={})
     run.await_closed(1)
-    nobody_died(run)
+    assert_no_dead_letters(run)
 
 
-@row("F80", "cancellations race with captures and hand-overs", group=GROUP, level="N")
-def cancelled_in_time_or_not(run: Run) -> None:
+@row("F80", "cancellations race with captures and handovers", group=GROUP, level="N")
+def cancellation_race(run: Run) -> None:
     with run.load(24, seconds=2) as orders:
         run.await_begun(2)
         cancel(run, orders)
@@ -155,18 +159,18 @@ def cancelled_in_time_or_not(run: Run) -> None:
 
 
 def cancel(run: Run, orders: list[Order]) -> None:
-    """Several at once, as if by several people."""
+    """Cancel the orders with up to six concurrent commands."""
     running = []
     for order in orders:
         running.append(run.shop.command_line.begin("orders", "cancel", order["order_id"], "--reason", "customer"))
         run.struck()
         if len(running) >= 6:
             running.pop(0).wait(60)
-    for one in running:
-        one.wait(60)
+    for process in running:
+        process.wait(60)
 
 
-@row("F78", "fifty orders want the last unit", group=GROUP)
+@row("F78", "50 orders compete for the last unit", group=GROUP)
 def the_last_unit(run: Run) -> None:
     sku = f"LAST-{run.seed}"
     run.shop.operator.receive([("EAST", sku, 1)])
@@ -177,26 +181,26 @@ def the_last_unit(run: Run) -> None:
     run.submit_these(orders)
     run.struck(len(orders))
     run.await_closed(1)
-    gone = run.ask(f"SELECT count(*) FROM events WHERE stream = 'stock-EAST+{sku}' AND type = 'StockAllocated'")
-    assert gone == [(1,)], f"the last unit was allocated {gone} times"
+    allocations = run.ask(f"SELECT count(*) FROM events WHERE stream = 'stock-EAST+{sku}' AND type = 'StockAllocated'")
+    assert allocations == [(1,)], f"the last unit was allocated {allocations} times"
 
 
 @row("F68", "the gateway flaps: two seconds up, two seconds down", group=GROUP, level="N", outage_s=40)
 def flapping(run: Run) -> None:
     with run.load(100, seconds=12):
         for _ in range(4):
-            run.shop.behave(faults_of=of_payment(error_before=1.0))
+            run.shop.behave(faults_of=payment_faults(error_before=1.0))
             run.struck()
             run.last(2)
             run.shop.behave(faults_of={})
             run.last(2)
     run.await_closed(1)
-    nobody_died(run)
+    assert_no_dead_letters(run)
 
 
 @row("F69", "a worker dies while it holds a permit of the half-open breaker", group=GROUP, level="N", outage_s=40)
 def dies_with_a_permit(run: Run) -> None:
-    run.shop.behave(faults_of=of_payment(error_before=1.0))
+    run.shop.behave(faults_of=payment_faults(error_before=1.0))
     run.submit(40)
     run.last(3)
     run.arm("before_call:kill@1")
@@ -205,31 +209,31 @@ def dies_with_a_permit(run: Run) -> None:
     run.last(2)
     run.shop.behave(faults_of={})
     run.await_closed(1)
-    nobody_died(run)
+    assert_no_dead_letters(run)
 
 
 @row(
     "F74",
-    "the gateway forgets its keys, and has lost answers",
+    "responses are lost and the gateway's idempotency keys expire",
     group=GROUP,
     level="N",
     letters=True,
     errors=("dead letter",),
 )
-def amnesia(run: Run) -> None:
+def expired_keys(run: Run) -> None:
     run.shop.behave(key_ttl_s=0.3, inquiry_ttl_s=3600.0, faults_of={"capture": {"drop_after": 0.4}})
     run.submit(30)
     run.struck()
     run.await_closed(0.9)
 
 
-@row("F79", "a hot article: 400 orders of one SKU at once", group=GROUP, level="N")
-def hot(run: Run) -> None:
+@row("F79", "400 concurrent orders for one SKU", group=GROUP, level="N")
+def hot_sku(run: Run) -> None:
     orders = run.make(400)
     for order in orders:
         order["lines"] = [{"sku": "TEA", "quantity": 1, "amount": 500, "name": "Tea"}]
         order.update(shipping=490, total=990)
-    with more_workers(run, 2):
+    with extra_workers(run, 2):
         run.submit_these(orders, seconds=2)
         run.struck(len(orders))
         run.await_closed(1, within_s=90)
@@ -237,7 +241,7 @@ def hot(run: Run) -> None:
 
 @row(
     "F90",
-    "dozens of dead letters are retried by one command while the gateway is down",
+    "dead letters are retried in bulk while the gateway is down",
     group=GROUP,
     level="N",
     letters=True,
@@ -248,20 +252,20 @@ def retried_in_an_outage(run: Run) -> None:
     orders = run.make(30 * LENGTH)
     run.arm("in_turn:raise")
     run.submit_these(orders)
-    await_that(lambda: len(run.ask(DEAD)) >= len(orders), within_s=180 * LENGTH)
+    await_that(lambda: len(run.ask(DEAD_RUNS)) >= len(orders), within_s=180 * LENGTH)
     run.arm("none")
-    run.shop.behave(faults_of=of_payment(error_before=1.0))
-    before = calls(run, *PAYMENT)
+    run.shop.behave(faults_of=payment_faults(error_before=1.0))
+    before = count_calls(run, *PAYMENT)
     assert run.command("dlq", "retry", "state=open", "--all-matching", "--reason", "too early", "--yes") == 0
     run.struck(len(orders))
     run.last(5)
-    run.notes.append(f"{calls(run, *PAYMENT) - before} calls while it was down")
+    run.notes.append(f"{count_calls(run, *PAYMENT) - before} calls while it was down")
     run.shop.behave(faults_of={})
     run.await_closed(1)
 
 
 @row("F77", "the carrier gives one tracking number to two orders", group=GROUP, level="N", doubled_numbers=True)
-def doubled_numbers(run: Run) -> None:
+def duplicate_tracking_numbers(run: Run) -> None:
     run.shop.behave(same_tracking_share=0.2)
     run.submit(30)
     run.await_closed(1)
@@ -269,14 +273,14 @@ def doubled_numbers(run: Run) -> None:
         "SELECT count(*) FROM (SELECT FROM events WHERE type = 'LabelPurchased'"
         " GROUP BY data->>'tracking' HAVING count(*) > 1) AS t"
     )
-    [(doubled,)] = run.ask(query)
-    run.struck(doubled)
-    said = run.shop.command_line.read("doctor", "--verify-all")
-    assert "the carrier issued tracking number" in said, f"the doctor does not name the parcels: {said[-500:]}"
+    [(duplicates,)] = run.ask(query)
+    run.struck(duplicates)
+    output = run.shop.command_line.read("doctor", "--verify-all")
+    assert "the carrier issued tracking number" in output, f"doctor did not report the duplicates: {output[-500:]}"
 
 
-@row("F13", "a thread keeps the processor for 5 s: the lease is lost, and nothing else", group=GROUP, level="N")
-def starved(run: Run) -> None:
+@row("F13", "a thread monopolizes a worker's CPU for longer than the lease", group=GROUP, level="N")
+def cpu_starvation(run: Run) -> None:
     run.shop.behave(latency={"fixed_ms": 100})
     run.arm("before_call:spin(5)@5;times=1", "worker-1")
     run.shop.role("worker-2").kill()
@@ -286,7 +290,7 @@ def starved(run: Run) -> None:
     run.await_closed(1)
 
 
-@row("F12", "frozen exactly between decision and commit, past the lease", group=GROUP, level="N")
+@row("F12", "a worker freezes before its commit until its lease expires", group=GROUP, level="N")
 def frozen_before_the_commit(run: Run) -> None:
     run.arm("before_store_append:sleep(5)@2;times=1,before_stock_commit:sleep(5)@1;times=1", "worker-1")
     with run.load(40):

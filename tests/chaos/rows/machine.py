@@ -1,4 +1,4 @@
-"""What happens to the machines below: packets get lost, the disk is full, clocks jump. Where this takes root, others skip the row."""
+"""Host faults: packet loss, a full disk, power loss and clock jumps. Rows that need root are skipped without it."""
 
 import subprocess
 import sys
@@ -30,39 +30,46 @@ except psycopg.OperationalError:
 """
 
 
-@row("F26", "packets get lost between a worker and everything else; another takes over", group="network", level="N")
+@row("F26", "all packets of one worker are dropped; another takes over", group="network", level="N")
 def packets_are_lost(run: Run) -> None:
     if reason := islands.why_not():
         raise NotHere(reason)
     shop, worker = run.shop, run.shop.role("worker-1")
-    with islands.Island() as island:
-        island.bridge(shop.cluster.port, shop.gateway_port)
-        worker.restart(**island.environment, DATABASE_URL=shop.dsn, ORDERWRIGHT_GATEWAY_URL=shop.gateway_url)
+    with islands.Island() as namespace:
+        namespace.bridge(shop.cluster.port, shop.gateway_port)
+        worker.restart(**namespace.environment, DATABASE_URL=shop.dsn, ORDERWRIGHT_GATEWAY_URL=shop.gateway_url)
         shop.behave(latency={"fixed_ms": 300})
-        with run.load(40), _probe(island, shop.dsn) as probe:
+        with run.load(40), _probe(namespace, shop.dsn) as probe:
             run.await_begun(1)
-            took = run.take_over_s("worker-1", island.lose, within_s=3 * LEASE_S)
+            took = run.take_over_s("worker-1", namespace.lose, within_s=3 * LEASE_S)
             run.struck()
             failed_after_s = float(probe.communicate("go\n", timeout=30)[0])
             run.await_closed(0.9)
-            island.heal()
+            namespace.heal()
         worker.restart()
     run.notes.append(f"a statement failed after {failed_after_s:.1f} s")
     assert failed_after_s <= TCP_USER_TIMEOUT_S + 1.5, f"a statement waited for {failed_after_s:.1f} s"
     assert took <= LEASE_S + 2.5, f"taken over only after {took:.1f} s"
 
 
-def _probe(island: islands.Island, dsn: str) -> "subprocess.Popen[str]":
-    """A session of the island that has our time limits and nobody who watches it; waits for a line."""
+def _probe(namespace: islands.Island, dsn: str) -> "subprocess.Popen[str]":
+    """Connect from the network namespace with only a TCP timeout. The probe runs a query after a line on stdin."""
     limited = make_conninfo(dsn, tcp_user_timeout=int(TCP_USER_TIMEOUT_S * 1000))
-    command = [*island.prefix, sys.executable, "-c", PROBE, limited]
+    command = [*namespace.prefix, sys.executable, "-c", PROBE, limited]
     probe = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
     assert probe.stdout is not None
-    assert probe.stdout.readline() == "there\n", "the probe found no database"
+    assert probe.stdout.readline() == "there\n", "the probe could not connect to the database"
     return probe
 
 
-@row("F29", "the database's disk is full, log included", group="disk", level="N", errors=("disk", "space"), outage_s=60)
+@row(
+    "F29",
+    "the disk with the database and its WAL is full",
+    group="disk",
+    level="N",
+    errors=("disk", "space"),
+    outage_s=60,
+)
 def full_disk(run: Run) -> None:
     cluster = run.shop.cluster
     with run.load(60, seconds=3):
@@ -71,14 +78,14 @@ def full_disk(run: Run) -> None:
             run.struck()
             run.last(8)
             run.notes.append(f"{free_bytes(cluster.folder)} bytes were free")
-            ended = not cluster.runs()
-        if ended:
-            run.notes.append("the server ended, and was started again")
+            crashed = not cluster.runs()
+        if crashed:
+            run.notes.append("the server crashed and was restarted")
             cluster.start()
     run.await_closed(0.9)
 
 
-@row("F97", "power loss: what was not synchronized is gone from the disk", group="power", level="R", outage_s=60)
+@row("F97", "a power loss discards writes that were not fsynced", group="power", level="R", outage_s=60)
 def power_loss(run: Run) -> None:
     disk, cluster = run.disk, run.shop.cluster
     assert disk is not None
@@ -94,7 +101,7 @@ def power_loss(run: Run) -> None:
     run.await_closed(0.9)
 
 
-@row("F82", "the clocks of workers and relay jump by hours, within their leases", group="workers", level="N")
+@row("F82", "worker and relay clocks jump by hours", group="workers", level="N")
 def clocks_jump(run: Run) -> None:
     names = ("worker-1", "worker-2", "relay")
     clocks = [Clock(run.shop.folder / f"{name}.clock") for name in names]
@@ -116,12 +123,12 @@ def clocks_jump(run: Run) -> None:
 @row("F83", "the database's clock jumps by 40 s, and back by 20 s", group="clock", level="N")
 def the_servers_clock_jumps(run: Run) -> None:
     assert run.clock is not None
-    began = _ahead_s(run)
+    initial_offset_s = _ahead_s(run)
     with run.load(60, seconds=4):
         run.await_begun(5)
         for to_s in (40, 20):
             run.clock.jump(to_s)
-            await_that(partial(_is_ahead, run, began + to_s), within_s=20)
+            await_that(partial(_is_ahead, run, initial_offset_s + to_s), within_s=20)
             run.struck()
             run.last(2)
     run.await_closed(0.9)
@@ -132,6 +139,6 @@ def _is_ahead(run: Run, seconds: float) -> bool:
 
 
 def _ahead_s(run: Run) -> float:
-    """How far the server is ahead of us; far off if it does not answer."""
+    """Return the database clock's offset from ours, or minus one hour if the database is unavailable."""
     rows = run.ask("SELECT extract(epoch FROM clock_timestamp())")
     return float(rows[0][0]) - time() if rows else -HOUR_S

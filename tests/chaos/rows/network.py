@@ -1,4 +1,4 @@
-"""Between the processes: silence, lost answers, cuts, slowness. Worker-1 and the relay reach everything through the proxies."""
+"""Network faults, injected by the TCP proxies through which worker-1 and the relay connect."""
 
 from datetime import UTC, datetime
 
@@ -9,8 +9,8 @@ from tests.chaos.run import Run
 GROUP = "network"
 
 
-@row("F19", "the answer to a commit is lost", group=GROUP)
-def lost_answers(run: Run) -> None:
+@row("F19", "the response to a commit is lost", group=GROUP)
+def lost_responses(run: Run) -> None:
     proxy = run.shop.proxies["database"]
     with run.load(60, seconds=3):
         for _ in range(8):
@@ -21,8 +21,8 @@ def lost_answers(run: Run) -> None:
             run.struck()
 
 
-@row("F19b", "the connection is cut within an answer", group=GROUP)
-def cut_answers(run: Run) -> None:
+@row("F19b", "database responses are truncated", group=GROUP)
+def truncated_responses(run: Run) -> None:
     proxy = run.shop.proxies["database"]
     with run.load(60, seconds=3):
         for _ in range(10):
@@ -33,7 +33,7 @@ def cut_answers(run: Run) -> None:
             run.struck(proxy.cut - before)
 
 
-@row("F25", "a worker is cut off from the database in silence; another takes over", group=GROUP)
+@row("F25", "network partition between a worker and the database; another takes over", group=GROUP)
 def partitioned(run: Run) -> None:
     proxy = run.shop.proxies["database"]
     run.shop.behave(latency={"fixed_ms": 300})
@@ -46,7 +46,7 @@ def partitioned(run: Run) -> None:
     assert took <= LEASE_S + 2.5, f"taken over only after {took:.1f} s"
 
 
-@row("F27", "requests arrive, answers are lost, for a while", group=GROUP, level="N")
+@row("F27", "one-way partition: database requests arrive but responses are lost", group=GROUP, level="N")
 def asymmetric(run: Run) -> None:
     proxy = run.shop.proxies["database"]
     with run.load(60, seconds=4):
@@ -58,7 +58,7 @@ def asymmetric(run: Run) -> None:
             run.last(0.5)
 
 
-@row("F28", "resets in mid result, again and again", group=GROUP, level="N")
+@row("F28", "database connections are reset repeatedly", group=GROUP, level="N")
 def reset(run: Run) -> None:
     proxy = run.shop.proxies["database"]
     with run.load(100, seconds=6):
@@ -75,20 +75,20 @@ def slow(run: Run) -> None:
     run.await_closed(1, within_s=60)
 
 
-@row("F66b", "the way to the gateway is silent", group=GROUP, level="N")
-def silent_gateway(run: Run) -> None:
+@row("F66b", "network partition between a worker and the gateway", group=GROUP, level="N")
+def gateway_partition(run: Run) -> None:
     run.shop.role("worker-2").kill()
     with run.load(40):
         run.await_begun(1)
         run.shop.proxies["gateway"].blackhole()
         run.struck()
         run.last(3)
-        run.shop.history.mark("way open", datetime.now(UTC).isoformat())
+        run.shop.history.mark("gateway reachable", datetime.now(UTC).isoformat())
         run.shop.proxies["gateway"].heal()
 
 
-@row("F71b", "answers of the gateway are cut off", group=GROUP)
-def cut_gateway(run: Run) -> None:
+@row("F71b", "gateway responses are truncated", group=GROUP)
+def truncated_gateway_responses(run: Run) -> None:
     proxy = run.shop.proxies["gateway"]
     run.shop.role("worker-2").kill()
     with run.load(40, seconds=2):

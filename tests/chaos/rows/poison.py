@@ -1,6 +1,6 @@
-"""Orders that break whoever takes them: only they may die of it, and a person can bring them back.
+"""Poison orders, which make a worker fail, crash or hang. Only these orders may become dead letters.
 
-Attempts are four in this group, so that an order is given up in seconds. After the fault every dead letter is retried, and must end well.
+This group allows four attempts to keep the rows short. Once the fault is removed, a retry must succeed.
 """
 
 from tests.chaos.load import Order
@@ -9,30 +9,30 @@ from tests.chaos.run import Run
 from tests.waiting import await_that
 
 GROUP = "poison"
-DEAD = "SELECT order_id FROM step_runs WHERE state = 'dead' ORDER BY order_id"
+DEAD_RUNS = "SELECT order_id FROM step_runs WHERE state = 'dead' ORDER BY order_id"
 
 
-def bring_back(run: Run, guilty: list[str]) -> None:
-    """Exactly the guilty are dead letters; without the fault, a retry ends them like all others."""
-    await_that(lambda: {order_id for (order_id,) in run.ask(DEAD)} >= set(guilty), within_s=120)
-    run.await_closed((len(run.orders) - len(guilty)) / len(run.orders))
-    assert [order_id for (order_id,) in run.ask(DEAD)] == guilty, "others died, too"
+def check_and_retry(run: Run, poison_ids: list[str]) -> None:
+    """Assert that only the poison orders are dead letters, then remove the fault and retry them."""
+    await_that(lambda: {order_id for (order_id,) in run.ask(DEAD_RUNS)} >= set(poison_ids), within_s=120)
+    run.await_closed((len(run.orders) - len(poison_ids)) / len(run.orders))
+    assert [order_id for (order_id,) in run.ask(DEAD_RUNS)] == poison_ids, "healthy orders became dead letters"
     run.heal()
-    for order_id in guilty:
+    for order_id in poison_ids:
         assert (
             run.command("dlq", "retry", f"order={order_id}", "--all-matching", "--reason", "the fault is gone", "--yes")
             == 0
         )
 
 
-def poisoned(run: Run, action: str, count: int = 1) -> tuple[list[Order], list[str]]:
-    """A load in which some orders do this to whoever decides about them."""
+def make_poison_load(run: Run, action: str, count: int = 1) -> tuple[list[Order], list[str]]:
+    """Generate orders of which `count` trigger the failpoint `action`. Return all orders and the poison IDs."""
     orders = run.make(40)
-    guilty = sorted(order["order_id"] for order in run.chance.sample(orders, count))
-    for order_id in guilty:
+    poison_ids = sorted(order["order_id"] for order in run.chance.sample(orders, count))
+    for order_id in poison_ids:
         run.shop.history.plant(order_id)
-    run.arm(",".join(f"{action}@key={order_id}" for order_id in guilty))
-    return orders, guilty
+    run.arm(",".join(f"{action}@key={order_id}" for order_id in poison_ids))
+    return orders, poison_ids
 
 
 @row(
@@ -43,57 +43,64 @@ def poisoned(run: Run, action: str, count: int = 1) -> tuple[list[Order], list[s
     errors=("dead letter", "failed to process order", "one order at a time"),
 )
 def always_fails(run: Run) -> None:
-    orders, guilty = poisoned(run, "in_turn:raise", count=2)
+    orders, poison_ids = make_poison_load(run, "in_turn:raise", count=2)
     run.submit_these(orders)
-    bring_back(run, guilty)
+    check_and_retry(run, poison_ids)
 
 
 @row("F51b", "an order whose calls always fail", group=GROUP, level="N", errors=("dead letter",))
 def calls_always_fail(run: Run) -> None:
-    orders, guilty = poisoned(run, "after_call_before_commit:drop-response", count=2)
+    orders, poison_ids = make_poison_load(run, "after_call_before_commit:drop-response", count=2)
     run.submit_these(orders)
-    bring_back(run, guilty)
+    check_and_retry(run, poison_ids)
 
 
-@row("F52", "an order that kills whoever decides about it", group=GROUP, errors=("dead letter",), outage_s=60)
+@row("F52", "an order crashes the worker that handles it", group=GROUP, errors=("dead letter",), outage_s=60)
 def kills_its_worker(run: Run) -> None:
-    orders, guilty = poisoned(run, "in_turn:kill")
+    orders, poison_ids = make_poison_load(run, "in_turn:kill")
     run.submit_these(orders)
-    bring_back(run, guilty)
+    check_and_retry(run, poison_ids)
 
 
 @row(
     "F52c",
-    "an order that kills whoever looks at it",
+    "an order crashes the worker before its handler runs",
     group=GROUP,
     level="N",
     errors=("dead letter", "crashes workers"),
     outage_s=90,
 )
-def kills_who_looks(run: Run) -> None:
-    orders, guilty = poisoned(run, "before_turn:kill")
+def crashes_before_handler(run: Run) -> None:
+    orders, poison_ids = make_poison_load(run, "before_turn:kill")
     run.submit_these(orders)
-    bring_back(run, guilty)
+    check_and_retry(run, poison_ids)
 
 
 @row(
     "F51c",
-    "an order that cannot be looked at",
+    "an order raises an error before its handler runs",
     group=GROUP,
     level="N",
     errors=("dead letter", "failed to process order", "one order at a time"),
 )
-def cannot_be_looked_at(run: Run) -> None:
-    orders, guilty = poisoned(run, "before_turn:raise", count=2)
+def raises_before_handler(run: Run) -> None:
+    orders, poison_ids = make_poison_load(run, "before_turn:raise", count=2)
     run.submit_these(orders)
-    bring_back(run, guilty)
+    check_and_retry(run, poison_ids)
 
 
-@row("F52b", "an order that kills whoever calls for it", group=GROUP, level="N", errors=("dead letter",), outage_s=60)
-def kills_its_caller(run: Run) -> None:
-    orders, guilty = poisoned(run, "after_call_before_commit:kill")
+@row(
+    "F52b",
+    "an order crashes the worker after each external call",
+    group=GROUP,
+    level="N",
+    errors=("dead letter",),
+    outage_s=60,
+)
+def crashes_after_call(run: Run) -> None:
+    orders, poison_ids = make_poison_load(run, "after_call_before_commit:kill")
     run.submit_these(orders)
-    bring_back(run, guilty)
+    check_and_retry(run, poison_ids)
 
 
 @row(
@@ -105,6 +112,6 @@ def kills_its_caller(run: Run) -> None:
     outage_s=60,
 )
 def never_returns(run: Run) -> None:
-    orders, guilty = poisoned(run, "in_turn:hang")
+    orders, poison_ids = make_poison_load(run, "in_turn:hang")
     run.submit_these(orders)
-    bring_back(run, guilty)
+    check_and_retry(run, poison_ids)

@@ -1,4 +1,4 @@
-"""Rows that tests prove, which are named and run."""
+"""Fault matrix rows that are covered by pytest tests."""
 
 from tests.chaos.matrix import proven
 
@@ -26,19 +26,19 @@ proven(
 )
 proven(
     "F1b",
-    "300 orders, kill -9 of two workers over and over between the gateway's answer and the commit",
+    "repeated kill -9 between a capture and its commit, over 300 orders",
     "tests/chaos/test_double_capture.py::test_no_order_is_captured_twice_however_often_workers_die_between_answer_and_commit",
 )
 proven(
     "F54b",
-    "hostile messages at the consumer, on both brokers: bounded letters, bounded memory",
+    "malformed and oversized messages on both brokers",
     "tests/infrastructure/messaging/test_pgmq_broker.py::test_oversized_messages_do_not_leak_memory",
     "tests/infrastructure/messaging/test_rabbitmq_broker.py::test_oversized_messages_do_not_leak_memory",
     "tests/e2e/test_broker_door.py::test_every_hostile_order_is_answered_or_kept_and_none_is_taken",
 )
 proven(
     "F55",
-    "an event from the future",
+    "an event of an unknown type or newer version",
     f"{PROJECTOR}::test_an_unknown_event_stops_the_projections_that_read_it_and_no_other",
     f"{CODEC}::test_unknown_type_or_schema_version_raises",
 )
@@ -50,7 +50,7 @@ proven(
 )
 proven(
     "F72b",
-    "every way of answering badly",
+    "invalid, incomplete and redirecting HTTP responses",
     f"{MISBEHAVIOR}::test_the_outcome_is_unknown_when_the_service",
     f"{MISBEHAVIOR}::test_the_deadline_holds_while_the_service",
     f"{MISBEHAVIOR}::test_a_redirect_is_not_followed",
@@ -58,7 +58,7 @@ proven(
 )
 proven(
     "F75",
-    "the gateway knows the key with another amount",
+    "an idempotency key is reused with a different amount",
     "tests/infrastructure/gateways/test_http_contract.py::test_conformance_check_passes",
     "tests/infrastructure/gateways/test_router.py::test_key_used_for_a_different_request_raises_incident",
     level="N",
@@ -72,7 +72,7 @@ proven(
 )
 proven(
     "F36",
-    "old and new version together: what a newer one writes is read, or left alone with a word",
+    "events, messages, settings or a schema from a newer release",
     f"{CODEC}::test_a_field_that_a_newer_program_added_is_ignored",
     f"{CODEC}::test_every_stored_example_still_loads",
     f"{PROJECTOR}::test_an_unknown_event_stops_the_projections_that_read_it_and_no_other",
@@ -89,7 +89,7 @@ proven(
 )
 proven(
     "F86",
-    "a pooler in transaction mode in between",
+    "a connection pooler in transaction mode",
     f"{POOLER}::test_pooler_is_detected_and_logged_once",
     f"{POOLER}::test_pooled_owner_has_no_liveness_lock_and_must_expire",
     f"{POOLER}::test_a_lease_is_kept_guarded_and_taken_over_after_its_time",
@@ -100,12 +100,14 @@ proven(
 )
 proven(
     "F98",
-    "the embedded server is orphaned, its pid is taken by somebody else",
+    "the embedded server is orphaned, or its PID is reused",
     f"{LIFE}::test_a_server_whose_owner_was_killed_is_adopted",
     f"{LIFE}::test_a_killed_server_starts_again_with_its_rows_while_its_clients_are_connected",
     f"{LIFE}::test_process_that_reuses_the_server_pid_is_not_signalled",
     f"{LIFE}::test_process_that_reuses_the_owner_pid_is_not_the_owner",
 )
 proven(
-    "F99", "two starts at once in one data folder", f"{LIFE}::test_concurrent_starts_create_one_server_with_one_owner"
+    "F99",
+    "two embedded servers start in one data directory",
+    f"{LIFE}::test_concurrent_starts_create_one_server_with_one_owner",
 )

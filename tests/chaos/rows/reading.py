@@ -1,4 +1,4 @@
-"""Projectors die, meet each other, and are rebuilt under load: the read models are always a fold of the events."""
+"""Projector crashes, concurrent projectors and rebuilds under load. Read models must always match the events."""
 
 from tests.chaos.matrix import row
 from tests.chaos.run import Run
@@ -8,16 +8,16 @@ from tests.waiting import await_that
 GROUP = "reading"
 
 
-@row("F61", "a projector dies in the midst of a page", group=GROUP)
-def dies(run: Run) -> None:
+@row("F61", "a projector crashes in the middle of a batch", group=GROUP)
+def projector_crashes(run: Run) -> None:
     run.arm("before_checkpoint:kill@8,before_projector_commit:kill@2,projector_began:kill@5", "projector")
     run.submit(60, seconds=4)
     run.await_fired(1)
     run.await_closed(1)
 
 
-@row("F62", "two projectors at once, and one of them is killed", group=GROUP)
-def two(run: Run) -> None:
+@row("F62", "two concurrent projectors are killed in turn", group=GROUP)
+def concurrent_projectors(run: Run) -> None:
     second = run.shop.add("projector-2")
     second.start()
     with run.load(60, seconds=3):
@@ -31,7 +31,7 @@ def two(run: Run) -> None:
 
 @row(
     "F11b",
-    "a projector is frozen past its lease, another goes on, and the first one wakes up",
+    "a projector freezes past its lease and resumes after a takeover",
     group=GROUP,
     level="N",
     errors=("lease", "projector"),
@@ -45,8 +45,8 @@ def frozen(run: Run) -> None:
         signals.freeze([pid])
         run.struck()
         run.await_closed(1)
-        behind = "SELECT max(position) - (SELECT min(position) FROM checkpoints) FROM events"
-        await_that(lambda: run.ask(behind) == [(0,)], within_s=40)
+        lag = "SELECT max(position) - (SELECT min(position) FROM checkpoints) FROM events"
+        await_that(lambda: run.ask(lag) == [(0,)], within_s=40)
         signals.thaw([pid])
     run.submit(20)
     run.await_closed(1)
@@ -54,7 +54,7 @@ def frozen(run: Run) -> None:
     run.shop.roles.remove(second)
 
 
-@row("F63", "a rebuild under load, killed half way and before its switch, then run to its end", group=GROUP, level="N")
+@row("F63", "a read model rebuild is killed at three points, then completed", group=GROUP, level="N")
 def rebuilt(run: Run) -> None:
     with run.load(80, seconds=3):
         run.await_begun(10)
@@ -66,7 +66,7 @@ def rebuilt(run: Run) -> None:
     assert run.command("replay", "--verify") == 0
 
 
-@row("F65", "a read model is changed by hand: the check finds it, a rebuild mends it", group=GROUP, level="N")
+@row("F65", "a read model is edited manually; verification detects it and a rebuild fixes it", group=GROUP, level="N")
 def tampered(run: Run) -> None:
     run.submit(20)
     run.await_closed(1)
@@ -81,7 +81,7 @@ def tampered(run: Run) -> None:
 
 @row(
     "F64",
-    "an unknown event stops a rebuild, which names its position; the old read model serves",
+    "an unknown event stops a read model rebuild",
     group=GROUP,
     level="N",
     errors=("projection.stopped",),
@@ -94,28 +94,28 @@ def unknown_event(run: Run) -> None:
     with run.shop.cluster.ask() as connection:
         connection.execute("ALTER TABLE events DISABLE TRIGGER USER")
         last = "SELECT max(position) FROM events WHERE type = 'OrderPlaced'"
-        found = connection.execute(last).fetchone()
-        assert found is not None
-        position = found[0]
+        result = connection.execute(last).fetchone()
+        assert result is not None
+        position = result[0]
         try:
             connection.execute("UPDATE events SET type = 'FromTheFuture' WHERE position = %s", [position])
             run.struck()
-            said = run.shop.command_line.read("replay")
-            assert "FromTheFuture" in said, said[-500:]
+            output = run.shop.command_line.read("replay")
+            assert "FromTheFuture" in output, output[-500:]
         finally:
             connection.execute("UPDATE events SET type = 'OrderPlaced' WHERE position = %s", [position])
             connection.execute("ALTER TABLE events ENABLE TRIGGER USER")
     run.shop.role("projector").start()
 
 
-@row("F35", "the derivation of the work list is killed, with rows missing, and run again", group=GROUP)
-def work_derived(run: Run) -> None:
+@row("F35", "jobs are deleted, and the job queue rebuild is killed and repeated", group=GROUP)
+def job_queue_rebuild(run: Run) -> None:
     with run.load(30, seconds=2):
         run.await_begun(5)
         with run.shop.cluster.ask() as connection:
-            gone = connection.execute("DELETE FROM step_runs WHERE state = 'ready' AND step = 'authorize'").rowcount
-            run.struck(max(1, gone))
+            deleted = connection.execute("DELETE FROM step_runs WHERE state = 'ready' AND step = 'authorize'").rowcount
+            run.struck(max(1, deleted))
         code = run.shop.command_line.begin("work", "rebuild", **run.fail_points("rebuilding_work:kill")).wait(60)
-        assert code == -9, f"it ended with {code}"
+        assert code == -9, f"the rebuild ended with {code}"
     assert run.command("work", "rebuild") == 0
     run.await_closed(1)

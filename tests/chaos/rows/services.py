@@ -1,4 +1,4 @@
-"""Stripe and a mail server at their worst: Stripe keeps errors for a day, forgets after it, and tells things too early, twice and in disorder."""
+"""Stripe and SMTP faults: cached errors, expired idempotency keys, and early, duplicate or reordered webhooks."""
 
 from concurrent.futures import ThreadPoolExecutor
 
@@ -11,52 +11,52 @@ from tests.servers.postbox import GONE
 from tests.waiting import await_that
 
 GROUP = "services"
-ASKS = "pm_card_authenticationRequired"
-FAILS_LATER = "pm_card_refundFail"
+CARD_REQUIRING_AUTH = "pm_card_authenticationRequired"
+CARD_FAILING_REFUNDS = "pm_card_refundFail"
 WINDOW_S = 5
-UNDECIDED = "SELECT id FROM dead_letters WHERE kind = 'run' AND state = 'open' AND order_id LIKE '{}-%'"
+OPEN_DEAD_LETTERS = "SELECT id FROM dead_letters WHERE kind = 'run' AND state = 'open' AND order_id LIKE '{}-%'"
 
 
-def paid(run: Run, orders: int, card: str = "pm_card_visa") -> list[Order]:
-    """Orders whose customers have paid in the checkout, not submitted yet."""
+def paid_orders(run: Run, orders: int, card: str = "pm_card_visa") -> list[Order]:
+    """Generate orders that were paid at checkout, without submitting them."""
     batch = run.make(orders)
     run.services.check_out(batch, card)
     return batch
 
 
-def conclude_undecided(run: Run) -> None:
-    """A person finds in Stripe's books that what nobody knows of was never done, and says so, until all orders are closed."""
-    letters = UNDECIDED.format(run.row.number)
-    looked_up = 0
+def resolve_dead_letters(run: Run) -> None:
+    """Resolve each dead letter with `--did-not-happen`, as an operator would, until all orders are closed."""
+    query = OPEN_DEAD_LETTERS.format(run.row.number)
+    resolved = 0
     while run.closed() < len(run.orders):
-        await_that(lambda: run.closed() >= len(run.orders) or run.ask(letters), within_s=60)
-        found = [str(letter) for (letter,) in run.ask(letters)]
-        undone = ["--did-not-happen", "--reason", "Stripe has no trace of it"]
-        assert set(run.shop.operator.run([["dlq", "conclude", letter, *undone] for letter in found])) <= {0}
-        looked_up += len(found)
-    run.notes.append(f"{looked_up} looked up by a person")
+        await_that(lambda: run.closed() >= len(run.orders) or run.ask(query), within_s=60)
+        entry_ids = [str(entry_id) for (entry_id,) in run.ask(query)]
+        options = ["--did-not-happen", "--reason", "Stripe has no trace of it"]
+        assert set(run.shop.operator.run([["dlq", "conclude", entry_id, *options] for entry_id in entry_ids])) <= {0}
+        resolved += len(entry_ids)
+    run.notes.append(f"{resolved} resolved manually")
 
 
-@row("F72c", "Stripe answers 500, acted or not, and repeats it for its key", group=GROUP, errors=("dead letter",))
-def remembered_errors(run: Run) -> None:
-    """What was done is found. What was not done can never be done under its key, so a person looks into Stripe's books."""
-    found, lost = paid(run, 10), paid(run, 10)
+@row("F72c", "Stripe returns HTTP 500 and replays it for the idempotency key", group=GROUP, errors=("dead letter",))
+def cached_errors(run: Run) -> None:
+    """A status lookup finds completed operations. The others cannot reuse their key and need an operator."""
+    found, lost = paid_orders(run, 10), paid_orders(run, 10)
     run.services.stripe.behave(fault="error_after", share=0.3)
     run.submit_these(found)
     run.await_closed(0.5)
     run.services.stripe.behave(fault="error_before", share=0.3)
     run.submit_these(lost)
-    undecided = UNDECIDED.format(run.row.number)
+    undecided = OPEN_DEAD_LETTERS.format(run.row.number)
     await_that(lambda: run.closed() + len(run.ask(undecided)) >= len(run.orders), within_s=60)
     run.struck(run.services.stripe.said[500])
     run.services.stripe.behave(fault="none")
-    conclude_undecided(run)
+    resolve_dead_letters(run)
 
 
-@row("F73b", "Stripe still works at a call that was given up: 409 to every repeat", group=GROUP, level="N")
+@row("F73b", "Stripe returns HTTP 409 while a timed-out request is still running", group=GROUP, level="N")
 def still_running(run: Run) -> None:
     before = run.services.stripe.said[409]
-    batch = paid(run, 15)
+    batch = paid_orders(run, 15)
     run.services.stripe.behave(slow_s=3.5, share=0.3)
     run.submit_these(batch)
     run.await_closed(1)
@@ -65,15 +65,15 @@ def still_running(run: Run) -> None:
 
 @row(
     "F74b",
-    "workers come back when Stripe has forgotten the keys of what they had begun",
+    "workers restart after Stripe's idempotency keys have expired",
     group=GROUP,
     level="N",
     errors=("dead letter",),
 )
-def forgotten_keys(run: Run) -> None:
-    """All parcels wait for their captures first, so that it is captures that the workers die of. What was done is found by its marks."""
-    assert run.command("settings", "set", "paused=capture", "--reason", "a look at the books") == 0
-    run.submit_these(paid(run, 12))
+def expired_keys(run: Run) -> None:
+    """Queue up the captures so that the failpoint fires on them. Completed captures are found by their metadata."""
+    assert run.command("settings", "set", "paused=capture", "--reason", "queue up captures") == 0
+    run.submit_these(paid_orders(run, 12))
     await_that(lambda: run.waiting_for("capture") >= 8, within_s=60)
     window = {"ORDERWRIGHT_GATEWAY_KEY_WINDOW_S": str(WINDOW_S)}
     run.arm("after_call_before_commit:kill@2", **window)
@@ -81,26 +81,26 @@ def forgotten_keys(run: Run) -> None:
     run.await_fired(2)
     for role in run.shop.workers():
         role.kill()
-    run.struck(_captured_in_secret(run))
+    run.struck(_unrecorded_captures(run))
     run.services.stripe.later(days=2)
     run.last(WINDOW_S)
     run.arm("none", **window)
-    conclude_undecided(run)
+    resolve_dead_letters(run)
 
 
-def _captured_in_secret(run: Run) -> int:
-    """How many payments Stripe has captured for this row that no event tells of."""
-    told = "SELECT data->>'reference' FROM events WHERE type = 'Captured' AND stream LIKE 'payment-F74b-%'"
-    known = {reference for (reference,) in run.ask(told)}
+def _unrecorded_captures(run: Run) -> int:
+    """Count this row's Stripe captures that have no `Captured` event."""
+    query = "SELECT data->>'reference' FROM events WHERE type = 'Captured' AND stream LIKE 'payment-F74b-%'"
+    recorded = {reference for (reference,) in run.ask(query)}
     captured = [intent for intent in run.services.stripe.all("payment_intent") if intent["amount_received"]]
-    ours = {one["latest_charge"] for one in captured if one["metadata"].get(ORDER, "").startswith("F74b-")}
-    return len(ours - known)
+    charges = {intent["latest_charge"] for intent in captured if intent["metadata"].get(ORDER, "").startswith("F74b-")}
+    return len(charges - recorded)
 
 
-@row("F76", "Stripe's events come late and in disorder", group=GROUP)
-def disorder(run: Run) -> None:
-    """Orders whose customers have paid at last go on at the event; without it they would be looked at after a minute."""
-    batch = paid(run, 15, ASKS)
+@row("F76", "Stripe webhooks arrive late and out of order", group=GROUP)
+def reordered_webhooks(run: Run) -> None:
+    """A webhook resumes an order after the customer authenticates. Polling alone would take a minute."""
+    batch = paid_orders(run, 15, CARD_REQUIRING_AUTH)
     run.submit_these(batch)
     await_that(lambda: run.count("AuthorizationStarted", "payment") + run.closed() >= len(batch))
     for order in batch:
@@ -112,9 +112,9 @@ def disorder(run: Run) -> None:
     run.await_closed(1, within_s=30)
 
 
-@row("F76b", "Stripe tells of a payment before it answers the call that moved it", group=GROUP)
-def told_too_early(run: Run) -> None:
-    batch = paid(run, 15)
+@row("F76b", "a Stripe webhook arrives before the API response", group=GROUP)
+def early_webhooks(run: Run) -> None:
+    batch = paid_orders(run, 15)
     run.services.stripe.behave(late_s=0.7)
     with run.services.post.at_once():
         run.submit_these(batch)
@@ -125,17 +125,17 @@ def told_too_early(run: Run) -> None:
     run.struck(run.ask(early)[0][0])
 
 
-@row("F76c", "every event of Stripe's comes twice at once, with a forged one", group=GROUP)
-def twice_and_forged(run: Run) -> None:
-    batch = paid(run, 10, ASKS)
+@row("F76c", "Stripe webhooks are duplicated or have an invalid signature", group=GROUP)
+def duplicate_and_forged_webhooks(run: Run) -> None:
+    batch = paid_orders(run, 10, CARD_REQUIRING_AUTH)
     run.submit_these(batch)
     await_that(lambda: run.count("AuthorizationStarted", "payment") + run.closed() >= len(batch))
     for order in batch:
         run.services.stripe.acts(order["payment"]["token"])
-    events, post = run.services.post.waiting(), run.services.post
-    with ThreadPoolExecutor(8) as door:
-        forged = list(door.map(lambda event: post.knock(_forged(event), "whsec_of_a_thief"), events))
-        good = list(door.map(post.knock, [event for event in events for _ in range(2)]))
+    events, webhooks = run.services.post.waiting(), run.services.post
+    with ThreadPoolExecutor(8) as pool:
+        forged = list(pool.map(lambda event: webhooks.knock(_forged(event), "whsec_of_a_thief"), events))
+        good = list(pool.map(webhooks.knock, [event for event in events for _ in range(2)]))
     assert set(forged) == {400}
     assert set(good) == {200}
     run.struck(len(forged) + len(events))
@@ -147,10 +147,10 @@ def _forged(event: Thing) -> Thing:
     return {**event, "id": f"{event['id']}forged"}
 
 
-@row("F76d", "refunds fail days after they were done", group=GROUP, level="N", errors=("dead letter",))
+@row("F76d", "refunds fail days after they succeeded", group=GROUP, level="N", errors=("dead letter",))
 def failed_refunds(run: Run) -> None:
-    """Each is owed to the customer again, once, and waits for a person."""
-    batch = paid(run, 5, FAILS_LATER)
+    """Each failed refund is recorded once as still owed and waits for an operator."""
+    batch = paid_orders(run, 5, CARD_FAILING_REFUNDS)
     run.submit_these(batch)
     run.await_closed(1)
     orders = [order["order_id"] for order in batch]
@@ -165,13 +165,13 @@ def failed_refunds(run: Run) -> None:
         run.shop.history.plant(order_id)
 
 
-@row("F71c", "the mail server takes a letter, and is gone without a goodbye", group=GROUP, level="N")
-def no_goodbye(run: Run) -> None:
-    """A letter that was taken is not sent again, and the next one finds another connection."""
-    taken = run.services.mail.taken
-    before = len(taken)
+@row("F71c", "the SMTP server accepts an email and drops the connection", group=GROUP, level="N")
+def smtp_disconnect(run: Run) -> None:
+    """An accepted email is not resent, and the next one uses a new connection."""
+    emails = run.services.mail.taken
+    before = len(emails)
     run.services.mail.replies["DATA"] = GONE
-    run.submit_these(paid(run, 20))
+    run.submit_these(paid_orders(run, 20))
     run.await_closed(1)
-    run.struck(len(taken) - before)
-    assert len({letter["Message-ID"] for letter in taken[before:]}) == len(taken) - before, "a letter was sent twice"
+    run.struck(len(emails) - before)
+    assert len({email["Message-ID"] for email in emails[before:]}) == len(emails) - before, "an email was sent twice"

@@ -1,4 +1,4 @@
-"""Workers that die, freeze or are asked to leave at the worst moment. The gateway misbehaves a little all the while."""
+"""Worker crashes, freezes and shutdowns at critical points, with a low rate of gateway errors throughout."""
 
 import signal
 
@@ -11,15 +11,15 @@ from tests.waiting import await_that
 GROUP = "workers"
 
 
-@row("F1", "kill -9 between the gateway's answer and the commit", group=GROUP)
-def after_the_answer(run: Run) -> None:
+@row("F1", "kill -9 between the gateway's response and the commit", group=GROUP)
+def after_the_response(run: Run) -> None:
     run.arm(f"after_call_before_commit:kill@4%;seed={run.seed}")
     run.submit(40)
     run.end_after(8)
     run.await_closed(0.9)
 
 
-@row("F2", "kill -9 after the intent, before the call", group=GROUP, level="N")
+@row("F2", "kill -9 between recording a call and making it", group=GROUP, level="N")
 def before_the_call(run: Run) -> None:
     run.arm(f"after_append_before_calls:kill@15%;seed={run.seed},before_call:kill@1%")
     run.submit(40)
@@ -27,14 +27,14 @@ def before_the_call(run: Run) -> None:
     run.await_closed(0.9)
 
 
-@row("F3", "kill -9 after the claim, before the frame is acknowledged", group=GROUP)
+@row("F3", "kill -9 between claiming a run and acknowledging its wake-up", group=GROUP)
 def before_the_ack(run: Run) -> None:
     run.arm(f"after_claim_before_ack:kill@20%;seed={run.seed},after_ack:kill@5%")
     run.submit(40)
     run.await_closed(0.9)
 
 
-@row("F4", "kill -9 in the midst of a batch, with stock locked", group=GROUP, level="N")
+@row("F4", "kill -9 during a batch, with stock locked", group=GROUP, level="N")
 def within_a_batch(run: Run) -> None:
     run.arm("in_turn:kill@37,before_stock_commit:kill@4,before_append:kill@20")
     run.submit(60)
@@ -51,18 +51,18 @@ def at_random_times(run: Run) -> None:
             run.kill(run.chance.choice(["worker-1", "worker-2"]))
 
 
-@row("F5b", "kill -9 of a worker that holds runs: its beacon is out, another takes over in 1 s", group=GROUP, level="N")
-def taken_over_by_beacon(run: Run) -> None:
+@row("F5b", "kill -9 of a busy worker; another takes over before the lease expires", group=GROUP, level="N")
+def liveness_lock_takeover(run: Run) -> None:
     run.shop.behave(latency={"fixed_ms": 400})
     with run.load(40):
         run.await_begun(1)
         took = run.take_over_s("worker-1", lambda: run.kill("worker-1"))
-    assert took < LEASE_S - 0.5, f"taken over only after {took:.1f} s, as if there were no beacon"
+    assert took < LEASE_S - 0.5, f"taken over only after {took:.1f} s, so the liveness lock had no effect"
 
 
 @row(
     "F7",
-    "an error that nobody expects in every thread of a worker",
+    "an unexpected exception in each worker thread",
     group=GROUP,
     level="N",
     errors=("Traceback", "consumer"),
@@ -73,11 +73,11 @@ def in_every_thread(run: Run) -> None:
     run.submit(40)
     run.await_closed(0.9)
     codes = [code for name, code in run.supervisor.codes if name.startswith("worker")]
-    assert 0 not in codes, f"a worker ended as if all were well: {codes}"
+    assert 0 not in codes, f"a worker exited with 0 after an unexpected error: {codes}"
 
 
 @row("F8", "SIGTERM under load", group=GROUP, level="N")
-def asked_to_leave(run: Run) -> None:
+def sigterm(run: Run) -> None:
     run.shop.behave(latency={"fixed_ms": 100})
     with run.load(60, seconds=1.5):
         for _ in range(2):
@@ -89,8 +89,8 @@ def asked_to_leave(run: Run) -> None:
                 run.shop.role(name).start()
 
 
-@row("F10", "SIGTERM twice: an end at once", group=GROUP, level="N", errors=("grace period expired",))
-def asked_twice(run: Run) -> None:
+@row("F10", "a second SIGTERM forces an immediate exit", group=GROUP, level="N", errors=("grace period expired",))
+def second_sigterm(run: Run) -> None:
     run.shop.behave(latency={"fixed_ms": 3000})
     with run.load(20):
         run.await_begun(0)
@@ -105,7 +105,7 @@ def asked_twice(run: Run) -> None:
             assert code in {0, 143, -15, 1}, f"{name} ended with {code}"
 
 
-@row("F11", "SIGSTOP past the lease, another takes over, SIGCONT: the late writer is refused", group=GROUP)
+@row("F11", "a worker freezes past its lease; its late writes are rejected", group=GROUP)
 def frozen_past_its_lease(run: Run) -> None:
     run.shop.behave(latency={"fixed_ms": 300})
     with run.load(40):
@@ -118,8 +118,8 @@ def frozen_past_its_lease(run: Run) -> None:
     assert took <= LEASE_S + 2.5, f"taken over only {took:.1f} s after the freeze; the lease is {LEASE_S} s"
 
 
-@row("F84", "workers in other time zones than the database", group=GROUP, level="N")
-def elsewhere(run: Run) -> None:
+@row("F84", "workers and the database use different time zones", group=GROUP, level="N")
+def different_time_zones(run: Run) -> None:
     for name, zone in (("worker-1", "Pacific/Chatham"), ("worker-2", "America/St_Johns"), ("relay", "Asia/Kathmandu")):
         run.shop.role(name).restart(TZ=zone)
         run.struck()
