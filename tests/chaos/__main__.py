@@ -16,10 +16,10 @@ from threading import Lock
 from time import monotonic
 
 from orderwright.application.support.failpoints import POINTS
-from tests.chaos.matrix import Outcome, Row, load_rows, place, select
-from tests.chaos.proofs import run_proofs
-from tests.chaos.rows_in_group import run_group
-from tests.chaos.table import HEAD, faults, line, tell, write
+from tests.chaos.group_runner import run_group
+from tests.chaos.matrix import Outcome, Row, load_rows, select, sort_key
+from tests.chaos.pytest_runner import run_test_rows
+from tests.chaos.report import HEADER, faults, line, print_line, write
 from tests.faults.nursery import ROOT
 
 EVIDENCE = ROOT / "chaos-evidence"
@@ -29,16 +29,16 @@ TABLE = EVIDENCE / "table.md"
 class Matrix:
     """One execution of the selected rows."""
 
-    def __init__(self, rows: Sequence[Row], seed: int, folder: Path) -> None:
+    def __init__(self, rows: Sequence[Row], seed: int, directory: Path) -> None:
         self.rows = rows
         self.seed = seed
-        self.folder = folder
+        self.directory = directory
         self.outcomes: list[Outcome] = []
         self._lock = Lock()
 
     def run(self, jobs: int) -> None:
         """Run the groups (largest first) and the test-backed rows in parallel, printing each result as it arrives."""
-        tell(HEAD)
+        print_line(HEADER)
         sizes = Counter(row.group for row in self.rows if row.inject)
         groups = [group for group, _ in sizes.most_common()]
         with ThreadPoolExecutor(jobs) as pool:
@@ -47,30 +47,30 @@ class Matrix:
             for future in futures:
                 future.result()
 
-    def run_again(self, limit: int) -> None:
+    def rerun_failed(self, limit: int) -> None:
         """Rerun failed rows one at a time with the same seed, if all are retryable. The verdict records the rerun."""
-        failed = [outcome for outcome in self.outcomes if not outcome.green]
+        failed = [outcome for outcome in self.outcomes if not outcome.passed]
         if not failed or len(failed) > limit or not all(outcome.retryable for outcome in failed):
             return
-        tell(f"\nrerunning: {', '.join(outcome.row.number for outcome in failed)}")
+        print_line(f"\nrerunning: {', '.join(outcome.row.number for outcome in failed)}")
         for outcome in failed:
             self.outcomes.remove(outcome)
-            directory = self.folder / "again" / outcome.row.number
-            run_group(outcome.row.group, [outcome.row], seed=self.seed, folder=directory, done=self._record)
+            directory = self.directory / "again" / outcome.row.number
+            run_group(outcome.row.group, [outcome.row], seed=self.seed, directory=directory, done=self._record)
             self.outcomes[-1].verdict += f" (second attempt; the first: {outcome.verdict})"
 
     def _run_group(self, group: str) -> None:
         rows = [row for row in self.rows if row.group == group and row.inject]
-        run_group(group, rows, seed=self.seed, folder=self.folder / group, done=self._record)
+        run_group(group, rows, seed=self.seed, directory=self.directory / group, done=self._record)
 
     def _run_test_rows(self) -> None:
-        for outcome in run_proofs([row for row in self.rows if row.tests]):
+        for outcome in run_test_rows([row for row in self.rows if row.tests]):
             self._record(outcome)
 
     def _record(self, outcome: Outcome) -> None:
         with self._lock:
             self.outcomes.append(outcome)
-            tell(line(outcome))
+            print_line(line(outcome))
 
 
 def main(arguments: list[str] | None = None) -> int:
@@ -78,7 +78,7 @@ def main(arguments: list[str] | None = None) -> int:
     options = parser.parse_args(arguments)
     all_rows = list(load_rows().values())
     if options.list:
-        tell(faults(all_rows).rstrip())
+        print_line(faults(all_rows).rstrip())
         return 0
     rows = select(all_rows, options.row, options.level or ["C"])
     rows = [row for row in rows if not options.group or row.group in options.group]
@@ -92,47 +92,49 @@ def main(arguments: list[str] | None = None) -> int:
 def _run(rows: Sequence[Row], options: argparse.Namespace, *, must_reach: Collection[str]) -> int:
     """Run the rows and report the results. Fail if a failpoint in `must_reach` was never reached."""
     started = monotonic()
-    folder = Path(tempfile.mkdtemp(prefix="orderwright-chaos-"))
-    folder.chmod(0o755)
-    matrix = Matrix(rows, options.seed, folder)
+    directory = Path(tempfile.mkdtemp(prefix="orderwright-chaos-"))
+    directory.chmod(0o755)
+    matrix = Matrix(rows, options.seed, directory)
     matrix.run(options.jobs)
     if options.again:
-        matrix.run_again(options.again)
-    outcomes = sorted(matrix.outcomes, key=lambda outcome: place(outcome.row.number))
-    failed = [outcome for outcome in outcomes if not outcome.green]
+        matrix.rerun_failed(options.again)
+    outcomes = sorted(matrix.outcomes, key=lambda outcome: sort_key(outcome.row.number))
+    failed = [outcome for outcome in outcomes if not outcome.passed]
     for outcome in failed:
-        _save_evidence(outcome, folder)
-        tell(f"\n{outcome.row.number} failed: {outcome.verdict}\n  evidence: {outcome.evidence or 'see above'}")
-        tell(f"  rerun:    make chaos ROW={outcome.row.number} SEED={options.seed}")
-    missed = sorted(set(must_reach) - _reached_failpoints(folder))
-    shutil.rmtree(folder, ignore_errors=True)
+        _save_evidence(outcome, directory)
+        print_line(f"\n{outcome.row.number} failed: {outcome.verdict}\n  evidence: {outcome.evidence or 'see above'}")
+        print_line(f"  rerun:    make chaos ROW={outcome.row.number} SEED={options.seed}")
+    missed = sorted(set(must_reach) - _reached_failpoints(directory))
+    shutil.rmtree(directory, ignore_errors=True)
     result = f"{_summary(outcomes)}, seed {options.seed}, {monotonic() - started:.0f} s"
     if missed:
         result += f"; failpoints never reached: {', '.join(missed)}"
-    tell(f"\n{result}")
+    print_line(f"\n{result}")
     write(options.markdown, outcomes, result)
-    tell(f"full results: {options.markdown}")
+    print_line(f"full results: {options.markdown}")
     return 1 if failed or missed else 0
 
 
 def _summary(outcomes: Sequence[Outcome]) -> str:
     ran = [outcome for outcome in outcomes if outcome.tested]
-    return f"{sum(outcome.green for outcome in ran)} of {len(ran)} rows passed, {len(outcomes) - len(ran)} not tested"
+    return f"{sum(outcome.passed for outcome in ran)} of {len(ran)} rows passed, {len(outcomes) - len(ran)} not tested"
 
 
-def _reached_failpoints(folder: Path) -> set[str]:
-    logs = folder.rglob("failpoints.log")
+def _reached_failpoints(directory: Path) -> set[str]:
+    logs = directory.rglob("failpoints.log")
     lines = [line for log in logs for line in log.read_text(encoding="utf-8").splitlines()]
     return {line.split()[1] for line in lines if line.startswith("reached ")}
 
 
-def _save_evidence(outcome: Outcome, folder: Path) -> None:
+def _save_evidence(outcome: Outcome, directory: Path) -> None:
     """Copy a failed row's files, except the database's data directory, to the evidence directory."""
     if not outcome.evidence:
         return
     destination = EVIDENCE / f"{outcome.row.number}"
     shutil.rmtree(destination, ignore_errors=True)
-    shutil.copytree(folder / outcome.evidence, destination, ignore=shutil.ignore_patterns("postgres", "data", "*.pipe"))
+    shutil.copytree(
+        directory / outcome.evidence, destination, ignore=shutil.ignore_patterns("postgres", "data", "*.pipe")
+    )
     outcome.evidence = str(destination)
 
 

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
-from tests.chaos.matrix import NotHere
-from tests.chaos.run import LENGTH
-from tests.chaos.services import real_services
+from tests.chaos.fake_providers import fake_providers
+from tests.chaos.matrix import UnsupportedEnvironment
+from tests.chaos.run import SCALE
 from tests.chaos.shop import NO_PERSON_NEEDED, ROLES, Plan, Shop, open_shop
 from tests.faults import power
 from tests.faults.clocks import ServerClock, why_no_server_clock
@@ -18,7 +18,7 @@ from tests.servers.etcd import EtcdCluster, find_etcd
 from tests.servers.rabbitmq import RabbitNode, find_server_script
 
 LEASE_S = 3.0
-STOCKED_ORDERS = 3000 * LENGTH  # the number of orders to stock for
+STOCKED_ORDERS = 3000 * SCALE  # the number of orders to stock for
 DISK_MB = 200
 SMALL_DISK_SETTINGS = {"max_wal_size": "48MB", "min_wal_size": "32MB", "shared_buffers": "16MB"}
 QUIET = {**NO_PERSON_NEEDED, "faults": {}, "latency": {"fixed_ms": 5, "jitter_ms": 10}}
@@ -52,8 +52,8 @@ InstallationFactory = Callable[[Path, Random], AbstractContextManager[Installati
 
 def _on_pgmq(plan: Plan, settings: Mapping[str, str] | None = None) -> InstallationFactory:
     @contextmanager
-    def start(folder: Path, chance: Random) -> Iterator[Installation]:
-        with open_shop(folder, chance, plan, settings) as shop:
+    def start(directory: Path, rng: Random) -> Iterator[Installation]:
+        with open_shop(directory, rng, plan, settings) as shop:
             shop.stock_up(orders=STOCKED_ORDERS, rare=2 * STOCKED_ORDERS)
             yield Installation(shop=shop)
 
@@ -61,15 +61,15 @@ def _on_pgmq(plan: Plan, settings: Mapping[str, str] | None = None) -> Installat
 
 
 @contextmanager
-def _on_rabbitmq(folder: Path, chance: Random) -> Iterator[Installation]:
+def _on_rabbitmq(directory: Path, rng: Random) -> Iterator[Installation]:
     script = find_server_script()
     if script is None:
-        raise NotHere(NO_RABBITMQ)
+        raise UnsupportedEnvironment(NO_RABBITMQ)
     with tempfile.TemporaryDirectory(prefix="orderwright-rabbitmq-") as node_directory:
         node = RabbitNode(Path(node_directory), script)
         try:
             plan = Plan(broker_url=node.start(), settings=FAST, behaviour=QUIET, behind_proxy=["worker-1"])
-            with open_shop(folder, chance, plan) as shop:
+            with open_shop(directory, rng, plan) as shop:
                 shop.stock_up(orders=STOCKED_ORDERS, rare=2 * STOCKED_ORDERS)
                 yield Installation(shop=shop, node=node)
         finally:
@@ -77,33 +77,33 @@ def _on_rabbitmq(folder: Path, chance: Random) -> Iterator[Installation]:
 
 
 @contextmanager
-def _with_stripe_and_smtp(folder: Path, chance: Random) -> Iterator[Installation]:
-    with real_services() as services:
+def _with_stripe_and_smtp(directory: Path, rng: Random) -> Iterator[Installation]:
+    with fake_providers() as services:
         settings = {**FAST, "ORDERWRIGHT_RETRIES": "payment:attempts=8,backoff_cap_s=1"}
         plan = Plan(settings=settings, behaviour=QUIET, roles=[*ROLES, "web"], services=services)
-        with open_shop(folder, chance, plan) as shop:
+        with open_shop(directory, rng, plan) as shop:
             shop.stock_up(orders=STOCKED_ORDERS, rare=2 * STOCKED_ORDERS)
             yield Installation(shop=shop)
 
 
 @contextmanager
-def _on_a_small_disk(folder: Path, chance: Random) -> Iterator[Installation]:
+def _on_a_small_disk(directory: Path, rng: Random) -> Iterator[Installation]:
     if reason := why_not():
-        raise NotHere(reason)
+        raise UnsupportedEnvironment(reason)
     plan = Plan(settings=FAST, behaviour=QUIET)
-    with small_disk(folder / "postgres", DISK_MB), open_shop(folder, chance, plan, SMALL_DISK_SETTINGS) as shop:
+    with small_disk(directory / "postgres", DISK_MB), open_shop(directory, rng, plan, SMALL_DISK_SETTINGS) as shop:
         shop.stock_up(orders=STOCKED_ORDERS, rare=2 * STOCKED_ORDERS)
         yield Installation(shop=shop)
 
 
 @contextmanager
-def _with_power_loss(folder: Path, chance: Random) -> Iterator[Installation]:
+def _with_power_loss(directory: Path, rng: Random) -> Iterator[Installation]:
     if reason := power.why_not():
-        raise NotHere(reason)
+        raise UnsupportedEnvironment(reason)
     plan = Plan(settings=FAST, behaviour=QUIET)
     with (
-        power.disk(folder / "disk.image", folder / "postgres", 3 * DISK_MB) as disk,
-        open_shop(folder, chance, plan, SMALL_DISK_SETTINGS) as shop,
+        power.disk(directory / "disk.image", directory / "postgres", 3 * DISK_MB) as disk,
+        open_shop(directory, rng, plan, SMALL_DISK_SETTINGS) as shop,
     ):
         shop.stock_up(orders=STOCKED_ORDERS, rare=2 * STOCKED_ORDERS)
         disk.synchronize()
@@ -111,23 +111,23 @@ def _with_power_loss(folder: Path, chance: Random) -> Iterator[Installation]:
 
 
 @contextmanager
-def _with_adjustable_clock(folder: Path, chance: Random) -> Iterator[Installation]:
+def _with_adjustable_clock(directory: Path, rng: Random) -> Iterator[Installation]:
     if reason := why_no_server_clock():
-        raise NotHere(reason)
-    clock, plan = ServerClock(folder / "clock"), Plan(settings=FAST, behaviour=QUIET)
-    with open_shop(folder, chance, plan, binaries=clock.binaries) as shop:
+        raise UnsupportedEnvironment(reason)
+    clock, plan = ServerClock(directory / "clock"), Plan(settings=FAST, behaviour=QUIET)
+    with open_shop(directory, rng, plan, binaries=clock.binaries) as shop:
         shop.stock_up(orders=STOCKED_ORDERS, rare=2 * STOCKED_ORDERS)
         yield Installation(shop=shop, clock=clock)
 
 
 @contextmanager
-def _with_etcd(folder: Path, chance: Random) -> Iterator[Installation]:
+def _with_etcd(directory: Path, rng: Random) -> Iterator[Installation]:
     if find_etcd() is None:
-        raise NotHere("etcd is not installed")
-    cluster = EtcdCluster(folder / "etcd")
+        raise UnsupportedEnvironment("etcd is not installed")
+    cluster = EtcdCluster(directory / "etcd")
     try:
         settings = {**FAST, "ORDERWRIGHT_COORDINATION_URL": cluster.start()}
-        with open_shop(folder, chance, Plan(settings=settings, behaviour=QUIET)) as shop:
+        with open_shop(directory, rng, Plan(settings=settings, behaviour=QUIET)) as shop:
             shop.stock_up(orders=STOCKED_ORDERS, rare=2 * STOCKED_ORDERS)
             yield Installation(shop=shop, etcd=cluster)
     finally:
@@ -145,9 +145,9 @@ GROUPS: dict[str, InstallationFactory] = {
     "rabbitmq": _on_rabbitmq,
     "gateway": _on_pgmq(Plan(settings=FAST, behaviour=QUIET)),
     "services": _with_stripe_and_smtp,
-    "sending": _on_pgmq(Plan(settings=FAST, behaviour=NO_PERSON_NEEDED, warehouse=True)),
-    "reading": _on_pgmq(Plan(settings=FAST, behaviour=QUIET)),
-    "doors": _on_pgmq(Plan(settings=FAST, behaviour=QUIET, roles=[*ROLES, "intake", "keeper"])),
+    "picks_and_refunds": _on_pgmq(Plan(settings=FAST, behaviour=NO_PERSON_NEEDED, warehouse=True)),
+    "projections": _on_pgmq(Plan(settings=FAST, behaviour=QUIET)),
+    "intake": _on_pgmq(Plan(settings=FAST, behaviour=QUIET, roles=[*ROLES, "intake", "keeper"])),
     "capacity": _on_pgmq(Plan(settings=FAST, behaviour=QUIET)),
     "disk": _on_a_small_disk,
     "power": _with_power_loss,

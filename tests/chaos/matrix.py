@@ -23,10 +23,10 @@ MODULES = (
     "network",
     "broker",
     "gateway",
-    "sending",
+    "picks_and_refunds",
     "services",
-    "reading",
-    "doors",
+    "projections",
+    "intake",
     "capacity",
     "machine",
     "coordination",
@@ -55,7 +55,7 @@ class Row:
     name: str = ""
 
 
-class NotHere(Exception):
+class UnsupportedEnvironment(Exception):
     """This machine cannot run the group or row. The message gives the reason."""
 
 
@@ -68,7 +68,7 @@ class Outcome:
 
     row: Row
     verdict: str = "not run"
-    green: bool = False
+    passed: bool = False
     tested: bool = True
     retryable: bool = False
     injected: int = 0
@@ -89,7 +89,7 @@ def row(number: str, fault: str, *, group: str, level: Level = "C", **options: A
     return register
 
 
-def proven(number: str, fault: str, *tests: str, level: Level = "C") -> None:
+def covered_by_tests(number: str, fault: str, *tests: str, level: Level = "C") -> None:
     """Register a row that is covered by pytest tests, each given as `path::name` without parameters."""
     _add(Row(number=number, fault=fault, level=level, tests=tests))
 
@@ -98,10 +98,10 @@ def load_rows() -> dict[str, Row]:
     """Import and return all rows, sorted by number."""
     for name in MODULES:
         importlib.import_module(f"tests.chaos.rows.{name}")
-    return {number: MATRIX[number] for number in sorted(MATRIX, key=place)}
+    return {number: MATRIX[number] for number in sorted(MATRIX, key=sort_key)}
 
 
-def place(number: str) -> tuple[int, str]:
+def sort_key(number: str) -> tuple[int, str]:
     """Return a key that sorts F2 before F10 and F31 before F31b."""
     digits = number[1:].rstrip("abcdefghijklmnopqrstuvwxyz")
     return int(digits), number

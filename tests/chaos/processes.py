@@ -14,22 +14,22 @@ from time import monotonic
 
 from tests.faults.nursery import ROOT, Child, nursery
 
-STOP_S = 40.0
+STOP_TIMEOUT_S = 40.0
 POLL_INTERVAL_S = 0.02
 
 
 class Role:
     """A restartable long-running process, such as a worker, with one log file."""
 
-    def __init__(self, name: str, arguments: list[str], environment: Mapping[str, str], folder: Path) -> None:
+    def __init__(self, name: str, arguments: list[str], environment: Mapping[str, str], directory: Path) -> None:
         self.name = name
-        self.log = folder / f"{name}.log"
+        self.log = directory / f"{name}.log"
         self.arguments = arguments
         self.extra_env: dict[str, str] = {}
         self.should_run = False
         self.lock = threading.RLock()
         self._environment = environment
-        self._folder = folder
+        self._directory = directory
         self._process: Child | None = None
 
     @property
@@ -46,7 +46,9 @@ class Role:
         with self.lock:
             self.should_run = True
             environment = {**self._environment, **self.extra_env}
-            self._process = nursery().start(self.arguments, environment=environment, folder=self._folder, log=self.log)
+            self._process = nursery().start(
+                self.arguments, environment=environment, folder=self._directory, log=self.log
+            )
 
     def restart(self, **extra_env: str) -> None:
         """Kill and restart the process with its original environment plus `extra_env`."""
@@ -74,7 +76,7 @@ class Role:
         """Shut down gracefully and return the exit code."""
         return self._terminate(signal.SIGTERM)
 
-    def ask(self, number: signal.Signals) -> None:
+    def send_signal(self, number: signal.Signals) -> None:
         """Send a signal without waiting, and disable automatic restarts."""
         with self.lock:
             self.should_run = False
@@ -93,10 +95,10 @@ class Role:
             return 0
         process.send_signal(number)
         try:
-            return process.wait(STOP_S)
+            return process.wait(STOP_TIMEOUT_S)
         except subprocess.TimeoutExpired:
             process.kill()
-            process.wait(STOP_S)
+            process.wait(STOP_TIMEOUT_S)
             raise
 
 
@@ -113,7 +115,7 @@ class Supervisor:
 
     def close(self) -> None:
         self._stop.set()
-        self._thread.join(STOP_S)
+        self._thread.join(STOP_TIMEOUT_S)
 
     def _watch(self) -> None:
         while not self._stop.wait(POLL_INTERVAL_S):
@@ -128,14 +130,14 @@ class Supervisor:
 class CommandLine:
     """Runner for short-lived CLI commands."""
 
-    def __init__(self, environment: Mapping[str, str], folder: Path) -> None:
+    def __init__(self, environment: Mapping[str, str], directory: Path) -> None:
         self._environment = environment
-        self._folder = folder
+        self._directory = directory
 
     def begin(self, *arguments: str, log: str = "commands.log", **extra_env: str) -> Child:
         """Start a command. The caller must wait for it."""
         environment = {**self._environment, **extra_env}
-        return nursery().start(arguments, environment=environment, folder=self._folder, log=self._folder / log)
+        return nursery().start(arguments, environment=environment, folder=self._directory, log=self._directory / log)
 
     def run(self, *arguments: str, within_s: float = 60.0, log: str = "commands.log") -> int:
         """Run a command and return its exit code."""
@@ -144,21 +146,21 @@ class CommandLine:
             return process.wait(within_s)
         except subprocess.TimeoutExpired:
             process.kill()
-            process.wait(STOP_S)
+            process.wait(STOP_TIMEOUT_S)
             raise
 
     def read(self, *arguments: str, within_s: float = 60.0) -> str:
         """Run a command and return its combined stdout and stderr."""
         name = f"command-{monotonic()}.log"
         self.run(*arguments, within_s=within_s, log=name)
-        return (self._folder / name).read_text(encoding="utf-8")
+        return (self._directory / name).read_text(encoding="utf-8")
 
 
-def environment_of(folder: Path, settings: Mapping[str, str]) -> dict[str, str]:
+def environment_of(directory: Path, settings: Mapping[str, str]) -> dict[str, str]:
     """Build a process environment with `settings` and no inherited Orderwright or PostgreSQL configuration."""
-    (folder / "orderwright.toml").touch()
+    (directory / "orderwright.toml").touch()
     environment = {name: value for name, value in os.environ.items() if not name.startswith(("PG", "ORDERWRIGHT_"))}
     environment.pop("DATABASE_URL", None)
-    environment["ORDERWRIGHT_CONFIG"] = str(folder / "orderwright.toml")
-    environment["ORDERWRIGHT_DATA_DIR"] = str(folder / "data")
+    environment["ORDERWRIGHT_CONFIG"] = str(directory / "orderwright.toml")
+    environment["ORDERWRIGHT_DATA_DIR"] = str(directory / "data")
     return {**environment, "PYTHONPATH": str(ROOT), **settings}

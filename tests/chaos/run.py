@@ -13,11 +13,11 @@ from subprocess import TimeoutExpired
 from time import monotonic
 from typing import TYPE_CHECKING, Any
 
+from tests.chaos.fake_providers import FakeProviders
 from tests.chaos.load import Order, Submission, make_orders
 from tests.chaos.matrix import Row
 from tests.chaos.processes import Role, Supervisor
-from tests.chaos.services import Services
-from tests.chaos.shop import FIRED, Shop, fail_points
+from tests.chaos.shop import FAILPOINT_LOG, Shop, fail_points
 from tests.faults import signals
 from tests.waiting import Condition, await_that, comes_true
 
@@ -29,8 +29,8 @@ if TYPE_CHECKING:
     from tests.servers.etcd import EtcdCluster
     from tests.servers.rabbitmq import RabbitNode
 
-PATIENCE_S = 90.0
-LENGTH = int(os.environ.get("ORDERWRIGHT_CHAOS_LENGTH", "1"))
+TIMEOUT_S = 90.0
+SCALE = int(os.environ.get("ORDERWRIGHT_CHAOS_LENGTH", "1"))
 
 
 class Run:
@@ -55,7 +55,7 @@ class Run:
         self._fired_before = len(self._fired())
 
     @property
-    def services(self) -> Services:
+    def services(self) -> FakeProviders:
         """The fake Stripe and SMTP servers. Only the `services` group has them."""
         assert self.shop.plan.services is not None
         return self.shop.plan.services
@@ -65,11 +65,11 @@ class Run:
     @contextmanager
     def load(self, orders: int = 40, *, seconds: float = 1.0) -> Iterator[list[Order]]:
         """Submit new orders over `seconds` while the block runs, then wait until all are accepted."""
-        with self.load_these(self.make(orders), seconds=seconds) as batch:
+        with self.load_orders(self.new_orders(orders), seconds=seconds) as batch:
             yield batch
 
     @contextmanager
-    def load_these(self, batch: list[Order], *, seconds: float = 1.0) -> Iterator[list[Order]]:
+    def load_orders(self, batch: list[Order], *, seconds: float = 1.0) -> Iterator[list[Order]]:
         """Like `load`, for existing orders."""
         shop = self.shop
         rate = len(batch) / seconds
@@ -79,7 +79,7 @@ class Run:
         finally:
             submission.finish()
 
-    def make(self, orders: int) -> list[Order]:
+    def new_orders(self, orders: int) -> list[Order]:
         """Generate orders for this row without submitting them."""
         prefix = f"{self.row.number}-{len(self.orders)}"
         batch = make_orders(orders, prefix=prefix, chance=self.chance)
@@ -92,30 +92,30 @@ class Run:
             pass
         return batch
 
-    def submit_these(self, batch: list[Order], *, seconds: float = 1.0) -> None:
+    def submit_orders(self, batch: list[Order], *, seconds: float = 1.0) -> None:
         """Like `submit`, for existing orders."""
-        with self.load_these(batch, seconds=seconds):
+        with self.load_orders(batch, seconds=seconds):
             pass
 
-    def await_closed(self, share: float, within_s: float = PATIENCE_S) -> None:
+    def await_closed(self, share: float, within_s: float = TIMEOUT_S) -> None:
         """Wait until the fraction `share` of this row's orders is closed."""
         target = int(len(self.orders) * share)
         await_that(lambda: self.closed() >= target, within_s=within_s)
 
-    def await_begun(self, orders: int = 5, within_s: float = PATIENCE_S) -> None:
+    def await_started(self, orders: int = 5, within_s: float = TIMEOUT_S) -> None:
         """Wait until the given number of this row's orders have had their risk check."""
         await_that(lambda: self.count("RiskAssessed") >= orders, within_s=within_s)
 
     def closed(self) -> int:
         return self.count("OrderClosed")
 
-    def ask(self, query: str) -> list[tuple[Any, ...]]:
+    def query(self, query: str) -> list[tuple[Any, ...]]:
         """Return the query's rows, or an empty list if the database is unavailable."""
         return self.shop.observer.ask(query) or []
 
     # Faults
 
-    def struck(self, times: int = 1) -> None:
+    def record_fault(self, times: int = 1) -> None:
         self.injected += times
 
     def arm(self, plan: str, *roles: str, **settings: str) -> None:
@@ -137,42 +137,42 @@ class Run:
         """Count the failpoints that have fired during this row."""
         return len(self._fired()) - self._fired_before
 
-    def await_fired(self, times: int, within_s: float = PATIENCE_S) -> None:
+    def await_fired(self, times: int, within_s: float = TIMEOUT_S) -> None:
         await_that(lambda: self.fired() >= times, within_s=within_s)
 
-    def end_after(self, times: int) -> None:
+    def disarm_after(self, times: int) -> None:
         """Disable the failpoints once they have fired `times` times or all orders are closed."""
-        await_that(lambda: self.fired() >= times or self.closed() >= len(self.orders), within_s=PATIENCE_S)
+        await_that(lambda: self.fired() >= times or self.closed() >= len(self.orders), within_s=TIMEOUT_S)
         self.arm("none")
 
-    def last(self, seconds: float) -> None:
+    def hold(self, seconds: float) -> None:
         """Keep the current fault state for `seconds`."""
         threading.Event().wait(seconds)
 
     def kill(self, name: str) -> None:
         """Send SIGKILL to a role. The supervisor restarts it."""
         signals.kill(self.shop.role(name).pid)
-        self.struck()
+        self.record_fault()
 
-    def take_over_s(self, victim: str, inject: Any, within_s: float = 30.0) -> float:
+    def measure_takeover_s(self, victim: str, inject: Any, within_s: float = 30.0) -> float:
         """Inject a fault into a busy worker and return the seconds until it no longer owns any runs."""
         ids = f"(SELECT id FROM holders WHERE name = '{victim}')"
         held = f"SELECT count(*) FROM step_runs WHERE state = 'running' AND holder IN {ids}"
-        self.keep_busy(lambda: bool((rows := self.ask(held)) and rows[0][0] >= 3))
+        self.keep_busy(lambda: bool((rows := self.query(held)) and rows[0][0] >= 3))
         owner_ids = ",".join(
-            str(owner_id) for (owner_id,) in self.ask(f"SELECT id FROM holders WHERE name = '{victim}'")
+            str(owner_id) for (owner_id,) in self.query(f"SELECT id FROM holders WHERE name = '{victim}'")
         )
         still_owned = f"SELECT count(*) FROM step_runs WHERE state = 'running' AND holder IN ({owner_ids})"
         inject()
         since = monotonic()
-        await_that(lambda: bool((rows := self.ask(still_owned)) and rows[0][0] == 0), within_s=within_s)
+        await_that(lambda: bool((rows := self.query(still_owned)) and rows[0][0] == 0), within_s=within_s)
         took = monotonic() - since
         self.notes.append(f"taken over after {took:.2f} s")
         return took
 
     def keep_busy(self, is_busy: Condition) -> None:
         """Submit orders until the condition holds, because other workers may claim a whole batch first."""
-        deadline = monotonic() + PATIENCE_S
+        deadline = monotonic() + TIMEOUT_S
         while not comes_true(is_busy, within_s=4):
             assert monotonic() < deadline, "the target worker never claimed enough runs"
             self.submit(20, seconds=0.5)
@@ -208,17 +208,17 @@ class Run:
     def count(self, event: str, category: str = "order") -> int:
         """Count this row's events of one type."""
         like = f"{category}-{self.row.number}-%"
-        rows = self.ask(f"SELECT count(*) FROM events WHERE type = '{event}' AND stream LIKE '{like}'")
+        rows = self.query(f"SELECT count(*) FROM events WHERE type = '{event}' AND stream LIKE '{like}'")
         return int(rows[0][0]) if rows else 0
 
-    def waiting_for(self, step: str) -> int:
+    def queued_runs(self, step: str) -> int:
         """Count this row's queued runs of a step."""
         like = f"{self.row.number}-%"
-        rows = self.ask(f"SELECT count(*) FROM step_runs WHERE step = '{step}' AND order_id LIKE '{like}'")
+        rows = self.query(f"SELECT count(*) FROM step_runs WHERE step = '{step}' AND order_id LIKE '{like}'")
         return int(rows[0][0]) if rows else 0
 
     def _fired(self) -> list[str]:
-        log: Path = self.shop.folder / FIRED
+        log: Path = self.shop.folder / FAILPOINT_LOG
         if not log.exists():
             return []
         return [line for line in log.read_text(encoding="utf-8").splitlines() if line.startswith("fired ")]

@@ -16,11 +16,11 @@ import pytest
 from psycopg.conninfo import make_conninfo
 
 from orderwright.infrastructure.embedded.binaries import Binaries
+from tests.chaos.fake_providers import FakeProviders
 from tests.chaos.load import RARE, SKUS, History
 from tests.chaos.observer import Observer
 from tests.chaos.operator import Operator
-from tests.chaos.processes import STOP_S, CommandLine, Role, environment_of
-from tests.chaos.services import Services
+from tests.chaos.processes import STOP_TIMEOUT_S, CommandLine, Role, environment_of
 from tests.checker.evidence import Evidence
 from tests.checker.expect import Expect
 from tests.checker.judging import gather, judge
@@ -35,7 +35,7 @@ from tests.waiting import await_that
 if TYPE_CHECKING:
     from tests.faults.nursery import Child
 
-FIRED = "failpoints.log"
+FAILPOINT_LOG = "failpoints.log"
 WAREHOUSES = ("EAST", "WEST")
 ROLES = ("worker-1", "worker-2", "relay", "projector")
 BEHAVIOUR: dict[str, Any] = {
@@ -82,7 +82,7 @@ class Plan:
     behaviour: Mapping[str, Any] = field(default_factory=dict)
     behind_proxy: Sequence[str] = ()
     warehouse: bool = False
-    services: Services | None = None
+    services: FakeProviders | None = None
 
 
 class Shop:
@@ -134,7 +134,7 @@ class Shop:
         kind = name.split("-", maxsplit=1)[0]
         arguments = [kind, "--name", name] if kind == "worker" else [kind]
         if kind == "web" and self.plan.services:
-            arguments += ["--serve", "hooks", "--port", str(self.plan.services.web_port)]
+            arguments += ["--serve", "webhooks", "--port", str(self.plan.services.web_port)]
         environment = {**self._base, **extra_env}
         if name in self.plan.behind_proxy:
             environment |= self._through_proxies()
@@ -170,7 +170,7 @@ class Shop:
             method="PUT",
             headers={"content-type": "application/json"},
         )
-        await_that(partial(_try_request, request), within_s=STOP_S)
+        await_that(partial(_try_request, request), within_s=STOP_TIMEOUT_S)
 
     def stock_up(self, *, orders: int, rare: int = 5) -> None:
         """Receive enough of the common SKUs for `orders` orders, and `rare` units of the rare SKU per warehouse."""
@@ -205,14 +205,14 @@ class Shop:
     def evidence(self, **sources: Path) -> Evidence:
         """Collect the checker's input. `sources` is passed to `gather`."""
         evidence = gather(self.dsn, ledger=self.ledger, history=self.history.path, **sources)
-        return self.plan.services.with_books(evidence) if self.plan.services else evidence
+        return self.plan.services.with_ledgers(evidence) if self.plan.services else evidence
 
     def judge(self) -> tuple[Evidence, Verdict]:
         """Run the checker."""
         evidence = self.evidence()
         return evidence, judge(evidence, expect=Expect(all_closed=True, letters=True))
 
-    def keep_evidence(self) -> None:
+    def save_evidence(self) -> None:
         """Save the checker's input and verdict in the deployment's directory."""
         evidence, verdict = self.judge()
         (self.folder / "evidence.jsonl").write_text("\n".join(record(evidence)) + "\n", encoding="utf-8")
@@ -251,7 +251,7 @@ class Shop:
         return Role("simulator", arguments, self._base, self.folder)
 
     def _await_port(self) -> None:
-        await_that(lambda: (self.folder / "port").exists() or not self.simulator.is_running(), within_s=STOP_S)
+        await_that(lambda: (self.folder / "port").exists() or not self.simulator.is_running(), within_s=STOP_TIMEOUT_S)
         if not self.simulator.is_running():
             pytest.fail(self.simulator.log.read_text(encoding="utf-8")[-2000:])
 
@@ -261,7 +261,7 @@ class Shop:
 
 def fail_points(folder: Path, plan: str) -> dict[str, str]:
     """Return the environment for a failpoint plan. The plan `none` only logs which failpoints are reached."""
-    log = str(folder / FIRED)
+    log = str(folder / FAILPOINT_LOG)
     return {"ORDERWRIGHT_TEST_MODE": "1", "ORDERWRIGHT_FAILPOINTS": plan, "ORDERWRIGHT_FAILPOINTS_LOG": log}
 
 
@@ -309,7 +309,7 @@ def open_shop(
         shop.start()
         yield shop
     except BaseException:
-        shop.keep_evidence()
+        shop.save_evidence()
         sys.stderr.write(f"logs, ledger, evidence and verdict are in {folder}\n")
         raise
     finally:

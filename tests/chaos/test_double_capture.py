@@ -51,12 +51,13 @@ def test_crashes_between_response_and_commit_never_capture_twice(
 
 
 @contextmanager
-def _roles(folder: Path, environment: dict[str, str]) -> Iterator[Supervisor]:
+def _roles(directory: Path, environment: dict[str, str]) -> Iterator[Supervisor]:
     """Run two capture workers that keep crashing, one worker for the other steps, and a relay."""
     crashing = [["worker", "--steps", "capture", "--name", f"crashing-{number}"] for number in (1, 2)]
-    roles = [Role(command[-1], command, {**environment, **CRASH_ENV}, folder) for command in crashing]
+    roles = [Role(command[-1], command, {**environment, **CRASH_ENV}, directory) for command in crashing]
     roles += [
-        Role(name, command, environment, folder) for name, command in (("relay", ["relay"]), ("rest", HEALTHY_WORKER))
+        Role(name, command, environment, directory)
+        for name, command in (("relay", ["relay"]), ("rest", HEALTHY_WORKER))
     ]
     for role in roles:
         role.start()
@@ -75,8 +76,8 @@ def _all_captures_recorded(database: str) -> bool:
     return row == (ORDERS,)
 
 
-def _orders(folder: Path) -> Path:
-    file = folder / "orders.jsonl"
+def _orders(directory: Path) -> Path:
+    file = directory / "orders.jsonl"
     file.write_text("".join(json.dumps(_order(number)) + "\n" for number in range(ORDERS)), encoding="utf-8")
     return file
 

@@ -8,8 +8,8 @@ import pytest
 
 from tests.chaos.__main__ import main
 from tests.chaos.groups import GROUPS
-from tests.chaos.matrix import Outcome, Row, load_rows, place, select
-from tests.chaos.table import markdown
+from tests.chaos.matrix import Outcome, Row, load_rows, select, sort_key
+from tests.chaos.report import markdown
 
 ROOT = Path(__file__).parents[2]
 ROWS = load_rows()
@@ -18,7 +18,7 @@ REFERENCED_TESTS = sorted({test for row in ROWS.values() for test in row.tests})
 
 
 def test_faults_1_to_100_each_have_a_row() -> None:
-    assert {place(number)[0] for number in ROWS} == set(range(1, 101))
+    assert {sort_key(number)[0] for number in ROWS} == set(range(1, 101))
     assert all(row.inject or row.tests for row in ROWS.values())
 
 

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from tests.chaos import __main__ as runner
-from tests.chaos import rows_in_group
+from tests.chaos import group_runner
 from tests.chaos.matrix import Outcome, load_rows
 from tests.checker.verdict import Judgement, Verdict
 from tests.failures import WaitTimeout
@@ -30,23 +30,23 @@ def test_which_failed_rows_are_retryable(monkeypatch, tmp_path, *, error, invari
     verdict = Verdict(counts={}, judgements=[Judgement("K10", "one capture", invariant)], open_orders={})
     for name, result in {
         "Run": Mock(shop=shop, injected=0, notes=[]),
-        "Pulse": Mock(stop=lambda: 0),
+        "StallMonitor": Mock(stop=lambda: 0),
         "judge_shop": (None, verdict),
-        "counts_of": {},
+        "count_outcomes": {},
         "record": [],
     }.items():
-        monkeypatch.setattr(rows_in_group, name, Mock(return_value=result))
-    monkeypatch.setattr(rows_in_group, "QUIET_S", 0)
+        monkeypatch.setattr(group_runner, name, Mock(return_value=result))
+    monkeypatch.setattr(group_runner, "IDLE_TIMEOUT_S", 0)
     row = replace(load_rows()["F24"], inject=Mock(side_effect=error))
-    outcome = rows_in_group._run(Mock(shop=shop), row, 1, Mock(), Mock())
-    assert (outcome.green, outcome.retryable) == (False, retryable)
+    outcome = group_runner._run(Mock(shop=shop), row, 1, Mock(), Mock())
+    assert (outcome.passed, outcome.retryable) == (False, retryable)
 
 
 @pytest.mark.parametrize("retryable", [True, False])
 def test_only_a_retryable_row_is_rerun_and_with_the_same_seed(monkeypatch, tmp_path, retryable):
     row = load_rows()["F24"]
-    monkeypatch.setattr(runner, "run_group", lambda *_, seed, done, **__: done(Outcome(row=row, green=seed == 7)))
+    monkeypatch.setattr(runner, "run_group", lambda *_, seed, done, **__: done(Outcome(row=row, passed=seed == 7)))
     matrix = runner.Matrix([row], 7, tmp_path)
     matrix.outcomes = [Outcome(row=row, retryable=retryable)]
-    matrix.run_again(4)
-    assert [outcome.green for outcome in matrix.outcomes] == [retryable]
+    matrix.rerun_failed(4)
+    assert [outcome.passed for outcome in matrix.outcomes] == [retryable]

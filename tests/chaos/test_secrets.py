@@ -17,9 +17,9 @@ from psycopg import sql
 from psycopg.conninfo import conninfo_to_dict
 
 from orderwright.application.settings.model import Settings
+from tests.chaos.fake_providers import FakeProviders, fake_providers
 from tests.chaos.groups import FAST, QUIET
 from tests.chaos.load import make_orders
-from tests.chaos.services import Services, real_services
 from tests.chaos.shop import ROLES, Plan, Shop, open_shop
 from tests.checker.opening import MASTER_KEY
 from tests.servers.closed_port import CLOSED_ADDRESS
@@ -82,7 +82,7 @@ def test_every_kind_of_secret_is_set() -> None:
 
 
 def test_secrets_do_not_leak_into_logs_output_or_tables(tmp_path: Path) -> None:
-    with real_services() as services, parrots() as (echo_url, echo_smtp_port):
+    with fake_providers() as services, parrots() as (echo_url, echo_smtp_port):
         settings = {
             **FAST,
             **environment(**{name: SECRETS[name] for name in BASE_SECRETS}, attempts="3", retries="mail:attempts=3"),
@@ -101,7 +101,9 @@ def test_secrets_do_not_leak_into_logs_output_or_tables(tmp_path: Path) -> None:
             unreachable = environment(
                 stripe_url=f"http://{UNREACHABLE}", mail_service=f"smtp://{quote(USER)}@{UNREACHABLE}"
             )
-            wrong_key = environment(master_key=SECRETS["previous_master_key"], previous_master_key=SECRETS["master_key"])
+            wrong_key = environment(
+                master_key=SECRETS["previous_master_key"], previous_master_key=SECRETS["master_key"]
+            )
             _run_commands(shop, {}, *COMMANDS)
             _run_commands(shop, wrong_key, "orders show S-0-00000", "doctor")
             for fault in (
@@ -123,14 +125,14 @@ def test_secrets_do_not_leak_into_logs_output_or_tables(tmp_path: Path) -> None:
     assert leaks == set()
 
 
-def _credentials(shop: Shop, services: Services) -> Iterator[str]:
+def _credentials(shop: Shop, services: FakeProviders) -> Iterator[str]:
     """Yield the test servers' credentials and the passwords in connection URLs."""
     yield from (services.settings()[f"ORDERWRIGHT_{name.upper()}"] for name in SERVICE_SECRETS)
     yield str(conninfo_to_dict(shop.dsn)["password"])
     yield from (url.partition("somebody:")[2].partition("@")[0] for url in SECRETS.values() if "somebody:" in url)
 
 
-def _process_order(shop: Shop, services: Services, number: int, override: Mapping[str, str]) -> None:
+def _process_order(shop: Shop, services: FakeProviders, number: int, override: Mapping[str, str]) -> None:
     """Submit one order. Wait for a dead letter if `override` selects a failing service, or else for it to close."""
     [order] = orders = make_orders(1, prefix=f"S-{number}", chance=Random(number))
     services.check_out(orders)

@@ -4,7 +4,7 @@ import re
 
 from tests.chaos.__main__ import TABLE
 from tests.chaos.matrix import load_rows
-from tests.chaos.table import faults, markdown
+from tests.chaos.report import faults, markdown
 from tests.docs.page import ROOT, Page
 
 PAGE = Page("docs/reliability.md")
@@ -16,7 +16,9 @@ def test_page_lists_every_fault() -> None:
 
 def test_page_explains_the_report_columns_and_location() -> None:
     columns = re.findall(r"[a-z. ]*[a-z.]", markdown([]).splitlines()[0])
-    documented = {word for row in re.findall(r"^\| ([a-z., ]+) \|", PAGE.text, re.MULTILINE) for word in row.split(", ")}
+    documented = {
+        word for row in re.findall(r"^\| ([a-z., ]+) \|", PAGE.text, re.MULTILINE) for word in row.split(", ")
+    }
     assert {column.strip() for column in columns} - {"row", "fault", "how", "took"} <= documented
     assert f"`{TABLE.relative_to(ROOT)}`" in PAGE.text
 

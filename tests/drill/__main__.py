@@ -1,9 +1,7 @@
-"""`python -m tests.drill`: run the whole cluster drill on this machine. Exit code 1 unless the checker finds every promise kept.
+"""Run the cluster failure drill. Exit with 1 unless every invariant holds.
 
-python -m tests.drill [--orders 5000] [--seed 1] [--only kill ...] [--target etcd ...] [--rate 20] [--markdown FILE]
-
-Needs RabbitMQ and etcd (Debian: rabbitmq-server, etcd-server); PostgreSQL is the embedded one. Evidence of a red run stays in
-`drill-evidence/`.
+See `python -m tests.drill --help` for the options. Requires RabbitMQ and etcd (Debian: rabbitmq-server, etcd-server)
+and uses the embedded PostgreSQL. A failed drill saves its evidence in `drill-evidence/`.
 """
 
 import argparse
@@ -20,14 +18,14 @@ from types import FrameType
 
 import pytest
 
-from tests.chaos.judging import judge_shop
 from tests.chaos.processes import Supervisor
 from tests.chaos.shop import broken
+from tests.chaos.verification import judge_shop
 from tests.checker.sources import record
-from tests.drill.drill import Drill, all_acts
-from tests.drill.schedule import Act
-from tests.drill.site import Site, open_site
-from tests.drill.table import HEAD, line, markdown, moved, tell
+from tests.drill.drill import Drill, all_faults
+from tests.drill.environment import ClusterEnvironment, start_environment
+from tests.drill.report import HEADER, activity, line, markdown, print_line
+from tests.drill.schedule import Fault
 from tests.faults.nursery import ROOT
 
 EVIDENCE = ROOT / "drill-evidence"
@@ -36,112 +34,118 @@ ERRORS = ("broker", "Connection", "coordination", "etcd", "lease", "database")
 
 def main(arguments: list[str] | None = None) -> int:
     options = _parser().parse_args(arguments)
-    signal.signal(signal.SIGTERM, _leave)
-    folder = Path(tempfile.mkdtemp(prefix="orderwright-drill-"))
-    folder.chmod(0o755)
+    signal.signal(signal.SIGTERM, _exit_on_signal)
+    directory = Path(tempfile.mkdtemp(prefix="orderwright-drill-"))
+    directory.chmod(0o755)
     started = monotonic()
     try:
-        green = run(folder, options)
-    except (Exception, pytest.fail.Exception):  # noqa: BLE001 - whatever it was, the drill is red
-        (folder / "shop").mkdir(exist_ok=True)
-        (folder / "shop" / "error.txt").write_text(traceback.format_exc(), encoding="utf-8")
-        tell(traceback.format_exc())
-        green = False
-    tell(f"{'green' if green else 'RED'}: {options.orders} orders, seed {options.seed}, {monotonic() - started:.0f} s")
-    if not green:
-        keep(folder)
-    shutil.rmtree(folder, ignore_errors=True)
-    return 0 if green else 1
+        passed = run(directory, options)
+    except (Exception, pytest.fail.Exception):  # noqa: BLE001 - any error fails the drill
+        (directory / "shop").mkdir(exist_ok=True)
+        (directory / "shop" / "error.txt").write_text(traceback.format_exc(), encoding="utf-8")
+        print_line(traceback.format_exc())
+        passed = False
+    print_line(
+        f"{'passed' if passed else 'FAILED'}: {options.orders} orders, seed {options.seed}, {monotonic() - started:.0f} s"
+    )
+    if not passed:
+        save_evidence(directory)
+    shutil.rmtree(directory, ignore_errors=True)
+    return 0 if passed else 1
 
 
-def run(folder: Path, options: argparse.Namespace) -> bool:
-    """The drill and its verdict."""
-    chance = Random(options.seed)
-    with open_site(folder, chance, coordination=options.coordination, broker=options.broker) as site:
-        shop = site.shop
+def run(directory: Path, options: argparse.Namespace) -> bool:
+    """Run the drill and return whether it passed."""
+    rng = Random(options.seed)
+    with start_environment(directory, rng, coordination=options.coordination, broker=options.broker) as environment:
+        shop = environment.shop
         supervisor = Supervisor(lambda: [*shop.roles, shop.simulator])
         try:
             shop.watch()
-            acts = select(all_acts(site, failover="fail over" in options.only), options.only, options.target)
-            tell(f"{options.orders} orders, {len(acts)} faults, at most {options.rate:g} orders a second\n\n{HEAD}")
+            faults = select(all_faults(environment, failover="fail over" in options.only), options.only, options.target)
+            print_line(
+                f"{options.orders} orders, {len(faults)} faults, at most {options.rate:g} orders a second\n\n{HEADER}"
+            )
             drill = Drill(
-                site,
+                environment,
                 orders=options.orders,
                 rate=options.rate,
                 hold_s=options.hold,
-                tell=lambda struck: tell(line(struck)),
+                on_result=lambda result: print_line(line(result)),
             )
-            found = drill.run(acts)
+            results = drill.run(faults)
         finally:
             supervisor.close()
-        tell("\nwhile it lasted:\n" + "\n".join(map(moved, found)))
-        tell(f"\n{supervisor.restarts} roles ended by themselves and were started again{ended(site, supervisor)}")
-        if options.markdown:
-            options.markdown.write_text(markdown(found), encoding="utf-8")
-        settled, told = drill.changes.judge()
-        tell(told)
-        return judge(site, options.orders) and settled
-
-
-def ended(site: Site, supervisor: Supervisor) -> str:
-    """Who ended by itself, with the last that it said before."""
-    told = ""
-    for name, code in supervisor.codes:
-        lines = (site.shop.folder / f"{name}.log").read_text(encoding="utf-8").splitlines()
-        errors = [one for one in lines if '"error"' in one or "Error" in one or "stuck" in one]
-        told += f"\n  {name} with code {code}; errors in its log:\n    " + "\n    ".join(
-            one[:400] for one in errors[-5:]
+        print_line("\nduring each fault:\n" + "\n".join(map(activity, results)))
+        print_line(
+            f"\n{supervisor.restarts} roles exited unexpectedly and were restarted{describe_exits(environment, supervisor)}"
         )
-    return told
+        if options.markdown:
+            options.markdown.write_text(markdown(results), encoding="utf-8")
+        settings_ok, report = drill.changes.judge()
+        print_line(report)
+        return check_invariants(environment, options.orders) and settings_ok
 
 
-def judge(site: Site, orders: int) -> bool:
-    """The checker's verdict, in its own words."""
-    shop = site.shop
+def describe_exits(environment: ClusterEnvironment, supervisor: Supervisor) -> str:
+    """List the roles that exited unexpectedly, with their last logged errors."""
+    report = ""
+    for name, code in supervisor.codes:
+        lines = (environment.shop.folder / f"{name}.log").read_text(encoding="utf-8").splitlines()
+        errors = [entry for entry in lines if '"error"' in entry or "Error" in entry or "stuck" in entry]
+        report += f"\n  {name} with code {code}; errors in its log:\n    " + "\n    ".join(
+            entry[:400] for entry in errors[-5:]
+        )
+    return report
+
+
+def check_invariants(environment: ClusterEnvironment, orders: int) -> bool:
+    """Print the checker's verdict. Return whether it is valid and all orders are closed."""
+    shop = environment.shop
     evidence, verdict = judge_shop(shop, ERRORS)
     (shop.folder / "verdict.txt").write_text(verdict.as_text(), encoding="utf-8")
-    tell("\n" + "\n".join(f"{name:14}{count:>9,}" for name, count in verdict.counts.items()))
-    tell(f"valid? {verdict.valid}")
+    print_line("\n" + "\n".join(f"{name:14}{count:>9,}" for name, count in verdict.counts.items()))
+    print_line(f"valid? {verdict.valid}")
     if not verdict.valid:
-        tell(broken(verdict))
+        print_line(broken(verdict))
         (shop.folder / "evidence.jsonl").write_text("\n".join(record(evidence)) + "\n", encoding="utf-8")
     return verdict.valid is True and verdict.counts["closed"] == orders
 
 
-def select(acts: Sequence[Act], kinds: Sequence[str], targets: Sequence[str]) -> list[Act]:
-    """Those of these kinds, on targets whose engine or name has one of these words in it."""
+def select(faults: Sequence[Fault], kinds: Sequence[str], targets: Sequence[str]) -> list[Fault]:
+    """Filter faults by kind, and by substrings of the target's engine or name."""
 
-    def is_wanted(act: Act) -> bool:
-        names = " ".join(f"{one.engine} {one.name}".lower() for one in act.among)
-        return act.kind in kinds and (not targets or any(word.lower() in names for word in targets))
+    def matches(fault: Fault) -> bool:
+        names = " ".join(f"{target.engine} {target.name}".lower() for target in fault.candidates)
+        return fault.kind in kinds and (not targets or any(word.lower() in names for word in targets))
 
-    return [act for act in acts if is_wanted(act)]
+    return [fault for fault in faults if matches(fault)]
 
 
-def keep(folder: Path) -> None:
-    """Everything but the servers' own files."""
+def save_evidence(directory: Path) -> None:
+    """Copy the logs, history and verdict to the evidence directory."""
     shutil.rmtree(EVIDENCE, ignore_errors=True)
-    shutil.copytree(folder / "shop", EVIDENCE)
-    tell(f"evidence: {EVIDENCE}")
+    shutil.copytree(directory / "shop", EVIDENCE)
+    print_line(f"evidence: {EVIDENCE}")
 
 
-def _leave(number: int, frame: FrameType | None) -> None:
-    """End everything that was started on the way out."""
+def _exit_on_signal(number: int, frame: FrameType | None) -> None:
+    """Raise `SystemExit`, so that cleanup handlers stop the child processes."""
     sys.exit(128 + number)
 
 
 def _parser() -> argparse.ArgumentParser:
     kinds = ("kill", "freeze", "cut", "fail over")
-    parser = argparse.ArgumentParser(prog="drill", description="The cluster drill.")
+    parser = argparse.ArgumentParser(prog="drill", description="Run the cluster failure drill.")
     parser.add_argument("--orders", type=int, default=5000)
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--rate", type=float, default=20.0, help="orders a second at most")
+    parser.add_argument("--rate", type=float, default=20.0, help="maximum orders per second")
     parser.add_argument("--hold", type=float, default=8.0, help="seconds that a fault lasts")
-    parser.add_argument("--only", nargs="+", choices=kinds, default=list(kinds), help="these kinds of faults")
-    parser.add_argument("--target", nargs="+", default=[], help="only targets or engines with one of these words")
+    parser.add_argument("--only", nargs="+", choices=kinds, default=list(kinds), help="fault kinds to inject")
+    parser.add_argument("--target", nargs="+", default=[], help="only targets or engines containing one of these words")
     parser.add_argument("--coordination", choices=["etcd", "postgres"], default="etcd")
     parser.add_argument("--broker", choices=["rabbitmq", "pgmq"], default="rabbitmq")
-    parser.add_argument("--markdown", type=Path, help="write the table to this file, too")
+    parser.add_argument("--markdown", type=Path, help="also write the results to this file")
     return parser
 
 

@@ -1,4 +1,4 @@
-"""What can happen to a primary and its replica."""
+"""Drill targets for a PostgreSQL primary and its replica."""
 
 from collections.abc import Callable
 
@@ -10,32 +10,34 @@ from tests.faults.postgres import Cluster
 from tests.servers.postgres_pair import PrimaryAndReplica
 from tests.waiting import await_that
 
-STREAMS = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND (sync_state = 'sync' OR NOT {sync})"
-PATIENCE_S = 30.0
-COPIES = 4
+STREAMING_REPLICAS = (
+    "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND (sync_state = 'sync' OR NOT {sync})"
+)
+TIMEOUT_S = 30.0
+REJOIN_ATTEMPTS = 4
 
 
 class Server:
-    """One of the two, whichever has that part now."""
+    """The server that currently has a given role, primary or replica."""
 
-    def __init__(self, pair: PrimaryAndReplica, which: Callable[[], Cluster]) -> None:
+    def __init__(self, pair: PrimaryAndReplica, get_server: Callable[[], Cluster]) -> None:
         self._pair = pair
-        self._which = which
+        self._get_server = get_server
 
     def start(self) -> None:
-        self._which().start()
+        self._get_server().start()
 
     def kill(self) -> None:
-        self._which().kill()
+        self._get_server().kill()
 
     def freeze(self) -> None:
-        signals.freeze(self._which().processes())
+        signals.freeze(self._get_server().processes())
 
     def thaw(self) -> None:
-        signals.thaw(self._which().processes())
+        signals.thaw(self._get_server().processes())
 
     def cut_off(self) -> None:
-        """The replica from its primary; clients reach both."""
+        """Interrupt replication. Clients can still reach both servers."""
         self._pair.cut_replica()
 
     def heal(self) -> None:
@@ -43,7 +45,7 @@ class Server:
 
 
 class FailOver:
-    """The primary dies for good and the replica takes its place; commits wait for the replica from just before, so none may be lost."""
+    """Kill the primary and promote the replica. Replication is made synchronous first, so no commit may be lost."""
 
     name = "primary"
     engine = "PostgreSQL"
@@ -51,35 +53,35 @@ class FailOver:
     def __init__(self, pair: PrimaryAndReplica) -> None:
         self._pair = pair
 
-    def place(self) -> str:
+    def cluster_role(self) -> str:
         return "replica promoted"
 
-    def strike(self, kind: Kind) -> None:
+    def inject(self, kind: Kind) -> None:
         self._pair.primary.alter(synchronous_standby_names="*")
-        await_that(lambda: is_streaming(self._pair, synchronously=True), within_s=PATIENCE_S)
+        await_that(lambda: is_streaming(self._pair, synchronously=True), within_s=TIMEOUT_S)
         self._pair.kill_primary()
         self._pair.promote()
 
     def heal(self, kind: Kind) -> None:
-        """The old primary comes back as the new one's replica; a copy that was cut short is made again."""
-        for left in reversed(range(COPIES)):
+        """Rejoin the old primary as a replica, retrying an interrupted base backup."""
+        for remaining in reversed(range(REJOIN_ATTEMPTS)):
             try:
                 self._pair.rejoin()
             except AssertionError:
-                if not left:
+                if not remaining:
                     raise
             else:
                 return
 
-    def is_whole(self) -> bool:
+    def is_healthy(self) -> bool:
         return is_streaming(self._pair)
 
 
 def is_streaming(pair: PrimaryAndReplica, *, synchronously: bool = False) -> bool:
-    """The primary answers, and its replica follows."""
+    """Return whether the primary is reachable and its replica is streaming."""
     try:
         with pair.primary.ask() as connection:
-            query = STREAMS.format(sync="true" if synchronously else "false")
+            query = STREAMING_REPLICAS.format(sync="true" if synchronously else "false")
             return connection.execute(query.encode()).fetchone() == (1,)
     except psycopg.OperationalError:
         return False

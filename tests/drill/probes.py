@@ -1,6 +1,6 @@
-"""What the observers of a drill look at. None of it goes through the product: each talks to an engine by itself, with short deadlines.
+"""Availability probes that connect directly to PostgreSQL, RabbitMQ and etcd, with short timeouts.
 
-A probe of an engine tries one node after the other, as any client would, so it tells how long the engine as a whole was away.
+A probe fails over to the next node like any client, so it measures the downtime of the cluster as a whole.
 """
 
 from base64 import b64encode
@@ -17,24 +17,24 @@ from tests.servers.etcd import EtcdCluster, EtcdMember
 from tests.servers.rabbitmq_cluster import RabbitCluster, RabbitMember
 
 DEADLINE_S = 1.0
-BROKEN = (
+CONNECTION_ERRORS = (
     OSError,
     amqp.AMQPError,
     MessageNacked,
     TypeError,
     AttributeError,
-)  # the last two: py-amqp on what has just ended
+)  # py-amqp raises the last two on a connection that has just closed
 QUEUE = "drill_probe"
 QUORUM = {"x-queue-type": "quorum", "x-max-length": 10}
 PROGRESS = "SELECT max(position), EXISTS (SELECT FROM step_runs WHERE state <> 'dead') FROM events"
-VIEWS = """
+READ_MODEL_PROGRESS = """
     SELECT coalesce(min(position), 0), coalesce(min(position), 0) < (SELECT max(position) FROM events) FROM checkpoints
 """
 COMMIT = "SELECT pg_logical_emit_message(true, 'drill', 'probe')"
 
 
-class Appends:
-    """A position moved, or there is nothing that could move it."""
+class PositionProbe:
+    """Succeed if the queried position advanced or no work is pending."""
 
     def __init__(self, dsn: str, query: str = PROGRESS) -> None:
         self._observer = Observer(dsn)
@@ -52,8 +52,8 @@ class Appends:
         self._observer.close()
 
 
-class Commits:
-    """A transaction was committed."""
+class CommitProbe:
+    """Succeed if a transaction commits."""
 
     def __init__(self, dsn: str) -> None:
         self._observer = Observer(dsn)
@@ -68,21 +68,21 @@ class Commits:
         self._observer.close()
 
 
-class Publishes:
-    """A message to a quorum queue was confirmed."""
+class PublishProbe:
+    """Succeed if a quorum queue confirms a message."""
 
     def __init__(self, cluster: RabbitCluster) -> None:
         self._members = cluster.members
-        self._turn = 0
+        self._node_index = 0
         self._channel: amqp.Channel | None = None
 
     def __call__(self) -> bool:
         try:
             if self._channel is None:
-                self._channel = _opened(self._members[self._turn % len(self._members)])
+                self._channel = _open_channel(self._members[self._node_index % len(self._members)])
             self._channel.basic_publish_confirm(amqp.Message("probe"), routing_key=QUEUE, confirm_timeout=DEADLINE_S)
-        except BROKEN:
-            self._turn += 1
+        except CONNECTION_ERRORS:
+            self._node_index += 1
             self.close()
             return False
         return True
@@ -90,11 +90,11 @@ class Publishes:
     def close(self) -> None:
         channel, self._channel = self._channel, None
         if channel is not None and channel.connection is not None:
-            with suppress(*BROKEN):
+            with suppress(*CONNECTION_ERRORS):
                 channel.connection.collect()
 
 
-def _opened(member: RabbitMember) -> amqp.Channel:
+def _open_channel(member: RabbitMember) -> amqp.Channel:
     url = urlsplit(member.url)
     connection = amqp.Connection(
         host=f"127.0.0.1:{member.port}",
@@ -111,24 +111,24 @@ def _opened(member: RabbitMember) -> amqp.Channel:
     return channel
 
 
-class Puts:
-    """A key was written by a majority."""
+class EtcdProbe:
+    """Succeed if an etcd quorum writes a key."""
 
     def __init__(self, cluster: EtcdCluster) -> None:
         self._cluster = cluster
-        self._turn = 0
+        self._node_index = 0
 
     def __call__(self) -> bool:
         body = {"key": b64encode(b"drill/probe").decode(), "value": b64encode(b"x").decode()}
         try:
             self._cluster.ask(self._member(self._cluster.members), "/v3/kv/put", body)
         except (OSError, ValueError):
-            self._turn += 1
+            self._node_index += 1
             return False
         return True
 
     def close(self) -> None:
-        """Every put has a connection of its own."""
+        """Do nothing, because each request uses its own connection."""
 
     def _member(self, members: Sequence[EtcdMember]) -> EtcdMember:
-        return members[self._turn % len(members)]
+        return members[self._node_index % len(members)]

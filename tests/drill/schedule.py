@@ -1,6 +1,6 @@
-"""Which fault comes when. Every node meets one, every engine meets every kind; the order is shuffled by the seed.
+"""Seeded fault schedule that covers every node and every kind of fault.
 
-A leader is what hurts most to lose, so each kind of fault looks for the leader first among the nodes of its engine that had none yet.
+Losing a leader is the most disruptive case, so leaders are preferred among the nodes with the fewest faults so far.
 """
 
 from collections.abc import Sequence
@@ -15,35 +15,35 @@ LEADER = "leader"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Act:
-    """One fault: a kind, and the targets that it may choose from."""
+class Fault:
+    """A kind of fault and its candidate targets."""
 
     kind: Kind
-    among: tuple[Target, ...]
+    candidates: tuple[Target, ...]
 
 
-def acts_on_each(targets: Sequence[Target], kinds: Sequence[Kind] = KINDS) -> list[Act]:
-    """As many as there are targets, or kinds if these are more; each target is struck at least once."""
+def faults_for_each(targets: Sequence[Target], kinds: Sequence[Kind] = KINDS) -> list[Fault]:
+    """Return enough faults to cover every target and every kind."""
     times = max(len(targets), len(kinds)) if targets else 0
-    return [Act(kind=kind, among=tuple(targets)) for kind, _ in zip(cycle(kinds), range(times), strict=False)]
+    return [Fault(kind=kind, candidates=tuple(targets)) for kind, _ in zip(cycle(kinds), range(times), strict=False)]
 
 
-def shuffled(acts: Sequence[Act], chance: Random) -> list[Act]:
-    mixed = list(acts)
-    chance.shuffle(mixed)
-    return mixed
+def shuffled(faults: Sequence[Fault], rng: Random) -> list[Fault]:
+    result = list(faults)
+    rng.shuffle(result)
+    return result
 
 
-class Choice:
-    """Remembers who was struck already, so that each gets its turn."""
+class TargetSelector:
+    """Spread faults evenly over their candidate targets."""
 
     def __init__(self) -> None:
-        self._struck: list[Target] = []
+        self._chosen: list[Target] = []
 
-    def of(self, act: Act) -> Target:
-        """The leader, if its turn is to come, or whoever was struck least."""
-        least = min(map(self._struck.count, act.among))
-        free = [target for target in act.among if self._struck.count(target) == least]
-        leaders = [target for target in free if LEADER in target.place()]
-        self._struck.append((leaders or free)[0])
-        return self._struck[-1]
+    def choose(self, fault: Fault) -> Target:
+        """Choose among the targets with the fewest faults so far, preferring a leader."""
+        fewest = min(map(self._chosen.count, fault.candidates))
+        eligible = [target for target in fault.candidates if self._chosen.count(target) == fewest]
+        leaders = [target for target in eligible if LEADER in target.cluster_role()]
+        self._chosen.append((leaders or eligible)[0])
+        return self._chosen[-1]

@@ -1,4 +1,4 @@
-"""What a drill can strike: nodes of the engines, and roles of the product. Struck once, healed once, whole again when it says so."""
+"""Fault injection targets for the drill: cluster nodes and Orderwright processes."""
 
 from collections.abc import Callable, Sequence
 from typing import Literal, Protocol
@@ -11,22 +11,22 @@ Kind = Literal["kill", "freeze", "cut", "fail over"]
 
 
 class Target(Protocol):
-    """`engine` is what it is a part of; `place` tells what it is there at this moment, a leader for example."""
+    """A component that can fail. `engine` names its system, and `cluster_role` its current role, such as leader."""
 
     name: str
     engine: str
 
-    def place(self) -> str: ...
+    def cluster_role(self) -> str: ...
 
-    def strike(self, kind: Kind) -> None: ...
+    def inject(self, kind: Kind) -> None: ...
 
     def heal(self, kind: Kind) -> None: ...
 
-    def is_whole(self) -> bool: ...
+    def is_healthy(self) -> bool: ...
 
 
 class Member(Protocol):
-    """A node as the servers of the tests have them."""
+    """The fault injection interface of a test server."""
 
     def kill(self) -> None: ...
 
@@ -40,7 +40,7 @@ class Member(Protocol):
 
 
 class Node:
-    """A node of a cluster; `revive` starts it again after a kill."""
+    """A cluster node. `restart` starts it after a kill."""
 
     def __init__(
         self,
@@ -48,28 +48,28 @@ class Node:
         engine: str,
         member: Member,
         *,
-        revive: Callable[[], object],
-        place: Callable[[], str],
-        is_whole: Callable[[], bool],
+        restart: Callable[[], object],
+        cluster_role: Callable[[], str],
+        is_healthy: Callable[[], bool],
     ) -> None:
         self.name = name
         self.engine = engine
         self._member = member
-        self._revive = revive
-        self.place = place
-        self.is_whole = is_whole
+        self._restart = restart
+        self.cluster_role = cluster_role
+        self.is_healthy = is_healthy
 
-    def strike(self, kind: Kind) -> None:
-        strikes = {"kill": self._member.kill, "freeze": self._member.freeze, "cut": self._member.cut_off}
-        strikes[kind]()
+    def inject(self, kind: Kind) -> None:
+        actions = {"kill": self._member.kill, "freeze": self._member.freeze, "cut": self._member.cut_off}
+        actions[kind]()
 
     def heal(self, kind: Kind) -> None:
-        heals = {"kill": self._revive, "freeze": self._member.thaw, "cut": self._member.heal}
-        heals[kind]()
+        actions = {"kill": self._restart, "freeze": self._member.thaw, "cut": self._member.heal}
+        actions[kind]()
 
 
 class Process:
-    """A role of the product. Cut off means: nothing passes on any of its connections, and nobody tells it so."""
+    """An Orderwright process. The "cut" fault silently drops the traffic on all its connections."""
 
     engine = "roles"
 
@@ -78,10 +78,10 @@ class Process:
         self._role = role
         self._proxies = proxies
 
-    def place(self) -> str:
+    def cluster_role(self) -> str:
         return ""
 
-    def strike(self, kind: Kind) -> None:
+    def inject(self, kind: Kind) -> None:
         if kind == "kill":
             self._role.kill()
         elif kind == "freeze":
@@ -97,5 +97,5 @@ class Process:
             proxy.heal()
         self._role.ensure()
 
-    def is_whole(self) -> bool:
+    def is_healthy(self) -> bool:
         return self._role.is_running()

@@ -1,7 +1,7 @@
-"""A small drill, for a gate that has a minute to spare: the whole thing but RabbitMQ, whose cluster takes longer to start than this may last.
+"""A one-minute version of `make drill`, without RabbitMQ, whose cluster is slow to start.
 
-`make drill` is the large one. What this one tells is that every role works with three etcd members and two database servers, that
-losing the etcd leader, a host or the primary costs nobody an order, and that the drill itself still runs.
+It checks that all roles work with three etcd members and two database servers, and that no order is lost when the etcd
+leader, a worker or the primary fails.
 """
 
 import os
@@ -20,8 +20,8 @@ pytestmark = [
 
 @pytest.mark.skipif(
     os.environ.get("ORDERWRIGHT_TEST_DRILL") != "1" or shutil.which("etcd") is None,
-    reason="takes a minute on a quiet machine and etcd: ORDERWRIGHT_TEST_DRILL=1",
+    reason="takes a minute; requires etcd andORDERWRIGHT_TEST_DRILL=1",
 )
-def test_a_cluster_that_loses_one_node_after_the_other_loses_no_order() -> None:
+def test_node_failures_lose_no_order() -> None:
     faults = ["--only", "cut", "fail over", "--target", "member", "worker-3", "primary"]
     assert main(["--broker", "pgmq", "--orders", "60", "--hold", "3", *faults]) == 0

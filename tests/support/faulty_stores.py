@@ -1,4 +1,4 @@
-"""Stores that fail on request, on Postgres and in memory."""
+"""PostgreSQL and in-memory event stores with fault injection."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
@@ -23,9 +23,12 @@ PATIENCE_S = 30.0
 
 
 class Faults:
-    """`of["append"] = [AFTER]`: the next append is committed and its answer lost; BEFORE: only the error.
+    """Faults to inject, by store method name.
 
-    `silence`: calls that wait for an event before anything else; `down`: nothing works; `calls`: how often each was called.
+    `queued`: faults for the next calls. BEFORE raises without running the call; AFTER commits and then raises.
+    `blocked`: an event that each call waits for first.
+    `down`: make every call fail.
+    `calls`: the number of calls so far.
     """
 
     def __init__(self) -> None:
@@ -44,11 +47,11 @@ class Faults:
             raise StoreUnavailable(f"{name} did not reach the store")
         yield
         if fault == AFTER:
-            raise StoreUnavailable(f"the answer to {name} was lost")
+            raise StoreUnavailable(f"the response to {name} was lost")
 
 
-class _Faulty:
-    """Put before a store among the bases of a class."""
+class _FaultMixin:
+    """Mixin that injects faults. List it before the store class."""
 
     faults: Faults
 
@@ -82,8 +85,8 @@ class _Faulty:
             yield transaction
 
 
-class FaultyPostgres(_Faulty, PostgresStore):
-    """With a way to do behind its back what no call of it does."""
+class FaultyPostgres(_FaultMixin, PostgresStore):
+    """A PostgreSQL store with fault injection and direct SQL access."""
 
     def __init__(self, dsn: str) -> None:
         self.faults = Faults()
@@ -96,8 +99,8 @@ class FaultyPostgres(_Faulty, PostgresStore):
             return cursor.fetchall() if cursor.description else []
 
 
-class FaultyMemory(_Faulty, MemoryStore):
-    """With a clock that a test moves on."""
+class FaultyMemory(_FaultMixin, MemoryStore):
+    """An in-memory store with fault injection and a manual clock."""
 
     def __init__(self) -> None:
         self.faults = Faults()

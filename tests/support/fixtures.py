@@ -1,4 +1,4 @@
-"""One shop for a test."""
+"""The `shop` fixture: an in-process pipeline on a PostgreSQL test database."""
 
 from collections.abc import Iterator
 

@@ -20,11 +20,11 @@ def with_behaviour(context: RequestContext, **changes: object) -> RequestContext
 
 
 def authorize_and_capture(context: RequestContext, body: Authorization) -> Answer:
-    """A payment that the shop's checkout has captured already. Authorization and capture share one reference."""
-    answer = payments.authorize(context, body)
-    if answer.body["result"] != "authorized":
-        return answer
-    reference = str(answer.body["reference"])
+    """Simulate a payment that was captured at checkout. Authorization and capture share one reference."""
+    response = payments.authorize(context, body)
+    if response.body["result"] != "authorized":
+        return response
+    reference = str(response.body["reference"])
     payments.capture(context, Capture(authorization=reference, amount=body.amount, currency=body.currency))
     context.ledger.sql("UPDATE captures SET reference = authorization WHERE authorization = ?", reference)
     return done("captured", reference=reference, amount=body.amount, currency=body.currency)

@@ -1,7 +1,7 @@
-"""A small shop for tests of the workers: a store that can be made to fail, an outside world that is watched, orders and stock.
+"""An in-process pipeline for tests, with a fault-injecting store and a gateway that records its calls.
 
-Nothing here sleeps. `drive` turns the rounds of workers and the relay by hand until a condition holds, so a test decides what happens
-between two rounds; `working` runs a worker in a thread as the program does.
+Nothing here sleeps. `drive` steps the relay and worker loops until a condition holds, so a test controls what happens
+between iterations. `running_workers` runs workers in threads, as in production.
 """
 
 import threading
@@ -52,7 +52,7 @@ EAGER = RetryPolicy(attempts=3, base_s=0.001, cap_s=0.001)
 
 
 class WatchedWorld:
-    """Passes calls on, remembers them, and raises the `faults` that are due for a type of request first."""
+    """Record calls and forward them to the simulator, after raising any `faults` queued for the request type."""
 
     def __init__(self) -> None:
         self.inside = InProcessWorld()
@@ -62,16 +62,16 @@ class WatchedWorld:
         self.safe = EnvelopeKeyStore(MemoryPersonKeys(), MasterKeys([]))
         self._outside = DecryptingGateway(self.inside.outside(), self.safe)
 
-    def call(self, request: Request, *, inquire_first: bool, act: bool = True, **more: Any) -> Answer:
+    def call(self, request: Request, *, inquire_first: bool, act: bool = True, **options: Any) -> Answer:
         self.calls.append((request, inquire_first))
         if self.faults[type(request)]:
             raise self.faults[type(request)].pop(0)
-        answer = self._outside.call(request, inquire_first=inquire_first, act=act, **more)
+        response = self._outside.call(request, inquire_first=inquire_first, act=act, **options)
         self.meanwhile.pop(type(request), lambda: None)()
-        return answer
+        return response
 
     def captures(self) -> dict[str, int]:
-        """How often each parcel was captured."""
+        """Count the captures per parcel."""
         count: dict[str, int] = defaultdict(int)
         for (key,) in self.inside.simulator.ledger.sql("SELECT key FROM captures"):
             count[key.partition(":")[0]] += 1
@@ -82,7 +82,7 @@ class WatchedWorld:
 
 
 class Shop(Generic[S, W]):
-    """One store, one world, and whoever works there."""
+    """A store, a gateway, a relay, a command handler and any number of workers."""
 
     def __init__(self, store: S, world: W) -> None:
         self.store: S = store
@@ -94,7 +94,7 @@ class Shop(Generic[S, W]):
         self.handler = CommandHandler(store=self.store, announce=self.announce, policy=self.policy)
 
     def announce(self, pairs: Iterable[tuple[str, str]]) -> None:
-        """Wake every worker for them."""
+        """Send wake-ups for the (step, order ID) pairs to every worker."""
         orders = [order_id for _, order_id in pairs]
         if orders:
             for worker in self.workers:
@@ -115,12 +115,12 @@ class Shop(Generic[S, W]):
     ) -> StepWorker:
         values: dict[str, Any] = {"name": f"w{len(self.workers)}", "threads": 0, "retry": EAGER, "policy": self.policy}
         values |= {"warehouses": WAREHOUSES, "grace": timedelta(seconds=10), **settings}
-        told = WorkerSettings(**values)
+        worker_settings = WorkerSettings(**values)
         worker = StepWorker(
             store or self.store,
             self.world,
             self.announce,
-            told,
+            worker_settings,
             breakers=breakers,
             grants=grants,
             frames=frames,
@@ -134,8 +134,10 @@ class Shop(Generic[S, W]):
         self.handler.execute(ReceiveStock(warehouse, decode_id(sku), quantity, delivery=delivery), actor="test")
 
     def place(self, *order_ids: str, **changes: Any) -> None:
-        """Accept orders; nobody is woken."""
-        self.store.append([_placing(an_order(order_id=one, **changes), self.store, self.policy) for one in order_ids])
+        """Store new orders without sending wake-ups."""
+        self.store.append(
+            [_placing(an_order(order_id=order_id, **changes), self.store, self.policy) for order_id in order_ids]
+        )
 
     def place_lines(self, order_id: str, *lines: OrderLine, **changes: Any) -> None:
         self.store.append([_placing(an_order(*lines, order_id=order_id, **changes), self.store, self.policy)])
@@ -148,21 +150,21 @@ class Shop(Generic[S, W]):
         return stocks.fold([recorded.event for recorded in events])
 
     def names(self, order_id: str) -> list[str]:
-        """The names of the order's events."""
+        """Return the type names of the order's events."""
         return [type(recorded.event).__name__ for recorded in self.store.read_orders([order_id])]
 
     def closed(self, *order_ids: str) -> bool:
         return all(self.view(order_id).order.closed for order_id in order_ids)
 
     def at_rest(self) -> bool:
-        """Nothing is left on the work list."""
+        """Return whether the job queue is empty."""
         return not self.store.runs()
 
     def unknown_runs(self, worker: StepWorker) -> list[RunRow]:
-        """What is this worker's on the work list and what it does not know of."""
-        known = {(run.key, run.epoch) for run in worker.conductor.desk.held.values()}
-        mine = [row for row in self.store.runs() if row.holder == worker.holding.current.id]
-        return [row for row in mine if (row.key, row.epoch) not in known]
+        """Return the runs that the job queue assigns to the worker but the worker is not tracking."""
+        tracked = {(run.key, run.epoch) for run in worker.conductor.desk.held.values()}
+        owned = [row for row in self.store.runs() if row.holder == worker.holding.current.id]
+        return [row for row in owned if (row.key, row.epoch) not in tracked]
 
     def close(self) -> None:
         for worker in self.workers:
@@ -174,12 +176,12 @@ PostgresShop = Shop[FaultyPostgres, WatchedWorld]
 
 
 def hasten(shop: PostgresShop) -> None:
-    """Let an hour pass for everything that waits, but not for leases."""
+    """Make all queued runs due one hour earlier. Leases are not affected."""
     shop.store.sql("UPDATE step_runs SET due_at = due_at - interval '1 h', wake_at = wake_at - interval '1 h'")
 
 
 def placing(order_id: str, store: EventStore) -> AppendRequest:
-    """A new order, to append."""
+    """Build the append request that places a new order."""
     return _placing(an_order(order_id=order_id), store, Policy())
 
 
@@ -197,21 +199,21 @@ def _placing(placed: OrderPlaced, store: EventStore, policy: Policy) -> AppendRe
 
 
 def round_of(worker: StepWorker) -> None:
-    """One round as `run` makes it."""
+    """Run one iteration of the worker loop."""
     with suppress(StoreUnavailable):
         worker._apply_settings()
         worker.conductor.once(timeout_s=0.0)
 
 
 def drive(shop: Shop[Any, Any], until: Callable[[], bool], *workers: StepWorker, woken: bool = False) -> None:
-    """Turn the rounds of the relay and the workers until the condition holds.
+    """Step the relay and the workers until the condition holds.
 
-    `woken`: first for all that there is to do, as by whoever wrote it. Else the relay does it, after some seconds.
+    With `woken`, first send wake-ups for all ready runs. Otherwise the relay sends them after a few seconds.
     """
     if woken and not shop.store.faults.down:
         shop.announce([(run.key.step, run.key.order_id) for run in shop.store.runs() if run.state == "ready"])
-    more = rounds_until(until)
-    while more():
+    should_continue = rounds_until(until)
+    while should_continue():
         if not shop.store.faults.down:
             shop.relay.look()
         for worker in workers or shop.workers:
@@ -219,21 +221,21 @@ def drive(shop: Shop[Any, Any], until: Callable[[], bool], *workers: StepWorker,
 
 
 def rounds_until(condition: Callable[[], bool]) -> Callable[[], bool]:
-    """For `while more():`: true until the condition holds; fails when that takes too long."""
+    """Return a `while` predicate that is true until `condition` holds, and fails the test on timeout."""
     deadline = time.monotonic() + PATIENCE_S
 
-    def more() -> bool:
+    def should_continue() -> bool:
         if condition():
             return False
-        assert time.monotonic() < deadline, "in vain"
+        assert time.monotonic() < deadline, "timed out waiting for the condition"
         return True
 
-    return more
+    return should_continue
 
 
 @contextmanager
 def working(*workers: StepWorker) -> Iterator[list[bool]]:
-    """Run the workers in threads; at the end they are stopped, and the list says whether each drained in time."""
+    """Run the workers in threads and stop them on exit. The yielded list records whether each drained in time."""
     drained: list[bool] = []
     threads = [threading.Thread(target=lambda w=worker: drained.append(w.run()), daemon=True) for worker in workers]
     for thread in threads:
@@ -245,4 +247,4 @@ def working(*workers: StepWorker) -> Iterator[list[bool]]:
             worker.stop()
         for thread in threads:
             thread.join(PATIENCE_S)
-    assert len(drained) == len(workers), "a worker did not end, or ended with an error"
+    assert len(drained) == len(workers), "a worker did not stop, or raised an error"

@@ -9,7 +9,7 @@ from orderwright.infrastructure.messaging.broker import connect
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.messaging.wakeups import WakeUps
 from tests.chaos.matrix import row
-from tests.chaos.run import PATIENCE_S, Run
+from tests.chaos.run import TIMEOUT_S, Run
 from tests.faults import rabbitmq
 from tests.waiting import await_that
 
@@ -36,7 +36,7 @@ def send_wakeups(run: Run, orders: Sequence[str]) -> None:
     publisher = broker.publisher()
     try:
         WakeUps(publisher).announce([(step, order_id) for step in STEPS for order_id in orders])
-        run.struck(len(STEPS) * len(orders))
+        run.record_fault(len(STEPS) * len(orders))
     finally:
         publisher.close()
 
@@ -44,9 +44,9 @@ def send_wakeups(run: Run, orders: Sequence[str]) -> None:
 def under_load(run: Run, inject: Callable[[], object], times: int = 3) -> None:
     with run.load(60, seconds=2):
         for _ in range(times):
-            run.last(0.5)
+            run.hold(0.5)
             inject()
-            run.struck()
+            run.record_fault()
 
 
 @row("F39", "every queue is dropped under load (pgmq)", group="pgmq", errors=MISSING_QUEUE_ERRORS)
@@ -84,7 +84,7 @@ def lost_messages(run: Run) -> None:
     )  # lost wake-ups are resent after 10 s
 
 
-def run_with_publish_faults(run: Run, plan: str, within_s: float = PATIENCE_S) -> None:
+def run_with_publish_faults(run: Run, plan: str, within_s: float = TIMEOUT_S) -> None:
     run.arm(plan, "relay", "worker-1", "worker-2")
     run.arm_clients(plan)
     run.submit(60)
@@ -99,12 +99,12 @@ def unroutable_pgmq(run: Run) -> None:
 
     with run.load(60, seconds=2):
         for _ in range(3):
-            run.last(0.5)
+            run.hold(0.5)
             try:
                 inject()
             except psycopg.Error:
                 continue
-            run.struck()
+            run.record_fault()
 
 
 @row("F50", "wake-ups arrive for unknown orders", group="pgmq", errors=("dead letter",))
@@ -119,7 +119,7 @@ def many_relays(run: Run) -> None:
     extra_roles = [run.shop.add(f"relay-{number}") for number in range(2, 5)]
     for role in extra_roles:
         role.start()
-        run.struck()
+        run.record_fault()
     run.submit(60)
     run.await_closed(1)
     for role in extra_roles:
@@ -142,21 +142,21 @@ def relay_dies(run: Run) -> None:
 def wiped_rabbitmq(run: Run) -> None:
     assert run.node is not None
     with run.load(60, seconds=2):
-        run.await_begun(5)
+        run.await_started(5)
         rabbitmq.delete_queues(run.node.url, QUEUES)
-        run.struck()
-        run.last(0.5)
+        run.record_fault()
+        run.hold(0.5)
         rabbitmq.delete_queues(run.node.url, QUEUES)
-        run.struck()
+        run.record_fault()
 
 
 @row("F41", "RabbitMQ is killed and restarted", group="rabbitmq", level="N", outage_s=40)
 def killed_rabbitmq(run: Run) -> None:
     assert run.node is not None
     with run.load(60, seconds=2):
-        run.await_begun(5)
+        run.await_started(5)
         run.node.kill()
-        run.struck()
+        run.record_fault()
         run.node.start()
 
 
@@ -164,22 +164,22 @@ def killed_rabbitmq(run: Run) -> None:
 def frozen_rabbitmq(run: Run) -> None:
     assert run.node is not None
     with run.load(60, seconds=2):
-        run.await_begun(5)
+        run.await_started(5)
         with rabbitmq.frozen(run.node):
-            run.struck()
-            run.last(6)
+            run.record_fault()
+            run.hold(6)
 
 
 @row("F45", "network partition between a worker and RabbitMQ", group="rabbitmq", outage_s=40)
 def rabbitmq_partition(run: Run) -> None:
     proxy = run.shop.proxies["broker"]
     with run.load(60, seconds=2):
-        run.await_begun(5)
+        run.await_started(5)
         proxy.blackhole()
-        run.struck()
-        run.last(3)
+        run.record_fault()
+        run.hold(3)
         proxy.reset()
-        run.struck()
+        run.record_fault()
         proxy.heal()
 
 
@@ -189,14 +189,14 @@ def sigterm_without_broker(run: Run) -> None:
 
     assert run.node is not None
     with run.load(20):
-        run.await_begun(5)
+        run.await_started(5)
         run.node.kill()
         for name in ("worker-1", "relay"):
             role = run.shop.role(name)
-            role.ask(signal.SIGTERM)
-            run.struck()
+            role.send_signal(signal.SIGTERM)
+            run.record_fault()
             code = role.wait(14)
-            assert code == 0, f"{name} ended with {code}"
+            assert code == 0, f"{name} exited with {code}"
         run.node.start()
 
 
@@ -204,20 +204,20 @@ def sigterm_without_broker(run: Run) -> None:
 def rabbitmq_memory_alarm(run: Run) -> None:
     assert run.node is not None
     with run.load(60, seconds=2):
-        run.await_begun(5)
+        run.await_started(5)
         with rabbitmq.out_of_memory(run.node):
-            run.struck()
-            run.last(6)
+            run.record_fault()
+            run.hold(6)
 
 
 @row("F43", "full RabbitMQ queues reject messages", group="rabbitmq", level="N", outage_s=40)
 def full_rabbitmq(run: Run) -> None:
     assert run.node is not None
     with run.load(60, seconds=2):
-        run.await_begun(5)
+        run.await_started(5)
         with rabbitmq.full_queues(run.node):
-            run.struck()
-            run.last(5)
+            run.record_fault()
+            run.hold(5)
 
 
 @row("F47", "four workers receive duplicates of every message", group="pgmq", level="N")
@@ -250,4 +250,4 @@ def late_messages(run: Run) -> None:
     run.await_closed(1)
     send_wakeups(run, [order["order_id"] for order in orders])
     depth = "SELECT coalesce(sum(queue_length), 0) FROM pgmq.metrics_all()"
-    await_that(lambda: run.ask(depth) == [(0,)], within_s=20)
+    await_that(lambda: run.query(depth) == [(0,)], within_s=20)

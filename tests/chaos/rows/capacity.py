@@ -6,7 +6,7 @@ import resource
 from typing import TYPE_CHECKING
 
 from tests.chaos.matrix import row
-from tests.chaos.run import LENGTH, Run
+from tests.chaos.run import SCALE, Run
 from tests.faults import signals
 from tests.waiting import await_that
 
@@ -21,12 +21,12 @@ GROUP = "capacity"
 )
 def out_of_memory(run: Run) -> None:
     with run.load(100, seconds=3):
-        run.await_begun(5)
+        run.await_started(5)
         for name in ("worker-1", "worker-2"):
             pid = run.shop.role(name).pid
             resource.prlimit(pid, resource.RLIMIT_AS, (signals.address_space(pid), resource.RLIM_INFINITY))
-            run.struck()
-            run.last(2)
+            run.record_fault()
+            run.hold(2)
             if signals.state(pid):
                 run.kill(name)
 
@@ -40,7 +40,7 @@ def log_is_full(run: Run) -> None:
     role.kill()
     log, role.log = role.log, pipe
     role.start()
-    run.struck()
+    run.record_fault()
     run.submit(150, seconds=3)
     run.await_closed(1)
     role.kill()
@@ -51,25 +51,25 @@ def log_is_full(run: Run) -> None:
 
 @row("F94", "orders arrive faster than they can be processed", group=GROUP, level="N", outage_s=30)
 def overload(run: Run) -> None:
-    orders = 2000 * LENGTH
-    with run.load(orders, seconds=4 * LENGTH):
-        run.struck(orders)
-    await_that(lambda: run.closed() == orders, within_s=120 * LENGTH)
+    orders = 2000 * SCALE
+    with run.load(orders, seconds=4 * SCALE):
+        run.record_fault(orders)
+    await_that(lambda: run.closed() == orders, within_s=120 * SCALE)
 
 
 @row("F95", "workers start with a backlog of 2,000 orders", group=GROUP, level="N", outage_s=60)
 def backlog(run: Run) -> None:
-    orders = 2000 * LENGTH
+    orders = 2000 * SCALE
     for role in run.shop.workers():
         role.kill()
-    run.submit(orders, seconds=LENGTH)
-    run.struck(orders)
+    run.submit(orders, seconds=SCALE)
+    run.record_fault(orders)
     before = 0.0
     for role in run.shop.workers():
         role.start()
     await_that(lambda: run.closed() >= 200, within_s=60)
     before = max(signals.resident_mb(role.pid) for role in run.shop.workers())
-    await_that(lambda: run.closed() == orders, within_s=150 * LENGTH)
+    await_that(lambda: run.closed() == orders, within_s=150 * SCALE)
     after = max(signals.resident_mb(role.pid) for role in run.shop.workers())
     run.notes.append(f"resident {before:.0f} MB at the beginning, {after:.0f} MB at the end")
 
@@ -80,7 +80,7 @@ def random_faults(run: Run) -> None:
 
     def freeze() -> None:
         with signals.frozen([shop.role("worker-2").pid]):
-            run.last(4)
+            run.hold(4)
 
     def restart() -> None:
         cluster.kill()
@@ -99,9 +99,9 @@ def random_faults(run: Run) -> None:
     run.notes.append(", ".join(sorted(set(chosen))))
     with run.load(200, seconds=15):
         for name in chosen:
-            run.last(run.chance.uniform(0.3, 1.5))
+            run.hold(run.chance.uniform(0.3, 1.5))
             faults[name]()
-            run.struck()
+            run.record_fault()
     run.await_closed(0.9)
 
 

@@ -17,17 +17,17 @@ def members_fail(run: Run) -> None:
     etcd = run.etcd
     assert etcd is not None
     with run.load(120, seconds=8):
-        run.await_begun(5)
+        run.await_started(5)
         for fault in ("kill", "freeze", "cut_off"):
             getattr(etcd.leader(), fault)()
-            run.struck()
+            run.record_fault()
             assert set_batch(run, 50 + run.injected) == 0
             etcd.recover()
         for member in etcd.members[:2]:
             member.kill()
-            run.struck()
+            run.record_fault()
         assert set_batch(run, 10) != 0
-        run.last(3.0)
+        run.hold(3.0)
         etcd.recover()
     run.await_closed(1)
     await_that(lambda: set_batch(run, 60) == 0, within_s=30)

@@ -4,7 +4,7 @@ import signal
 from contextlib import ExitStack
 
 from tests.chaos.matrix import row
-from tests.chaos.run import LENGTH, Run
+from tests.chaos.run import SCALE, Run
 from tests.faults import signals
 from tests.waiting import await_that
 
@@ -22,28 +22,28 @@ PROJECTED_EVENT = """
 def a_backend_dies(run: Run) -> None:
     with run.load(60, seconds=2):
         for _ in range(3):
-            run.last(run.chance.uniform(0.2, 0.6))
-            await_that(lambda: bool(run.ask("SELECT 1")), within_s=20)
-            run.struck(run.shop.cluster.kill_backend())
+            run.hold(run.chance.uniform(0.2, 0.6))
+            await_that(lambda: bool(run.query("SELECT 1")), within_s=20)
+            run.record_fault(run.shop.cluster.kill_backend())
 
 
 @row("F15", "immediate shutdown and restart of PostgreSQL", group=GROUP, errors=RESTART_ERRORS)
 def stopped_immediately(run: Run) -> None:
     with run.load(60, seconds=2):
         for _ in range(2):
-            run.await_begun(5)
+            run.await_started(5)
             run.shop.cluster.stop(immediate=True)
-            run.struck()
+            run.record_fault()
             run.shop.cluster.start()
 
 
 @row("F15b", "fast shutdown and restart of PostgreSQL", group=GROUP, level="N")
 def stopped_fast(run: Run) -> None:
     with run.load(40):
-        run.await_begun(5)
+        run.await_started(5)
         run.shop.cluster.stop()
-        run.struck()
-        run.last(1)
+        run.record_fault()
+        run.hold(1)
         run.shop.cluster.start()
 
 
@@ -57,23 +57,23 @@ def stopped_fast(run: Run) -> None:
 def the_postmaster_dies(run: Run) -> None:
     with run.load(60, seconds=2):
         for _ in range(2):
-            run.await_begun(5)
+            run.await_started(5)
             run.shop.cluster.kill()
-            run.struck()
+            run.record_fault()
             run.shop.cluster.start()
 
 
 @row("F9", "SIGTERM while the database is down", group=GROUP, level="N", errors=("drain",))
 def sigterm_without_database(run: Run) -> None:
     with run.load(30):
-        run.await_begun(5)
+        run.await_started(5)
         run.shop.cluster.stop(immediate=True)
         for name in ("worker-1", "relay", "projector"):
             role = run.shop.role(name)
-            role.ask(signal.SIGTERM)
-            run.struck()
+            role.send_signal(signal.SIGTERM)
+            run.record_fault()
             code = role.wait(14)  # the grace period is 10 s
-            assert code in {0, 1}, f"{name} ended with {code}"
+            assert code in {0, 1}, f"{name} exited with {code}"
         run.shop.cluster.start()
         for name in ("worker-1", "relay", "projector"):
             run.shop.role(name).start()
@@ -84,8 +84,8 @@ def connections_exhausted(run: Run) -> None:
     run.shop.role("worker-1").kill()
     with run.load(30), run.shop.cluster.crowded() as taken:
         run.shop.role("worker-1").start()
-        run.struck(taken)
-        run.last(2)
+        run.record_fault(taken)
+        run.hold(2)
     run.notes.append("a worker started with no free connections")
 
 
@@ -102,10 +102,10 @@ def unrelated_open_transaction(run: Run) -> None:
     with ExitStack() as stack:
         for database in ("orderwright", "postgres"):
             stack.enter_context(cluster.idle_writer(database))
-            run.struck()
+            run.record_fault()
         run.submit(30)
         await_that(run.shop.observer.is_quiet, within_s=20)
-        rows = run.ask(LAG)
+        rows = run.query(LAG)
         assert rows, "the database did not respond"
         assert rows[0][0] == 0, f"the read models are {rows[0][0]} positions behind"
     with cluster.ask() as connection:
@@ -119,7 +119,7 @@ def worker_hangs_in_transaction(run: Run) -> None:
     with run.load(30):
         run.await_fired(1)
     run.shop.role("worker-2").start()
-    run.last(2)
+    run.hold(2)
     run.kill("worker-1")
 
 
@@ -127,19 +127,19 @@ def worker_hangs_in_transaction(run: Run) -> None:
 def listeners_terminated(run: Run) -> None:
     with run.load(40, seconds=2):
         for _ in range(4):
-            run.last(0.4)
-            run.struck(run.shop.cluster.terminate_backends("orderwright-messaging%"))
+            run.hold(0.4)
+            run.record_fault(run.shop.cluster.terminate_backends("orderwright-messaging%"))
     assert run.injected, "no session of the broker was found"
 
 
 @row("F17", "the database restarts every few seconds", group=GROUP, level="N", outage_s=30, errors=RESTART_ERRORS)
 def repeated_restarts(run: Run) -> None:
     cluster = run.shop.cluster
-    with run.load(400 * LENGTH, seconds=50 * LENGTH):
-        for number in range(10 * LENGTH):
-            run.last(run.chance.uniform(2, 7))
+    with run.load(400 * SCALE, seconds=50 * SCALE):
+        for number in range(10 * SCALE):
+            run.hold(run.chance.uniform(2, 7))
             (cluster.kill, lambda: cluster.stop(immediate=True), cluster.stop)[number % 3]()
-            run.struck()
+            run.record_fault()
             cluster.start()
 
 
@@ -153,37 +153,37 @@ def repeated_restarts(run: Run) -> None:
 def during_recovery(run: Run) -> None:
     with run.load(60, seconds=2):
         for point in ("before_orphans", "after_wake_before_publish", "before_register", "before_disown", "after_sweep"):
-            run.await_begun(3)
+            run.await_started(3)
             victim = "relay" if point in {"before_orphans", "after_wake_before_publish"} else "worker-1"
             run.arm(f"{point}:sleep(0.5)", victim)
             run.kill("worker-2")
-            run.last(0.3)
+            run.hold(0.3)
             run.shop.cluster.kill()
-            run.struck()
+            run.record_fault()
             run.shop.cluster.start()
 
 
 @row("F20", "every session is terminated each second", group=GROUP, level="N")
 def terminated_each_second(run: Run) -> None:
-    with run.load(200 * LENGTH, seconds=15 * LENGTH):
-        for _ in range(15 * LENGTH):
-            run.last(1)
-            run.struck(run.shop.cluster.terminate_backends())
+    with run.load(200 * SCALE, seconds=15 * SCALE):
+        for _ in range(15 * SCALE):
+            run.hold(1)
+            run.record_fault(run.shop.cluster.terminate_backends())
 
 
 @row("F24", "the database is frozen for 15 s", group=GROUP, level="N", outage_s=40)
 def frozen(run: Run) -> None:
     with run.load(60, seconds=2):
-        run.await_begun(5)
+        run.await_started(5)
         with run.shop.cluster.frozen():
-            run.struck()
-            run.last(15)
+            run.record_fault()
+            run.hold(15)
 
 
 @row("F32", "a long read-only transaction under load", group=GROUP, level="N")
 def a_long_reader(run: Run) -> None:
     with run.load(400, seconds=15), run.shop.cluster.long_reader():
-        run.struck()
+        run.record_fault()
         run.await_closed(0.8)
 
 
@@ -197,7 +197,7 @@ def a_long_reader(run: Run) -> None:
 )
 def rebuilt_under_load(run: Run) -> None:
     with run.load(200, seconds=8), run.shop.cluster.ask() as connection:
-        run.await_begun(10)
+        run.await_started(10)
         for statement in (
             "VACUUM FULL events",
             "VACUUM FULL step_runs",
@@ -206,13 +206,13 @@ def rebuilt_under_load(run: Run) -> None:
             "DROP INDEX unrelated_index",
         ):
             connection.execute(statement.encode())
-            run.struck()
+            run.record_fault()
 
 
 @row("F57", "a stored event is corrupted; `doctor` reports its position", group=GROUP, level="N")
 def corrupt_event(run: Run) -> None:
     run.submit(10)
-    await_that(lambda: bool(run.ask(PROJECTED_EVENT)), within_s=60)
+    await_that(lambda: bool(run.query(PROJECTED_EVENT)), within_s=60)
     with run.shop.cluster.ask() as connection:
         result = connection.execute(PROJECTED_EVENT).fetchone()
         assert result is not None
@@ -222,7 +222,7 @@ def corrupt_event(run: Run) -> None:
         connection.execute("ALTER TABLE events DISABLE TRIGGER USER")
         try:
             connection.execute("UPDATE events SET data = data - 'lines' WHERE position = %s", [position])
-            run.struck()
+            run.record_fault()
             output = run.shop.command_line.read("doctor", "--verify-all")
             assert f"after position {before[0]} " in output, f"doctor did not report the position: {output[-500:]}"
         finally:
@@ -243,13 +243,13 @@ def no_descriptors(run: Run) -> None:
     import resource
 
     with run.load(40, seconds=2):
-        run.await_begun(3)
+        run.await_started(3)
         pid = run.shop.role("worker-1").pid
         used = signals.open_files(pid)
         resource.prlimit(pid, resource.RLIMIT_NOFILE, (used, used + 4096))
-        run.struck()
+        run.record_fault()
         run.shop.cluster.terminate_backends()
-        run.last(3)
+        run.hold(3)
         if signals.state(pid):
             resource.prlimit(pid, resource.RLIMIT_NOFILE, (4096, used + 4096))
-        run.last(1)
+        run.hold(1)

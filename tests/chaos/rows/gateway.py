@@ -5,7 +5,7 @@ from contextlib import contextmanager
 
 from tests.chaos.load import Order
 from tests.chaos.matrix import row
-from tests.chaos.run import LENGTH, Run
+from tests.chaos.run import SCALE, Run
 from tests.faults import signals
 from tests.waiting import await_that
 
@@ -32,16 +32,16 @@ def count_calls(run: Run, *operations: str) -> int:
 
 
 def assert_no_dead_letters(run: Run) -> None:
-    assert run.ask(DEAD_RUNS) == [], "the outage created dead letters"
+    assert run.query(DEAD_RUNS) == [], "the outage created dead letters"
 
 
 @row("F66", "the carrier takes 10 s to respond", group=GROUP, level="N")
 def slow_carrier(run: Run) -> None:
     run.shop.behave(latency_of={"label": {"fixed_ms": 10_000}})
     orders = run.submit(30)
-    run.struck()
+    run.record_fault()
     paid = "SELECT count(*) FROM events WHERE type = 'Authorized' AND stream LIKE 'payment-F66-%'"
-    await_that(lambda: bool((rows := run.ask(paid)) and rows[0][0] >= 0.8 * len(orders)), within_s=15)
+    await_that(lambda: bool((rows := run.query(paid)) and rows[0][0] >= 0.8 * len(orders)), within_s=15)
     run.shop.behave(**run.shop.behaviour, latency_of={})
     run.await_closed(1)
     assert_no_dead_letters(run)
@@ -52,8 +52,8 @@ def payment_outage(run: Run) -> None:
     before = count_calls(run, *PAYMENT)
     run.shop.behave(faults_of=payment_faults(error_before=1.0))
     run.submit(60)
-    run.struck()
-    run.last(5)
+    run.record_fault()
+    run.hold(5)
     call_count = count_calls(run, *PAYMENT) - before
     run.notes.append(f"{call_count} calls while it was down")
     run.shop.behave(faults_of={})
@@ -64,10 +64,10 @@ def payment_outage(run: Run) -> None:
 @row("F67b", "all external services are down for 4 s", group=GROUP, level="N", outage_s=30)
 def all_services_down(run: Run) -> None:
     with run.load(40):
-        run.await_begun(3)
+        run.await_started(3)
         run.shop.simulator.kill()
-        run.struck()
-        run.last(4)
+        run.record_fault()
+        run.hold(4)
         run.shop.simulator.start()
     run.await_closed(1)
     assert_no_dead_letters(run)
@@ -76,7 +76,7 @@ def all_services_down(run: Run) -> None:
 @row("F71", "30% of responses are lost after the operation succeeded", group=GROUP)
 def lost_responses(run: Run) -> None:
     run.shop.behave(faults={"drop_after": 0.3})
-    run.struck()
+    run.record_fault()
     run.submit(40)
     run.await_closed(0.9)
 
@@ -86,7 +86,7 @@ def lost_responses(run: Run) -> None:
 )
 def bad_responses(run: Run) -> None:
     run.shop.behave(faults={"error_after": 0.1, "garbage": 0.1, "drip": 0.03, "error_before": 0.05})
-    run.struck()
+    run.record_fault()
     run.submit(40)
     run.await_closed(0.9)
 
@@ -96,8 +96,8 @@ def rate_limited(run: Run) -> None:
     run.shop.behave(retry_after_s=3, faults_of={"authorize": {"too_many": 1.0}})
     before = count_calls(run, "authorize")
     run.submit(40)
-    run.struck()
-    run.last(2)
+    run.record_fault()
+    run.hold(2)
     call_count = count_calls(run, "authorize") - before
     run.notes.append(f"{call_count} calls during the 3 s Retry-After period")
     run.shop.behave(faults_of={})
@@ -111,10 +111,10 @@ def half_open(run: Run) -> None:
     with extra_workers(run, 4):
         run.shop.behave(faults_of=payment_faults(error_before=1.0))
         run.submit(80)
-        run.struck()
-        run.last(5)
+        run.record_fault()
+        run.hold(5)
         before = count_calls(run, *PAYMENT)
-        run.last(4)
+        run.hold(4)
         probes = count_calls(run, *PAYMENT) - before
         run.notes.append(f"{probes} probes of 6 workers in 4 s")
         run.shop.behave(faults_of={})
@@ -142,9 +142,9 @@ def extra_workers(run: Run, count: int) -> Iterator[None]:
 def void_fails(run: Run) -> None:
     run.shop.behave(faults_of={"void": {"error_before": 1.0}}, latency_of={"label": {"fixed_ms": 800}})
     with run.load(12) as orders:
-        run.await_begun(6)
+        run.await_started(6)
         cancel(run, orders[:6])
-    run.last(3)
+    run.hold(3)
     run.shop.behave(faults_of={}, latency_of={})
     run.await_closed(1)
     assert_no_dead_letters(run)
@@ -153,7 +153,7 @@ def void_fails(run: Run) -> None:
 @row("F80", "cancellations race with captures and handovers", group=GROUP, level="N")
 def cancellation_race(run: Run) -> None:
     with run.load(24, seconds=2) as orders:
-        run.await_begun(2)
+        run.await_started(2)
         cancel(run, orders)
     run.await_closed(1)
 
@@ -163,7 +163,7 @@ def cancel(run: Run, orders: list[Order]) -> None:
     running = []
     for order in orders:
         running.append(run.shop.command_line.begin("orders", "cancel", order["order_id"], "--reason", "customer"))
-        run.struck()
+        run.record_fault()
         if len(running) >= 6:
             running.pop(0).wait(60)
     for process in running:
@@ -174,14 +174,16 @@ def cancel(run: Run, orders: list[Order]) -> None:
 def the_last_unit(run: Run) -> None:
     sku = f"LAST-{run.seed}"
     run.shop.operator.receive([("EAST", sku, 1)])
-    orders = run.make(50)
+    orders = run.new_orders(50)
     for order in orders:
         line = {"sku": sku, "quantity": 1, "amount": 700, "name": "The last one"}
         order.update(lines=[line], shipping=0, total=700, shipping_policy="cancel-remainder")
-    run.submit_these(orders)
-    run.struck(len(orders))
+    run.submit_orders(orders)
+    run.record_fault(len(orders))
     run.await_closed(1)
-    allocations = run.ask(f"SELECT count(*) FROM events WHERE stream = 'stock-EAST+{sku}' AND type = 'StockAllocated'")
+    allocations = run.query(
+        f"SELECT count(*) FROM events WHERE stream = 'stock-EAST+{sku}' AND type = 'StockAllocated'"
+    )
     assert allocations == [(1,)], f"the last unit was allocated {allocations} times"
 
 
@@ -190,10 +192,10 @@ def flapping(run: Run) -> None:
     with run.load(100, seconds=12):
         for _ in range(4):
             run.shop.behave(faults_of=payment_faults(error_before=1.0))
-            run.struck()
-            run.last(2)
+            run.record_fault()
+            run.hold(2)
             run.shop.behave(faults_of={})
-            run.last(2)
+            run.hold(2)
     run.await_closed(1)
     assert_no_dead_letters(run)
 
@@ -202,11 +204,11 @@ def flapping(run: Run) -> None:
 def dies_with_a_permit(run: Run) -> None:
     run.shop.behave(faults_of=payment_faults(error_before=1.0))
     run.submit(40)
-    run.last(3)
+    run.hold(3)
     run.arm("before_call:kill@1")
     run.await_fired(2)
     run.arm("none")
-    run.last(2)
+    run.hold(2)
     run.shop.behave(faults_of={})
     run.await_closed(1)
     assert_no_dead_letters(run)
@@ -223,19 +225,19 @@ def dies_with_a_permit(run: Run) -> None:
 def expired_keys(run: Run) -> None:
     run.shop.behave(key_ttl_s=0.3, inquiry_ttl_s=3600.0, faults_of={"capture": {"drop_after": 0.4}})
     run.submit(30)
-    run.struck()
+    run.record_fault()
     run.await_closed(0.9)
 
 
 @row("F79", "400 concurrent orders for one SKU", group=GROUP, level="N")
 def hot_sku(run: Run) -> None:
-    orders = run.make(400)
+    orders = run.new_orders(400)
     for order in orders:
         order["lines"] = [{"sku": "TEA", "quantity": 1, "amount": 500, "name": "Tea"}]
         order.update(shipping=490, total=990)
     with extra_workers(run, 2):
-        run.submit_these(orders, seconds=2)
-        run.struck(len(orders))
+        run.submit_orders(orders, seconds=2)
+        run.record_fault(len(orders))
         run.await_closed(1, within_s=90)
 
 
@@ -249,16 +251,16 @@ def hot_sku(run: Run) -> None:
     outage_s=60,
 )
 def retried_in_an_outage(run: Run) -> None:
-    orders = run.make(30 * LENGTH)
+    orders = run.new_orders(30 * SCALE)
     run.arm("in_turn:raise")
-    run.submit_these(orders)
-    await_that(lambda: len(run.ask(DEAD_RUNS)) >= len(orders), within_s=180 * LENGTH)
+    run.submit_orders(orders)
+    await_that(lambda: len(run.query(DEAD_RUNS)) >= len(orders), within_s=180 * SCALE)
     run.arm("none")
     run.shop.behave(faults_of=payment_faults(error_before=1.0))
     before = count_calls(run, *PAYMENT)
     assert run.command("dlq", "retry", "state=open", "--all-matching", "--reason", "too early", "--yes") == 0
-    run.struck(len(orders))
-    run.last(5)
+    run.record_fault(len(orders))
+    run.hold(5)
     run.notes.append(f"{count_calls(run, *PAYMENT) - before} calls while it was down")
     run.shop.behave(faults_of={})
     run.await_closed(1)
@@ -273,8 +275,8 @@ def duplicate_tracking_numbers(run: Run) -> None:
         "SELECT count(*) FROM (SELECT FROM events WHERE type = 'LabelPurchased'"
         " GROUP BY data->>'tracking' HAVING count(*) > 1) AS t"
     )
-    [(duplicates,)] = run.ask(query)
-    run.struck(duplicates)
+    [(duplicates,)] = run.query(query)
+    run.record_fault(duplicates)
     output = run.shop.command_line.read("doctor", "--verify-all")
     assert "the carrier issued tracking number" in output, f"doctor did not report the duplicates: {output[-500:]}"
 
@@ -297,7 +299,7 @@ def frozen_before_the_commit(run: Run) -> None:
         run.keep_busy(lambda: run.fired() >= 1)
         pid = run.shop.role("worker-1").pid
         signals.freeze([pid])
-        run.struck()
-        run.last(4)
+        run.record_fault()
+        run.hold(4)
         signals.thaw([pid])
     run.await_closed(1)

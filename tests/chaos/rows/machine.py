@@ -8,7 +8,7 @@ from time import time
 from psycopg.conninfo import make_conninfo
 
 from tests.chaos.groups import LEASE_S
-from tests.chaos.matrix import NotHere, row
+from tests.chaos.matrix import UnsupportedEnvironment, row
 from tests.chaos.run import Run
 from tests.faults import islands
 from tests.faults.clocks import Clock
@@ -33,16 +33,16 @@ except psycopg.OperationalError:
 @row("F26", "all packets of one worker are dropped; another takes over", group="network", level="N")
 def packets_are_lost(run: Run) -> None:
     if reason := islands.why_not():
-        raise NotHere(reason)
+        raise UnsupportedEnvironment(reason)
     shop, worker = run.shop, run.shop.role("worker-1")
     with islands.Island() as namespace:
         namespace.bridge(shop.cluster.port, shop.gateway_port)
         worker.restart(**namespace.environment, DATABASE_URL=shop.dsn, ORDERWRIGHT_GATEWAY_URL=shop.gateway_url)
         shop.behave(latency={"fixed_ms": 300})
         with run.load(40), _probe(namespace, shop.dsn) as probe:
-            run.await_begun(1)
-            took = run.take_over_s("worker-1", namespace.lose, within_s=3 * LEASE_S)
-            run.struck()
+            run.await_started(1)
+            took = run.measure_takeover_s("worker-1", namespace.lose, within_s=3 * LEASE_S)
+            run.record_fault()
             failed_after_s = float(probe.communicate("go\n", timeout=30)[0])
             run.await_closed(0.9)
             namespace.heal()
@@ -73,10 +73,10 @@ def _probe(namespace: islands.Island, dsn: str) -> "subprocess.Popen[str]":
 def full_disk(run: Run) -> None:
     cluster = run.shop.cluster
     with run.load(60, seconds=3):
-        run.await_begun(5)
+        run.await_started(5)
         with filled(cluster.folder):
-            run.struck()
-            run.last(8)
+            run.record_fault()
+            run.hold(8)
             run.notes.append(f"{free_bytes(cluster.folder)} bytes were free")
             crashed = not cluster.runs()
         if crashed:
@@ -91,12 +91,12 @@ def power_loss(run: Run) -> None:
     assert disk is not None
     with run.load(90, seconds=4):
         for placed in (5, 30):
-            run.await_begun(placed)
+            run.await_started(placed)
             processes = cluster.processes()
             disk.lose_power()
             cluster.kill_all(processes)
             disk.restore_power()
-            run.struck()
+            run.record_fault()
             cluster.start()
     run.await_closed(0.9)
 
@@ -109,12 +109,12 @@ def clocks_jump(run: Run) -> None:
         run.shop.role(name).restart(**clock.environment)
     run.shop.behave(latency={"fixed_ms": 100})
     with run.load(60, seconds=4):
-        run.await_begun(5)
+        run.await_started(5)
         for _ in range(4):
             for clock in clocks:
                 clock.jump(run.chance.choice((-HOUR_S, HOUR_S, 24 * HOUR_S)))
-                run.struck()
-            run.last(0.8)
+                run.record_fault()
+            run.hold(0.8)
     run.await_closed(0.9)
     for name in names:
         run.shop.role(name).restart()
@@ -125,12 +125,12 @@ def the_servers_clock_jumps(run: Run) -> None:
     assert run.clock is not None
     initial_offset_s = _ahead_s(run)
     with run.load(60, seconds=4):
-        run.await_begun(5)
+        run.await_started(5)
         for to_s in (40, 20):
             run.clock.jump(to_s)
             await_that(partial(_is_ahead, run, initial_offset_s + to_s), within_s=20)
-            run.struck()
-            run.last(2)
+            run.record_fault()
+            run.hold(2)
     run.await_closed(0.9)
 
 
@@ -140,5 +140,5 @@ def _is_ahead(run: Run, seconds: float) -> bool:
 
 def _ahead_s(run: Run) -> float:
     """Return the database clock's offset from ours, or minus one hour if the database is unavailable."""
-    rows = run.ask("SELECT extract(epoch FROM clock_timestamp())")
+    rows = run.query("SELECT extract(epoch FROM clock_timestamp())")
     return float(rows[0][0]) - time() if rows else -HOUR_S

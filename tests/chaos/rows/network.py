@@ -14,11 +14,11 @@ def lost_responses(run: Run) -> None:
     proxy = run.shop.proxies["database"]
     with run.load(60, seconds=3):
         for _ in range(8):
-            run.last(run.chance.uniform(0.1, 0.3))
+            run.hold(run.chance.uniform(0.1, 0.3))
             proxy.one_way()
-            run.last(0.05)
+            run.hold(0.05)
             proxy.heal()
-            run.struck()
+            run.record_fault()
 
 
 @row("F19b", "database responses are truncated", group=GROUP)
@@ -28,9 +28,9 @@ def truncated_responses(run: Run) -> None:
         for _ in range(10):
             before = proxy.cut
             proxy.cut_after(run.chance.randrange(10, 3000))
-            run.last(0.25)
+            run.hold(0.25)
             proxy.heal()
-            run.struck(proxy.cut - before)
+            run.record_fault(proxy.cut - before)
 
 
 @row("F25", "network partition between a worker and the database; another takes over", group=GROUP)
@@ -38,9 +38,9 @@ def partitioned(run: Run) -> None:
     proxy = run.shop.proxies["database"]
     run.shop.behave(latency={"fixed_ms": 300})
     with run.load(40):
-        run.await_begun(1)
-        took = run.take_over_s("worker-1", proxy.blackhole, within_s=3 * LEASE_S)
-        run.struck()
+        run.await_started(1)
+        took = run.measure_takeover_s("worker-1", proxy.blackhole, within_s=3 * LEASE_S)
+        run.record_fault()
         run.await_closed(0.9)
         proxy.heal()
     assert took <= LEASE_S + 2.5, f"taken over only after {took:.1f} s"
@@ -52,10 +52,10 @@ def asymmetric(run: Run) -> None:
     with run.load(60, seconds=4):
         for _ in range(3):
             proxy.one_way()
-            run.struck()
-            run.last(2)
+            run.record_fault()
+            run.hold(2)
             proxy.heal()
-            run.last(0.5)
+            run.hold(0.5)
 
 
 @row("F28", "database connections are reset repeatedly", group=GROUP, level="N")
@@ -63,14 +63,14 @@ def reset(run: Run) -> None:
     proxy = run.shop.proxies["database"]
     with run.load(100, seconds=6):
         for _ in range(30):
-            run.last(0.2)
-            run.struck(proxy.reset())
+            run.hold(0.2)
+            run.record_fault(proxy.reset())
 
 
 @row("F23", "every statement of a worker takes 200 ms longer", group=GROUP, level="N")
 def slow(run: Run) -> None:
     run.shop.proxies["database"].delay(0.1)
-    run.struck()
+    run.record_fault()
     run.submit(60, seconds=2)
     run.await_closed(1, within_s=60)
 
@@ -79,10 +79,10 @@ def slow(run: Run) -> None:
 def gateway_partition(run: Run) -> None:
     run.shop.role("worker-2").kill()
     with run.load(40):
-        run.await_begun(1)
+        run.await_started(1)
         run.shop.proxies["gateway"].blackhole()
-        run.struck()
-        run.last(3)
+        run.record_fault()
+        run.hold(3)
         run.shop.history.mark("gateway reachable", datetime.now(UTC).isoformat())
         run.shop.proxies["gateway"].heal()
 
@@ -92,10 +92,10 @@ def truncated_gateway_responses(run: Run) -> None:
     proxy = run.shop.proxies["gateway"]
     run.shop.role("worker-2").kill()
     with run.load(40, seconds=2):
-        run.await_begun(1)
+        run.await_started(1)
         for _ in range(10):
             before = proxy.cut
             proxy.cut_after(run.chance.randrange(1, 400))
-            run.last(0.2)
-            run.struck(proxy.cut - before)
+            run.hold(0.2)
+            run.record_fault(proxy.cut - before)
         proxy.heal()

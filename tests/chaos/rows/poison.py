@@ -14,9 +14,9 @@ DEAD_RUNS = "SELECT order_id FROM step_runs WHERE state = 'dead' ORDER BY order_
 
 def check_and_retry(run: Run, poison_ids: list[str]) -> None:
     """Assert that only the poison orders are dead letters, then remove the fault and retry them."""
-    await_that(lambda: {order_id for (order_id,) in run.ask(DEAD_RUNS)} >= set(poison_ids), within_s=120)
+    await_that(lambda: {order_id for (order_id,) in run.query(DEAD_RUNS)} >= set(poison_ids), within_s=120)
     run.await_closed((len(run.orders) - len(poison_ids)) / len(run.orders))
-    assert [order_id for (order_id,) in run.ask(DEAD_RUNS)] == poison_ids, "healthy orders became dead letters"
+    assert [order_id for (order_id,) in run.query(DEAD_RUNS)] == poison_ids, "healthy orders became dead letters"
     run.heal()
     for order_id in poison_ids:
         assert (
@@ -27,7 +27,7 @@ def check_and_retry(run: Run, poison_ids: list[str]) -> None:
 
 def make_poison_load(run: Run, action: str, count: int = 1) -> tuple[list[Order], list[str]]:
     """Generate orders of which `count` trigger the failpoint `action`. Return all orders and the poison IDs."""
-    orders = run.make(40)
+    orders = run.new_orders(40)
     poison_ids = sorted(order["order_id"] for order in run.chance.sample(orders, count))
     for order_id in poison_ids:
         run.shop.history.plant(order_id)
@@ -44,21 +44,21 @@ def make_poison_load(run: Run, action: str, count: int = 1) -> tuple[list[Order]
 )
 def always_fails(run: Run) -> None:
     orders, poison_ids = make_poison_load(run, "in_turn:raise", count=2)
-    run.submit_these(orders)
+    run.submit_orders(orders)
     check_and_retry(run, poison_ids)
 
 
 @row("F51b", "an order whose calls always fail", group=GROUP, level="N", errors=("dead letter",))
 def calls_always_fail(run: Run) -> None:
     orders, poison_ids = make_poison_load(run, "after_call_before_commit:drop-response", count=2)
-    run.submit_these(orders)
+    run.submit_orders(orders)
     check_and_retry(run, poison_ids)
 
 
 @row("F52", "an order crashes the worker that handles it", group=GROUP, errors=("dead letter",), outage_s=60)
 def kills_its_worker(run: Run) -> None:
     orders, poison_ids = make_poison_load(run, "in_turn:kill")
-    run.submit_these(orders)
+    run.submit_orders(orders)
     check_and_retry(run, poison_ids)
 
 
@@ -72,7 +72,7 @@ def kills_its_worker(run: Run) -> None:
 )
 def crashes_before_handler(run: Run) -> None:
     orders, poison_ids = make_poison_load(run, "before_turn:kill")
-    run.submit_these(orders)
+    run.submit_orders(orders)
     check_and_retry(run, poison_ids)
 
 
@@ -85,7 +85,7 @@ def crashes_before_handler(run: Run) -> None:
 )
 def raises_before_handler(run: Run) -> None:
     orders, poison_ids = make_poison_load(run, "before_turn:raise", count=2)
-    run.submit_these(orders)
+    run.submit_orders(orders)
     check_and_retry(run, poison_ids)
 
 
@@ -99,7 +99,7 @@ def raises_before_handler(run: Run) -> None:
 )
 def crashes_after_call(run: Run) -> None:
     orders, poison_ids = make_poison_load(run, "after_call_before_commit:kill")
-    run.submit_these(orders)
+    run.submit_orders(orders)
     check_and_retry(run, poison_ids)
 
 
@@ -113,5 +113,5 @@ def crashes_after_call(run: Run) -> None:
 )
 def never_returns(run: Run) -> None:
     orders, poison_ids = make_poison_load(run, "in_turn:hang")
-    run.submit_these(orders)
+    run.submit_orders(orders)
     check_and_retry(run, poison_ids)

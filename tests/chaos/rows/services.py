@@ -2,10 +2,10 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
+from tests.chaos.fake_providers import StripeObject
 from tests.chaos.load import Order
 from tests.chaos.matrix import row
 from tests.chaos.run import Run
-from tests.chaos.services import Thing
 from tests.checker.services import ORDER
 from tests.servers.postbox import GONE
 from tests.waiting import await_that
@@ -19,7 +19,7 @@ OPEN_DEAD_LETTERS = "SELECT id FROM dead_letters WHERE kind = 'run' AND state = 
 
 def paid_orders(run: Run, orders: int, card: str = "pm_card_visa") -> list[Order]:
     """Generate orders that were paid at checkout, without submitting them."""
-    batch = run.make(orders)
+    batch = run.new_orders(orders)
     run.services.check_out(batch, card)
     return batch
 
@@ -29,10 +29,10 @@ def resolve_dead_letters(run: Run) -> None:
     query = OPEN_DEAD_LETTERS.format(run.row.number)
     resolved = 0
     while run.closed() < len(run.orders):
-        await_that(lambda: run.closed() >= len(run.orders) or run.ask(query), within_s=60)
-        entry_ids = [str(entry_id) for (entry_id,) in run.ask(query)]
+        await_that(lambda: run.closed() >= len(run.orders) or run.query(query), within_s=60)
+        entry_ids = [str(entry_id) for (entry_id,) in run.query(query)]
         options = ["--did-not-happen", "--reason", "Stripe has no trace of it"]
-        assert set(run.shop.operator.run([["dlq", "conclude", entry_id, *options] for entry_id in entry_ids])) <= {0}
+        assert set(run.shop.operator.run([["dlq", "resolve", entry_id, *options] for entry_id in entry_ids])) <= {0}
         resolved += len(entry_ids)
     run.notes.append(f"{resolved} resolved manually")
 
@@ -42,13 +42,13 @@ def cached_errors(run: Run) -> None:
     """A status lookup finds completed operations. The others cannot reuse their key and need an operator."""
     found, lost = paid_orders(run, 10), paid_orders(run, 10)
     run.services.stripe.behave(fault="error_after", share=0.3)
-    run.submit_these(found)
+    run.submit_orders(found)
     run.await_closed(0.5)
     run.services.stripe.behave(fault="error_before", share=0.3)
-    run.submit_these(lost)
+    run.submit_orders(lost)
     undecided = OPEN_DEAD_LETTERS.format(run.row.number)
-    await_that(lambda: run.closed() + len(run.ask(undecided)) >= len(run.orders), within_s=60)
-    run.struck(run.services.stripe.said[500])
+    await_that(lambda: run.closed() + len(run.query(undecided)) >= len(run.orders), within_s=60)
+    run.record_fault(run.services.stripe.said[500])
     run.services.stripe.behave(fault="none")
     resolve_dead_letters(run)
 
@@ -58,9 +58,9 @@ def still_running(run: Run) -> None:
     before = run.services.stripe.said[409]
     batch = paid_orders(run, 15)
     run.services.stripe.behave(slow_s=3.5, share=0.3)
-    run.submit_these(batch)
+    run.submit_orders(batch)
     run.await_closed(1)
-    run.struck(run.services.stripe.said[409] - before)
+    run.record_fault(run.services.stripe.said[409] - before)
 
 
 @row(
@@ -73,17 +73,17 @@ def still_running(run: Run) -> None:
 def expired_keys(run: Run) -> None:
     """Queue up the captures so that the failpoint fires on them. Completed captures are found by their metadata."""
     assert run.command("settings", "set", "paused=capture", "--reason", "queue up captures") == 0
-    run.submit_these(paid_orders(run, 12))
-    await_that(lambda: run.waiting_for("capture") >= 8, within_s=60)
+    run.submit_orders(paid_orders(run, 12))
+    await_that(lambda: run.queued_runs("capture") >= 8, within_s=60)
     window = {"ORDERWRIGHT_GATEWAY_KEY_WINDOW_S": str(WINDOW_S)}
     run.arm("after_call_before_commit:kill@2", **window)
     assert run.command("settings", "unset", "paused", "--reason", "all is well") == 0
     run.await_fired(2)
     for role in run.shop.workers():
         role.kill()
-    run.struck(_unrecorded_captures(run))
+    run.record_fault(_unrecorded_captures(run))
     run.services.stripe.later(days=2)
-    run.last(WINDOW_S)
+    run.hold(WINDOW_S)
     run.arm("none", **window)
     resolve_dead_letters(run)
 
@@ -91,7 +91,7 @@ def expired_keys(run: Run) -> None:
 def _unrecorded_captures(run: Run) -> int:
     """Count this row's Stripe captures that have no `Captured` event."""
     query = "SELECT data->>'reference' FROM events WHERE type = 'Captured' AND stream LIKE 'payment-F74b-%'"
-    recorded = {reference for (reference,) in run.ask(query)}
+    recorded = {reference for (reference,) in run.query(query)}
     captured = [intent for intent in run.services.stripe.all("payment_intent") if intent["amount_received"]]
     charges = {intent["latest_charge"] for intent in captured if intent["metadata"].get(ORDER, "").startswith("F74b-")}
     return len(charges - recorded)
@@ -101,14 +101,14 @@ def _unrecorded_captures(run: Run) -> int:
 def reordered_webhooks(run: Run) -> None:
     """A webhook resumes an order after the customer authenticates. Polling alone would take a minute."""
     batch = paid_orders(run, 15, CARD_REQUIRING_AUTH)
-    run.submit_these(batch)
+    run.submit_orders(batch)
     await_that(lambda: run.count("AuthorizationStarted", "payment") + run.closed() >= len(batch))
     for order in batch:
         run.services.stripe.acts(order["payment"]["token"])
-    events = run.services.post.waiting()
+    events = run.services.webhooks.pending()
     run.chance.shuffle(events)
-    run.services.post.bring(events)
-    run.struck(len(events))
+    run.services.webhooks.deliver(events)
+    run.record_fault(len(events))
     run.await_closed(1, within_s=30)
 
 
@@ -116,34 +116,34 @@ def reordered_webhooks(run: Run) -> None:
 def early_webhooks(run: Run) -> None:
     batch = paid_orders(run, 15)
     run.services.stripe.behave(late_s=0.7)
-    with run.services.post.at_once():
-        run.submit_these(batch)
+    with run.services.webhooks.delivering():
+        run.submit_orders(batch)
         run.await_closed(1)
     early = """
         SELECT count(*) FROM hints JOIN events ON stream = 'payment-' || order_id AND type = 'Captured'
         WHERE kind = 'payment_intent.succeeded' AND received_at < recorded_at AND order_id LIKE 'F76b-%'"""
-    run.struck(run.ask(early)[0][0])
+    run.record_fault(run.query(early)[0][0])
 
 
 @row("F76c", "Stripe webhooks are duplicated or have an invalid signature", group=GROUP)
 def duplicate_and_forged_webhooks(run: Run) -> None:
     batch = paid_orders(run, 10, CARD_REQUIRING_AUTH)
-    run.submit_these(batch)
+    run.submit_orders(batch)
     await_that(lambda: run.count("AuthorizationStarted", "payment") + run.closed() >= len(batch))
     for order in batch:
         run.services.stripe.acts(order["payment"]["token"])
-    events, webhooks = run.services.post.waiting(), run.services.post
+    events, webhooks = run.services.webhooks.pending(), run.services.webhooks
     with ThreadPoolExecutor(8) as pool:
-        forged = list(pool.map(lambda event: webhooks.knock(_forged(event), "whsec_of_a_thief"), events))
-        good = list(pool.map(webhooks.knock, [event for event in events for _ in range(2)]))
+        forged = list(pool.map(lambda event: webhooks.send(_forged(event), "whsec_of_a_thief"), events))
+        good = list(pool.map(webhooks.send, [event for event in events for _ in range(2)]))
     assert set(forged) == {400}
     assert set(good) == {200}
-    run.struck(len(forged) + len(events))
+    run.record_fault(len(forged) + len(events))
     run.await_closed(1, within_s=30)
-    assert run.ask("SELECT id FROM hints WHERE id LIKE '%forged'") == []
+    assert run.query("SELECT id FROM hints WHERE id LIKE '%forged'") == []
 
 
-def _forged(event: Thing) -> Thing:
+def _forged(event: StripeObject) -> StripeObject:
     return {**event, "id": f"{event['id']}forged"}
 
 
@@ -151,17 +151,17 @@ def _forged(event: Thing) -> Thing:
 def failed_refunds(run: Run) -> None:
     """Each failed refund is recorded once as still owed and waits for an operator."""
     batch = paid_orders(run, 5, CARD_FAILING_REFUNDS)
-    run.submit_these(batch)
+    run.submit_orders(batch)
     run.await_closed(1)
     orders = [order["order_id"] for order in batch]
     run.shop.operator.refund(orders)
-    await_that(lambda: run.count("Refunded", "payment") and not run.waiting_for("refund"), within_s=60)
+    await_that(lambda: run.count("Refunded", "payment") and not run.queued_runs("refund"), within_s=60)
     run.services.stripe.later(days=4)
-    run.services.post.bring(run.services.post.waiting())
-    run.struck(run.count("Refunded", "payment"))
+    run.services.webhooks.deliver(run.services.webhooks.pending())
+    run.record_fault(run.count("Refunded", "payment"))
     await_that(lambda: run.count("RefundBounced", "payment") == run.injected, within_s=60)
     bounced = "SELECT DISTINCT substr(stream, 9) FROM events WHERE type = 'RefundBounced'"
-    for (order_id,) in run.ask(bounced):
+    for (order_id,) in run.query(bounced):
         run.shop.history.plant(order_id)
 
 
@@ -171,7 +171,7 @@ def smtp_disconnect(run: Run) -> None:
     emails = run.services.mail.taken
     before = len(emails)
     run.services.mail.replies["DATA"] = GONE
-    run.submit_these(paid_orders(run, 20))
+    run.submit_orders(paid_orders(run, 20))
     run.await_closed(1)
-    run.struck(len(emails) - before)
+    run.record_fault(len(emails) - before)
     assert len({email["Message-ID"] for email in emails[before:]}) == len(emails) - before, "an email was sent twice"

@@ -15,7 +15,7 @@ GROUP = "workers"
 def after_the_response(run: Run) -> None:
     run.arm(f"after_call_before_commit:kill@4%;seed={run.seed}")
     run.submit(40)
-    run.end_after(8)
+    run.disarm_after(8)
     run.await_closed(0.9)
 
 
@@ -23,7 +23,7 @@ def after_the_response(run: Run) -> None:
 def before_the_call(run: Run) -> None:
     run.arm(f"after_append_before_calls:kill@15%;seed={run.seed},before_call:kill@1%")
     run.submit(40)
-    run.end_after(8)
+    run.disarm_after(8)
     run.await_closed(0.9)
 
 
@@ -47,7 +47,7 @@ def within_a_batch(run: Run) -> None:
 def at_random_times(run: Run) -> None:
     with run.load(60, seconds=3):
         for _ in range(6):
-            run.last(run.chance.uniform(0.2, 0.8))
+            run.hold(run.chance.uniform(0.2, 0.8))
             run.kill(run.chance.choice(["worker-1", "worker-2"]))
 
 
@@ -55,8 +55,8 @@ def at_random_times(run: Run) -> None:
 def liveness_lock_takeover(run: Run) -> None:
     run.shop.behave(latency={"fixed_ms": 400})
     with run.load(40):
-        run.await_begun(1)
-        took = run.take_over_s("worker-1", lambda: run.kill("worker-1"))
+        run.await_started(1)
+        took = run.measure_takeover_s("worker-1", lambda: run.kill("worker-1"))
     assert took < LEASE_S - 0.5, f"taken over only after {took:.1f} s, so the liveness lock had no effect"
 
 
@@ -81,11 +81,11 @@ def sigterm(run: Run) -> None:
     run.shop.behave(latency={"fixed_ms": 100})
     with run.load(60, seconds=1.5):
         for _ in range(2):
-            run.await_begun(5)
+            run.await_started(5)
             for name in ("worker-1", "worker-2", "relay", "projector"):
                 code = run.shop.role(name).stop()
-                run.struck()
-                assert code == 0, f"{name} ended with {code}"
+                run.record_fault()
+                assert code == 0, f"{name} exited with {code}"
                 run.shop.role(name).start()
 
 
@@ -93,26 +93,26 @@ def sigterm(run: Run) -> None:
 def second_sigterm(run: Run) -> None:
     run.shop.behave(latency={"fixed_ms": 3000})
     with run.load(20):
-        run.await_begun(0)
+        run.await_started(0)
         await_that(lambda: run.shop.role("worker-1").is_running())
         for name in ("worker-1", "relay"):
             role = run.shop.role(name)
-            role.ask(signal.SIGTERM)
-            run.last(0.3)
-            role.ask(signal.SIGTERM)
-            run.struck()
+            role.send_signal(signal.SIGTERM)
+            run.hold(0.3)
+            role.send_signal(signal.SIGTERM)
+            run.record_fault()
             code = role.wait(3)
-            assert code in {0, 143, -15, 1}, f"{name} ended with {code}"
+            assert code in {0, 143, -15, 1}, f"{name} exited with {code}"
 
 
 @row("F11", "a worker freezes past its lease; its late writes are rejected", group=GROUP)
 def frozen_past_its_lease(run: Run) -> None:
     run.shop.behave(latency={"fixed_ms": 300})
     with run.load(40):
-        run.await_begun(1)
+        run.await_started(1)
         frozen = run.shop.role("worker-1").pid
-        took = run.take_over_s("worker-1", lambda: signals.freeze([frozen]), within_s=3 * LEASE_S)
-        run.struck()
+        took = run.measure_takeover_s("worker-1", lambda: signals.freeze([frozen]), within_s=3 * LEASE_S)
+        run.record_fault()
         run.await_closed(0.5)
         signals.thaw([frozen])
     assert took <= LEASE_S + 2.5, f"taken over only {took:.1f} s after the freeze; the lease is {LEASE_S} s"
@@ -122,17 +122,17 @@ def frozen_past_its_lease(run: Run) -> None:
 def different_time_zones(run: Run) -> None:
     for name, zone in (("worker-1", "Pacific/Chatham"), ("worker-2", "America/St_Johns"), ("relay", "Asia/Kathmandu")):
         run.shop.role(name).restart(TZ=zone)
-        run.struck()
+        run.record_fault()
     run.submit(20)
 
 
 @row("F96", "kill -9 of every process at once, database included", group=GROUP, level="N")
 def everything_at_once(run: Run) -> None:
     with run.load(60, seconds=2):
-        run.await_begun(10)
+        run.await_started(10)
         run.shop.cluster.kill()
         for role in [*run.shop.roles, run.shop.simulator]:
             signals.kill(role.pid)
-            run.struck()
-        run.struck()
+            run.record_fault()
+        run.record_fault()
         run.shop.cluster.start()

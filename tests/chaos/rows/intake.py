@@ -11,24 +11,24 @@ from tests.chaos.matrix import row
 from tests.chaos.run import Run
 from tests.waiting import await_that
 
-GROUP = "doors"
+GROUP = "intake"
 REPLY_QUEUE = "shop_answers"
 OPEN_DEAD_LETTERS = "SELECT id FROM dead_letters WHERE kind = 'run' AND state = 'open'"
 
 
 @row("F92", "five clients submit the same orders; a sixth reuses their IDs", group=GROUP)
 def concurrent_submissions(run: Run) -> None:
-    shop, orders = run.shop, run.make(30)
+    shop, orders = run.shop, run.new_orders(30)
     file = shop.folder / f"{run.row.number}.jsonl"
     file.write_text("".join(json.dumps(order) + "\n" for order in orders), encoding="utf-8")
     running = [shop.command_line.begin("submit", str(file), "--batch", "7") for _ in range(5)]
-    run.struck(5)
+    run.record_fault(5)
     codes = [process.wait(60) for process in running]
     assert codes == [0] * 5, f"exit codes {codes}"
     shop.history.tell(orders, "acknowledged")
     conflicting = [{**order, "note": "something else"} for order in orders]
     file.write_text("".join(json.dumps(order) + "\n" for order in conflicting), encoding="utf-8")
-    run.struck()
+    run.record_fault()
     assert run.command("submit", str(file)) == 1, "a different order was accepted under an existing ID"
     run.await_closed(1)
 
@@ -36,13 +36,13 @@ def concurrent_submissions(run: Run) -> None:
 @row("F93", "clients crash before they get a response", group=GROUP)
 def clients_die(run: Run) -> None:
     for plan in ("before_accept:kill@2", "after_accept_before_announce:kill@2", "after_store_append:kill@3"):
-        orders = run.make(30)
+        orders = run.new_orders(30)
         client = Submission(
             run.shop.command_line, run.shop.history, orders, run.shop.folder, rate=60, **run.fail_points(plan)
         )
         assert client.code() == -9
         run.shop.history.tell(orders, "unknown")
-        run.submit_these(orders)
+        run.submit_orders(orders)
     run.await_closed(1)
 
 
@@ -69,7 +69,7 @@ def intake_dies(run: Run) -> None:
     plan = f"after_accept_before_reply:kill@15%;seed={run.seed},after_reply_before_ack:kill@5%,before_accept:kill@10%"
     run.arm(plan, "intake")
     while run.fired() < 4:
-        publish(run, run.make(4))
+        publish(run, run.new_orders(4))
         await_that(lambda: run.count("OrderPlaced") == len(run.orders), within_s=60)
     run.await_closed(1)
 
@@ -86,10 +86,10 @@ def malformed_messages(run: Run) -> None:
         )
     finally:
         publisher.close()
-    run.struck(len(bodies))
+    run.record_fault(len(bodies))
     run.submit(10)
     dead_messages = "SELECT count(*) FROM dead_letters WHERE kind = 'message'"
-    await_that(lambda: bool((rows := run.ask(dead_messages)) and rows[0][0] >= len(bodies)), within_s=60)
+    await_that(lambda: bool((rows := run.query(dead_messages)) and rows[0][0] >= len(bodies)), within_s=60)
     run.await_closed(1)
 
 
@@ -101,22 +101,22 @@ def malformed_messages(run: Run) -> None:
     errors=("dead letter", "failed to process order", "one order at a time"),
 )
 def two_operators(run: Run) -> None:
-    orders = run.make(6)
+    orders = run.new_orders(6)
     for order in orders:
         run.shop.history.plant(order["order_id"])
     run.arm(",".join(f"in_turn:raise@key={order['order_id']}" for order in orders))
-    run.submit_these(orders)
-    await_that(lambda: len(run.ask(OPEN_DEAD_LETTERS)) == len(orders), within_s=60)
+    run.submit_orders(orders)
+    await_that(lambda: len(run.query(OPEN_DEAD_LETTERS)) == len(orders), within_s=60)
     run.heal()
     options = ["--all-matching", "--reason", "two at once", "--yes"]
     running = [
         run.shop.command_line.begin("dlq", action, *options) for action in ("retry", "discard", "retry", "discard")
     ]
-    run.struck(len(running))
+    run.record_fault(len(running))
     for process in running:
         process.wait(60)
     discarded = "SELECT count(*) FROM dead_letters WHERE kind = 'run' AND state = 'discarded'"
-    run.notes.append(f"{run.ask(discarded)[0][0]} of 6 were discarded first")
+    run.notes.append(f"{run.query(discarded)[0][0]} of 6 were discarded first")
     run.command("dlq", "restore", "state=discarded", "kind=run", *options)
     run.command("dlq", "retry", "kind=run", *options)
     run.await_closed(1)
@@ -126,7 +126,7 @@ def two_operators(run: Run) -> None:
 def commands_die(run: Run) -> None:
     run.shop.behave(latency={"fixed_ms": 500})
     with run.load(8) as orders:
-        run.await_begun(4)
+        run.await_started(4)
         for order in orders[:4]:
             arguments = ("orders", "cancel", order["order_id"], "--command-id", f"cancel {order['order_id']}")
             crashed = run.shop.command_line.begin(*arguments, **run.fail_points("before_command:kill"))

@@ -8,7 +8,7 @@ from tests.chaos.observer import Observer
 POLL_INTERVAL_S = 0.05
 
 
-class Pulse:
+class StallMonitor:
     """Poll progress in a background thread and keep the longest stall in `longest_s`."""
 
     def __init__(self, dsn: str) -> None:

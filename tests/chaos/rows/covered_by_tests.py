@@ -1,6 +1,6 @@
 """Fault matrix rows that are covered by pytest tests."""
 
-from tests.chaos.matrix import proven
+from tests.chaos.matrix import covered_by_tests
 
 MIGRATE = "tests/infrastructure/postgres/test_migrate.py"
 LIFE = "tests/infrastructure/embedded/test_lifecycle.py"
@@ -10,13 +10,13 @@ CODEC = "tests/infrastructure/serialization/test_codec.py"
 POOLER = "tests/infrastructure/postgres/test_pooler.py"
 MISBEHAVIOR = "tests/infrastructure/gateways/test_misbehavior.py"
 
-proven(
+covered_by_tests(
     "F34",
     "a migration under load and behind a long reader",
     f"{MIGRATE}::test_blocked_migration_lets_readers_through_and_then_completes",
     f"{MIGRATE}::test_table_lock_timeout_names_the_blocking_reader",
 )
-proven(
+covered_by_tests(
     "F35b",
     "a migration killed half-way, two migrators at once",
     f"{MIGRATE}::test_killed_migration_is_rolled_back_and_the_next_runner_applies_it",
@@ -24,31 +24,31 @@ proven(
     f"{MIGRATE}::test_lock_timeout_names_the_other_runner",
     "tests/application/support/test_failpoints.py::test_the_program_dies_at_a_fail_point_only_in_test_mode",
 )
-proven(
+covered_by_tests(
     "F1b",
     "repeated kill -9 between a capture and its commit, over 300 orders",
     "tests/chaos/test_double_capture.py::test_no_order_is_captured_twice_however_often_workers_die_between_answer_and_commit",
 )
-proven(
+covered_by_tests(
     "F54b",
     "malformed and oversized messages on both brokers",
     "tests/infrastructure/messaging/test_pgmq_broker.py::test_oversized_messages_do_not_leak_memory",
     "tests/infrastructure/messaging/test_rabbitmq_broker.py::test_oversized_messages_do_not_leak_memory",
     "tests/e2e/test_broker_door.py::test_every_hostile_order_is_answered_or_kept_and_none_is_taken",
 )
-proven(
+covered_by_tests(
     "F55",
     "an event of an unknown type or newer version",
     f"{PROJECTOR}::test_an_unknown_event_stops_the_projections_that_read_it_and_no_other",
     f"{CODEC}::test_unknown_type_or_schema_version_raises",
 )
-proven(
+covered_by_tests(
     "F56",
     "an event of an old version",
     f"{CODEC}::test_every_stored_example_still_loads",
     f"{CODEC}::test_a_field_that_a_newer_program_added_is_ignored",
 )
-proven(
+covered_by_tests(
     "F72b",
     "invalid, incomplete and redirecting HTTP responses",
     f"{MISBEHAVIOR}::test_the_outcome_is_unknown_when_the_service",
@@ -56,21 +56,21 @@ proven(
     f"{MISBEHAVIOR}::test_a_redirect_is_not_followed",
     f"{MISBEHAVIOR}::test_decline_is_accepted_with_status_200_or_402",
 )
-proven(
+covered_by_tests(
     "F75",
     "an idempotency key is reused with a different amount",
     "tests/infrastructure/gateways/test_http_contract.py::test_conformance_check_passes",
     "tests/infrastructure/gateways/test_router.py::test_key_used_for_a_different_request_raises_incident",
     level="N",
 )
-proven(
+covered_by_tests(
     "F37",
     "failover to a replica that misses the last commits",
     "tests/scale/test_lossy_failover.py::test_asynchronous_failover_reports_lost_orders_and_never_captures_twice",
     "tests/scale/test_lossy_failover.py::test_synchronous_failover_loses_no_acknowledged_order",
     level="R",
 )
-proven(
+covered_by_tests(
     "F36",
     "events, messages, settings or a schema from a newer release",
     f"{CODEC}::test_a_field_that_a_newer_program_added_is_ignored",
@@ -81,13 +81,13 @@ proven(
     f"{MIGRATE}::test_a_newer_database_is_rejected",
     level="R",
 )
-proven(
+covered_by_tests(
     "F38",
     "a backup older than the broker's content",
     "tests/scale/test_backup.py::test_backup_under_load_is_consistent_and_resumes_after_restore",
     level="R",
 )
-proven(
+covered_by_tests(
     "F86",
     "a connection pooler in transaction mode",
     f"{POOLER}::test_pooler_is_detected_and_logged_once",
@@ -98,7 +98,7 @@ proven(
     "tests/e2e/test_pooler.py::test_orders_go_from_submission_to_delivery_behind_a_pooler",
     level="R",
 )
-proven(
+covered_by_tests(
     "F98",
     "the embedded server is orphaned, or its PID is reused",
     f"{LIFE}::test_a_server_whose_owner_was_killed_is_adopted",
@@ -106,7 +106,7 @@ proven(
     f"{LIFE}::test_process_that_reuses_the_server_pid_is_not_signalled",
     f"{LIFE}::test_process_that_reuses_the_owner_pid_is_not_the_owner",
 )
-proven(
+covered_by_tests(
     "F99",
     "two embedded servers start in one data directory",
     f"{LIFE}::test_concurrent_starts_create_one_server_with_one_owner",

@@ -5,7 +5,7 @@ from tests.chaos.run import Run
 from tests.faults import signals
 from tests.waiting import await_that
 
-GROUP = "reading"
+GROUP = "projections"
 
 
 @row("F61", "a projector crashes in the middle of a batch", group=GROUP)
@@ -22,7 +22,7 @@ def concurrent_projectors(run: Run) -> None:
     second.start()
     with run.load(60, seconds=3):
         for name in ("projector", "projector-2", "projector"):
-            run.last(0.7)
+            run.hold(0.7)
             run.kill(name)
     run.await_closed(1)
     assert second.stop() == 0
@@ -40,13 +40,13 @@ def frozen(run: Run) -> None:
     second = run.shop.add("projector-2")
     second.start()
     with run.load(40, seconds=2):
-        run.await_begun(5)
+        run.await_started(5)
         pid = run.shop.role("projector").pid
         signals.freeze([pid])
-        run.struck()
+        run.record_fault()
         run.await_closed(1)
         lag = "SELECT max(position) - (SELECT min(position) FROM checkpoints) FROM events"
-        await_that(lambda: run.ask(lag) == [(0,)], within_s=40)
+        await_that(lambda: run.query(lag) == [(0,)], within_s=40)
         signals.thaw([pid])
     run.submit(20)
     run.await_closed(1)
@@ -57,10 +57,10 @@ def frozen(run: Run) -> None:
 @row("F63", "a read model rebuild is killed at three points, then completed", group=GROUP, level="N")
 def rebuilt(run: Run) -> None:
     with run.load(80, seconds=3):
-        run.await_begun(10)
+        run.await_started(10)
         for plan in ("filling:kill@2", "before_switch:kill", "before_switch_commit:kill@2"):
             code = run.shop.command_line.begin("replay", **run.fail_points(plan)).wait(60)
-            assert code == -9, f"the rebuild ended with {code}"
+            assert code == -9, f"the rebuild exited with {code}"
         assert run.command("replay") == 0
     run.await_closed(1)
     assert run.command("replay", "--verify") == 0
@@ -73,7 +73,7 @@ def tampered(run: Run) -> None:
     await_that(run.shop.observer.is_quiet, within_s=20)
     with run.shop.cluster.ask() as connection:
         connection.execute("UPDATE order_summary_v1 SET stage = 'held' WHERE order_id LIKE 'F65-%'")
-        run.struck()
+        run.record_fault()
     assert run.command("replay", "--verify") == 1
     assert run.command("replay", "order_summary") == 0
     assert run.command("replay", "--verify") == 0
@@ -99,7 +99,7 @@ def unknown_event(run: Run) -> None:
         position = result[0]
         try:
             connection.execute("UPDATE events SET type = 'FromTheFuture' WHERE position = %s", [position])
-            run.struck()
+            run.record_fault()
             output = run.shop.command_line.read("replay")
             assert "FromTheFuture" in output, output[-500:]
         finally:
@@ -111,11 +111,11 @@ def unknown_event(run: Run) -> None:
 @row("F35", "jobs are deleted, and the job queue rebuild is killed and repeated", group=GROUP)
 def job_queue_rebuild(run: Run) -> None:
     with run.load(30, seconds=2):
-        run.await_begun(5)
+        run.await_started(5)
         with run.shop.cluster.ask() as connection:
             deleted = connection.execute("DELETE FROM step_runs WHERE state = 'ready' AND step = 'authorize'").rowcount
-            run.struck(max(1, deleted))
-        code = run.shop.command_line.begin("work", "rebuild", **run.fail_points("rebuilding_work:kill")).wait(60)
-        assert code == -9, f"the rebuild ended with {code}"
-    assert run.command("work", "rebuild") == 0
+            run.record_fault(max(1, deleted))
+        code = run.shop.command_line.begin("jobs", "rebuild", **run.fail_points("rebuilding_work:kill")).wait(60)
+        assert code == -9, f"the rebuild exited with {code}"
+    assert run.command("jobs", "rebuild") == 0
     run.await_closed(1)

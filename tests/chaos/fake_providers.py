@@ -17,7 +17,7 @@ from tests.servers.ports import lasting_port
 from tests.servers.postbox import PASSWORD, USER, Postbox, postbox
 from tests.servers.stripe import SECRET_KEY, WEBHOOK_SECRET, StripeAccount, signed
 
-Thing = dict[str, Any]
+StripeObject = dict[str, Any]
 MINIMUM_CHARGE = 100
 """The smallest order total to charge, in minor units."""
 POLL_INTERVAL_S = 0.02
@@ -32,15 +32,15 @@ class WebhookSender:
         self._url = f"http://127.0.0.1:{port}/webhooks/stripe"
         self._delivered: set[str] = set()
 
-    def waiting(self) -> list[Thing]:
+    def pending(self) -> list[StripeObject]:
         """Return the undelivered events, oldest first."""
         return [event for event in self._stripe.all("event") if event["id"] not in self._delivered]
 
-    def bring(self, events: Sequence[Thing]) -> None:
+    def deliver(self, events: Sequence[StripeObject]) -> None:
         """Send the events in order. Those that do not get HTTP 200 stay pending."""
-        self._delivered |= {event["id"] for event in events if self.knock(event) == 200}
+        self._delivered |= {event["id"] for event in events if self.send(event) == 200}
 
-    def knock(self, event: Thing, secret: str = WEBHOOK_SECRET, **signature_options: Any) -> int:
+    def send(self, event: StripeObject, secret: str = WEBHOOK_SECRET, **signature_options: Any) -> int:
         """Send one signed event and return the HTTP status, or 0 if the connection fails."""
         body = json.dumps(event).encode()
         headers = {"content-type": "application/json", "stripe-signature": signed(body, secret, **signature_options)}
@@ -54,13 +54,13 @@ class WebhookSender:
             return 0
 
     @contextmanager
-    def at_once(self) -> Iterator[None]:
+    def delivering(self) -> Iterator[None]:
         """Deliver new events from a background thread while the block runs."""
         stopped = Event()
 
         def poll() -> None:
             while not stopped.wait(POLL_INTERVAL_S):
-                self.bring(self.waiting())
+                self.deliver(self.pending())
 
         thread = Thread(target=poll, name="webhooks", daemon=True)
         thread.start()
@@ -71,14 +71,14 @@ class WebhookSender:
             thread.join(30)
 
 
-class Services:
+class FakeProviders:
     """The fake Stripe and SMTP servers of one deployment."""
 
     def __init__(self, stripe: StripeAccount, mail: Postbox) -> None:
         self.stripe = stripe
         self.mail = mail
         self.web_port = lasting_port()
-        self.post = WebhookSender(stripe, self.web_port)
+        self.webhooks = WebhookSender(stripe, self.web_port)
 
     def settings(self) -> dict[str, str]:
         """Return the environment variables that point Orderwright at these servers."""
@@ -107,9 +107,9 @@ class Services:
         """Remove all faults and deliver the pending webhooks."""
         self.stripe.behave(**NO_FAULTS)
         self.mail.replies.clear()
-        self.post.bring(self.post.waiting())
+        self.webhooks.deliver(self.webhooks.pending())
 
-    def with_books(self, evidence: Evidence) -> Evidence:
+    def with_ledgers(self, evidence: Evidence) -> Evidence:
         """Add the Stripe and SMTP records to the simulator's ledger in `evidence`."""
         payments = books_of_stripe(*map(self.stripe.all, ("payment_intent", "refund", "event")))
         emails = books_of_mail(self.mail.taken, evidence)
@@ -117,10 +117,10 @@ class Services:
 
 
 @contextmanager
-def real_services() -> Iterator[Services]:
+def fake_providers() -> Iterator[FakeProviders]:
     stripe = StripeAccount()
     try:
         with postbox(login=True) as mail:
-            yield Services(stripe, mail)
+            yield FakeProviders(stripe, mail)
     finally:
         stripe.close()

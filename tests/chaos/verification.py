@@ -40,7 +40,7 @@ def judge_shop(
     return evidence, judge(evidence, expect=expect)
 
 
-def counts_of(evidence: Evidence, prefix: str) -> dict[str, int]:
+def count_outcomes(evidence: Evidence, prefix: str) -> dict[str, int]:
     """Count the submission outcomes of the orders whose IDs start with `prefix`."""
     submissions = [line for line in evidence.history or [] if line.get("order_id", "").startswith(prefix)]
     attempted = {line["order_id"] for line in submissions}

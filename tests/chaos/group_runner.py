@@ -11,31 +11,31 @@ from time import monotonic
 import pytest
 
 from tests.chaos.groups import GROUPS, Installation
-from tests.chaos.judging import counts_of, judge_shop
-from tests.chaos.matrix import NotHere, Outcome, Row
+from tests.chaos.matrix import Outcome, Row, UnsupportedEnvironment
 from tests.chaos.processes import Supervisor
-from tests.chaos.pulse import Pulse
 from tests.chaos.run import Run
 from tests.chaos.shop import broken
+from tests.chaos.stall_monitor import StallMonitor
+from tests.chaos.verification import count_outcomes, judge_shop
 from tests.checker.sources import record
 from tests.failures import is_environmental
 from tests.waiting import comes_true
 
-QUIET_S = 90.0
+IDLE_TIMEOUT_S = 90.0
 OutcomeCallback = Callable[[Outcome], None]
 
 
-def run_group(group: str, rows: Sequence[Row], *, seed: int, folder: Path, done: OutcomeCallback) -> None:
+def run_group(group: str, rows: Sequence[Row], *, seed: int, directory: Path, done: OutcomeCallback) -> None:
     """Run the rows and call `done` with each outcome."""
     remaining = list(rows)
     while remaining:
-        directory = folder / remaining[0].number
+        directory = directory / remaining[0].number
         directory.mkdir(parents=True)
         try:
             remaining = _in_one_installation(group, remaining, seed, directory, done)
-        except NotHere as reason:
+        except UnsupportedEnvironment as reason:
             for row in remaining:
-                done(Outcome(row=row, verdict=f"not tested here: {reason}", green=True, tested=False))
+                done(Outcome(row=row, verdict=f"not tested here: {reason}", passed=True, tested=False))
             return
         except (Exception, pytest.fail.Exception) as error:  # noqa: BLE001 - the remaining rows must still run
             done(_startup_failure(remaining[0], error, directory))
@@ -59,7 +59,7 @@ def _in_one_installation(
                 allowed = AllowedAnomalies(errors=errors, letters=dead_letters, doubled_numbers=doubled)
                 outcome = _run(installation, row, seed, supervisor, allowed)
                 done(outcome)
-                if not outcome.green:
+                if not outcome.passed:
                     return list(rows[number + 1 :])
         finally:
             supervisor.close()
@@ -79,7 +79,7 @@ class AllowedAnomalies:
 
 def _run(installation: Installation, row: Row, seed: int, supervisor: Supervisor, allowed: AllowedAnomalies) -> Outcome:
     shop, started = installation.shop, monotonic()
-    monitor = Pulse(shop.dsn)
+    monitor = StallMonitor(shop.dsn)
     run = Run(shop, row, seed, supervisor)
     run.node, run.clock = installation.node, installation.clock
     run.etcd, run.disk = installation.etcd, installation.disk
@@ -88,18 +88,20 @@ def _run(installation: Installation, row: Row, seed: int, supervisor: Supervisor
         assert row.inject is not None
         row.inject(run)
         run.heal()
-        assert comes_true(shop.is_quiet, within_s=QUIET_S), f"work is still open {QUIET_S:g} s after the fault"
+        assert comes_true(shop.is_quiet, within_s=IDLE_TIMEOUT_S), (
+            f"work is still open {IDLE_TIMEOUT_S:g} s after the fault"
+        )
         _check_invariants(run, outcome, allowed)
-    except NotHere as reason:
-        outcome.verdict, outcome.green, outcome.tested = f"not tested here: {reason}", True, False
+    except UnsupportedEnvironment as reason:
+        outcome.verdict, outcome.passed, outcome.tested = f"not tested here: {reason}", True, False
     except (Exception, pytest.fail.Exception) as error:  # noqa: BLE001 - any error fails the row
         _record_error(run, outcome, error, allowed)
     outcome.outage_s = monitor.stop()
     outcome.injected, outcome.took_s = run.injected, monotonic() - started
     outcome.notes += run.notes
-    if outcome.green and outcome.outage_s > row.outage_s:
-        outcome.green, outcome.verdict = False, f"outage longer than {row.outage_s:g} s"
-    if not outcome.green:
+    if outcome.passed and outcome.outage_s > row.outage_s:
+        outcome.passed, outcome.verdict = False, f"outage longer than {row.outage_s:g} s"
+    if not outcome.passed:
         outcome.evidence = str(shop.folder)
     return outcome
 
@@ -108,40 +110,42 @@ def _check_invariants(run: Run, outcome: Outcome, allowed: AllowedAnomalies) -> 
     evidence, verdict = judge_shop(
         run.shop, allowed.errors, letters=allowed.letters, doubled_numbers=allowed.doubled_numbers
     )
-    outcome.counts = counts_of(evidence, f"{run.row.number}-")
+    outcome.counts = count_outcomes(evidence, f"{run.row.number}-")
     outcome.verdict = {True: "valid", False: "broken", None: "unknown"}[verdict.valid]
-    outcome.green = verdict.valid is True and run.injected > 0
+    outcome.passed = verdict.valid is True and run.injected > 0
     if run.injected == 0:
         outcome.notes.append("nothing was injected")
         outcome.retryable = verdict.valid is True
     if verdict.valid is not True:
         outcome.notes.append(", ".join(verdict.broken()) or "some invariants could not be checked")
-        folder = run.shop.folder
-        (folder / "verdict.txt").write_text(verdict.as_text(), encoding="utf-8")
-        (folder / "evidence.jsonl").write_text("\n".join(record(evidence)) + "\n", encoding="utf-8")
-        (folder / "findings.txt").write_text(broken(verdict), encoding="utf-8")
+        directory = run.shop.folder
+        (directory / "verdict.txt").write_text(verdict.as_text(), encoding="utf-8")
+        (directory / "evidence.jsonl").write_text("\n".join(record(evidence)) + "\n", encoding="utf-8")
+        (directory / "findings.txt").write_text(broken(verdict), encoding="utf-8")
 
 
 def _record_error(run: Run, outcome: Outcome, error: BaseException, allowed: AllowedAnomalies) -> None:
     """Save the error and the verdict. A timeout is retryable only if all work then ends and every invariant holds."""
-    outcome.verdict, outcome.green = f"{type(error).__name__}: {error}"[:200].replace("\n", " "), False
-    folder = run.shop.folder
-    (folder / "error.txt").write_text("".join(traceback.format_exception(error)), encoding="utf-8")
+    outcome.verdict, outcome.passed = f"{type(error).__name__}: {error}"[:200].replace("\n", " "), False
+    directory = run.shop.folder
+    (directory / "error.txt").write_text("".join(traceback.format_exception(error)), encoding="utf-8")
     try:
         run.heal()
-        recovered = is_environmental(error, real_processes=True) and comes_true(run.shop.is_quiet, within_s=QUIET_S)
+        recovered = is_environmental(error, real_processes=True) and comes_true(
+            run.shop.is_quiet, within_s=IDLE_TIMEOUT_S
+        )
         evidence, verdict = judge_shop(
             run.shop, allowed.errors, letters=allowed.letters, doubled_numbers=allowed.doubled_numbers
         )
         outcome.retryable = recovered and verdict.valid is True
     except Exception as secondary_error:  # noqa: BLE001 - must not hide the original error
-        (folder / "error.txt").open("a", encoding="utf-8").write(
+        (directory / "error.txt").open("a", encoding="utf-8").write(
             f"\ncollecting evidence also failed: {secondary_error!r}\n"
         )
         return
-    outcome.counts = counts_of(evidence, f"{run.row.number}-")
-    (folder / "verdict.txt").write_text(verdict.as_text(), encoding="utf-8")
-    (folder / "evidence.jsonl").write_text("\n".join(record(evidence)) + "\n", encoding="utf-8")
+    outcome.counts = count_outcomes(evidence, f"{run.row.number}-")
+    (directory / "verdict.txt").write_text(verdict.as_text(), encoding="utf-8")
+    (directory / "evidence.jsonl").write_text("\n".join(record(evidence)) + "\n", encoding="utf-8")
 
 
 def _startup_failure(row: Row, error: BaseException, directory: Path) -> Outcome:

@@ -16,13 +16,13 @@ from tests.faults.nursery import ROOT
 TIMEOUT_S = 600.0
 
 
-def run_proofs(rows: Sequence[Row]) -> list[Outcome]:
+def run_test_rows(rows: Sequence[Row]) -> list[Outcome]:
     """Run the rows' tests. A row fails if any of its tests fails or is missing."""
     if not rows:
         return []
     started = monotonic()
-    with tempfile.TemporaryDirectory() as folder:
-        report = Path(folder) / "report.xml"
+    with tempfile.TemporaryDirectory() as directory:
+        report = Path(directory) / "report.xml"
         tests = {test for row in rows for test in row.tests}
         files = sorted({test.partition("::")[0] for test in tests})
         names = ["-k", " or ".join(sorted({test.rpartition("::")[2] for test in tests}))]  # also matches methods
@@ -62,4 +62,4 @@ def _outcome(row: Row, results: dict[str, list[str]], took_s: float) -> Outcome:
         f"{sum(map(len, by_test.values()))} tests",
         *(f"{test} {states[0]}" for test, states in not_passed.items()),
     ]
-    return Outcome(row=row, verdict=verdict, green=not not_passed or bool(skipped), took_s=took_s, notes=notes)
+    return Outcome(row=row, verdict=verdict, passed=not not_passed or bool(skipped), took_s=took_s, notes=notes)

@@ -13,7 +13,7 @@ from tests.chaos.matrix import Outcome, Row
 
 SCHEDULES = {"C": "every commit", "N": "on demand", "R": "every release"}
 COUNT_COLUMNS = ("attempts", "acknowledged", "ok", "lost", "unexpected", "duplicated", "recovered")
-HEAD = (
+HEADER = (
     f"{'row':6}{'fault':47}{'injected':>9}{'attempts':>9}{'ack':>5}{'ok':>5}{'lost':>5}"
     f"{'unexp':>6}{'dup':>4}{'recov':>6}{'outage':>8}{'took':>7}  verdict"
 )
@@ -28,13 +28,13 @@ def line(outcome: Outcome) -> str:
         f"{counts.get(column, ''):>{width}}" for column, width in zip(COUNT_COLUMNS, widths, strict=True)
     )
     outage = f"{outcome.outage_s:.1f} s" if counts else ""
-    mark = "" if outcome.green else "  <-- FAILED"
+    mark = "" if outcome.passed else "  <-- FAILED"
     notes = f" ({'; '.join(outcome.notes)})" if outcome.notes else ""
     fault = shorten(row.fault, 46, placeholder="…")
     return f"{row.number:6}{fault:47}{figures}{outage:>8}{outcome.took_s:>5.0f} s  {outcome.verdict}{mark}{notes}"
 
 
-def tell(text: str) -> None:
+def print_line(text: str) -> None:
     sys.stdout.write(text + "\n")
     sys.stdout.flush()
 
@@ -59,7 +59,7 @@ def markdown(outcomes: Iterable[Outcome]) -> str:
         figures = (str(counts.get(column, "")) for column in COUNT_COLUMNS)
         outage = f"{outcome.outage_s:.1f} s" if counts else ""
         notes = f" ({'; '.join(outcome.notes)})" if outcome.notes else ""
-        verdict = f"{'' if outcome.green else '**failed**: '}{outcome.verdict}{notes}"
+        verdict = f"{'' if outcome.passed else '**failed**: '}{outcome.verdict}{notes}"
         took = f"{outcome.took_s:.0f} s"
         lines.append(_cells(row.number, row.fault, how, str(outcome.injected or ""), *figures, outage, took, verdict))
     return "\n".join(lines) + "\n"

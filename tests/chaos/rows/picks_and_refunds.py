@@ -4,7 +4,7 @@ from tests.chaos.matrix import row
 from tests.chaos.run import Run
 from tests.waiting import await_that
 
-GROUP = "sending"
+GROUP = "picks_and_refunds"
 
 
 @row("F1c", "kill -9 between a pick request and its commit", group=GROUP, level="N")
@@ -12,7 +12,7 @@ def after_the_pick(run: Run) -> None:
     """Queue up the picks first, so that the failpoint fires on pick calls."""
     assert run.command("settings", "set", "paused=pick", "--reason", "a full warehouse") == 0
     run.submit(30)
-    await_that(lambda: run.waiting_for("pick") >= 15, within_s=60)
+    await_that(lambda: run.queued_runs("pick") >= 15, within_s=60)
     run.arm(f"after_call_before_commit:kill@20%;seed={run.seed}")
     assert run.command("settings", "unset", "paused", "--reason", "there is room") == 0
     run.await_fired(4)

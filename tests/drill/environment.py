@@ -1,0 +1,173 @@
+"""The drill's deployment: PostgreSQL, RabbitMQ and etcd clusters and redundant roles, as local processes."""
+
+import re
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from random import Random
+from typing import Any
+
+from tests.chaos.groups import FAST, QUIET
+from tests.chaos.processes import Role
+from tests.chaos.shop import Plan, Shop
+from tests.drill import probes
+from tests.drill.postgres import FailOver, Server, is_streaming
+from tests.drill.progress_monitor import Probe, ProgressMonitor
+from tests.drill.targets import Node, Process, Target
+from tests.faults.nursery import nursery
+from tests.faults.proxy import Proxy
+from tests.servers.etcd import EtcdCluster, EtcdMember
+from tests.servers.postgres_pair import PrimaryAndReplica
+from tests.servers.rabbitmq_cluster import RabbitCluster
+
+ROLES = (
+    *("worker-1", "worker-2", "worker-3", "worker-4", "relay-1", "relay-2", "projector-1", "projector-2"),
+    *("intake-1", "keeper-1"),
+)
+PARTITIONED_ROLES = ("relay", "projector")
+PARTITIONS = 4
+PROXIED_WORKER = "worker-3"
+QUEUE = "ow_authorize"
+UNRELIABLE: dict[str, Any] = {**QUIET, "faults": {"drop_before": 0.005, "drop_after": 0.01}}
+ADDRESSES = (
+    "DATABASE_URL",
+    "ORDERWRIGHT_BROKER_URL",
+    "ORDERWRIGHT_COORDINATION_URL",
+    "ORDERWRIGHT_GATEWAY_URL",
+)
+
+
+class ClusterShop(Shop):
+    """A deployment in which one role makes all its connections through proxies."""
+
+    ports: tuple[int, ...] = ()
+
+    def add(self, name: str, **extra_env: str) -> Role:
+        role = super().add(name, **extra_env)
+        if name.startswith(PARTITIONED_ROLES):
+            role.arguments += ["--partitions", str(PARTITIONS)]
+        return role
+
+    def _through_proxies(self) -> dict[str, str]:
+        ports = (*self.ports, self._port())
+        self.proxies = {str(port): Proxy("127.0.0.1", port) for port in ports}
+        port_pattern = re.compile(rf"\b({'|'.join(self.proxies)})\b")
+
+        def redirect(text: str) -> str:
+            return port_pattern.sub(lambda port: str(self.proxies[port[1]].port), text)
+
+        return {name: redirect(self._base[name]) for name in ADDRESSES if name in self._base}
+
+
+@dataclass(kw_only=True)
+class ClusterEnvironment:
+    """The drill's servers and roles. If `rabbit` is None, the broker is pgmq."""
+
+    shop: Shop
+    rabbit: RabbitCluster | None
+    etcd: EtcdCluster
+    pair: PrimaryAndReplica
+
+    def nodes(self) -> list[Target]:
+        return [_rabbit_node(self.rabbit, number) for number in range(3)] if self.rabbit else []
+
+    def members(self) -> list[Target]:
+        return [self._etcd_member(member) for member in self.etcd.members]
+
+    def replica(self) -> Target:
+        return self._server("replica", lambda: self.pair.replica, lambda: "")
+
+    def primary(self) -> Target:
+        return self._server("primary", lambda: self.pair.primary, lambda: "leader")
+
+    def failover(self) -> Target:
+        return FailOver(self.pair)
+
+    def role(self, name: str) -> Target:
+        return Process(self.shop.role(name), list(self.shop.proxies.values()) if name == PROXIED_WORKER else ())
+
+    def watch(self) -> dict[str, ProgressMonitor]:
+        """Start the progress monitors and return them by name."""
+        by_name: dict[str, Probe] = {
+            "orders": probes.PositionProbe(self.pair.dsn),
+            "read models": probes.PositionProbe(self.pair.dsn, probes.READ_MODEL_PROGRESS),
+            "commits": probes.CommitProbe(self.pair.dsn),
+            **({"publishes": probes.PublishProbe(self.rabbit)} if self.rabbit else {}),
+            "puts": probes.EtcdProbe(self.etcd),
+            "replica": probes.PositionProbe(self.pair.replica_dsn),
+        }
+        return {name: ProgressMonitor(name, probe) for name, probe in by_name.items()}
+
+    def _etcd_member(self, member: EtcdMember) -> Target:
+        return Node(
+            f"member {member.number + 1}",
+            "etcd",
+            member,
+            restart=member.start,
+            cluster_role=lambda: "leader" if self.etcd.leader() is member else "",
+            is_healthy=lambda: _agrees_on_leader(self.etcd),
+        )
+
+    def _server(self, name: str, get_server: Callable[[], Any], cluster_role: Callable[[], str]) -> Target:
+        server = Server(self.pair, get_server)
+        return Node(
+            name,
+            "PostgreSQL",
+            server,
+            restart=server.start,
+            cluster_role=cluster_role,
+            is_healthy=lambda: is_streaming(self.pair),
+        )
+
+
+def _rabbit_node(cluster: RabbitCluster, number: int) -> Target:
+    member = cluster.members[number]
+    return Node(
+        f"node {number + 1}",
+        "RabbitMQ",
+        member,
+        restart=cluster.start,
+        cluster_role=lambda: f"leader of {QUEUE}" if cluster.leader_of(QUEUE) is member else "",
+        is_healthy=lambda: cluster.whole,
+    )
+
+
+def _agrees_on_leader(cluster: EtcdCluster) -> bool:
+    """Return whether all members respond and report the same leader."""
+    leaders = {(member.status() or {}).get("leader", "0") for member in cluster.members}
+    return len(leaders) == 1 and leaders != {"0"}
+
+
+@contextmanager
+def start_environment(
+    directory: Path, rng: Random, *, coordination: str = "etcd", broker: str = "rabbitmq"
+) -> Iterator[ClusterEnvironment]:
+    """Start a new clustered deployment, and stop all its processes on exit."""
+    nursery()
+    with ExitStack() as stack:
+        pair = PrimaryAndReplica(directory / "postgres")
+        stack.callback(pair.stop)
+        pair.start()
+        etcd = EtcdCluster(directory / "etcd")
+        stack.callback(etcd.stop)
+        etcd.start()
+        rabbit = RabbitCluster(directory / "rabbitmq") if broker == "rabbitmq" else None
+        if rabbit is not None:
+            stack.callback(rabbit.stop)
+            rabbit.start()
+        plan = Plan(
+            dsn=pair.dsn,
+            broker_url=rabbit.url if rabbit else "pgmq://",
+            roles=ROLES,
+            settings={**FAST, **({"ORDERWRIGHT_COORDINATION_URL": etcd.url} if coordination == "etcd" else {})},
+            behaviour=UNRELIABLE,
+            behind_proxy=[PROXIED_WORKER],
+        )
+        (directory / "shop").mkdir()
+        shop = ClusterShop(directory / "shop", pair.primary, rng, plan)
+        members = [*(rabbit.members if rabbit else ()), *etcd.members]
+        shop.ports = (pair.primary.port, pair.replica.port, *(member.port for member in members))
+        stack.callback(shop.close)
+        shop.start()
+        yield ClusterEnvironment(shop=shop, rabbit=rabbit, etcd=etcd, pair=pair)

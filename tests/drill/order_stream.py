@@ -1,0 +1,68 @@
+"""The drill's load generator: one rate-limited batch of orders per fault.
+
+The drill releases each batch, so the load neither runs ahead of the faults nor ends before the last one.
+"""
+
+import threading
+from collections.abc import Sequence
+from contextlib import suppress
+
+import pytest
+
+from tests.chaos.load import Order, Submission
+from tests.chaos.shop import Shop
+
+FINISH_S = 600.0
+
+
+class OrderStream:
+    """Submit orders from a background thread. `check` and `finish` re-raise its errors."""
+
+    def __init__(self, shop: Shop, orders: Sequence[Order], *, batches: int, rate: float) -> None:
+        self._shop = shop
+        self._rate = rate
+        size = -(-len(orders) // batches)
+        self.batches = [list(orders[start : start + size]) for start in range(0, len(orders), size)]
+        self._allowed = threading.Semaphore(0)
+        self._stopped = False
+        self._error: BaseException | None = None
+        self._thread = threading.Thread(target=self._submit, name="stream", daemon=True)
+        self._thread.start()
+
+    def release_batch(self) -> None:
+        """Release the next batch."""
+        self._allowed.release()
+
+    def before(self, batch: int, fraction: float) -> int:
+        """Count the orders in earlier batches plus a fraction of this batch."""
+        earlier = sum(map(len, self.batches[:batch]))
+        return earlier + int(fraction * len(self.batches[batch])) if batch < len(self.batches) else earlier
+
+    def check(self) -> None:
+        if self._error is not None:
+            raise self._error
+
+    def finish(self) -> None:
+        self._thread.join(FINISH_S)
+        self.check()
+        assert not self._thread.is_alive(), f"orders were still being submitted after {FINISH_S:.0f} s"
+
+    def stop(self) -> None:
+        """Start no further batches."""
+        self._stopped = True
+        self.release_batch()
+
+    def _submit(self) -> None:
+        try:
+            with suppress(StopIteration):
+                for batch in self.batches:
+                    self._allowed.acquire(timeout=FINISH_S)
+                    if self._stopped:
+                        return
+                    self._submit_one(batch)
+        except (Exception, pytest.fail.Exception) as error:  # noqa: BLE001 - re-raised by `check`
+            self._error = error
+
+    def _submit_one(self, batch: list[Order]) -> None:
+        shop = self._shop
+        Submission(shop.command_line, shop.history, batch, shop.folder, rate=self._rate).finish()
