@@ -49,8 +49,10 @@ def write(file: Path, outcomes: Sequence[Outcome], result: str) -> None:
 def markdown(outcomes: Iterable[Outcome]) -> str:
     """Format the results as a table. `docs/reliability.md` explains the columns."""
     lines = [
-        "| row | fault | how | injected | attempts | ack | ok | lost | unexp. | dup. | recov. "
-        "| longest outage | took | verdict |",
+        (
+            "| row | fault | how | injected | attempts | ack | ok | lost | unexp. | dup. | recov. "
+            "| longest outage | took | verdict |"
+        ),
         "|---|---|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|--:|---|",
     ]
     for outcome in outcomes:

@@ -46,7 +46,8 @@ def main(arguments: list[str] | None = None) -> int:
         print_line(traceback.format_exc())
         passed = False
     print_line(
-        f"{'passed' if passed else 'FAILED'}: {options.orders} orders, seed {options.seed}, {monotonic() - started:.0f} s"
+        f"{'passed' if passed else 'FAILED'}: {options.orders} orders, "
+        f"seed {options.seed}, {monotonic() - started:.0f} s"
     )
     if not passed:
         save_evidence(directory)
@@ -78,7 +79,8 @@ def run(directory: Path, options: argparse.Namespace) -> bool:
             supervisor.close()
         print_line("\nduring each fault:\n" + "\n".join(map(activity, results)))
         print_line(
-            f"\n{supervisor.restarts} roles exited unexpectedly and were restarted{describe_exits(environment, supervisor)}"
+            f"\n{supervisor.restarts} roles exited unexpectedly and were restarted"
+            f"{describe_exits(environment, supervisor)}"
         )
         if options.markdown:
             options.markdown.write_text(markdown(results), encoding="utf-8")

@@ -1,4 +1,4 @@
-"""The program on a database of its own."""
+"""CLI fixtures for the end-to-end tests."""
 
 from pathlib import Path
 
@@ -9,11 +9,11 @@ from tests.e2e.program import Program
 
 @pytest.fixture
 def program(tmp_path: Path, database: str) -> Program:
-    """On a fresh migrated database, with queues in the same one."""
+    """A CLI with a fresh, migrated database that also holds the queues."""
     return Program(tmp_path, {"DATABASE_URL": database})
 
 
 @pytest.fixture
-def alone(tmp_path: Path) -> Program:
-    """With nothing but a folder."""
+def standalone(tmp_path: Path) -> Program:
+    """A CLI with only a working directory and no settings."""
     return Program(tmp_path, {})

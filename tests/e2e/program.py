@@ -1,7 +1,7 @@
-"""The program as its users call it: a process with arguments, streams and signals. A traceback fails the test.
+"""Run the Orderwright CLI as a process. A traceback in its output fails the test.
 
-It is forked from the nursery, which saves the start of an interpreter and most of the time of a short command; but where the command or what
-an interpreter reads at its start is another than ours, or something is typed into it, there is one.
+Processes come from a fork server to avoid interpreter startup time. A new interpreter is used when a call needs
+standard input, a different command, or variables that are read at startup.
 """
 
 import json
@@ -22,14 +22,14 @@ from tests.waiting import await_that
 ROOT = Path(__file__).parents[2]
 SOURCE = str(ROOT / "src")
 COMMAND = [sys.executable, "-m", "orderwright"]
-LIMIT_S = 60.0
-READ_AT_START = ("PYTHON", "LC_", "LANG", "TERMINAL_WIDTH", "FORCE_COLOR", "PY_COLORS")
-"""How the names of variables begin that a forked process would read too late."""
+TIMEOUT_S = 60.0
+STARTUP_VARIABLES = ("PYTHON", "LC_", "LANG", "TERMINAL_WIDTH", "FORCE_COLOR", "PY_COLORS")
+"""Prefixes of environment variables that a forked process would read too late."""
 
 
 @dataclass(frozen=True, slots=True)
 class Ended:
-    """What a call came to."""
+    """The exit code and output of a finished command."""
 
     code: int
     out: str
@@ -40,7 +40,7 @@ class Ended:
 
 
 class Program:
-    """Calls with one environment; `log` is where long-running calls write to."""
+    """A CLI runner with a fixed working directory and environment."""
 
     def __init__(self, folder: Path, environment: Mapping[str, str], *, command: Sequence[str] = COMMAND) -> None:
         self.folder = folder
@@ -49,24 +49,24 @@ class Program:
         self._started = 0
 
     def call(self, *arguments: str | bytes | Path, stdin: bytes = b"", **environment: str) -> Ended:
-        """Run to the end."""
-        told = {**self.environment, **environment}
-        if not stdin and self._is_forked(told) and all(isinstance(one, str) for one in arguments):
-            return checked(self._call_forked([str(one) for one in arguments], told))
-        done = subprocess.run(
+        """Run a command and wait for it to exit."""
+        process_env = {**self.environment, **environment}
+        if not stdin and self._can_fork(process_env) and all(isinstance(argument, str) for argument in arguments):
+            return checked(self._call_forked([str(argument) for argument in arguments], process_env))
+        completed = subprocess.run(
             [*self._command, *arguments],
             cwd=self.folder,
-            env=told,
+            env=process_env,
             input=stdin,
             capture_output=True,
-            timeout=LIMIT_S,
+            timeout=TIMEOUT_S,
             check=False,
         )
-        return checked(Ended(done.returncode, done.stdout.decode(), done.stderr.decode()))
+        return checked(Ended(completed.returncode, completed.stdout.decode(), completed.stderr.decode()))
 
     @contextmanager
     def running(self, *arguments: str, **environment: str) -> Iterator["Running"]:
-        """Run beside the test; killed at its end if need be."""
+        """Run a command in the background, and kill it if it outlives the block."""
         self._started += 1
         log = self.folder / f"{arguments[0]}-{self._started}.log"
         process = self._start(arguments, {**self.environment, **environment}, log)
@@ -75,37 +75,37 @@ class Program:
         finally:
             if process.poll() is None:
                 process.kill()
-            process.wait(LIMIT_S)
+            process.wait(TIMEOUT_S)
 
     def _start(
         self, arguments: Sequence[str], environment: Mapping[str, str], log: Path
     ) -> "subprocess.Popen[bytes] | Child":
         log.write_bytes(b"")
-        told = {**environment, "PYTHONFAULTHANDLER": "1"}
-        if self._is_forked(environment):
-            return nursery().start(arguments, environment=told, folder=self.folder, log=log)
+        process_env = {**environment, "PYTHONFAULTHANDLER": "1"}
+        if self._can_fork(environment):
+            return nursery().start(arguments, environment=process_env, folder=self.folder, log=log)
         with log.open("ab") as file:
             return subprocess.Popen(
                 [*self._command, *arguments],
                 cwd=self.folder,
-                env=told,
+                env=process_env,
                 stdin=subprocess.DEVNULL,
                 stdout=file,
                 stderr=file,
                 start_new_session=True,
             )
 
-    def _is_forked(self, environment: Mapping[str, str]) -> bool:
-        ours = {**os.environ, "PYTHONPATH": SOURCE}
-        differ = {name for name, _ in environment.items() ^ ours.items()}
-        return self._command is COMMAND and not any(name.startswith(READ_AT_START) for name in differ)
+    def _can_fork(self, environment: Mapping[str, str]) -> bool:
+        default_env = {**os.environ, "PYTHONPATH": SOURCE}
+        changed = {name for name, _ in environment.items() ^ default_env.items()}
+        return self._command is COMMAND and not any(name.startswith(STARTUP_VARIABLES) for name in changed)
 
     def _call_forked(self, arguments: Sequence[str], environment: Mapping[str, str]) -> Ended:
-        with tempfile.TemporaryDirectory() as said:
-            out, err = Path(said, "out"), Path(said, "err")
+        with tempfile.TemporaryDirectory() as directory:
+            out, err = Path(directory, "out"), Path(directory, "err")
             child = nursery().start(arguments, environment=environment, folder=self.folder, log=out, errors=err)
             try:
-                code = child.wait(LIMIT_S)
+                code = child.wait(TIMEOUT_S)
             finally:
                 child.kill()
             return Ended(code, out.read_bytes().decode(), err.read_bytes().decode())
@@ -113,7 +113,7 @@ class Program:
 
 @dataclass(frozen=True, slots=True)
 class Running:
-    """A long-running call."""
+    """A background command and its log file."""
 
     process: "subprocess.Popen[bytes] | Child"
     log: Path
@@ -122,28 +122,28 @@ class Running:
         return text in self.log.read_text(encoding="utf-8", errors="replace")
 
     def await_word(self, text: str) -> None:
-        await_that(lambda: self.says(text) or self.process.poll() is not None, within_s=LIMIT_S)
+        await_that(lambda: self.says(text) or self.process.poll() is not None, within_s=TIMEOUT_S)
         assert self.says(text), self.log.read_text(encoding="utf-8", errors="replace")
 
     def end(self, number: signal.Signals = signal.SIGTERM) -> Ended:
-        """Signal, and wait for the end; one that does not end has to say where it is."""
+        """Send a signal and wait for the exit. On timeout, fail with the process's stack dump."""
         self.process.send_signal(number)
         try:
-            code = self.process.wait(LIMIT_S)
+            code = self.process.wait(TIMEOUT_S)
         except subprocess.TimeoutExpired:
             self.process.send_signal(signal.SIGABRT)
-            self.process.wait(LIMIT_S)
-            raise AssertionError(f"did not end: {self.log.read_text(encoding='utf-8', errors='replace')}") from None
+            self.process.wait(TIMEOUT_S)
+            raise AssertionError(f"did not exit: {self.log.read_text(encoding='utf-8', errors='replace')}") from None
         return checked(Ended(code, "", self.log.read_text(encoding="utf-8", errors="replace")))
 
 
-def checked(ended: Ended) -> Ended:
-    assert "Traceback" not in ended.err, ended.err
-    return ended
+def checked(result: Ended) -> Ended:
+    assert "Traceback" not in result.err, result.err
+    return result
 
 
 def order_line(number: int, **changes: object) -> bytes:
-    """One good order as its JSON line, without the line end."""
+    """Return a valid order as JSON, without a trailing newline."""
     order = {
         "order_id": f"A-{number}",
         "customer_id": "C-1",

@@ -1,4 +1,4 @@
-"""The breakers from the command line, and on whole processes."""
+"""Controlling the circuit breakers of running workers from the CLI."""
 
 from contextlib import ExitStack
 from pathlib import Path
@@ -13,7 +13,7 @@ from tests.waiting import await_that
 pytestmark = pytest.mark.e2e
 
 
-def test_a_person_stops_the_calls_to_a_service_and_lets_them_go_on(
+def test_forced_open_breaker_blocks_calls_until_set_to_auto(
     program: Program, simulator: Simulator, database: str, tmp_path: Path
 ) -> None:
     def waiting() -> int:
@@ -33,6 +33,9 @@ def test_a_person_stops_the_calls_to_a_service_and_lets_them_go_on(
         assert simulator.rows("SELECT count(*) FROM calls WHERE operation = 'authorize'") == [(0,)]
         assert "back in automatic mode" in program.call("breakers", "auto", "payment", "--reason", "false alarm").err
         await_that(lambda: simulator.rows("SELECT count(*) FROM captures") == [(2,)])
-    shown = program.call("breakers", "history", "payment", "--json").json()
-    assert [(one["after"], one["why"]) for one in shown[-2:]] == [("open", "false alarm"), ("open", "fraud alarm")]
-    assert all(one["who"].startswith("cli:") for one in shown[-2:])
+    history = program.call("breakers", "history", "payment", "--json").json()
+    assert [(transition["after"], transition["why"]) for transition in history[-2:]] == [
+        ("open", "false alarm"),
+        ("open", "fraud alarm"),
+    ]
+    assert all(transition["who"].startswith("cli:") for transition in history[-2:])

@@ -1,4 +1,4 @@
-"""`orderwright broker`: queues are made and checked, and the definitions give every role what it needs and no more."""
+"""`orderwright broker`: queue setup, checks and least-privilege RabbitMQ definitions."""
 
 import re
 from collections.abc import Callable, Iterator
@@ -40,7 +40,7 @@ def password(role: str) -> str:
 
 
 @pytest.fixture
-def shop(tmp_path: Path) -> Program:
+def cli(tmp_path: Path) -> Program:
     return Program(tmp_path, {})
 
 
@@ -58,22 +58,22 @@ def admin(url: str) -> Iterator[Runtime]:
         yield runtime
 
 
-def checked(url: str) -> dict[str, Checked]:
-    """What the check finds, by what it looked at."""
+def run_check(url: str) -> dict[str, Checked]:
+    """Run the broker check and return the results by subject."""
     with admin(url) as runtime:
-        return {one.what: one for one in runtime.broker_admin.check()}
+        return {entry.what: entry for entry in runtime.broker_admin.check()}
 
 
-def vhost_of(node: RabbitNode, name: str) -> str:
-    """A fresh virtual host; its URL."""
+def create_vhost(node: RabbitNode, name: str) -> str:
+    """Create a virtual host and return its URL."""
     control(node, "add_vhost", name)
     control(node, "set_permissions", "-p", name, "orderwright", ".*", ".*", ".*")
     return node.url.removesuffix("//") + f"/{name}"
 
 
 @pytest.fixture(scope="module")
-def defined(node: RabbitNode, tmp_path_factory: pytest.TempPathFactory) -> RabbitNode:
-    """A broker that has read our definitions."""
+def configured_node(node: RabbitNode, tmp_path_factory: pytest.TempPathFactory) -> RabbitNode:
+    """A RabbitMQ node that has imported the generated definitions."""
     folder = tmp_path_factory.mktemp("definitions")
     (folder / "passwords").write_text("".join(f"{role} {password(role)}\n" for role in ROLES))
     printed = Program(folder, {}).call("broker", "definitions", "--passwords", "passwords", "--nodes", "1")
@@ -104,13 +104,13 @@ def channel_of(node: RabbitNode, role: str) -> Any:
     return connection.channel()
 
 
-def make(name: str) -> Callable[[Any], object]:
+def create_queue(name: str) -> Callable[[Any], object]:
     return lambda channel: channel.queue_declare(
         name, durable=True, auto_delete=False, arguments={"x-queue-type": "quorum"}
     )
 
 
-def take(queue: str) -> Callable[[Any], object]:
+def consume(queue: str) -> Callable[[Any], object]:
     return lambda channel: channel.basic_get(queue, no_ack=False)
 
 
@@ -125,13 +125,13 @@ def drop(queue: str) -> Callable[[Any], object]:
 
 
 OPERATIONS: dict[str, tuple[Callable[[Any], object], set[str]]] = {
-    "send a frame": (send("ow_risk"), {"setup", "worker", "relay", "intake", "producer"}),
-    "take frames": (take("ow_risk"), {"setup", "worker", "doctor"}),
-    "take orders": (take("ow_orders"), {"setup", "intake", "doctor"}),
-    "take dead letters": (take("ow_dead"), {"setup", "keeper", "doctor"}),
-    "make a queue": (make("ow_more"), {"setup"}),
-    "make a queue of another name": (make("theirs"), set()),
-    "make a queue for answers": (make("ow_reply_1"), {"setup", "producer"}),
+    "send a wake-up": (send("ow_risk"), {"setup", "worker", "relay", "intake", "producer"}),
+    "take wake-ups": (consume("ow_risk"), {"setup", "worker", "doctor"}),
+    "take orders": (consume("ow_orders"), {"setup", "intake", "doctor"}),
+    "take dead letters": (consume("ow_dead"), {"setup", "keeper", "doctor"}),
+    "make a queue": (create_queue("ow_more"), {"setup"}),
+    "make a queue of another name": (create_queue("theirs"), set()),
+    "make a reply queue": (create_queue("ow_reply_1"), {"setup", "producer"}),
     "empty a queue": (lambda channel: channel.queue_purge("ow_more"), {"setup"}),
     "drop a queue": (drop("ow_more"), {"setup"}),
     "make an exchange": (lambda channel: channel.exchange_declare("theirs", "fanout"), set()),
@@ -139,11 +139,11 @@ OPERATIONS: dict[str, tuple[Callable[[Any], object], set[str]]] = {
 
 
 @pytest.mark.parametrize("role", ROLES)
-def test_a_role_may_do_what_it_does_and_no_more(defined: RabbitNode, role: str) -> None:
-    for operation, (act, allowed) in OPERATIONS.items():
-        channel = channel_of(defined, role)
+def test_each_role_has_only_the_permissions_it_needs(configured_node: RabbitNode, role: str) -> None:
+    for operation, (perform, allowed) in OPERATIONS.items():
+        channel = channel_of(configured_node, role)
         try:
-            act(channel)
+            perform(channel)
             refused = False
         except amqp.exceptions.AccessRefused:
             refused = True
@@ -155,21 +155,30 @@ def test_a_role_may_do_what_it_does_and_no_more(defined: RabbitNode, role: str) 
 
 @pytest.fixture(params=["before 4.2.6", "4.3.0", "4.3.1"])
 def version(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> str:
-    """Whom RabbitMQ lets look at a queue, as the release notes of 4.2.6, 4.2.7, 4.3.0 and 4.3.1 say; the node here is older and lets everybody."""
+    """Emulate the permissions that each RabbitMQ version requires for a passive declare.
+
+    The rules come from the release notes of 4.2.6, 4.2.7, 4.3.0 and 4.3.1. The test node is older and requires none.
+    """
     new_channel = AmqpConnection.new_channel
     granted = rights(BrokerSettings(url="amqp://localhost"), WORK, "ow_orders")
 
-    def may_look(role: str, queue: str) -> bool:
-        one = granted[role]
-        needed = [one.configure] if request.param == "4.3.0" else [one.configure, one.write, one.read]
+    def may_inspect(role: str, queue: str) -> bool:
+        permissions = granted[role]
+        needed = (
+            [permissions.configure]
+            if request.param == "4.3.0"
+            else [permissions.configure, permissions.write, permissions.read]
+        )
         return request.param == "before 4.2.6" or any(re.search(names, queue) for names in needed)
 
-    def strict_channel(wire: AmqpConnection) -> Any:
-        channel = new_channel(wire)
+    def strict_channel(connection: AmqpConnection) -> Any:
+        channel = new_channel(connection)
         declare = channel.queue_declare
 
         def queue_declare(queue: str = "", *, passive: bool = False, **options: Any) -> Any:
-            if passive and not may_look(wire.settings.url.partition("orderwright-")[2].partition(":")[0], queue):
+            if passive and not may_inspect(
+                connection.settings.url.partition("orderwright-")[2].partition(":")[0], queue
+            ):
                 channel.close()
                 raise amqp.exceptions.AccessRefused(f"access to queue '{queue}' refused")
             return declare(queue=queue, passive=passive, **options)
@@ -181,33 +190,43 @@ def version(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> 
     return str(request.param)
 
 
-def test_the_roles_work_together_with_their_own_users(defined: RabbitNode, version: str) -> None:
-    """A producer asks, the intake answers; a worker wakes itself and buries; the keeper keeps."""
-    answers, woken, kept = Inbox(), Inbox(), Inbox()
-    producer, intake, worker = (broker_of(defined, role).publisher() for role in ("producer", "intake", "worker"))
+def test_the_roles_work_together_with_their_own_users(configured_node: RabbitNode, version: str) -> None:
+    """Pass a message from the producer through intake and a worker to the dead-letter consumer."""
+    replies, wakeups, dead_letters = Inbox(), Inbox(), Inbox()
+    producer, intake, worker = (
+        broker_of(configured_node, role).publisher() for role in ("producer", "intake", "worker")
+    )
 
-    def answer(inbound: Inbound) -> None:
+    def reply(inbound: Inbound) -> None:
         intake.publish([Outbound(queue=str(inbound.reply_to), body=b'"answer"')])
         intake.publish([Outbound(queue="ow_risk", body=b'"frame"')])
         inbound.settle()
 
-    def bury(inbound: Inbound) -> None:
+    def dead_letter(inbound: Inbound) -> None:
         worker.publish([Outbound(queue="ow_dead", body=inbound.body)])
-        woken.take(inbound)
+        wakeups.take(inbound)
 
     consumers = [
-        (broker_of(defined, "producer").consumer(["ow_reply_tmp_x"], on_unreadable=answers.refuse), answers.take),
-        (broker_of(defined, "intake").consumer(["ow_orders"], on_unreadable=answers.refuse), answer),
-        (broker_of(defined, "worker").consumer(WORK, on_unreadable=woken.refuse), bury),
-        (broker_of(defined, "keeper").consumer(["ow_dead"], on_unreadable=kept.refuse, check=anything), kept.take),
+        (
+            broker_of(configured_node, "producer").consumer(["ow_reply_tmp_x"], on_unreadable=replies.refuse),
+            replies.take,
+        ),
+        (broker_of(configured_node, "intake").consumer(["ow_orders"], on_unreadable=replies.refuse), reply),
+        (broker_of(configured_node, "worker").consumer(WORK, on_unreadable=wakeups.refuse), dead_letter),
+        (
+            broker_of(configured_node, "keeper").consumer(
+                ["ow_dead"], on_unreadable=dead_letters.refuse, check=anything
+            ),
+            dead_letters.take,
+        ),
     ]
     for consumer, on_message in consumers:
         consumer.start(on_message)
     producer.declare(["ow_orders", "ow_reply_tmp_x"])
     producer.publish([Outbound(queue="ow_orders", body=b'"order"', reply_to="ow_reply_tmp_x")])
-    assert answers.has(1)
-    assert woken.has(1)
-    await_that(lambda: b'"frame"' in kept.bodies(), within_s=PATIENCE_S)
+    assert replies.has(1)
+    assert wakeups.has(1)
+    await_that(lambda: b'"frame"' in dead_letters.bodies(), within_s=PATIENCE_S)
     producer.drop("ow_reply_tmp_x")
     for consumer, _ in consumers:
         assert consumer.stop(PATIENCE_S)
@@ -215,88 +234,88 @@ def test_the_roles_work_together_with_their_own_users(defined: RabbitNode, versi
         publisher.close()
 
 
-def test_the_check_says_what_it_may_not_look_at(defined: RabbitNode, version: str) -> None:
-    found = checked(url_of(defined, "doctor"))
-    assert found["ow_risk"].state == ("warn" if version == "4.3.0" else "ok")
-    assert ("may not inspect" in found["ow_risk"].why) == (version == "4.3.0")
+def test_check_warns_about_queues_it_may_not_inspect(configured_node: RabbitNode, version: str) -> None:
+    results = run_check(url_of(configured_node, "doctor"))
+    assert results["ow_risk"].state == ("warn" if version == "4.3.0" else "ok")
+    assert ("may not inspect" in results["ow_risk"].why) == (version == "4.3.0")
 
 
-def test_a_role_without_the_right_to_make_queues_says_who_has_it(defined: RabbitNode) -> None:
+def test_missing_queue_error_suggests_broker_setup(configured_node: RabbitNode) -> None:
     with (
-        broker_of(defined, "worker").publisher() as publisher,
+        broker_of(configured_node, "worker").publisher() as publisher,
         pytest.raises(BrokerUnavailable, match="ow_missing is missing.*orderwright broker setup"),
     ):
         publisher.declare(["ow_missing"])
 
 
-def test_a_broker_made_by_definitions_passes_the_check(defined: RabbitNode) -> None:
-    found = checked(url_of(defined, "setup"))
-    assert {one.state for one in found.values()} == {"ok"}
-    assert "left to policies" in found["ow_risk"].why
-    assert "arrived after" in found["dead letters"].why
+def test_a_broker_made_by_definitions_passes_the_check(configured_node: RabbitNode) -> None:
+    results = run_check(url_of(configured_node, "setup"))
+    assert {entry.state for entry in results.values()} == {"ok"}
+    assert "left to policies" in results["ow_risk"].why
+    assert "arrived after" in results["dead letters"].why
 
 
-def test_who_may_not_declare_is_told_what_was_not_looked_at(defined: RabbitNode) -> None:
-    found = checked(url_of(defined, "doctor"))
-    assert {one.state for one in found.values()} == {"ok"}
-    assert "may not check" in found["ow_risk"].why
-    assert "may not create queues" in found["dead letters"].why
+def test_check_reports_what_it_skipped_for_lack_of_permissions(configured_node: RabbitNode) -> None:
+    results = run_check(url_of(configured_node, "doctor"))
+    assert {entry.state for entry in results.values()} == {"ok"}
+    assert "may not check" in results["ow_risk"].why
+    assert "may not create queues" in results["dead letters"].why
 
 
-def test_setup_makes_the_queues_once_and_the_check_is_content(node: RabbitNode) -> None:
-    url = vhost_of(node, "fresh")
-    assert {one.state for what, one in checked(url).items() if what.startswith("ow_")} == {"fail"}
+def test_setup_is_idempotent_and_passes_the_check(node: RabbitNode) -> None:
+    url = create_vhost(node, "fresh")
+    assert {entry.state for what, entry in run_check(url).items() if what.startswith("ow_")} == {"fail"}
     with admin(url) as runtime:
         assert {new for _, new in runtime.broker_admin.setup()} == {True}
         assert {new for _, new in runtime.broker_admin.setup()} == {False}
-    assert {one.state for one in checked(url).values()} == {"ok"}
+    assert {entry.state for entry in run_check(url).values()} == {"ok"}
 
 
-def test_a_queue_of_another_kind_fails_the_check_and_the_way_out_is_named(node: RabbitNode, shop: Program) -> None:
-    url = vhost_of(node, "odd")
+def test_wrong_queue_type_fails_the_check_with_a_fix(node: RabbitNode, cli: Program) -> None:
+    url = create_vhost(node, "odd")
     with Connection(url) as connection:
         connection.channel().queue_declare("ow_risk", durable=True, auto_delete=False)
     with admin(url) as runtime:
         runtime.broker_admin.setup()
-    ended = shop.call("broker", "check", "--json", ORDERWRIGHT_BROKER_URL=url)
-    assert ended.code == 1
-    (wrong,) = [one for one in ended.json() if one["state"] != "ok"]
-    assert wrong["what"] == "ow_risk"
-    assert "x-queue-type" in wrong["why"]
-    assert "delete_queue ow_risk" in wrong["fix"]
+    result = cli.call("broker", "check", "--json", ORDERWRIGHT_BROKER_URL=url)
+    assert result.code == 1
+    (failure,) = [entry for entry in result.json() if entry["state"] != "ok"]
+    assert failure["what"] == "ow_risk"
+    assert "x-queue-type" in failure["why"]
+    assert "delete_queue ow_risk" in failure["fix"]
 
 
-def test_a_queue_that_is_shorter_than_ours_is_only_a_warning(node: RabbitNode) -> None:
-    url = vhost_of(node, "short")
+def test_lower_max_length_is_only_a_warning(node: RabbitNode) -> None:
+    url = create_vhost(node, "short")
     connect(BrokerSettings(url=url, max_length=500)).declare([*WORK, "ow_orders"])
-    found = checked(url)["ow_risk"]
-    assert found.state == "warn"
-    assert "x-max-length: '500', expected '100000'" in found.why
+    results = run_check(url)["ow_risk"]
+    assert results.state == "warn"
+    assert "x-max-length: '500', expected '100000'" in results.why
 
 
-def test_a_node_that_is_away_fails_the_check_while_another_one_answers(node: RabbitNode) -> None:
-    url = vhost_of(node, "half")
-    found = checked(f"{url};amqp://worker:secret@{CLOSED_ADDRESS}/half")
-    assert found[f"node {CLOSED_ADDRESS}"].state == "fail"
-    assert found[f"node 127.0.0.1:{node.port}"].state == "ok"
-    assert "secret" not in str(found)
+def test_check_reports_each_node_separately(node: RabbitNode) -> None:
+    url = create_vhost(node, "half")
+    results = run_check(f"{url};amqp://worker:secret@{CLOSED_ADDRESS}/half")
+    assert results[f"node {CLOSED_ADDRESS}"].state == "fail"
+    assert results[f"node 127.0.0.1:{node.port}"].state == "ok"
+    assert "secret" not in str(results)
 
 
 def test_the_queues_in_the_database_are_set_up_and_checked_too(database: str) -> None:
     with Runtime(load({"database_url": database}, environment={})[0]) as runtime:
-        assert {one.state for one in runtime.broker_admin.check()} == {"fail"}
+        assert {entry.state for entry in runtime.broker_admin.check()} == {"fail"}
         runtime.broker_admin.setup()
-        assert {one.state for one in runtime.broker_admin.check()} == {"ok"}
+        assert {entry.state for entry in runtime.broker_admin.check()} == {"ok"}
 
 
-def test_a_broker_that_does_not_come_is_waited_for_and_given_up() -> None:
-    with admin(f"amqp://worker:secret@{CLOSED_ADDRESS}//") as runtime, pytest.raises(BrokerUnavailable) as away:
+def test_setup_times_out_without_leaking_the_password() -> None:
+    with admin(f"amqp://worker:secret@{CLOSED_ADDRESS}//") as runtime, pytest.raises(BrokerUnavailable) as raised:
         runtime.broker_admin.setup(wait_s=0.6)
-    assert "secret" not in str(away.value)
+    assert "secret" not in str(raised.value)
 
 
 @pytest.mark.parametrize("line", ["worker pass-word", "nobody pass-word-of-nobody", "worker"])
-def test_a_bad_file_of_passwords_is_refused_and_not_repeated(tmp_path: Path, line: str) -> None:
+def test_invalid_password_file_is_rejected_without_quoting_it(tmp_path: Path, line: str) -> None:
     (tmp_path / "passwords").write_text(f"# role password\n{line}\n")
     with pytest.raises(Misconfigured, match="line 2") as refused:
         read_passwords(tmp_path / "passwords", {"worker"})
@@ -306,13 +325,13 @@ def test_a_bad_file_of_passwords_is_refused_and_not_repeated(tmp_path: Path, lin
 def test_definitions_without_passwords_name_no_users() -> None:
     printed = broker_definitions(vhost="/", nodes=5, max_length=500, passwords=None)
     assert printed["users"] == printed["permissions"] == []
-    assert [one["definition"] for one in printed["policies"] if "'max-length': 500" not in str(one)] == []
+    assert [entry["definition"] for entry in printed["policies"] if "'max-length': 500" not in str(entry)] == []
     assert "'x-quorum-initial-group-size': 5" in str(printed["queues"])
 
 
-def test_the_doctor_names_the_well_known_user_and_plain_transport() -> None:
+def test_doctor_warns_about_guest_user_and_missing_tls() -> None:
     with admin("amqp://guest:guest@mq.example//") as runtime:
-        found = {one.check: one for one in installation._connection_security(runtime.broker_admin)}
-    assert found["broker transport"].state == found["broker user"].state == "warn"
-    assert "mq.example" in found["broker transport"].why
-    assert "definitions" in found["broker user"].fix
+        results = {entry.check: entry for entry in installation._connection_security(runtime.broker_admin)}
+    assert results["broker transport"].state == results["broker user"].state == "warn"
+    assert "mq.example" in results["broker transport"].why
+    assert "definitions" in results["broker user"].fix

@@ -1,4 +1,4 @@
-"""The roles behind the broker's queues: orders come in, and what nobody can read is kept."""
+"""The intake and dead-letter consumers as processes."""
 
 import pytest
 
@@ -11,9 +11,13 @@ from tests.waiting import await_that
 pytestmark = pytest.mark.e2e
 
 
-def test_orders_come_in_over_the_broker_and_rubbish_is_kept_as_dead_letters(program: Program, database: str) -> None:
+def test_valid_order_is_accepted_and_invalid_messages_are_dead_lettered(program: Program, database: str) -> None:
     broker = connect(BrokerSettings(url="pgmq://", dsn=database))
-    with program.running("intake") as intake, program.running("keeper") as keeper, broker.publisher() as publisher:
+    with (
+        program.running("intake") as intake,
+        program.running("dlq-consumer") as dlq_consumer,
+        broker.publisher() as publisher,
+    ):
         publisher.declare(["ow_orders"])
         publisher.publish(
             [
@@ -23,11 +27,11 @@ def test_orders_come_in_over_the_broker_and_rubbish_is_kept_as_dead_letters(prog
             ]
         )
         await_that(lambda: len(program.call("dlq", "list", "--json").json()) == 2)
-        await_that(lambda: len(program.call("work", "list", "--json").json()) == 1)
-        letters = program.call("dlq", "list").out
-        assert [role.end().code for role in (intake, keeper)] == [0, 0]
-    assert "ow_orders" in letters
-    assert "\x1b" not in letters
-    doctor = {one["check"]: one for one in program.call("doctor", "--json").json()}
+        await_that(lambda: len(program.call("jobs", "list", "--json").json()) == 1)
+        listing = program.call("dlq", "list").out
+        assert [role.end().code for role in (intake, dlq_consumer)] == [0, 0]
+    assert "ow_orders" in listing
+    assert "\x1b" not in listing
+    doctor = {entry["check"]: entry for entry in program.call("doctor", "--json").json()}
     assert (doctor["dead letters"]["state"], doctor["dead letters"]["why"]) == ("warn", "2")
     assert doctor["dead letters"]["fix"] == "orderwright dlq list"

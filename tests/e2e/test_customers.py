@@ -1,4 +1,4 @@
-"""People can be forgotten: after that nothing that was ever said of them is in the database, the queues, logs, exports and dead letters."""
+"""Erasing a customer leaves no personal data in the database, queues, logs, exports or dead letters."""
 
 import json
 import subprocess
@@ -11,7 +11,7 @@ import pytest
 
 from orderwright.infrastructure.embedded.binaries import find_binaries
 from tests.e2e.program import Ended, Program, order_line
-from tests.e2e.strangers import SqlStranger
+from tests.e2e.raw_clients import SqlClient
 from tests.servers.simulator import Simulator
 from tests.waiting import await_that
 
@@ -22,21 +22,21 @@ ADA = {
     "note": "ring twice at Byron's",
     "ship_to": {"name": "Augusta Lovelace", "street": "Torstraße 99b", "city": "Kleinmachnow", "country": "DE"},
 }
-SAID = "the lady phoned from Ockham"
-PLANTED = (ADA["customer_id"], ADA["note"], *list(ADA["ship_to"].values())[:3], SAID)
-"""All but the country."""
+OPERATOR_NOTE = "the lady phoned from Ockham"
+PERSONAL_DATA = (ADA["customer_id"], ADA["note"], *list(ADA["ship_to"].values())[:3], OPERATOR_NOTE)
+"""The values that must be erased. The country is retained."""
 
 
-def forms(text: str) -> set[bytes]:
-    """As dumps and queues may hold it."""
+def encodings(text: str) -> set[bytes]:
+    """Return the encodings in which a dump or queue could contain the text."""
     data = text.encode()
     encoded = {b64encode(b"\0" * shift + data)[4 if shift else 0 : -4] for shift in range(3)}
     return {data, json.dumps(text)[1:-1].encode(), data.hex().encode(), *encoded}
 
 
-def traces(data: bytes) -> list[str]:
-    """Which of the planted texts are in there, in whatever form."""
-    return [text for text in PLANTED if any(form in data for form in forms(text))]
+def find_leaks(data: bytes) -> list[str]:
+    """Return the personal values that occur in `data`, in any encoding."""
+    return [text for text in PERSONAL_DATA if any(form in data for form in encodings(text))]
 
 
 def dump(dsn: str) -> bytes:
@@ -47,52 +47,52 @@ def closed(program: Program) -> int:
     return len(program.call("orders", "list", "--stage", "closed", "--json").json())
 
 
-def forget(program: Program) -> Ended:
-    return program.call("customers", "forget", ADA["customer_id"], "--reason", "asked for it", "--yes")
+def erase(program: Program) -> Ended:
+    return program.call("customers", "erase", ADA["customer_id"], "--reason", "asked for it", "--yes")
 
 
-def test_a_customer_is_forgotten_and_everything_still_adds_up(
+def test_erasure_removes_personal_data_and_keeps_records_consistent(
     program: Program, simulator: Simulator, tmp_path: Path, database: str
 ) -> None:
     program.call("stock", "receive", "MAIN", "TEA", "10", "--delivery", "D-1")
     (tmp_path / "o.jsonl").write_bytes(order_line(1, **ADA) + b"\n" + order_line(2))
     program.call("submit", "o.jsonl")
-    program.call("orders", "hold", "A-1", "--note", SAID)
-    calls = (["worker", "--gateway-url", simulator.url], ["projector"], ["keeper"], ["intake"])
+    program.call("orders", "hold", "A-1", "--note", OPERATOR_NOTE)
+    calls = (["worker", "--gateway-url", simulator.url], ["projector"], ["dlq-consumer"], ["intake"])
     with ExitStack() as stack:
         roles = [stack.enter_context(program.running(*call)) for call in calls]
-        _refuse_two(program, database)
+        _send_invalid_orders(program, database)
         await_that(lambda: closed(program) == 1)
-        refused = forget(program)
+        refused = erase(program)
         assert (refused.code, "order A-1 is open" in refused.err) == (3, True), refused.err
-        program.call("orders", "release", "A-1", "--note", SAID)
+        program.call("orders", "release", "A-1", "--note", OPERATOR_NOTE)
         await_that(lambda: closed(program) == 2)
-        known = program.call("customers", "export", ADA["customer_id"]).out
-        assert not [text for text in PLANTED if text not in known]
-        done = forget(program)
-        assert "1 orders and 1 dead letters" in done.err, done.err
-        assert "no personal data found" in forget(program).err
+        customer_export = program.call("customers", "export", ADA["customer_id"]).out
+        assert not [text for text in PERSONAL_DATA if text not in customer_export]
+        erased = erase(program)
+        assert "1 orders and 1 dead letters" in erased.err, erased.err
+        assert "no personal data found" in erase(program).err
         exported = program.call("customers", "export", "C-1").out + program.call("dlq", "export", "state=any").out
         for role in roles:
             role.end()
     logs = b"".join(role.log.read_bytes() for role in roles)
-    listed = (tmp_path / ".orderwright" / "forgotten.jsonl").read_bytes()
-    assert traces(dump(database) + exported.encode() + logs + listed) == []
+    erasure_log = (tmp_path / ".orderwright" / "forgotten.jsonl").read_bytes()
+    assert find_leaks(dump(database) + exported.encode() + logs + erasure_log) == []
     assert "already_known  2" in program.call("submit", "o.jsonl").out
-    _adds_up(program, simulator)
+    _assert_consistent(program, simulator)
 
 
-def _refuse_two(program: Program, database: str) -> None:
-    """Two messages with a wrong total, one of them about Ada."""
+def _send_invalid_orders(program: Program, database: str) -> None:
+    """Send two orders with a wrong total, one of them with Ada's data."""
     with psycopg.connect(database, autocommit=True) as connection:
-        SqlStranger(connection).send(order_line(3, total=1, **ADA))
-        SqlStranger(connection).send(order_line(4, total=1))
+        SqlClient(connection).send(order_line(3, total=1, **ADA))
+        SqlClient(connection).send(order_line(4, total=1))
     await_that(lambda: len(program.call("dlq", "list", "--json").json()) == 2)
 
 
-def _adds_up(program: Program, simulator: Simulator) -> None:
+def _assert_consistent(program: Program, simulator: Simulator) -> None:
     assert program.call("replay", "--verify").code == 0
     assert program.call("reconcile", "--gateway-url", simulator.url).code == 0
     doctor = program.call("doctor", "--verify-all", "--json", "--gateway-url", simulator.url).json()
-    unsafe = {"fsync", "synchronous_commit", "full_page_writes"}  # a server for tests
-    assert [one for one in doctor if one["state"] == "fail" and one["check"] not in unsafe] == []
+    unsafe = {"fsync", "synchronous_commit", "full_page_writes"}  # disabled on the test server
+    assert [entry for entry in doctor if entry["state"] == "fail" and entry["check"] not in unsafe] == []

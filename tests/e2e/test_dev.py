@@ -1,4 +1,4 @@
-"""`orderwright dev`: one tree of processes that looks after itself and leaves nothing behind."""
+"""`orderwright dev` restarts crashed child processes and stops all of them on exit."""
 
 import os
 import signal
@@ -13,8 +13,8 @@ pytestmark = pytest.mark.e2e
 
 
 def children(pid: int) -> dict[int, str]:
-    """The pids of all children with their command lines."""
-    found = {}
+    """Return the command lines of a process's children, by PID."""
+    commands = {}
     for entry in Path("/proc").iterdir():
         try:
             parent = int((entry / "stat").read_text().rpartition(")")[2].split()[1])
@@ -22,8 +22,8 @@ def children(pid: int) -> dict[int, str]:
         except (OSError, ValueError, IndexError):
             continue
         if parent == pid and line:
-            found[int(entry.name)] = line
-    return found
+            commands[int(entry.name)] = line
+    return commands
 
 
 def roles(pid: int) -> dict[str, int]:
@@ -35,38 +35,38 @@ def roles(pid: int) -> dict[str, int]:
 
 
 @pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="needs /proc")
-def test_the_tree_works_heals_and_leaves_nothing_behind(alone: Program, tmp_path: Path) -> None:
-    where = ("--data-dir", "data")
-    with alone.running("dev", "--workers", "1", *where) as dev:
+def test_dev_restarts_a_killed_worker_and_stops_all_children(standalone: Program, tmp_path: Path) -> None:
+    data_dir = ("--data-dir", "data")
+    with standalone.running("dev", "--workers", "1", *data_dir) as dev:
         dev.await_word("Press Ctrl-C to stop")
         order_file(tmp_path / "o.jsonl", 5)
-        alone.call("stock", "receive", "MAIN", "TEA", "10", "--delivery", "D-1", *where)
-        everyone = {"simulator", "worker", "relay", "intake", "projector", "dlq-consumer", "web"}
-        await_that(lambda: roles(dev.process.pid).keys() == everyone)  # the pages may need a second try for a port
+        standalone.call("stock", "receive", "MAIN", "TEA", "10", "--delivery", "D-1", *data_dir)
+        all_roles = {"simulator", "worker", "relay", "intake", "projector", "dlq-consumer", "web"}
+        await_that(lambda: roles(dev.process.pid).keys() == all_roles)  # the dashboard may retry binding a port
         before = roles(dev.process.pid)
         os.kill(before["worker"], signal.SIGKILL)
-        alone.call("submit", "o.jsonl", *where)
+        standalone.call("submit", "o.jsonl", *data_dir)
         await_that(lambda: roles(dev.process.pid).get("worker", before["worker"]) != before["worker"])
-        listed = ("orders", "list", "--stage", "closed", "--json", *where)
-        await_that(lambda: len(alone.call(*listed).json()) == 5, within_s=60)
-        everybody = children(dev.process.pid)
+        list_closed = ("orders", "list", "--stage", "closed", "--json", *data_dir)
+        await_that(lambda: len(standalone.call(*list_closed).json()) == 5, within_s=60)
+        all_children = children(dev.process.pid)
         assert dev.end(signal.SIGINT).code == 0
-    assert not [line for pid, line in everybody.items() if Path(f"/proc/{pid}").exists()]
+    assert not [line for pid, line in all_children.items() if Path(f"/proc/{pid}").exists()]
 
 
 @pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="needs /proc")
-def test_children_end_when_their_supervisor_is_killed(alone: Program) -> None:
-    with alone.running("dev", "--workers", "1", "--headless", "--data-dir", "data") as dev:
+def test_children_end_when_their_supervisor_is_killed(standalone: Program) -> None:
+    with standalone.running("dev", "--workers", "1", "--headless", "--data-dir", "data") as dev:
         await_that(lambda: len(roles(dev.process.pid)) == 7, within_s=60)
-        ours = {pid for pid, line in children(dev.process.pid).items() if " -m orderwright " in line}
+        role_pids = {pid for pid, line in children(dev.process.pid).items() if " -m orderwright " in line}
         dev.process.kill()
         dev.process.wait()
-        await_that(lambda: not [pid for pid in ours if _lives(pid)], within_s=60)
-    alone.call("migrate", "check", "--data-dir", "data")  # adopts the server that was left, and stops it
-    assert not list((alone.folder / "data" / "postgres").rglob("postmaster.pid"))
+        await_that(lambda: not [pid for pid in role_pids if _is_alive(pid)], within_s=60)
+    standalone.call("migrate", "check", "--data-dir", "data")  # adopts and stops the orphaned server
+    assert not list((standalone.folder / "data" / "postgres").rglob("postmaster.pid"))
 
 
-def _lives(pid: int) -> bool:
+def _is_alive(pid: int) -> bool:
     try:
         return "Z" not in Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
     except OSError:

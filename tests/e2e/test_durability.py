@@ -1,4 +1,4 @@
-"""Who writes orders does not begin on a server that may forget them, unless somebody accepted that."""
+"""Processes that write orders require durable PostgreSQL settings, unless `accept_data_loss` is set."""
 
 from collections.abc import Callable
 from contextlib import closing
@@ -19,48 +19,48 @@ pytestmark = pytest.mark.e2e
 DURABLE = {"fsync": "on", "synchronous_commit": "on", "full_page_writes": "on"}
 
 
-def asked(dsn: str, *, accept: bool = False) -> dict[str, str]:
+def check_durability(dsn: str, *, accept: bool = False) -> dict[str, str]:
     with closing(PostgresStore(dsn)) as store:
         return dict(require_durability(store, accept_data_loss=accept))
 
 
-def test_a_durable_server_is_taken_and_a_session_that_does_not_wait_for_the_disk_is_not(
+def test_synchronous_commit_is_required_for_session_and_database(
     make_postgres: Callable[[], EmbeddedPostgres],
 ) -> None:
     dsn = make_postgres().start().dsn
-    assert asked(dsn) == DURABLE
-    hasty = make_conninfo(dsn, options="-c synchronous_commit=off")
+    assert check_durability(dsn) == DURABLE
+    async_dsn = make_conninfo(dsn, options="-c synchronous_commit=off")
     with pytest.raises(Misconfigured, match=r"\(synchronous_commit = off\).*accept_data_loss"):
-        asked(hasty)
+        check_durability(async_dsn)
     with psycopg.connect(dsn, autocommit=True) as owner:
         owner.execute("ALTER DATABASE orderwright SET synchronous_commit = off")
     with pytest.raises(Misconfigured, match="synchronous_commit = off"):
-        asked(dsn)
-    assert asked(dsn, accept=True) == {**DURABLE, "synchronous_commit": "off"}
+        check_durability(dsn)
+    assert check_durability(dsn, accept=True) == {**DURABLE, "synchronous_commit": "off"}
 
 
-def test_a_pooler_in_between_changes_nothing(pooled: str) -> None:
+def test_durability_is_checked_through_a_pooler(pooled: str) -> None:
     with pytest.raises(Misconfigured, match="fsync = off"):
-        asked(pooled)
+        check_durability(pooled)
 
 
 @pytest.mark.parametrize(("value", "level"), [("on", "info"), ("off", "warning")])
-def test_what_a_role_works_with_is_said_once(value: str, level: str) -> None:
-    with capture_logs() as said:
+def test_durability_settings_are_logged_once(value: str, level: str) -> None:
+    with capture_logs() as logs:
         tell({**DURABLE, "fsync": value})
-    [line] = said
+    [line] = logs
     assert (line["log_level"], line["found"].split(", ")[0]) == (level, f"fsync={value}")
 
 
 @pytest.mark.parametrize("arguments", [["worker"], ["intake"], ["submit", "-"]], ids=lambda words: str(words[0]))
-def test_no_door_and_no_worker_opens_on_a_server_without_fsync(program: Program, arguments: list[str]) -> None:
-    ended = program.call(*arguments, stdin=order_line(1), ORDERWRIGHT_ACCEPT_DATA_LOSS="false")
-    assert ended.code == 3
-    assert "fsync = off" in ended.err
-    assert program.call("work", "list", "--json").json() == []
+def test_writers_do_not_start_without_fsync(program: Program, arguments: list[str]) -> None:
+    result = program.call(*arguments, stdin=order_line(1), ORDERWRIGHT_ACCEPT_DATA_LOSS="false")
+    assert result.code == 3
+    assert "fsync = off" in result.err
+    assert program.call("jobs", "list", "--json").json() == []
 
 
-def test_an_intake_that_may_lose_orders_says_so_once(program: Program) -> None:
+def test_intake_warns_once_about_possible_data_loss(program: Program) -> None:
     with program.running("intake") as intake:
         intake.await_word("may lose accepted orders")
         assert intake.end().err.count("may lose accepted orders") == 1

@@ -1,4 +1,4 @@
-"""Several projectors and relays as processes: they share the work, follow a new number, and survive the death of one of them."""
+"""Projectors and relays share partitions, and rebalance after repartitioning or a crash."""
 
 import signal
 from collections import Counter
@@ -15,19 +15,19 @@ from tests.waiting import await_that
 
 pytestmark = pytest.mark.e2e
 
-HELD = """SELECT h.name, count(*) FROM leases l JOIN holders h ON h.id = l.holder
+ACTIVE_LEASES = """SELECT h.name, count(*) FROM leases l JOIN holders h ON h.id = l.holder
 WHERE l.name LIKE %s AND l.expires_at > clock_timestamp() AND NOT holder_is_gone(h.id) GROUP BY 1"""
 
 
-def shares(dsn: str, role: str) -> dict[int, int]:
-    """How many of the role's leases each process has, by its pid."""
-    held = execute(dsn, HELD, f"{role}:%")
+def lease_counts(dsn: str, role: str) -> dict[int, int]:
+    """Count the role's leases by process ID."""
+    held = execute(dsn, ACTIVE_LEASES, f"{role}:%")
     return {int(name.rpartition(":")[2]): count for name, count in held}
 
 
-def are_shared(dsn: str, pids: set[int]) -> bool:
-    """Every partition of every read model has a projector, and none has two more than another."""
-    held, wanted = shares(dsn, "projector"), sum(line.partitions for line in status(dsn))
+def are_balanced(dsn: str, pids: set[int]) -> bool:
+    """Return whether all partitions are leased and the projectors' lease counts differ by at most one."""
+    held, wanted = lease_counts(dsn, "projector"), sum(line.partitions for line in status(dsn))
     return held.keys() == pids and sum(held.values()) == wanted and max(held.values()) - min(held.values()) <= 1
 
 
@@ -35,44 +35,40 @@ def are_caught_up(dsn: str, partitions: int) -> bool:
     return all((line.partitions, line.wanted, line.lag_events) == (partitions, None, 0) for line in status(dsn))
 
 
-def test_projectors_share_partitions_and_a_kill_in_the_midst_of_a_change_costs_nothing(
-    program: Program, database: str
-) -> None:
+def test_projectors_rebalance_after_a_crash_during_repartitioning(program: Program, database: str) -> None:
     history = company(81, 500).appended
     store_events(database, history[:300])
     with ExitStack() as stack:
         first = stack.enter_context(program.running("projector", "--partitions", "6"))
         others = [stack.enter_context(program.running("projector")) for _ in range(2)]
-        pids = {one.process.pid for one in (first, *others)}
-        await_that(lambda: are_shared(database, pids), lambda: shares(database, "projector"), within_s=60)
+        pids = {projector.process.pid for projector in (first, *others)}
+        await_that(lambda: are_balanced(database, pids), lambda: lease_counts(database, "projector"), within_s=60)
         store_events(database, history[300:400])
         partition(database, 3)
         first.process.kill()
         store_events(database, history[400:])
         pids.remove(first.process.pid)
         await_that(lambda: are_caught_up(database, 3))
-        await_that(lambda: are_shared(database, pids), lambda: shares(database, "projector"))
+        await_that(lambda: are_balanced(database, pids), lambda: lease_counts(database, "projector"))
         partition(database, 1)
         await_that(lambda: are_caught_up(database, 1))
         assert [other.end(signal.SIGTERM).code for other in others] == [0, 0]
     assert verify(database) == []
-    assert shares(database, "projector") == {}
+    assert lease_counts(database, "projector") == {}
 
 
-def test_relays_share_partitions_and_orders_go_through_when_one_of_them_is_killed(
-    program: Program, database: str, simulator: Simulator
-) -> None:
+def test_surviving_relay_takes_over_all_partitions(program: Program, database: str, simulator: Simulator) -> None:
     program.call("stock", "receive", "MAIN", "TEA", "50", "--delivery", "D-1")
     with ExitStack() as stack:
         first = stack.enter_context(program.running("relay", "--partitions", "5"))
         second = stack.enter_context(program.running("relay"))
         pids = {first.process.pid, second.process.pid}
-        await_that(lambda: shares(database, "relay") == dict.fromkeys(pids, 3))
+        await_that(lambda: lease_counts(database, "relay") == dict.fromkeys(pids, 3))
         stack.enter_context(program.running("worker", "--gateway-url", simulator.url))
         order_file(program.folder / "o.jsonl", 20)
         assert program.call("submit", "o.jsonl").code == 0
         first.process.kill()
-        await_that(lambda: shares(database, "relay") == {second.process.pid: 6})
+        await_that(lambda: lease_counts(database, "relay") == {second.process.pid: 6})
         closed = "SELECT count(*) FROM events WHERE type = 'OrderClosed'"
         await_that(lambda: execute(database, closed) == [(20,)])
         assert second.end().code == 0

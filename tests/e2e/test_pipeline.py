@@ -1,4 +1,4 @@
-"""Whole processes, as a supervisor sees them: orders go through, signals are obeyed, codes are right."""
+"""Order commands, signal handling and exit codes of real processes."""
 
 import signal
 from collections.abc import Callable
@@ -15,13 +15,13 @@ from tests.waiting import await_that
 pytestmark = pytest.mark.e2e
 
 
-def test_a_held_order_goes_on_when_it_is_released(program: Program, tmp_path: Path) -> None:
+def test_held_order_resumes_when_released(program: Program, tmp_path: Path) -> None:
     order_file(tmp_path / "o.jsonl", 1)
     program.call("submit", "o.jsonl")
     assert program.call("orders", "hold", "A-0", "--reason", "OTHER", "--note", "wait").code == 0
-    assert program.call("work", "list", "--json").json() == []
+    assert program.call("jobs", "list", "--json").json() == []
     assert program.call("orders", "release", "A-0").code == 0
-    assert [run["step"] for run in program.call("work", "list", "--json").json()] == ["risk"]
+    assert [run["step"] for run in program.call("jobs", "list", "--json").json()] == ["risk"]
     assert "nothing to do" in program.call("orders", "release", "A-0").err
     assert program.call("orders", "cancel", "A-0", "--reason", "customer").code == 0
     assert program.call("orders", "hold", "A-0").code == 3
@@ -29,9 +29,9 @@ def test_a_held_order_goes_on_when_it_is_released(program: Program, tmp_path: Pa
     assert program.call("orders", "cancel", "no\torder").code == 2
 
 
-def test_all_that_was_said_about_an_order_is_shown(program: Program, tmp_path: Path) -> None:
-    place = {"name": "Ada", "street": "Weg 1", "city": "Köln", "postal_code": "50667", "country": "DE"}
-    (tmp_path / "o.jsonl").write_bytes(order_line(1, ship_to=place, note="Ring at the neighbour's"))
+def test_orders_show_includes_the_address_and_notes(program: Program, tmp_path: Path) -> None:
+    address = {"name": "Ada", "street": "Weg 1", "city": "Köln", "postal_code": "50667", "country": "DE"}
+    (tmp_path / "o.jsonl").write_bytes(order_line(1, ship_to=address, note="Ring at the neighbour's"))
     program.call("submit", "o.jsonl")
     assert "--note: must have a visible character" in program.call("orders", "hold", "A-1", "--note", "\x1b[2J").err
     program.call("orders", "hold", "A-1", "--note", "waits for a call")
@@ -40,11 +40,11 @@ def test_all_that_was_said_about_an_order_is_shown(program: Program, tmp_path: P
     assert "Ring at the neighbour's" in shown
     assert "waits for a call" in shown
     placed, held = program.call("orders", "show", "A-1", "--json").json()["events"]
-    assert placed["data"]["person"] == {"customer_id": "C-1", "ship_to": place, "note": "Ring at the neighbour's"}
+    assert placed["data"]["person"] == {"customer_id": "C-1", "ship_to": address, "note": "Ring at the neighbour's"}
     assert (held["data"]["reason"], held["data"]["note"]) == ("OTHER", "waits for a call")
 
 
-def test_a_free_order_is_shipped_and_closed_as_paid_without_a_word_to_the_gateway(
+def test_free_order_closes_as_paid_without_payment_calls(
     program: Program, simulator: Simulator, tmp_path: Path
 ) -> None:
     program.call("stock", "receive", "MAIN", "TEA", "1", "--delivery", "D-1")
@@ -68,42 +68,42 @@ def test_a_delivery_is_counted_once(program: Program) -> None:
         await_that(lambda: [row["on_hand"] for row in program.call("stock", "show", "--json").json()] == [5])
 
 
-def test_a_lost_work_list_is_noticed_and_made_again(program: Program, database: str, tmp_path: Path) -> None:
+def test_missing_jobs_are_detected_and_rebuilt(program: Program, database: str, tmp_path: Path) -> None:
     import psycopg
 
     order_file(tmp_path / "o.jsonl", 700)
     program.call("submit", "o.jsonl")
     with psycopg.connect(database, autocommit=True) as connection:
         connection.execute("DELETE FROM step_runs WHERE order_id <> 'A-5'")
-    audit = program.call("work", "audit", "--json")
+    audit = program.call("jobs", "audit", "--json")
     assert (audit.code, len(audit.json())) == (1, 699)
-    assert "P26" in [one["promise"] for one in program.call("doctor", "--json").json() if one["state"] == "fail"]
-    rebuilt = program.call("work", "rebuild", "--json")
+    assert "P26" in [entry["promise"] for entry in program.call("doctor", "--json").json() if entry["state"] == "fail"]
+    rebuilt = program.call("jobs", "rebuild", "--json")
     assert rebuilt.json() == {"orders": 700, "wanted": 700, "missing": 699}
-    assert program.call("work", "audit").code == 0
+    assert program.call("jobs", "audit").code == 0
 
 
-def test_a_worker_ends_in_time_although_its_database_is_gone(
-    alone: Program, simulator: Simulator, make_postgres: Callable[[], EmbeddedPostgres], tmp_path: Path
+def test_worker_shuts_down_in_time_without_its_database(
+    standalone: Program, simulator: Simulator, make_postgres: Callable[[], EmbeddedPostgres], tmp_path: Path
 ) -> None:
     server = make_postgres()
     dsn = server.start().dsn
     migrate.up(dsn)
     order_file(tmp_path / "o.jsonl", 5)
-    alone.call("submit", "o.jsonl", DATABASE_URL=dsn)
+    standalone.call("submit", "o.jsonl", DATABASE_URL=dsn)
     arguments = ("worker", "--gateway-url", simulator.url, "--drain-timeout", "3")
-    with alone.running(*arguments, DATABASE_URL=dsn) as worker:
+    with standalone.running(*arguments, DATABASE_URL=dsn) as worker:
         worker.await_word("registered")
         server.stop()
         worker.await_word("store unavailable")
-        ended = worker.end()
-    assert ended.code in (0, 1)
-    assert "drained" in ended.err or "grace period expired" in ended.err  # it may be waiting for a connection just then
+        result = worker.end()
+    assert result.code in (0, 1)
+    assert "drained" in result.err or "grace period expired" in result.err  # it may be waiting for a connection
 
 
 @pytest.mark.parametrize(("number", "code"), [(signal.SIGINT, 130), (signal.SIGTERM, 143)])
-def test_a_second_signal_ends_at_once(
-    alone: Program,
+def test_second_signal_exits_immediately(
+    standalone: Program,
     simulator: Simulator,
     make_postgres: Callable[[], EmbeddedPostgres],
     number: signal.Signals,
@@ -112,7 +112,9 @@ def test_a_second_signal_ends_at_once(
     server = make_postgres()
     dsn = server.start().dsn
     migrate.up(dsn)
-    with alone.running("worker", "--gateway-url", simulator.url, "--drain-timeout", "600", DATABASE_URL=dsn) as worker:
+    with standalone.running(
+        "worker", "--gateway-url", simulator.url, "--drain-timeout", "600", DATABASE_URL=dsn
+    ) as worker:
         worker.await_word("registered")
         server.stop()
         worker.await_word("store unavailable")
@@ -121,20 +123,18 @@ def test_a_second_signal_ends_at_once(
         assert worker.end(number).code == code
 
 
-def test_a_worker_without_an_outside_world_is_refused_with_a_sentence(program: Program) -> None:
-    ended = program.call("worker")
-    assert ended.code == 3
-    assert "gateway_url is not set" in ended.err
+def test_worker_requires_a_gateway_url(program: Program) -> None:
+    result = program.call("worker")
+    assert result.code == 3
+    assert "gateway_url is not set" in result.err
 
 
-def test_a_database_without_migrations_is_refused_with_the_command_that_helps(
-    alone: Program, empty_database: str
-) -> None:
-    ended = alone.call("orders", "list", DATABASE_URL=empty_database)
-    assert ended.code == 3
-    assert "orderwright migrate up" in ended.err
-    assert alone.call("migrate", "check", DATABASE_URL=empty_database).code == 1
-    assert alone.call("migrate", "up", DATABASE_URL=empty_database).code == 0
-    assert alone.call("migrate", "check", DATABASE_URL=empty_database).code == 0
-    states = alone.call("migrate", "status", "--json", DATABASE_URL=empty_database).json()
+def test_unmigrated_database_error_suggests_migrate_up(standalone: Program, empty_database: str) -> None:
+    result = standalone.call("orders", "list", DATABASE_URL=empty_database)
+    assert result.code == 3
+    assert "orderwright migrate up" in result.err
+    assert standalone.call("migrate", "check", DATABASE_URL=empty_database).code == 1
+    assert standalone.call("migrate", "up", DATABASE_URL=empty_database).code == 0
+    assert standalone.call("migrate", "check", DATABASE_URL=empty_database).code == 0
+    states = standalone.call("migrate", "status", "--json", DATABASE_URL=empty_database).json()
     assert {line["state"] for line in states} == {"applied"}

@@ -13,12 +13,12 @@ from tests.waiting import await_that
 pytestmark = pytest.mark.e2e
 
 CLOSED = "SELECT count(*) FROM order_summary_v1 WHERE stage = 'closed'"
-LEFT_BEHIND = """SELECT count(*) FROM pg_locks l JOIN pg_stat_activity a USING (pid)
+ADVISORY_LOCKS = """SELECT count(*) FROM pg_locks l JOIN pg_stat_activity a USING (pid)
 WHERE l.locktype = 'advisory' AND a.datname = current_database()"""
 
 
-def pooler_of(program: Program) -> list[str]:
-    return [one["state"] for one in program.call("doctor", "--json").json() if one["check"] == "pooler"]
+def pooler_check_states(program: Program) -> list[str]:
+    return [entry["state"] for entry in program.call("doctor", "--json").json() if entry["check"] == "pooler"]
 
 
 def test_orders_go_from_submission_to_delivery_behind_a_pooler(
@@ -36,18 +36,18 @@ def test_orders_go_from_submission_to_delivery_behind_a_pooler(
         assert all(role.says("behind a connection pooler") for role in roles)
     assert simulator.summary()["captured"] == {"EUR": 2500}
     with psycopg.connect(database) as observer:
-        assert observer.execute(LEFT_BEHIND).fetchone() == (0,)
-    assert pooler_of(program) == ["warn"]
+        assert observer.execute(ADVISORY_LOCKS).fetchone() == (0,)
+    assert pooler_check_states(program) == ["warn"]
     refused = program.call("migrate", "up")
     assert (refused.code, "direct_url" in refused.err) == (3, True)
 
 
-def test_the_way_past_a_pooler_is_taken_where_it_matters(
+def test_direct_url_bypasses_the_pooler_for_migrations_and_replay(
     tmp_path: Path, database: str, pooled: str, empty_database: str
 ) -> None:
     program = Program(tmp_path, {"DATABASE_URL": pooled, "ORDERWRIGHT_DIRECT_URL": database})
-    assert pooler_of(program) == ["ok"]
+    assert pooler_check_states(program) == ["ok"]
     assert program.call("migrate", "up").code == 0
     assert program.call("replay", "--json").code == 0
-    astray = program.call("migrate", "status", ORDERWRIGHT_DIRECT_URL=empty_database)
-    assert (astray.code, "must point to the same database" in astray.err) == (3, True)
+    mismatch = program.call("migrate", "status", ORDERWRIGHT_DIRECT_URL=empty_database)
+    assert (mismatch.code, "must point to the same database" in mismatch.err) == (3, True)

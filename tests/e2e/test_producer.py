@@ -1,4 +1,4 @@
-"""A Python program that submits: through the database, through either broker, and the example that we give away."""
+"""`OrderProducer` over PostgreSQL, PGMQ and RabbitMQ, and the example script that uses it."""
 
 import subprocess
 import sys
@@ -17,7 +17,7 @@ from orderwright.entrypoints.client.order_producer import OrderProducer
 from orderwright.entrypoints.client.transports import BrokerTransport
 from tests.corpus import document
 from tests.e2e.program import ROOT, Program
-from tests.e2e.strangers import amqp_connection
+from tests.e2e.raw_clients import amqp_connection
 
 pytestmark = pytest.mark.e2e
 
@@ -26,9 +26,11 @@ REPLY_QUEUES = "SELECT queue_name FROM pgmq.meta WHERE queue_name LIKE 'ow\\_rep
 
 
 def as_url(dsn: str, scheme: str) -> str:
-    """The same database as a URL that says everything itself."""
-    given = conninfo_to_dict(dsn)
-    return f"{scheme}:///{given.pop('dbname')}?{urlencode({name: str(value) for name, value in given.items()})}"
+    """Convert a connection string to a self-contained URL."""
+    parameters = conninfo_to_dict(dsn)
+    return (
+        f"{scheme}:///{parameters.pop('dbname')}?{urlencode({name: str(value) for name, value in parameters.items()})}"
+    )
 
 
 def stored(dsn: str) -> list[str]:
@@ -39,39 +41,37 @@ def stored(dsn: str) -> list[str]:
 
 @pytest.fixture(params=["postgresql", "pgmq", "rabbitmq"])
 def url(request: pytest.FixtureRequest, database: str) -> str:
-    """What a program is told to connect to; all lead to the same database."""
+    """A producer URL for each transport. All of them store orders in the same database."""
     return request.getfixturevalue("rabbitmq") if request.param == "rabbitmq" else as_url(database, request.param)
 
 
 @pytest.fixture
-def elsewhere(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The program that submits runs in a folder of its own and has no settings but the URL."""
+def empty_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """Change to an empty directory, so that the producer finds no configuration."""
     folder = tmp_path / "elsewhere"
     folder.mkdir()
     monkeypatch.chdir(folder)
     return folder
 
 
-def test_a_program_submits_with_a_url_and_nothing_else(
-    url: str, database: str, program: Program, elsewhere: Path
-) -> None:
-    with intake_behind(url, program), OrderProducer.connect(url) as producer:
+def test_producer_needs_only_a_url(url: str, database: str, program: Program, empty_directory: Path) -> None:
+    with intake_for(url, program), OrderProducer.connect(url) as producer:
         assert producer.submit(document(order_id="P-1")) == "P-1"
         with pytest.raises(Refusal, match="different content"):
             producer.submit(document(order_id="P-1", note="other"))
-        many = [document(order_id=f"P-{number}") for number in range(1, 151)]
-        outcomes = list(producer.submit_many([*many, document(order_id="P-0", total=1)]))
+        orders = [document(order_id=f"P-{number}") for number in range(1, 151)]
+        outcomes = list(producer.submit_many([*orders, document(order_id="P-0", total=1)]))
         reply_to = getattr(producer._door, "_reply_to", None)
     assert [type(outcome) for outcome in outcomes] == [AlreadyKnown, *[Accepted] * 149, Refused]
     assert sorted(stored(database)) == sorted(f"P-{number}" for number in range(1, 151))
     assert isinstance(producer._door, BrokerTransport) == (reply_to is not None)
-    assert not is_there(reply_to, url, database)
-    assert list(elsewhere.iterdir()) == [], "no server was started for a program that needs none"
+    assert not reply_queue_exists(reply_to, url, database)
+    assert list(empty_directory.iterdir()) == [], "the producer must not start an embedded server"
 
 
 @contextmanager
-def intake_behind(url: str, program: Program) -> Iterator[None]:
-    """Only a broker needs somebody behind it."""
+def intake_for(url: str, program: Program) -> Iterator[None]:
+    """Run an intake consumer if the URL points to a broker."""
     if url.startswith("postgresql"):
         yield
         return
@@ -80,8 +80,7 @@ def intake_behind(url: str, program: Program) -> Iterator[None]:
         assert intake.end().code == 0
 
 
-def is_there(queue: str | None, url: str, dsn: str) -> bool:
-    """A queue for answers was left behind."""
+def reply_queue_exists(queue: str | None, url: str, dsn: str) -> bool:
     if url.startswith("amqp"):
         with amqp_connection(url) as connection:
             try:
@@ -108,16 +107,16 @@ def test_the_example_submits_its_order_and_may_be_run_again(program: Program, da
     assert stored(database) == ["SHOP-2026-000123"]
 
 
-def test_the_example_needs_nothing_but_a_folder(alone: Program) -> None:
+def test_example_runs_without_configuration(standalone: Program) -> None:
     run = subprocess.run(
         [sys.executable, EXAMPLE],
-        cwd=alone.folder,
-        env=alone.environment,
+        cwd=standalone.folder,
+        env=standalone.environment,
         capture_output=True,
         text=True,
         timeout=120,
         check=True,
     )
     assert run.stdout == "SHOP-2026-000123\n"
-    assert alone.call("work", "list", "--json").json()[0]["order_id"] == "SHOP-2026-000123"
-    assert not list(alone.folder.rglob("postmaster.pid")), "who starts the server stops it"
+    assert standalone.call("jobs", "list", "--json").json()[0]["order_id"] == "SHOP-2026-000123"
+    assert not list(standalone.folder.rglob("postmaster.pid")), "the example must stop its embedded server"

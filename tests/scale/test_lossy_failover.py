@@ -49,7 +49,7 @@ def open_pair_shop(directory: Path, pair: PrimaryAndReplica) -> Iterator[Shop]:
         shop.stock_up(orders=3 * ORDERS)
         yield shop
     except BaseException:
-        shop.keep_evidence()
+        shop.save_evidence()
         raise
     finally:
         shop.close()

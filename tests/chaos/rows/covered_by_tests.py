@@ -27,14 +27,14 @@ covered_by_tests(
 covered_by_tests(
     "F1b",
     "repeated kill -9 between a capture and its commit, over 300 orders",
-    "tests/chaos/test_double_capture.py::test_no_order_is_captured_twice_however_often_workers_die_between_answer_and_commit",
+    "tests/chaos/test_double_capture.py::test_crashes_between_response_and_commit_never_capture_twice",
 )
 covered_by_tests(
     "F54b",
     "malformed and oversized messages on both brokers",
     "tests/infrastructure/messaging/test_pgmq_broker.py::test_oversized_messages_do_not_leak_memory",
     "tests/infrastructure/messaging/test_rabbitmq_broker.py::test_oversized_messages_do_not_leak_memory",
-    "tests/e2e/test_broker_door.py::test_every_hostile_order_is_answered_or_kept_and_none_is_taken",
+    "tests/e2e/test_broker_intake.py::test_invalid_orders_are_rejected_or_dead_lettered",
 )
 covered_by_tests(
     "F55",

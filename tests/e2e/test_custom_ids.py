@@ -1,4 +1,4 @@
-"""Orders and articles are called what the shop calls them, at every door; outside services know a repeat by a key that never changes."""
+"""Order IDs and SKUs with special characters work in every command and produce stable idempotency keys."""
 
 from pathlib import Path
 
@@ -10,36 +10,35 @@ from tests.waiting import await_that
 
 pytestmark = pytest.mark.e2e
 
-ARTICLES = {
+SKUS = {
     "#2047": "MUG-GR\u00dcN/L",
     "2026/0815": "PO EARTH 12",
     "A": "5901234123457",
     "A+1": "MUG-GRU\u0308N/L",
     "50%25": "TEA",
 }
-"""The third article has the number of a bar code; the fourth is the first one, its umlaut in two signs as a Mac writes it."""
+"""SKUs by order ID. The third is a barcode. The fourth is the first in decomposed Unicode (NFD), as on macOS."""
 
 
-def test_an_order_goes_all_the_way_under_the_shops_own_keys(
+def test_orders_with_special_characters_in_ids_are_fulfilled(
     program: Program, simulator: Simulator, tmp_path: Path
 ) -> None:
-    for place, article in enumerate(ARTICLES.values()):
-        assert program.call("stock", "receive", "MAIN", article, "10", "--delivery", f"Truck {place}/26").code == 0
+    for index, sku in enumerate(SKUS.values()):
+        assert program.call("stock", "receive", "MAIN", sku, "10", "--delivery", f"Truck {index}/26").code == 0
     lines = [
-        order_line(0, order_id=order, lines=[{"sku": article, "quantity": 1, "amount": 500}])
-        for order, article in ARTICLES.items()
+        order_line(0, order_id=order, lines=[{"sku": sku, "quantity": 1, "amount": 500}]) for order, sku in SKUS.items()
     ]
     (tmp_path / "o.jsonl").write_bytes(b"\n".join(lines))
-    simulator.behave(faults_of={"capture": {"drop_after": 0.5}})  # then it is asked by the key what became of it
+    simulator.behave(faults_of={"capture": {"drop_after": 0.5}})  # forces status lookups by idempotency key
     with program.running("worker", "--gateway-url", simulator.url), program.running("projector"):
         submitted = program.call("submit", "o.jsonl", "--json")
-        assert submitted.json()["accepted"] == len(ARTICLES), submitted.err
-        listed = ("orders", "list", "--stage", "closed", "--json")
-        await_that(lambda: len(program.call(*listed).json()) == len(ARTICLES), within_s=60)
-        assert {row["order_id"] for row in program.call(*listed).json()} == set(ARTICLES)
-        assert [row["order_id"] for row in program.call(*listed, "--prefix", "#").json()] == ["#2047"]
+        assert submitted.json()["accepted"] == len(SKUS), submitted.err
+        list_closed = ("orders", "list", "--stage", "closed", "--json")
+        await_that(lambda: len(program.call(*list_closed).json()) == len(SKUS), within_s=60)
+        assert {row["order_id"] for row in program.call(*list_closed).json()} == set(SKUS)
+        assert [row["order_id"] for row in program.call(*list_closed, "--prefix", "#").json()] == ["#2047"]
         stock = ("stock", "show", "--json")
-        await_that(lambda: sum(row["shipped"] for row in program.call(*stock).json()) == len(ARTICLES))
+        await_that(lambda: sum(row["shipped"] for row in program.call(*stock).json()) == len(SKUS))
         assert [row["shipped"] for row in program.call(*stock, "--sku", "MUG-GR\u00dcN/L").json()] == [2]
 
     shown = program.call("orders", "show", "A", "--json").json()
@@ -48,7 +47,7 @@ def test_an_order_goes_all_the_way_under_the_shops_own_keys(
     assert "1 x PO EARTH 12 from MAIN" in program.call("orders", "timeline", "2026/0815").out
     assert "there is no order #2048" in program.call("orders", "show", "#2048").err
 
-    assert {name for (name,) in simulator.rows("SELECT order_id FROM captures")} == set(ARTICLES)
+    assert {name for (name,) in simulator.rows("SELECT order_id FROM captures")} == set(SKUS)
     assert {key for (key,) in simulator.rows("SELECT key FROM captures")} == {
         "%232047+1:capture:1",
         "2026%2F0815+1:capture:1",
@@ -59,16 +58,16 @@ def test_an_order_goes_all_the_way_under_the_shops_own_keys(
     assert failures(program, simulator) == []
     (tmp_path / "count.csv").write_text("warehouse,sku,on_hand\nMAIN,PO EARTH 12,9\nMAIN,MUG-GR\u00dcN/L,17\n")
     differences = program.call("reconcile", "--json", "--gateway-url", simulator.url, "--count", "count.csv").json()
-    assert [(one["kind"], one["subject"]) for one in differences] == [("count", "stock-MAIN+MUG-GR\u00dcN/L")]
+    assert [(entry["kind"], entry["subject"]) for entry in differences] == [("count", "stock-MAIN+MUG-GR\u00dcN/L")]
 
 
 def failures(program: Program, simulator: Simulator) -> list[dict[str, str]]:
-    """Whatever the doctor finds wrong but P5: tests do not wait for the disk."""
-    examined = program.call("doctor", "--verify-all", "--json", "--gateway-url", simulator.url).json()
-    return [one for one in examined if one["state"] == "fail" and one["promise"] != "P5"]
+    """Return the failed doctor checks, except durability (P5), which the test server disables."""
+    findings = program.call("doctor", "--verify-all", "--json", "--gateway-url", simulator.url).json()
+    return [entry for entry in findings if entry["state"] == "fail" and entry["promise"] != "P5"]
 
 
-def test_what_is_no_key_is_refused_in_the_same_words_at_every_door(program: Program, tmp_path: Path) -> None:
+def test_invalid_id_gets_the_same_error_in_every_command(program: Program, tmp_path: Path) -> None:
     rule = "must be 1 to 64 printable characters, without leading or trailing spaces"
     (tmp_path / "o.jsonl").write_bytes(order_line(0, lines=[{"sku": "CUP ", "quantity": 1, "amount": 500}]))
     assert f"lines[0].sku {rule}" in program.call("submit", "o.jsonl").err
@@ -76,20 +75,22 @@ def test_what_is_no_key_is_refused_in_the_same_words_at_every_door(program: Prog
     assert f"ORDER: {rule}" in program.call("orders", "hold", "x" * 65).err
 
 
-def test_letters_of_an_order_are_found_by_its_own_key(program: Program, simulator: Simulator, tmp_path: Path) -> None:
+def test_dead_letters_can_be_filtered_by_the_original_order_id(
+    program: Program, simulator: Simulator, tmp_path: Path
+) -> None:
     simulator.behave(faults_of={"authorize": {"other_amount": 1.0}})
     (tmp_path / "o.jsonl").write_bytes(b"\n".join([order_line(0, order_id=key) for key in ("#2047", "B 23")]))
     with program.running("worker", "--gateway-url", simulator.url):
         program.call("submit", "o.jsonl")
         await_that(lambda: len(program.call("dlq", "list", "--json").json()) == 2)
 
-    def found(*wanted: str) -> list[str]:
-        return sorted(letter["order_id"] for letter in program.call("dlq", "list", "--json", *wanted).json())
+    def matching(*filters: str) -> list[str]:
+        return sorted(dead_letter["order_id"] for dead_letter in program.call("dlq", "list", "--json", *filters).json())
 
-    assert found() == ["#2047", "B 23"]
-    assert found("order=#2047") == found("order=%232047") == found("order~#20") == ["#2047"]
-    assert found("order~23") == found('order="B 23"') == ["B 23"]
-    (letter,) = program.call("dlq", "list", "--json", "order=#2047").json()
-    told = program.call("dlq", "show", str(letter["id"])).out
-    assert "of order #2047 happened" in told
-    assert "The idempotency key was %232047:auth:1" in told  # to look it up at the gateway
+    assert matching() == ["#2047", "B 23"]
+    assert matching("order=#2047") == matching("order=%232047") == matching("order~#20") == ["#2047"]
+    assert matching("order~23") == matching('order="B 23"') == ["B 23"]
+    (dead_letter,) = program.call("dlq", "list", "--json", "order=#2047").json()
+    output = program.call("dlq", "show", str(dead_letter["id"])).out
+    assert "of order #2047 happened" in output
+    assert "The idempotency key was %232047:auth:1" in output  # to look it up at the gateway

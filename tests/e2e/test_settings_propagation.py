@@ -1,6 +1,7 @@
-"""What `orderwright settings set` changes is in force in every running worker within a second, wherever the settings are kept.
+"""A setting change reaches every worker promptly, with PostgreSQL or etcd as the store.
 
-The bound here is wider, because the machine may be busy with other tests; `python -m benchmarks.settings` prints what it takes.
+The target is one second. This test allows more because the machine may be busy; `python -m benchmarks.settings`
+measures the actual delay.
 """
 
 import os
@@ -19,13 +20,13 @@ from tests.waiting import await_that
 pytestmark = pytest.mark.e2e
 
 BOUND_S = 5.0
-NOBODY = f"http://{CLOSED_ADDRESS}"  # no order comes, so nobody is called
-IN_FORCE = '"settings in force"'  # said once all parts of a worker were told
+UNUSED_GATEWAY = f"http://{CLOSED_ADDRESS}"  # never called, because no orders are submitted
+SETTINGS_APPLIED = '"settings in force"'  # logged after all worker components are updated
 
 
 @pytest.fixture(params=["postgres", "etcd"])
 def installation(request: pytest.FixtureRequest, program: Program, tmp_path: Path) -> Iterator[Program]:
-    """With its settings in PostgreSQL or in etcd; one member is enough to keep them."""
+    """A CLI whose settings are stored in PostgreSQL or in a single etcd member."""
     if request.param == "postgres":
         yield program
         return
@@ -39,11 +40,13 @@ def installation(request: pytest.FixtureRequest, program: Program, tmp_path: Pat
         cluster.stop()
 
 
-def test_a_change_is_in_force_in_every_running_worker_within_a_second(installation: Program) -> None:
+def test_setting_change_reaches_every_running_worker(installation: Program) -> None:
     with ExitStack() as stack:
-        workers = [stack.enter_context(installation.running("worker", "--gateway-url", NOBODY)) for _ in range(2)]
+        workers = [
+            stack.enter_context(installation.running("worker", "--gateway-url", UNUSED_GATEWAY)) for _ in range(2)
+        ]
         for worker in workers:
             worker.await_word("registered")
-        done = installation.call("settings", "set", "batch=7", "--reason", "a test", "--json")
-        assert done.json()["version"] == 1, done.err
-        await_that(lambda: all(worker.says(IN_FORCE) for worker in workers), within_s=BOUND_S)
+        result = installation.call("settings", "set", "batch=7", "--reason", "a test", "--json")
+        assert result.json()["version"] == 1, result.err
+        await_that(lambda: all(worker.says(SETTINGS_APPLIED) for worker in workers), within_s=BOUND_S)

@@ -1,4 +1,4 @@
-"""Names and addresses are sealed from the first moment on, whenever a process dies."""
+"""Encrypted personal data stays readable when a process crashes during submission."""
 
 import signal
 from pathlib import Path
@@ -13,15 +13,15 @@ pytestmark = pytest.mark.e2e
 
 
 @pytest.mark.parametrize(("point", "stored"), [("before_accept", 0), ("after_accept_before_announce", 3)])
-def test_who_is_killed_between_key_and_event_leaves_nothing_unreadable(
+def test_crash_between_storing_key_and_event_leaves_all_data_decryptable(
     program: Program, database: str, tmp_path: Path, point: str, stored: int
 ) -> None:
     orders = order_file(tmp_path / "o.jsonl", 3)
-    dying = {"ORDERWRIGHT_TEST_MODE": "1", "ORDERWRIGHT_FAILPOINTS": f"{point}:kill@1"}
-    assert program.call("submit", orders, **dying).code == -signal.SIGKILL
-    left = gather(database)
-    (key,) = (row for row in left.rows("person_keys") if row["name"])
-    assert len(left.events) == stored
+    crash_env = {"ORDERWRIGHT_TEST_MODE": "1", "ORDERWRIGHT_FAILPOINTS": f"{point}:kill@1"}
+    assert program.call("submit", orders, **crash_env).code == -signal.SIGKILL
+    after_crash = gather(database)
+    (key,) = (row for row in after_crash.rows("person_keys") if row["name"])
+    assert len(after_crash.events) == stored
 
     assert program.call("submit", orders).code == 0
     evidence = gather(database)

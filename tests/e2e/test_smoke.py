@@ -1,4 +1,4 @@
-"""Three orders go all the way through whole processes. The one test of this folder that is not marked `e2e`, so `make test` has it, too."""
+"""Smoke test: three orders from submission to delivery. It has no `e2e` marker, so `make test` runs it."""
 
 from contextlib import ExitStack
 from pathlib import Path
@@ -9,8 +9,8 @@ from tests.waiting import await_that
 
 
 def outcome(program: Program, order_id: str) -> str | None:
-    ended = program.call("orders", "show", order_id, "--json")
-    value: str | None = ended.json()["outcome"]
+    result = program.call("orders", "show", order_id, "--json")
+    value: str | None = result.json()["outcome"]
     return value
 
 
@@ -18,7 +18,9 @@ def test_an_order_goes_from_submission_to_delivery(program: Program, simulator: 
     program.call("stock", "receive", "MAIN", "TEA", "10", "--delivery", "D-1")
     with ExitStack() as stack:
         worker = stack.enter_context(program.running("worker", "--gateway-url", simulator.url))
-        roles = [stack.enter_context(program.running(role)) for role in ("relay", "projector", "keeper", "intake")]
+        roles = [
+            stack.enter_context(program.running(role)) for role in ("relay", "projector", "dlq-consumer", "intake")
+        ]
         order_file(tmp_path / "o.jsonl", 3)
         assert program.call("submit", "o.jsonl").code == 0
         await_that(lambda: simulator.summary()["captured"] == {"EUR": 1500}, within_s=60)
@@ -34,7 +36,7 @@ def test_an_order_goes_from_submission_to_delivery(program: Program, simulator: 
     assert program.call("replay", "--verify").code == 0
     assert program.call("replay", "--json").code == 0
     doctor = program.call("doctor", "--json", "--gateway-url", simulator.url)
-    troubles = {one["check"]: one["state"] for one in doctor.json() if one["state"] != "ok"}
-    unsafe = dict.fromkeys(("fsync", "synchronous_commit", "full_page_writes"), "fail")  # a server for tests
-    assert troubles == {**unsafe, "event rights": "warn", "master key": "warn"}  # and its only login
+    problems = {entry["check"]: entry["state"] for entry in doctor.json() if entry["state"] != "ok"}
+    unsafe = dict.fromkeys(("fsync", "synchronous_commit", "full_page_writes"), "fail")  # disabled for tests
+    assert problems == {**unsafe, "event rights": "warn", "master key": "warn"}  # expected in the test setup
     assert doctor.code == 1
