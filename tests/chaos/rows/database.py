@@ -79,7 +79,9 @@ def sigterm_without_database(run: Run) -> None:
             run.shop.role(name).start()
 
 
-@row("F21", "other clients use all database connections", group=GROUP, errors=("too many", "FATAL"))
+@row(
+    "F21", "other clients use all database connections", group=GROUP, errors=("too many (clients|connections)", "FATAL")
+)
 def connections_exhausted(run: Run) -> None:
     run.shop.role("worker-1").kill()
     with run.load(30), run.shop.cluster.crowded() as taken:
