@@ -65,7 +65,7 @@ def run(directory: Path, options: argparse.Namespace) -> bool:
             shop.watch()
             faults = select(all_faults(environment, failover="fail over" in options.only), options.only, options.target)
             print_line(
-                f"{options.orders} orders, {len(faults)} faults, at most {options.rate:g} orders a second\n\n{HEADER}"
+                f"{options.orders} orders, {len(faults)} faults, at most {options.rate:g} orders per second\n\n{HEADER}"
             )
             drill = Drill(
                 environment,

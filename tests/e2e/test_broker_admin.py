@@ -15,7 +15,7 @@ from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.application.settings.model import load
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured
 from orderwright.entrypoints.bootstrap import Runtime, broker_definitions
-from orderwright.entrypoints.bootstrap.broker_admin import WORK, read_passwords
+from orderwright.entrypoints.bootstrap.broker_admin import STEP_QUEUES, read_passwords
 from orderwright.infrastructure.messaging.amqp_connection import AmqpConnection
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.hardening import anything
@@ -160,7 +160,7 @@ def version(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> 
     The rules come from the release notes of 4.2.6, 4.2.7, 4.3.0 and 4.3.1. The test node is older and requires none.
     """
     new_channel = AmqpConnection.new_channel
-    granted = rights(BrokerSettings(url="amqp://localhost"), WORK, "ow_orders")
+    granted = rights(BrokerSettings(url="amqp://localhost"), STEP_QUEUES, "ow_orders")
 
     def may_inspect(role: str, queue: str) -> bool:
         permissions = granted[role]
@@ -212,7 +212,7 @@ def test_the_roles_work_together_with_their_own_users(configured_node: RabbitNod
             replies.take,
         ),
         (broker_of(configured_node, "intake").consumer(["ow_orders"], on_unreadable=replies.refuse), reply),
-        (broker_of(configured_node, "worker").consumer(WORK, on_unreadable=wakeups.refuse), dead_letter),
+        (broker_of(configured_node, "worker").consumer(STEP_QUEUES, on_unreadable=wakeups.refuse), dead_letter),
         (
             broker_of(configured_node, "keeper").consumer(
                 ["ow_dead"], on_unreadable=dead_letters.refuse, check=anything
@@ -287,7 +287,7 @@ def test_wrong_queue_type_fails_the_check_with_a_fix(node: RabbitNode, cli: Prog
 
 def test_lower_max_length_is_only_a_warning(node: RabbitNode) -> None:
     url = create_vhost(node, "short")
-    connect(BrokerSettings(url=url, max_length=500)).declare([*WORK, "ow_orders"])
+    connect(BrokerSettings(url=url, max_length=500)).declare([*STEP_QUEUES, "ow_orders"])
     results = run_check(url)["ow_risk"]
     assert results.state == "warn"
     assert "x-max-length: '500', expected '100000'" in results.why

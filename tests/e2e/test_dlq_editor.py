@@ -37,7 +37,7 @@ def edit(program: Program, editor: Path) -> "subprocess.CompletedProcess[bytes]"
     [
         ('printf "}" >> "$2"', b"letter 2 is the edited copy of 1", 2),
         ("true", b"nothing was changed", 1),
-        ('echo "nonsense" > "$2"; exit 3', b"ended with an error; nothing was changed", 1),
+        ('echo "nonsense" > "$2"; exit 3', b"exited with an error; nothing was changed", 1),
     ],
 )
 def test_edit_is_saved_only_if_the_editor_changes_the_file_and_succeeds(
