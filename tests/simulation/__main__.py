@@ -1,26 +1,26 @@
-"""`python -m tests.simulation`: one seed in full, or many on all cores.
+"""Run the deterministic simulation for one seed, or for many seeds in parallel.
 
---seed 123            what became of it; the last steps if something is wrong
---seed 123 --trace    every step
---seed 123 --minimize the smallest run that still fails
---seeds 10000         that many seeds, from --first (default: 1), with progress and a summary
+--seed 123            print the result, and the end of the trace on failure
+--seed 123 --trace    print every step
+--seed 123 --minimize find the smallest scenario that still fails
+--seeds 10000         run this many seeds, starting at --first (default: 1), and print a summary
 """
 
 import argparse
 import sys
 from collections.abc import Sequence
 
-from tests.simulation.fleet import run_fleet
-from tests.simulation.minimize import minimize, told
+from tests.simulation.minimize import describe, minimize
+from tests.simulation.parallel import run_seeds
 from tests.simulation.run import Outcome, simulate
-from tests.simulation.shape import shape_of
-from tests.simulation.trace import say
+from tests.simulation.scenario import scenario_for
+from tests.simulation.trace import print_line
 
-LAST = 60
+TRACE_TAIL_LINES = 60
 
 
 def run(arguments: Sequence[str] | None = None) -> int:
-    """0 if everything was well."""
+    """Run the command line. Return 0 if no invariant was violated."""
     parser = argparse.ArgumentParser(prog="python -m tests.simulation", description=__doc__.partition("\n")[0])
     parser.add_argument("--seed", type=int)
     parser.add_argument("--trace", action="store_true")
@@ -28,24 +28,24 @@ def run(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--seeds", type=int, default=1000)
     parser.add_argument("--first", type=int, default=1)
     parser.add_argument("--jobs", type=int, default=0)
-    asked = parser.parse_args(arguments)
-    if asked.seed is None:
-        return run_fleet(asked.first, asked.seeds, jobs=asked.jobs)
-    shape = shape_of(asked.seed)
-    if asked.minimize:
-        shape = minimize(shape)
-        say(told(shape))
-    outcome = simulate(shape, say if asked.trace else None)
-    if outcome.findings and not asked.trace:
-        say("\n".join(outcome.lines[-LAST:]))
-    return _verdict(outcome)
+    options = parser.parse_args(arguments)
+    if options.seed is None:
+        return run_seeds(options.first, options.seeds, jobs=options.jobs)
+    scenario = scenario_for(options.seed)
+    if options.minimize:
+        scenario = minimize(scenario)
+        print_line(describe(scenario))
+    outcome = simulate(scenario, print_line if options.trace else None)
+    if outcome.findings and not options.trace:
+        print_line("\n".join(outcome.lines[-TRACE_TAIL_LINES:]))
+    return _report(outcome)
 
 
-def _verdict(outcome: Outcome) -> int:
+def _report(outcome: Outcome) -> int:
     size = f"{outcome.steps} steps, {outcome.events} events, {outcome.days:.1f} days"
-    say(f"seed {outcome.seed}: {size}, fingerprint {outcome.fingerprint}")
-    for who, what in outcome.findings:
-        say(f"  {who}: {what}")
+    print_line(f"seed {outcome.seed}: {size}, fingerprint {outcome.fingerprint}")
+    for subject, description in outcome.findings:
+        print_line(f"  {subject}: {description}")
     return 1 if outcome.findings else 0
 
 

@@ -1,7 +1,7 @@
-"""The store, over connections on which everything can go wrong: refused, slow, cut before or after the commit, or committed later.
+"""Simulated database whose connections can be refused, slow, dropped around a commit, or commit after a timeout.
 
-A statement is where a process waits, so it is also where others come in between, and where it may be killed. A transaction is one
-statement: whoever else wanted its rows would wait for its locks.
+A process blocks at each statement, so other processes can run there and the process can be killed. A transaction counts
+as one statement, because competing transactions would wait for its locks.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -16,7 +16,7 @@ from orderwright.application.ports.store import AppendRequest, AppendResult, Hol
 from orderwright.domain.errors import OrderwrightError, StoreUnavailable
 from orderwright.domain.process.runs import Run
 from tests.memory.store import MemoryStore
-from tests.simulation.agenda import Agenda
+from tests.simulation.scheduler import Scheduler
 from tests.simulation.trace import Trace
 
 START = datetime(2026, 3, 1, tzinfo=UTC)
@@ -25,11 +25,11 @@ WRITES = {"append", "claim", "claim_due", "claim_oldest", "claim_suspect"}
 
 
 class Killed(BaseException):
-    """The process that was working is gone, in the middle of what it did. Nothing of the program may catch it."""
+    """Unwinds a process that was killed mid-action. Production code must not catch it."""
 
 
 class Client(Protocol):
-    """Who has a connection."""
+    """The owner of a database connection."""
 
     name: str
     alive: bool
@@ -37,55 +37,55 @@ class Client(Protocol):
     def die(self) -> None: ...
 
 
-class Watched(MemoryStore):
-    """Tells what was decided about each unit, and what was claimed, once it is committed."""
+class RecordingStore(MemoryStore):
+    """In-memory store that records each append request and its result for the oracle."""
 
     def __init__(self, clock: Callable[[], datetime], random: Callable[[], float]) -> None:
         super().__init__(clock, random)
-        self.judged: list[tuple[AppendRequest, AppendResult]] = []
+        self.appends: list[tuple[AppendRequest, AppendResult]] = []
 
     def append(self, units: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
-        verdicts = super().append(units, holder=holder)
-        self.judged += zip(units, verdicts, strict=True)
-        return verdicts
+        results = super().append(units, holder=holder)
+        self.appends += zip(units, results, strict=True)
+        return results
 
 
 class Auditor(Protocol):
-    """Looks at the store after every commit."""
+    """Checks the store after every commit."""
 
-    def look(self) -> None: ...
+    def check_commits(self) -> None: ...
 
     def claimed(self, runs: Sequence[Run]) -> None: ...
 
-    def unheard(self, runs: Sequence[Run]) -> None: ...
+    def claim_response_lost(self, runs: Sequence[Run]) -> None: ...
 
 
 class Database:
-    """The server: the store, and whether it can be reached."""
+    """The database server: the store and its availability."""
 
-    def __init__(self, agenda: Agenda, trace: Trace, chance: Random, strikes: Callable[[str], bool]) -> None:
-        self.away = False
+    def __init__(self, scheduler: Scheduler, trace: Trace, rng: Random, should_inject: Callable[[str], bool]) -> None:
+        self.unavailable = False
         self.in_transaction = False
-        self._told = (0.0, START)
-        self.agenda, self.trace, self.chance, self.strikes = agenda, trace, chance, strikes
-        self.store = Watched(self.time, chance.random)
+        self._cached_time = (0.0, START)
+        self.scheduler, self.trace, self.rng, self.should_inject = scheduler, trace, rng, should_inject
+        self.store = RecordingStore(self.time, rng.random)
         self.auditor: Auditor
 
     def time(self) -> datetime:
-        if self.agenda.now != self._told[0]:
-            self._told = (self.agenda.now, START + timedelta(seconds=self.agenda.now))
-        return self._told[1]
+        if self.scheduler.now != self._cached_time[0]:
+            self._cached_time = (self.scheduler.now, START + timedelta(seconds=self.scheduler.now))
+        return self._cached_time[1]
 
     def perform(self, name: str, arguments: Any, keywords: Any) -> Any:
-        """One statement, committed."""
+        """Execute and commit one statement."""
         result = attrgetter(name)(self.store)(*arguments, **keywords)
         self.auditor.claimed(_claimed(name, result))
-        self.auditor.look()
+        self.auditor.check_commits()
         return result
 
 
-class Stock:
-    """The store's way to its stock: every method is a statement, too."""
+class StockProxy:
+    """Proxy for `store.stock` that runs each method as a statement."""
 
     def __init__(self, connection: "Connection") -> None:
         self._connection = connection
@@ -95,7 +95,7 @@ class Stock:
 
 
 class Connection:
-    """What one client has of the database: every method of the store is a statement."""
+    """One client's connection. Runs each store method as a statement, with fault injection."""
 
     def __init__(self, database: Database, client: Client) -> None:
         self._database = database
@@ -108,38 +108,38 @@ class Connection:
 
     @property
     def stock(self) -> Any:
-        return Stock(self)
+        return StockProxy(self)
 
     def now(self) -> datetime:
         return self._database.time()
 
     def transaction(self) -> AbstractContextManager[Transaction]:
-        return self.within(self._database.store.transaction)
+        return self.wrap_transaction(self._database.store.transaction)
 
     @contextmanager
-    def within(self, begin: Callable[[], AbstractContextManager[T]]) -> Iterator[T]:
-        """A transaction that `begin` begins."""
+    def wrap_transaction(self, begin: Callable[[], AbstractContextManager[T]]) -> Iterator[T]:
+        """Run the transaction opened by `begin`, with fault injection."""
         database = self._database
         self._before("transaction")
         database.in_transaction = True
         try:
             with begin() as transaction:
                 yield transaction
-                if database.strikes("killed before commit"):
+                if database.should_inject("killed before commit"):
                     self._kill("killed before commit", "in a transaction")
         except BaseException:
-            database.store.judged.clear()
+            database.store.appends.clear()
             raise
         finally:
             database.in_transaction = False
-        database.auditor.look()
+        database.auditor.check_commits()
         self._after("transaction")
 
-    def over(self, method: Callable[..., Any]) -> Callable[..., Any]:
-        """A method of another part of the server, called over this connection, alone: nobody comes in between."""
+    def wrap(self, method: Callable[..., Any]) -> Callable[..., Any]:
+        """Wrap a method of another store so that it is subject to connection faults, without interleaving."""
 
         def statement(*arguments: Any, **keywords: Any) -> Any:
-            self._reach(method.__name__)
+            self._connect(method.__name__)
             result = method(*arguments, **keywords)
             self._after(method.__name__)
             return result
@@ -148,56 +148,56 @@ class Connection:
 
     def _statement(self, name: str, *arguments: Any, **keywords: Any) -> Any:
         self._before(name)
-        if name in WRITES and self._database.strikes("commit comes late"):
-            self._give_up(name, arguments, keywords)
+        if name in WRITES and self._database.should_inject("late commit"):
+            self._time_out(name, arguments, keywords)
         result = self._database.perform(name, arguments, keywords)
         try:
             self._after(name)
         except StoreUnavailable:
-            self._database.auditor.unheard(_claimed(name, result))
+            self._database.auditor.claim_response_lost(_claimed(name, result))
             raise
         return result
 
     def _before(self, name: str) -> None:
         database = self._database
-        if database.strikes("others in between"):
-            database.agenda.meanwhile(database.chance.choice([0.001, 0.01, 0.1]))
-        if database.strikes("store slow"):
-            pause = database.chance.choice([0.3, 2.0, 15.0])
+        if database.should_inject("interleaving"):
+            database.scheduler.run_others(database.rng.choice([0.001, 0.01, 0.1]))
+        if database.should_inject("store slow"):
+            pause = database.rng.choice([0.3, 2.0, 15.0])
             database.trace.fault("store slow", self._client.name, f"{name} {pause:g} s")
-            database.agenda.meanwhile(pause)
-        self._reach(name)
+            database.scheduler.run_others(pause)
+        self._connect(name)
 
-    def _reach(self, name: str) -> None:
+    def _connect(self, name: str) -> None:
         database = self._database
         if not self._client.alive:
             raise Killed
-        if database.strikes("killed before commit"):
+        if database.should_inject("killed before commit"):
             self._kill("killed before commit", name)
-        if database.away or database.strikes("store refuses"):
-            database.trace.fault("store refuses", self._client.name, name)
-            raise StoreUnavailable("the server did not take the connection")
+        if database.unavailable or database.should_inject("connection refused"):
+            database.trace.fault("connection refused", self._client.name, name)
+            raise StoreUnavailable("the server refused the connection")
 
     def _after(self, name: str) -> None:
         database = self._database
-        if database.strikes("killed after commit"):
+        if database.should_inject("killed after commit"):
             self._kill("killed after commit", name)
-        if database.away or database.strikes("commit answer lost"):
-            database.trace.fault("commit answer lost", self._client.name, name)
-            raise StoreUnavailable("the answer to the commit was lost")
+        if database.unavailable or database.should_inject("commit response lost"):
+            database.trace.fault("commit response lost", self._client.name, name)
+            raise StoreUnavailable("the response to the commit was lost")
 
-    def _give_up(self, name: str, arguments: Any, keywords: Any) -> None:
-        """The client waits no longer; the server has not noticed and commits after all."""
+    def _time_out(self, name: str, arguments: Any, keywords: Any) -> None:
+        """Time out on the client, and commit later on the server."""
         database = self._database
-        delay = database.chance.choice([0.05, 1.0, 8.0])
-        database.trace.fault("commit comes late", self._client.name, f"{name} {delay:g} s")
-        database.agenda.after(delay, "server", f"late {name}", lambda: self._late(name, arguments, keywords))
-        raise StoreUnavailable("the server did not answer in time")
+        delay = database.rng.choice([0.05, 1.0, 8.0])
+        database.trace.fault("late commit", self._client.name, f"{name} {delay:g} s")
+        database.scheduler.after(delay, "server", f"late {name}", lambda: self._commit_late(name, arguments, keywords))
+        raise StoreUnavailable("the server timed out")
 
-    def _late(self, name: str, arguments: Any, keywords: Any) -> None:
+    def _commit_late(self, name: str, arguments: Any, keywords: Any) -> None:
         try:
             result = self._database.perform(name, arguments, keywords)
-            self._database.auditor.unheard(_claimed(name, result))
+            self._database.auditor.claim_response_lost(_claimed(name, result))
         except OrderwrightError as error:
             self._database.trace.note("server", f"late {name}: {error}")
 
@@ -208,7 +208,7 @@ class Connection:
 
 
 def _claimed(statement: str, result: Any) -> list[Run]:
-    """The runs that a statement gave out."""
+    """Return the runs that a statement claimed."""
     if not statement.startswith("claim"):
         return []
     return [run for run in (result if isinstance(result, list) else [result]) if run is not None]

@@ -1,4 +1,4 @@
-"""Bugs to be found: each changes the program while it is in place. A simulation that does not find them proves nothing."""
+"""Deliberate bugs, patched into the production code to verify that the simulation detects them."""
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
@@ -17,16 +17,24 @@ from tests.memory import store
 from tests.memory.event_log import EventLog
 from tests.memory.verdicts import Facts
 from tests.memory.work_table import WorkTable
-from tests.simulation.chance import stream
 from tests.simulation.run import Outcome, simulate
-from tests.simulation.shape import LONG_WINDOW_S, PLANNED, RATES, SHORT_WINDOW_S, Shape, plan_of, shape_of
+from tests.simulation.scenario import (
+    LONG_WINDOW_S,
+    MAX_OCCURRENCES,
+    MAX_RATES,
+    SHORT_WINDOW_S,
+    Scenario,
+    plan_of,
+    scenario_for,
+)
+from tests.simulation.seeded_random import seeded_rng
 
 Change = tuple[object, str, Callable[[Any], Any]]
 
 
 @dataclass(frozen=True, slots=True)
 class Mutation:
-    """The changes, and the faults under which they do harm."""
+    """The patches that introduce a bug, and the fault kinds that expose it."""
 
     changes: tuple[Change, ...]
     kinds: frozenset[str]
@@ -34,30 +42,30 @@ class Mutation:
     sender: Literal["carrier", "service", "person"] = "carrier"
 
 
-def _key_for_every_attempt(ask: Any) -> Any:
-    def with_fresh_key(self: CallThreads, handed_over: Any) -> Any:
-        call = handed_over.call
+def _key_for_every_attempt(call_service: Any) -> Any:
+    def with_fresh_key(self: CallThreads, submitted: Any) -> Any:
+        call = submitted.call
         if hasattr(call.request, "key"):
             fresh = structs.replace(call.request, key=f"{call.request.key}~{call.run.epoch}")
-            handed_over = structs.replace(handed_over, call=replace(call, request=fresh, inquire=False))
-        return ask(self, handed_over)
+            submitted = structs.replace(submitted, call=replace(call, request=fresh, inquire=False))
+        return call_service(self, submitted)
 
     return with_fresh_key
 
 
-def _no_inquiry(call: Any) -> Any:
-    def blindly(self: GatewayRouter, request: Any, **_: Any) -> Any:
+def _no_status_lookup(call: Any) -> Any:
+    def without_lookup(self: GatewayRouter, request: Any, **_: Any) -> Any:
         return call(self, request, inquire_first=False)
 
-    return blindly
+    return without_lookup
 
 
 def _without(*steps: Step) -> Callable[[Any], Any]:
-    def change(wants: Any) -> Any:
-        def fewer(*arguments: Any) -> frozenset[DesiredRun]:
-            return frozenset(want for want in wants(*arguments) if want.key.step not in steps)
+    def change(desired_runs: Any) -> Any:
+        def filtered(*arguments: Any) -> frozenset[DesiredRun]:
+            return frozenset(run for run in desired_runs(*arguments) if run.key.step not in steps)
 
-        return fewer
+        return filtered
 
     return change
 
@@ -65,44 +73,44 @@ def _without(*steps: Step) -> Callable[[Any], Any]:
 def _no_versions(judge: Any) -> Any:
     def lenient(units: Any, facts: Facts) -> Any:
         expected: dict[str, int] = {}
-        for unit in units:
-            expected = {**dict(unit.expected), **expected}
+        for request in units:
+            expected = {**dict(request.expected), **expected}
         return judge(units, replace(facts, version=lambda stream: expected.get(stream, 0)))
 
     return lenient
 
 
 MUTATIONS: Mapping[str, Mutation] = {
-    "a key for every attempt": Mutation(
+    "new idempotency key on every attempt": Mutation(
         ((CallThreads, "_call_service", _key_for_every_attempt),),
-        frozenset({"answer lost"}),
+        frozenset({"response lost"}),
     ),
-    "no fence": Mutation(
+    "no fencing": Mutation(
         ((WorkTable, "is_ours", lambda _: lambda *_: True),),
-        frozenset({"freeze", "store slow", "commit comes late", "others in between"}),
+        frozenset({"freeze", "store slow", "late commit", "interleaving"}),
     ),
-    "act without asking what became of it": Mutation(
-        ((GatewayRouter, "call", _no_inquiry),),
-        frozenset({"answer lost", "outside away", "store away", "kill"}),
+    "retry without a status lookup": Mutation(
+        ((GatewayRouter, "call", _no_status_lookup),),
+        frozenset({"response lost", "service outage", "store outage", "kill"}),
         SHORT_WINDOW_S,
     ),
-    "no void of what is not needed": Mutation(
+    "unused authorization is not voided": Mutation(
         ((manager, "desired_runs", _without(Step.VOID)),),
         frozenset({"cancel"}),
     ),
     "no refund of a label": Mutation(
         ((manager, "desired_runs", _without(Step.REFUND_LABEL)),),
-        frozenset({"cancel", "outside unreachable", "answer late", "outside away"}),
+        frozenset({"cancel", "service unreachable", "response late", "service outage"}),
     ),
-    "a command is done again": Mutation(
+    "commands are not deduplicated": Mutation(
         ((EventLog, "is_done", lambda _: lambda *_: False),),
-        frozenset({"commit answer lost", "delivery"}),
+        frozenset({"commit response lost", "delivery"}),
     ),
     "no check of versions": Mutation(
         ((store, "judge", _no_versions),),
-        frozenset({"cancel", "hold", "release", "others in between", "delivery"}),
+        frozenset({"cancel", "hold", "release", "interleaving", "delivery"}),
     ),
-    "a dead run stops nothing": Mutation(
+    "dead-lettered run does not block the order": Mutation(
         ((manager, "failures", lambda _: lambda *_: frozenset()),),
         frozenset({"poison"}),
     ),
@@ -111,13 +119,13 @@ MUTATIONS: Mapping[str, Mutation] = {
             (FleetBreakers, "limited", lambda _: lambda *_: frozenset()),
             (FleetBreakers, "admit", lambda _: lambda *_: None),
         ),
-        frozenset({"outside away"}),
+        frozenset({"service outage"}),
     ),
-    "a promised refund reserves nothing": Mutation(
+    "pending refund does not reduce the refundable amount": Mutation(
         ((Payment, "refundable", lambda _: lambda payment, parcel: payment.captured[parcel].amount),),
         frozenset({"refund"}),
     ),
-    "nobody tells the warehouse of a cancellation": Mutation(
+    "cancellation is not sent to the warehouse": Mutation(
         ((scheduling, "_must_cancel_pick", lambda _: lambda *_: False),),
         frozenset({"cancel"}),
         sender="service",
@@ -125,35 +133,35 @@ MUTATIONS: Mapping[str, Mutation] = {
 }
 
 
-def hunting_ground(seed: int, mutation: Mutation) -> Shape:
-    """A shape in which the faults that matter strike often, and no others."""
-    shape, kinds = shape_of(seed), mutation.kinds
-    chance = stream(seed, "hunt")
+def targeted_scenario(seed: int, mutation: Mutation) -> Scenario:
+    """Return a scenario with only the faults that expose the mutation, at high rates."""
+    scenario, kinds = scenario_for(seed), mutation.kinds
+    rng = seeded_rng(seed, "hunt")
     return replace(
-        shape,
+        scenario,
         orders=tuple(range(1, 7)),
         workers=3,
-        storm_s=30.0,
-        rates={kind: min(0.8, 3 * most) for kind, most in RATES.items() if kind in kinds},
-        plan=plan_of(chance, 30.0, {kind: most for kind, most in PLANNED.items() if kind in kinds}),
+        fault_phase_s=30.0,
+        rates={kind: min(0.8, 3 * maximum) for kind, maximum in MAX_RATES.items() if kind in kinds},
+        plan=plan_of(rng, 30.0, {kind: maximum for kind, maximum in MAX_OCCURRENCES.items() if kind in kinds}),
         stock=4,
         declines=0.0,
         poison=0.1 if "poison" in kinds else 0.0,
-        stubborn=0.0,
+        persistent_error_share=0.0,
         transit_s=0.0,
         key_window_s=mutation.key_window_s,
-        patient=False,
+        passive_staff=False,
         sender=mutation.sender,
         one_capture="",
-        taken=0.0,
-        undecided=0.0,
-        unhappy=0.0,
+        prepaid_share=0.0,
+        pending_share=0.0,
+        refund_share=0.0,
     )
 
 
 @contextmanager
 def mutated(name: str) -> Iterator[None]:
-    """The program with this bug."""
+    """Apply the named mutation for the duration of the block."""
     changes = MUTATIONS[name].changes
     saved = [(target, attribute, getattr(target, attribute)) for target, attribute, _ in changes]
     for target, attribute, change in changes:
@@ -165,11 +173,11 @@ def mutated(name: str) -> Iterator[None]:
             setattr(target, attribute, original)
 
 
-def hunt(name: str, seeds: range) -> Outcome | None:
-    """The first run that finds the bug."""
+def find_failure(name: str, seeds: range) -> Outcome | None:
+    """Return the first outcome that detects the mutation, or None."""
     with mutated(name):
         for seed in seeds:
-            outcome = simulate(hunting_ground(seed, MUTATIONS[name]))
+            outcome = simulate(targeted_scenario(seed, MUTATIONS[name]))
             if outcome.findings:
                 return outcome
     return None

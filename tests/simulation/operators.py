@@ -1,6 +1,6 @@
-"""Operators who go through the dead letters with the program's own tools: try again what was mended, conclude what nobody knows.
+"""Simulated operators who retry or manually resolve dead letters with the production tools.
 
-Who concludes looks into the books of the other side first, as a person does who calls the gateway's support.
+Before resolving an unknown outcome, an operator checks the provider's records, as if contacting its support.
 """
 
 from collections.abc import Sequence
@@ -21,68 +21,68 @@ from tests.simulation.database import Connection
 if TYPE_CHECKING:
     from tests.simulation.world import World
 
-ANN = Operator(by="ann", reason="mended")
+OPERATOR = Operator(by="ann", reason="fixed")
 
 
-class FlakyLetters:
-    """The dead letters over a connection."""
+class FlakyDeadLetters:
+    """The dead-letter store, accessed over an unreliable connection."""
 
-    def __init__(self, letters: MemoryDeadLetters, connection: Connection) -> None:
-        self._letters = letters
+    def __init__(self, dead_letters: MemoryDeadLetters, connection: Connection) -> None:
+        self._dead_letters = dead_letters
         self._connection = connection
 
     def __getattr__(self, name: str) -> Any:
-        return self._connection.over(getattr(self._letters, name))
+        return self._connection.wrap(getattr(self._dead_letters, name))
 
     def deciding(self) -> Any:
-        return self._connection.within(self._letters.deciding)
+        return self._connection.wrap_transaction(self._dead_letters.deciding)
 
 
 class Operators:
-    """They share the flaky connection of all people."""
+    """Processes dead letters over an unreliable connection, like the other simulated users."""
 
     def __init__(self, world: "World") -> None:
         self._world = world
-        connection = Connection(world.database, world.people)
-        self._letters = MemoryDeadLetters(world.database.store)
-        self._review = DeadLetterManager(
+        connection = Connection(world.database, world.users)
+        self._dead_letters = MemoryDeadLetters(world.database.store)
+        self._manager = DeadLetterManager(
             store=connection,
-            letters=FlakyLetters(self._letters, connection),
-            publisher=world.bus,  # type: ignore[arg-type]
-            announce=world.quietly(WakeUps(world.bus).announce),  # type: ignore[arg-type]
+            letters=FlakyDeadLetters(self._dead_letters, connection),
+            publisher=world.broker,  # type: ignore[arg-type]
+            announce=world.ignore_broker_errors(WakeUps(world.broker).announce),  # type: ignore[arg-type]
             policy=world.policy,
             warehouses=world.warehouses,
             messages=Messages(queues=frozenset(), judge=lambda _: ""),
         )
 
-    def letters(self) -> Sequence[DeadLetterRecord]:
-        """All there are."""
-        return self._letters.page(Filter(), limit=1000)
+    def dead_letters(self) -> Sequence[DeadLetterRecord]:
+        """Return all dead letters."""
+        return self._dead_letters.page(Filter(), limit=1000)
 
-    def go_through(self) -> None:
-        """Decide about every letter that is open."""
-        for letter in self.letters():
-            if letter.run is not None and letter.state == "open":
-                self._world.people.persist(f"decides about {letter.run}", partial(self._decide, letter))
+    def process_pending(self) -> None:
+        """Retry or resolve every open dead letter."""
+        for dead_letter in self.dead_letters():
+            if dead_letter.run is not None and dead_letter.state == "open":
+                self._world.users.run_with_retries(f"resolves {dead_letter.run}", partial(self._resolve, dead_letter))
 
-    def _decide(self, letter: DeadLetterRecord) -> None:
-        run = letter.run
+    def _resolve(self, dead_letter: DeadLetterRecord) -> None:
+        run = dead_letter.run
         assert run is not None
-        if letter.reason.startswith(KeyExpired.__name__):
-            reference = self._what_happened(run)
-            self._review.conclude(letter.id, bool(reference), reference, ANN)
+        if dead_letter.reason.startswith(KeyExpired.__name__):
+            reference = self._provider_reference(run)
+            self._manager.conclude(dead_letter.id, bool(reference), reference, OPERATOR)
         elif (
             run.step is Step.REFUND
-            and not self._world.oracle.orders[run.order_id].paying
-            and self._world.outside.drawn(0.3, "paid elsewhere", letter.id)
+            and not self._world.oracle.orders[run.order_id].pending_payment_key
+            and self._world.services.is_sampled(0.3, "paid elsewhere", dead_letter.id)
         ):
-            self._review.conclude(letter.id, True, "by bank transfer", ANN)
+            self._manager.conclude(dead_letter.id, True, "by bank transfer", OPERATOR)
         else:
-            self._review.retry([letter.id], ANN)
+            self._manager.retry([dead_letter.id], OPERATOR)
 
-    def _what_happened(self, run: RunKey) -> str:
-        """What the books say of the key that was asked under, however long ago it was."""
+    def _provider_reference(self, run: RunKey) -> str:
+        """Return the provider's reference for the run's pending call, even if its idempotency key has expired."""
         order = self._world.oracle.orders[run.order_id]
         parcel = order.parcels.get(f"{run.order_id}+{run.part}")
-        key = order.paying if is_payment(run.step) or parcel is None else parcel.asked
-        return self._world.outside.books.reference_of(key)
+        key = order.pending_payment_key if is_payment(run.step) or parcel is None else parcel.pending_key
+        return self._world.services.records.reference_of(key)

@@ -1,7 +1,7 @@
-"""What must hold after every commit, whatever struck. It looks at the events as they come and knows nothing of the program.
+"""Test oracle that checks invariants after every commit, independently of the production logic.
 
-Versions and positions without gaps; the rules of `ledger`; fences that hold; dead letters that somebody earned; promises of stock
-that agree with the parcels they were given for. What must hold at the end is in `endings`.
+It checks that versions and positions have no gaps, events follow `order_model`, fencing tokens are respected, runs are
+dead-lettered only with cause, and stock allocations match their parcels. See `final_checks` for the final state.
 """
 
 from collections import Counter, defaultdict
@@ -10,17 +10,17 @@ from collections.abc import Sequence
 from orderwright.application.ports.store import AppendRequest, AppendResult, RecordedEvent
 from orderwright.domain.errors import Poison, Unavailable
 from orderwright.domain.process.runs import Run, RunKey
-from tests.simulation import ledger, stock_ledger
+from tests.simulation import order_model, stock_model
 from tests.simulation.database import Database
-from tests.simulation.ledger import Order, Wrong
-from tests.simulation.stock_ledger import Stock
+from tests.simulation.order_model import InvariantViolation, Order
+from tests.simulation.stock_model import Stock
 
-NEVER_MIND = 50
+MAX_FINDINGS = 50
 ORDER_STREAMS = {"order", "payment", "process", "fulfillment"}
 
 
 class Oracle:
-    """`findings` are (who, what is wrong). `acknowledged` is filled by the customers: what they were told."""
+    """Collects violations in `findings` as (subject, message). Customers add confirmed orders to `acknowledged`."""
 
     def __init__(self, database: Database, *, attempts: int) -> None:
         self.findings: list[tuple[str, str]] = []
@@ -29,114 +29,114 @@ class Oracle:
         self.types: Counter[str] = Counter()
         self.acknowledged: set[str] = set()
         self.attempted: set[str] = set()
-        self.planted: set[RunKey] = set()
-        self.troubles: Counter[RunKey] = Counter()
+        self.expected_dead: set[RunKey] = set()
+        self.failed_attempts: Counter[RunKey] = Counter()
         self.epochs: dict[RunKey, int] = {}
         self._database = database
         self._attempts = attempts
         self._versions: Counter[str] = Counter()
-        self._seen = 0
+        self._position = 0
 
-    def find(self, who: str, what: str) -> None:
-        """Something is wrong."""
-        self._database.trace.note(who, f"WRONG: {what}")
-        if len(self.findings) < NEVER_MIND:
-            self.findings.append((who, what))
+    def report(self, subject: str, description: str) -> None:
+        """Record a violation."""
+        self._database.trace.note(subject, f"VIOLATION: {description}")
+        if len(self.findings) < MAX_FINDINGS:
+            self.findings.append((subject, description))
 
     def claimed(self, runs: Sequence[Run]) -> None:
-        """These runs were given out."""
+        """Check the fencing tokens and attempt counts of newly claimed runs."""
         for run in runs:
             self._grant(run.key, run.epoch)
             if run.attempts > self._attempts + 1:
-                self.find(str(run.key), f"attempt {run.attempts} of {self._attempts}")
+                self.report(str(run.key), f"attempt {run.attempts} of {self._attempts}")
 
-    def unheard(self, runs: Sequence[Run]) -> None:
-        """These were given out, and nobody heard of it: an attempt is used up all the same."""
-        self.troubles.update(run.key for run in runs)
+    def claim_response_lost(self, runs: Sequence[Run]) -> None:
+        """Record claims whose response was lost. Each still uses up an attempt."""
+        self.failed_attempts.update(run.key for run in runs)
 
     def failed(self, key: RunKey, error: Exception) -> None:
-        """A call came to nothing."""
+        """Record a failed call to an external service."""
         if isinstance(error, Poison):
-            self.planted.add(key)
+            self.expected_dead.add(key)
         elif not isinstance(error, Unavailable):
-            self.troubles[key] += 1
+            self.failed_attempts[key] += 1
 
-    def look(self) -> None:
-        """Judge what was committed since the last look."""
+    def check_commits(self) -> None:
+        """Check everything committed since the previous check."""
         store = self._database.store
-        if store.judged:
-            judged, store.judged = store.judged, []
-            for unit, verdict in judged:
-                self._judge(unit, verdict)
+        if store.appends:
+            appends, store.appends = store.appends, []
+            for request, result in appends:
+                self._check_append(request, result)
         last = store._log.last_position()
-        if last == self._seen:
+        if last == self._position:
             return
         touched: dict[str, None] = {}
-        for recorded in store.read_all(after=self._seen, limit=last - self._seen):
-            self._next(recorded)
+        for recorded in store.read_all(after=self._position, limit=last - self._position):
+            self._check_event(recorded)
             if recorded.stream.startswith("stock-"):
                 touched[recorded.stream] = None
-        self._seen = last
+        self._position = last
         for stream in touched:
-            self._check_promises(stream)
+            self._check_allocations(stream)
 
-    def _next(self, recorded: RecordedEvent) -> None:
+    def _check_event(self, recorded: RecordedEvent) -> None:
         stream, event = recorded.stream, recorded.event
-        self._seen += 1
+        self._position += 1
         self._versions[stream] += 1
-        if (recorded.position, recorded.version) != (self._seen, self._versions[stream]):
-            self.find(stream, f"version {recorded.version} at {recorded.position}, a gap or a double")
+        if (recorded.position, recorded.version) != (self._position, self._versions[stream]):
+            self.report(stream, f"version {recorded.version} at {recorded.position}, a gap or a duplicate")
         name = type(event).__name__
         self.types[name] += 1
         self._database.trace.note("log", f"{recorded.position} {stream} {recorded.version} {name}")
         category, _, identity = stream.partition("-")
         try:
             if category == "stock":
-                stock_ledger.apply_stock(self.stocks[stream], event)
+                stock_model.apply_stock(self.stocks[stream], event)
             else:
-                ledger.apply(self.orders[identity.partition("+")[0]], stream, event)
-        except Wrong as wrong:
-            self.find(stream, f"{name} (version {recorded.version}): {wrong}")
+                order_model.apply(self.orders[identity.partition("+")[0]], stream, event)
+        except InvariantViolation as violation:
+            self.report(stream, f"{name} (version {recorded.version}): {violation}")
 
-    def _judge(self, unit: AppendRequest, verdict: AppendResult) -> None:
-        """An accepted unit was written by whoever had the last claim on its runs."""
-        if verdict.outcome != "appended":
+    def _check_append(self, request: AppendRequest, result: AppendResult) -> None:
+        """Check that an accepted append came from the latest claimant of its runs."""
+        if result.outcome != "appended":
             return
-        for settled in unit.settled:
+        for settled in request.settled:
             granted = self.epochs.get(settled.key)
             if granted is not None and granted != settled.epoch:
-                self.find(str(settled.key), f"written under epoch {settled.epoch}, but {granted} was given out since")
-            if any(type(event).__name__ == "RefundRefused" for _, event in unit.events):
-                self.planted.add(settled.key)
+                self.report(str(settled.key), f"written under epoch {settled.epoch}, but {granted} was issued since")
+            if any(type(event).__name__ == "RefundRefused" for _, event in request.events):
+                self.expected_dead.add(settled.key)
             if settled.state == "dead":
-                self._dead(settled.key, settled.error)
-        for want in unit.wanted:
-            if want.key in unit.carried:
-                self.epochs.pop(want.key, None)
+                self._check_dead_letter(settled.key, settled.error)
+        for desired in request.wanted:
+            if desired.key in request.carried:
+                self.epochs.pop(desired.key, None)
 
     def _grant(self, key: RunKey, epoch: int) -> None:
         if epoch <= self.epochs.get(key, 0):
-            self.find(str(key), f"epoch {epoch} was given out after {self.epochs[key]}")
+            self.report(str(key), f"epoch {epoch} was issued after {self.epochs[key]}")
         self.epochs[key] = epoch
 
-    def _dead(self, key: RunKey, error: str) -> None:
-        if self.troubles[key] < self._attempts and key not in self.planted:
-            self.find(str(key), f"a dead letter after {self.troubles[key]} attempts: {error}")
-        self.troubles[key] = 0
+    def _check_dead_letter(self, key: RunKey, error: str) -> None:
+        if self.failed_attempts[key] < self._attempts and key not in self.expected_dead:
+            self.report(str(key), f"a dead letter after {self.failed_attempts[key]} attempts: {error}")
+        self.failed_attempts[key] = 0
 
-    def _check_promises(self, stream: str) -> None:
-        """Stock is promised to parcels that are in work, and in their quantity; queued for orders that say so."""
+    def _check_allocations(self, stream: str) -> None:
+        """Check that allocations match active parcels, and that queued quantities match the orders' backorders."""
         warehouse, _, sku = stream.partition("-")[2].partition("+")
         stock = self.stocks[stream]
         for name, quantity in stock.allocated.items():
             parcel = self.orders[name.partition("+")[0]].parcels.get(name)
             if (
                 parcel is None
-                or parcel.state not in ("created", "labelled", "picking")
+                or parcel.state not in ("created", "labeled", "picking")
                 or parcel.units.get(sku) != quantity
             ):
-                self.find(stream, f"{quantity} promised to {name}, which is {parcel}")
+                self.report(stream, f"{quantity} allocated to {name}, which is {parcel}")
         for order_id, quantity in stock.queue.items():
-            waits = self.orders[order_id].backorders[warehouse, sku]
-            if waits != quantity:
-                self.find(stream, f"{order_id} is queued for {quantity}, but waits for {waits}")
+            backordered = self.orders[order_id].backorders[warehouse, sku]
+            if backordered != quantity:
+                self.report(stream, f"{order_id} is queued for {quantity}, but waits for {backordered}")

@@ -1,4 +1,4 @@
-"""One run: a storm of faults, then calm weather in which everything has to come to its end."""
+"""Run one simulation: a fault phase, then a fault-free recovery phase in which all orders must finish."""
 
 import logging
 from collections.abc import Callable, Iterator
@@ -8,21 +8,21 @@ from dataclasses import dataclass, field
 import structlog
 
 from orderwright.application.support import failpoints
-from tests.simulation.endings import judge_end
-from tests.simulation.people import SKUS
-from tests.simulation.planned import strike
-from tests.simulation.real_time import forbidden
-from tests.simulation.shape import Planned, Shape
+from tests.simulation.determinism_guard import detect_nondeterminism
+from tests.simulation.final_checks import check_final_state
+from tests.simulation.scenario import Scenario, ScheduledFault
+from tests.simulation.scheduled_faults import inject
+from tests.simulation.users import SKUS
 from tests.simulation.world import World
 
-CALM_STEPS = 30_000
-CALM_LIVED_S = 3600.0
-ROUND_S = 40.0
+MAX_RECOVERY_STEPS = 30_000
+MAX_RECOVERY_S = 3600.0
+MANUAL_WORK_INTERVAL_S = 40.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Outcome:
-    """What a run came to."""
+    """The result of one simulation run."""
 
     seed: int
     findings: tuple[tuple[str, str], ...]
@@ -34,134 +34,135 @@ class Outcome:
     lines: tuple[str, ...] = ()
 
 
-def simulate(shape: Shape, tell: Callable[[str], None] | None = None) -> Outcome:
-    """Run it; every line of the trace is told at once to whom wants to hear it."""
-    return Run(World(shape, tell)).run()
+def simulate(scenario: Scenario, on_line: Callable[[str], None] | None = None) -> Outcome:
+    """Run a scenario. `on_line` receives each trace line as it is written."""
+    return Run(World(scenario, on_line)).run()
 
 
 class Run:
-    """What happens to one world."""
+    """Drives a `World` through both phases."""
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self._most_steps = 0
-        self._latest_s = 0.0
+        self._max_steps = 0
+        self._deadline_s = 0.0
 
     def run(self) -> Outcome:
-        """A storm, then calm."""
         world = self._world
-        with self._in_place():
+        with self._patched():
             self._prepare()
-            while world.agenda.now < world.shape.storm_s and not world.oracle.findings:
-                world.agenda.step()
-            self._calm_down()
+            while world.scheduler.now < world.scenario.fault_phase_s and not world.oracle.findings:
+                world.scheduler.step()
+            self._start_recovery()
             while not world.oracle.findings and not self._is_over():
-                world.agenda.step()
+                world.scheduler.step()
             if not world.oracle.findings:
-                self._judge_end()
+                self._check_final_state()
         return self._outcome()
 
     def _outcome(self) -> Outcome:
         world = self._world
         return Outcome(
-            seed=world.shape.seed,
+            seed=world.scenario.seed,
             findings=tuple(world.oracle.findings),
             fingerprint=world.trace.fingerprint(),
-            steps=world.agenda.steps,
+            steps=world.scheduler.steps,
             events=world.oracle.types.total(),
-            days=world.agenda.now / 86_400,
+            days=world.scheduler.now / 86_400,
             faults=dict(world.trace.counts),
             lines=tuple(world.trace.lines),
         )
 
-    # --- the storm ---
+    # --- fault phase ---
 
     def _prepare(self) -> None:
-        world, shape = self._world, self._world.shape
+        world, scenario = self._world, self._world.scenario
         for process in (*world.workers, *world.relays):
             process.start()
         for warehouse in world.warehouses:
             for sku in SKUS:
-                world.people.deliver(warehouse.id, sku, shape.stock)
-        for number in shape.orders:
-            self._submit_at(world.chance.uniform(0, shape.storm_s * 0.7), number)
-        for planned in shape.plan:
-            self._strike_at(planned)
-        world.agenda.after(shape.storm_s, "world", "the storm is over", lambda: None)
+                world.users.deliver(warehouse.id, sku, scenario.stock)
+        for number in scenario.orders:
+            self._submit_at(world.rng.uniform(0, scenario.fault_phase_s * 0.7), number)
+        for fault in scenario.plan:
+            self._schedule_fault(fault)
+        world.scheduler.after(scenario.fault_phase_s, "world", "fault phase ends", lambda: None)
 
     def _submit_at(self, at: float, number: int) -> None:
-        people = self._world.people
-        self._world.agenda.after(at, "people", "", lambda: people.submit(number))
+        users = self._world.users
+        self._world.scheduler.after(at, "users", "", lambda: users.submit(number))
 
-    def _strike_at(self, planned: Planned) -> None:
-        self._world.agenda.after(planned.at, "plan", "", lambda: strike(self._world, planned))
+    def _schedule_fault(self, fault: ScheduledFault) -> None:
+        self._world.scheduler.after(fault.at, "plan", "", lambda: inject(self._world, fault))
 
-    # --- the calm ---
+    # --- recovery phase ---
 
-    def _calm_down(self) -> None:
-        """The faults stop; who is down comes back; people decide what waits for them."""
+    def _start_recovery(self) -> None:
+        """Stop injecting faults, restart dead processes and start the periodic manual work."""
         world = self._world
-        world.storm = False
-        world.database.away = world.bus.away = False
-        world.outside.stop_faults()
-        self._most_steps = world.agenda.steps + CALM_STEPS
-        self._latest_s = world.agenda.lived + CALM_LIVED_S
+        world.faults_enabled = False
+        world.database.unavailable = world.broker.unavailable = False
+        world.services.stop_faults()
+        self._max_steps = world.scheduler.steps + MAX_RECOVERY_STEPS
+        self._deadline_s = world.scheduler.active_s + MAX_RECOVERY_S
         for process in (*world.workers, *world.relays):
             process.start()
-        self._decide()
+        self._do_manual_work()
 
-    def _decide(self) -> None:
-        """Somebody makes his rounds: what is held, dead, unpaid or out of stock. Patient people let holds and backorders wait."""
+    def _do_manual_work(self) -> None:
+        """Handle dead letters, picks and refunds, and unless `passive_staff` is set, payments, holds and backorders."""
         world = self._world
-        world.operators.go_through()
-        world.packers.go_through()
-        world.cashiers.satisfy()
-        if not world.shape.patient:
-            world.cashiers.collect()
+        world.operators.process_pending()
+        world.packers.process_pending()
+        world.finance.refund_closed_orders()
+        if not world.scenario.passive_staff:
+            world.finance.collect()
             for order_id, order in list(world.oracle.orders.items()):
                 if order.holds and not order.unpaid:
-                    world.people.release(order_id)
-            self._bring_goods()
-        world.agenda.after(ROUND_S, "people", "makes a round", self._decide, idle=True)
+                    world.users.release(order_id)
+            self._restock()
+        world.scheduler.after(MANUAL_WORK_INTERVAL_S, "users", "manual work", self._do_manual_work, idle=True)
 
-    def _bring_goods(self) -> None:
+    def _restock(self) -> None:
         for name, stock in list(self._world.oracle.stocks.items()):
             missing = sum(stock.queue.values()) - stock.free()
             if missing > 0:
                 warehouse, _, sku = name.partition("-")[2].partition("+")
-                self._world.people.deliver(warehouse, sku, missing)
+                self._world.users.deliver(warehouse, sku, missing)
 
     def _is_over(self) -> bool:
         world = self._world
-        if world.agenda.steps > self._most_steps or world.agenda.lived > self._latest_s:
-            world.oracle.find("world", f"does not come to rest: {self._work_left()[:5]}")
+        if world.scheduler.steps > self._max_steps or world.scheduler.active_s > self._deadline_s:
+            world.oracle.report("world", f"did not finish: {self._work_left()[:5]}")
             return True
-        if world.agenda.business:
+        if world.scheduler.pending_work:
             return False
-        held = not world.shape.patient and any(order.holds for order in world.oracle.orders.values())
+        held = not world.scenario.passive_staff and any(order.holds for order in world.oracle.orders.values())
         return not (held or self._work_left())
 
     def _work_left(self) -> list[str]:
-        """What is on the work list, but for the dead whose letters nobody has to decide about any more."""
+        """Describe the runs left in the job queue, except those whose dead letter is obsolete."""
         world = self._world
         rows = world.database.store._work.rows()
-        obsolete = {letter.run for letter in world.operators.letters() if letter.state == "obsolete"}
+        obsolete = {record.run for record in world.operators.dead_letters() if record.state == "obsolete"}
         return [f"{r.key} {r.state}, attempt {r.attempts}" for r in rows if r.state != "dead" or r.key not in obsolete]
 
-    def _judge_end(self) -> None:
+    def _check_final_state(self) -> None:
         world = self._world
-        for who, what in judge_end(world.oracle, world.outside.books, self._work_left(), may_wait=world.shape.patient):
-            world.oracle.find(who, what)
+        for subject, description in check_final_state(
+            world.oracle, world.services.records, self._work_left(), may_wait=world.scenario.passive_staff
+        ):
+            world.oracle.report(subject, description)
 
     @contextmanager
-    def _in_place(self) -> Iterator[None]:
-        """The program's log is silent, its fail points are ours, and the real clocks are forbidden."""
+    def _patched(self) -> Iterator[None]:
+        """Silence logging, route failpoints to the simulation and detect use of real clocks."""
         before = structlog.get_config()
         silent = structlog.make_filtering_bound_logger(logging.CRITICAL)
         structlog.configure(wrapper_class=silent, cache_logger_on_first_use=False)
         failpoints._plan = self._world  # type: ignore[assignment]
         try:
-            with forbidden(lambda what: self._world.oracle.find("world", what)):
+            with detect_nondeterminism(lambda description: self._world.oracle.report("world", description)):
                 yield
         finally:
             failpoints._plan = None

@@ -1,16 +1,16 @@
-"""The simulation finds bugs: each mutation of the program is found within a bounded number of seeds."""
+"""The simulation detects each deliberate bug within a bounded number of seeds."""
 
 import pytest
 
-from tests.simulation.mutations import MUTATIONS, hunt, hunting_ground
+from tests.simulation.mutations import MUTATIONS, find_failure, targeted_scenario
 from tests.simulation.run import simulate
 
-WITHIN = 40
+MAX_SEEDS = 40
 
 
 @pytest.mark.parametrize("name", MUTATIONS)
-def test_a_bug_put_in_on_purpose_is_found(name: str) -> None:
-    found = hunt(name, range(1, WITHIN))
-    assert found is not None, f"{name} is not found within {WITHIN} seeds"
-    ground = hunting_ground(found.seed, MUTATIONS[name])
-    assert not simulate(ground).findings, "it is found in the sound program, too"
+def test_simulation_detects_mutation(name: str) -> None:
+    outcome = find_failure(name, range(1, MAX_SEEDS))
+    assert outcome is not None, f"{name} is not found within {MAX_SEEDS} seeds"
+    scenario = targeted_scenario(outcome.seed, MUTATIONS[name])
+    assert not simulate(scenario).findings, "the scenario also fails without the mutation"

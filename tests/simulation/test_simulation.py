@@ -7,35 +7,35 @@ import sys
 import pytest
 
 from tests.plugins.seeds import run_seed
-from tests.simulation.fleet import Summary, run_chunk
+from tests.simulation.parallel import Summary, run_chunk
 from tests.simulation.run import simulate
-from tests.simulation.shape import shape_of
+from tests.simulation.scenario import scenario_for
 
 SEEDS_PER_PART = 10
 PARTS = [0, *(pytest.param(part, marks=pytest.mark.slow) for part in range(1, 8))]
 SEEDS = (3, 15, 44)
 FINGERPRINTS = f"""
-from tests.simulation.shape import shape_of
+from tests.simulation.scenario import scenario_for
 from tests.simulation.run import simulate
 for seed in {SEEDS}:
-    print(simulate(shape_of(seed)).fingerprint)
+    print(simulate(scenario_for(seed)).fingerprint)
 """
 
 
 @pytest.mark.parametrize("part", PARTS)
-def test_whatever_strikes_every_order_ends_well(part: int) -> None:
+def test_invariants_hold_under_random_faults(part: int) -> None:
     first = (run_seed() * len(PARTS) + part) * SEEDS_PER_PART
     outcomes = run_chunk(first, SEEDS_PER_PART)
-    wrong = [
-        f"{who}: {what}\n    python -m tests.simulation --seed {outcome.seed} --trace"
+    failures = [
+        f"{subject}: {description}\n    python -m tests.simulation --seed {outcome.seed} --trace"
         for outcome in outcomes
-        for who, what in outcome.findings[:1]
+        for subject, description in outcome.findings[:1]
     ]
-    assert not wrong, "\n" + "\n".join(wrong)
+    assert not failures, "\n" + "\n".join(failures)
 
 
 @pytest.mark.slow
-def test_the_faults_do_strike_and_the_orders_do_move() -> None:
+def test_runs_inject_faults_and_produce_events() -> None:
     summary = Summary()
     for outcome in run_chunk(1, 30):
         summary.add(outcome)
@@ -44,14 +44,14 @@ def test_the_faults_do_strike_and_the_orders_do_move() -> None:
     assert summary.events > 2_000
 
 
-def test_a_seed_means_the_same_in_every_process() -> None:
-    here = [simulate(shape_of(seed)).fingerprint for seed in SEEDS]
-    for hashing in ("0", "1"):
-        environment = {**os.environ, "PYTHONHASHSEED": hashing}
+def test_seed_gives_the_same_trace_in_every_process() -> None:
+    expected = [simulate(scenario_for(seed)).fingerprint for seed in SEEDS]
+    for hash_seed in ("0", "1"):
+        environment = {**os.environ, "PYTHONHASHSEED": hash_seed}
         command = [sys.executable, "-c", FINGERPRINTS]
-        told = subprocess.run(command, env=environment, capture_output=True, text=True, check=True, timeout=120)
-        assert told.stdout.split() == here
+        result = subprocess.run(command, env=environment, capture_output=True, text=True, check=True, timeout=120)
+        assert result.stdout.split() == expected
 
 
-def test_another_seed_means_something_else() -> None:
-    assert len({simulate(shape_of(seed)).fingerprint for seed in SEEDS}) == len(SEEDS)
+def test_different_seeds_give_different_traces() -> None:
+    assert len({simulate(scenario_for(seed)).fingerprint for seed in SEEDS}) == len(SEEDS)

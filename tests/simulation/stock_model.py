@@ -1,16 +1,16 @@
-"""The oracle's own fold of a stock: what is there and whom it is promised to, never below zero."""
+"""Reference model of stock: replays stock events and checks that no quantity becomes negative."""
 
 from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from tests.simulation.ledger import must
+from tests.simulation.order_model import require
 
 
 @dataclass(slots=True)
 class Stock:
-    """One article at one warehouse."""
+    """The stock of one SKU in one warehouse."""
 
     received: int = 0
     shipped: int = 0
@@ -19,36 +19,36 @@ class Stock:
     deliveries: set[str] = field(default_factory=set)
 
     def free(self) -> int:
-        """What is there and promised to nobody."""
+        """Return the quantity that is on hand and not allocated."""
         return self.received - self.shipped - self.allocated.total()
 
     def check(self) -> None:
-        held = self.allocated.total()
+        allocated = self.allocated.total()
         on_hand = self.received - self.shipped
-        must(on_hand >= 0, f"{on_hand} on hand")
-        must(0 <= held <= on_hand, f"{held} promised of {on_hand} on hand")
-        must(all(count >= 0 for count in self.allocated.values()), "an allocation below zero")
+        require(on_hand >= 0, f"{on_hand} on hand")
+        require(0 <= allocated <= on_hand, f"{allocated} allocated of {on_hand} on hand")
+        require(all(count >= 0 for count in self.allocated.values()), "an allocation below zero")
 
 
 def apply_stock(stock: Stock, event: Any) -> None:
-    """One event of a stock's stream."""
-    _STOCK[type(event).__name__](stock, event)
+    """Apply an event from a stock stream."""
+    _HANDLERS[type(event).__name__](stock, event)
     stock.check()
 
 
 def _received(stock: Stock, event: Any) -> None:
-    must(event.delivery not in stock.deliveries, f"the delivery {event.delivery} was received twice")
+    require(event.delivery not in stock.deliveries, f"the delivery {event.delivery} was received twice")
     stock.deliveries.add(event.delivery)
     stock.received += event.quantity
 
 
 def _allocated(stock: Stock, event: Any) -> None:
-    must(event.fulfillment_id not in stock.allocated, f"{event.fulfillment_id} was promised twice")
+    require(event.fulfillment_id not in stock.allocated, f"{event.fulfillment_id} was allocated twice")
     stock.allocated[event.fulfillment_id] = event.quantity
 
 
 def _released(stock: Stock, event: Any) -> None:
-    must(stock.allocated[event.fulfillment_id] >= event.quantity, "more was released than was promised")
+    require(stock.allocated[event.fulfillment_id] >= event.quantity, "more was released than was allocated")
     stock.allocated[event.fulfillment_id] -= event.quantity
     if not stock.allocated[event.fulfillment_id]:
         del stock.allocated[event.fulfillment_id]
@@ -59,7 +59,7 @@ def _adjusted(stock: Stock, event: Any) -> None:
 
 
 def _shipped(stock: Stock, event: Any) -> None:
-    must(stock.allocated.pop(event.fulfillment_id, 0) == event.quantity, "another quantity was shipped")
+    require(stock.allocated.pop(event.fulfillment_id, 0) == event.quantity, "the wrong quantity was shipped")
     stock.shipped += event.quantity
 
 
@@ -68,10 +68,10 @@ def _queued(stock: Stock, event: Any) -> None:
 
 
 def _withdrawn(stock: Stock, event: Any) -> None:
-    must(stock.queue.pop(event.order_id, None) is not None, f"{event.order_id} left a queue that it was not in")
+    require(stock.queue.pop(event.order_id, None) is not None, f"{event.order_id} left a queue that it was not in")
 
 
-_STOCK: Mapping[str, Callable[[Stock, Any], None]] = {
+_HANDLERS: Mapping[str, Callable[[Stock, Any], None]] = {
     "StockReceived": _received,
     "StockAdjusted": _adjusted,
     "StockAllocated": _allocated,

@@ -1,6 +1,6 @@
-"""No clock and no chance but the simulated ones: whoever of the program looks at the real ones is found out.
+"""Detect use of the real clock or of unseeded randomness during a simulation.
 
-Threads that are not the simulation's (a test runner has some) are let be.
+Other threads, such as those of the test runner, are ignored.
 """
 
 import random
@@ -20,18 +20,18 @@ WATCHED: tuple[tuple[Any, str], ...] = (
 
 
 @contextmanager
-def forbidden(find: Callable[[str], None]) -> Iterator[None]:
-    """Tell of every look at a real clock, and of every draw that no seed governs, until the end of the block."""
-    here = threading.get_ident()
+def detect_nondeterminism(report: Callable[[str], None]) -> Iterator[None]:
+    """Report every use of a real clock or of the global random generator within the block."""
+    simulation_thread = threading.get_ident()
     saved = [(module, name, getattr(module, name)) for module, name in WATCHED]
 
     def watched(label: str, real: Callable[..., Any]) -> Callable[..., Any]:
-        def tell(*arguments: Any) -> Any:
-            if threading.get_ident() == here:
-                find(f"{label} is real")
+        def wrapper(*arguments: Any) -> Any:
+            if threading.get_ident() == simulation_thread:
+                report(f"nondeterministic call to {label}")
             return real(*arguments)
 
-        return tell
+        return wrapper
 
     for module, name, real in saved:
         setattr(module, name, watched(f"{module.__name__}.{name}", real))

@@ -1,4 +1,4 @@
-"""What the simulator's ledger says happened, whatever the pipeline was told."""
+"""Queries on the simulator's ledger: what the external services really did, regardless of their responses."""
 
 import json
 from typing import NamedTuple
@@ -12,7 +12,7 @@ class Authorization(NamedTuple):
     voided: int
 
 
-class Movement(NamedTuple):
+class Transfer(NamedTuple):
     reference: str
     key: str
     amount: int
@@ -24,7 +24,7 @@ class Label(NamedTuple):
     refunded: bool
 
 
-class Books:
+class ProviderRecords:
     def __init__(self, ledger: Ledger) -> None:
         self._sql = ledger.sql
 
@@ -33,16 +33,19 @@ class Books:
         return [Authorization(*row) for row in rows]
 
     def held(self, order_id: str) -> int:
-        """What is authorized for an order and neither captured nor voided."""
-        return sum(one.amount - one.captured - one.voided for one in self.authorizations(order_id))
+        """Return the amount that is authorized for an order and neither captured nor voided."""
+        return sum(
+            authorization.amount - authorization.captured - authorization.voided
+            for authorization in self.authorizations(order_id)
+        )
 
     @property
-    def captures(self) -> list[Movement]:
-        return [Movement(*row) for row in self._sql("SELECT reference, key, amount FROM captures ORDER BY rowid")]
+    def captures(self) -> list[Transfer]:
+        return [Transfer(*row) for row in self._sql("SELECT reference, key, amount FROM captures ORDER BY rowid")]
 
     @property
-    def refunds(self) -> list[Movement]:
-        return [Movement(*row) for row in self._sql("SELECT reference, key, amount FROM refunds ORDER BY rowid")]
+    def refunds(self) -> list[Transfer]:
+        return [Transfer(*row) for row in self._sql("SELECT reference, key, amount FROM refunds ORDER BY rowid")]
 
     @property
     def labels(self) -> dict[str, Label]:
@@ -53,7 +56,7 @@ class Books:
         return {tracking: Label(*rest) for tracking, *rest in rows}
 
     def reference_of(self, key: str) -> str:
-        """The ID of what was last done under a key, even an expired one. Empty if nothing was done."""
+        """Return the reference of the last operation under an idempotency key (even an expired one), or ""."""
         rows = self._sql("SELECT answer FROM requests WHERE key = ? ORDER BY id", key)
-        answer = json.loads(rows[-1][0]) if rows else {}
-        return next((answer[field] for field in ("reference", "tracking", "scan_id") if field in answer), "")
+        response = json.loads(rows[-1][0]) if rows else {}
+        return next((response[field] for field in ("reference", "tracking", "scan_id") if field in response), "")

@@ -1,16 +1,16 @@
-"""Numbers that follow from the seed and from nothing else: not from the order of hashing, not from the process."""
+"""Random numbers that depend only on the seed, not on the process or on hash randomization."""
 
 from hashlib import blake2b
 from random import Random
 
 
-def stream(seed: int, *names: object) -> Random:
-    """A sequence of random numbers of one's own, so that what one part draws does not shift what another part draws."""
+def seeded_rng(seed: int, *names: object) -> Random:
+    """Return an independent generator, so that draws in one component do not affect another."""
     return Random(draw_int(seed, *names))
 
 
 def draw(seed: int, *subject: object) -> float:
-    """A number in [0, 1) that belongs to a subject, whenever it is asked for."""
+    """Return a number in [0, 1) that is constant for a seed and subject."""
     return draw_int(seed, *subject) / 2**56
 
 

@@ -1,6 +1,6 @@
-"""Customers who submit, submit again and cancel; operators who hold and release; trucks that bring goods.
+"""Simulated users who submit, cancel, hold and release orders, and receive or adjust stock.
 
-Who gets no answer tries again with the same key or command, as a person or a program does; who is refused lets it be.
+A request that gets no response is retried with the same idempotency key. A rejected request is not retried.
 """
 
 from collections.abc import Callable
@@ -23,8 +23,8 @@ from orderwright.domain.errors import (
 )
 from orderwright.domain.order import HoldReason
 from orderwright.infrastructure.messaging.wakeups import WakeUps
-from tests.simulation.chance import stream
 from tests.simulation.database import Connection, Killed
+from tests.simulation.seeded_random import seeded_rng
 
 if TYPE_CHECKING:
     from tests.simulation.world import World
@@ -32,17 +32,17 @@ if TYPE_CHECKING:
 SKUS = ("cup", "pot", "tea", "tin")
 COUNTRIES = ("NO", "IT", "DE")
 POLICIES = ("ship-partial", "ship-partial", "ship-complete", "cancel-remainder")
-PATIENCE_S = 2.0
+MAX_RETRY_DELAY_S = 2.0
 
 
 def submission(seed: int, number: int) -> OrderSubmission:
-    """The order with this number."""
-    chance = stream(seed, "order", number)
+    """Generate the order for a seed and order number."""
+    rng = seeded_rng(seed, "order", number)
     lines = [
-        {"sku": chance.choice(SKUS), "quantity": chance.randint(1, 3), "amount": chance.choice([0, 100, 999, 12345])}
-        for _ in range(chance.choice([1, 1, 2, 3]))
+        {"sku": rng.choice(SKUS), "quantity": rng.randint(1, 3), "amount": rng.choice([0, 100, 999, 12345])}
+        for _ in range(rng.choice([1, 1, 2, 3]))
     ]
-    shipping = chance.choice([0, 1, 499])
+    shipping = rng.choice([0, 1, 499])
     total = sum(int(str(line["amount"])) for line in lines) + shipping
     if total == 0:
         shipping = total = 7
@@ -53,93 +53,97 @@ def submission(seed: int, number: int) -> OrderSubmission:
         "lines": lines,
         "shipping": shipping,
         "total": total,
-        "ship_to": {"name": "Ada", "street": "Street 1", "city": "Oslo", "country": chance.choice(COUNTRIES)},
+        "ship_to": {"name": "Ada", "street": "Street 1", "city": "Oslo", "country": rng.choice(COUNTRIES)},
         "payment": {"token": f"tok_{number}"},
-        "shipping_policy": chance.choice(POLICIES),
+        "shipping_policy": rng.choice(POLICIES),
     }
     return OrderSubmission.model_validate(document, strict=False)
 
 
-class People:
-    """All of them, over one flaky connection each time."""
+class Users:
+    """Issues user commands over an unreliable database connection."""
 
-    name = "people"
+    name = "users"
     alive = True
 
-    def __init__(self, world: "World", chance: Random) -> None:
+    def __init__(self, world: "World", rng: Random) -> None:
         self._world = world
-        self._chance = chance
+        self._rng = rng
         connection: Any = Connection(world.database, self)
-        wakeups = WakeUps(world.bus)  # type: ignore[arg-type]
+        wakeups = WakeUps(world.broker)  # type: ignore[arg-type]
         self._store = connection
-        self.handler = CommandHandler(store=connection, announce=world.quietly(wakeups.announce), policy=world.policy)
-        clock = lambda: world.agenda.lived  # noqa: E731
-        self._intake = Intake(connection, wakeups.announce, world.policy, safe=world.safe, clock=clock)
+        self.handler = CommandHandler(
+            store=connection, announce=world.ignore_broker_errors(wakeups.announce), policy=world.policy
+        )
+        clock = lambda: world.scheduler.active_s  # noqa: E731
+        self._intake = Intake(connection, wakeups.announce, world.policy, safe=world.key_store, clock=clock)
         self._commands = 0
 
     def die(self) -> None:
-        """A person who is cut off tries again."""
+        """Do nothing: a disconnected user retries."""
 
     # --- customers ---
 
     def submit(self, number: int) -> None:
-        """Submit an order until it is acknowledged; some do so several times."""
-        order = submission(self._world.shape.seed, number)
+        """Submit an order until it is acknowledged, sometimes with duplicates."""
+        order = submission(self._world.scenario.seed, number)
         self._world.oracle.attempted.add(order.order_id)
-        self.persist(f"submits {order.order_id}", lambda: self._submit(order))
-        if self._world.strikes("submitted again"):
-            for _ in range(self._chance.randint(1, 3)):
-                delay = self._chance.choice([0.0, 0.001, 0.5, 20.0])
-                again = lambda: self.persist(f"submits {order.order_id} again", lambda: self._submit(order))  # noqa: E731
-                self._world.agenda.after(delay, "people", "", again)
+        self.run_with_retries(f"submits {order.order_id}", lambda: self._submit(order))
+        if self._world.should_inject("submitted again"):
+            for _ in range(self._rng.randint(1, 3)):
+                delay = self._rng.choice([0.0, 0.001, 0.5, 20.0])
+                resubmit = lambda: self.run_with_retries(f"submits {order.order_id} again", lambda: self._submit(order))  # noqa: E731
+                self._world.scheduler.after(delay, "users", "", resubmit)
 
     def _submit(self, order: OrderSubmission) -> None:
         (outcome,) = self._intake.accept([order])
         match outcome:
             case Accepted() | AlreadyKnown():
                 self._world.oracle.acknowledged.add(order.order_id)
-                if self._world.strikes("submitted again"):
-                    self.persist(f"submits {order.order_id} with other content", lambda: self._submit_other(order))
+                if self._world.should_inject("submitted again"):
+                    self.run_with_retries(
+                        f"submits {order.order_id} with other content", lambda: self._submit_conflicting(order)
+                    )
             case Refused(errors=errors):
-                self._world.oracle.find(order.order_id, f"was refused: {errors}")
+                self._world.oracle.report(order.order_id, f"was rejected: {errors}")
 
-    def _submit_other(self, order: OrderSubmission) -> None:
-        """The key of an accepted order with other content is refused, and changes nothing."""
+    def _submit_conflicting(self, order: OrderSubmission) -> None:
+        """Check that reusing an accepted order's key with different content is rejected."""
         other = order.model_copy(update={"customer_id": "somebody-else"})
         (outcome,) = self._intake.accept([other])
         if not isinstance(outcome, Refused):
-            self._world.oracle.find(order.order_id, f"with other content: {outcome}")
+            self._world.oracle.report(order.order_id, f"with other content: {outcome}")
 
     def cancel(self, order_id: str) -> None:
         self.execute(f"cancels {order_id}", CancelOrder(order_id), "customer")
 
     def cancel_line(self, order_id: str) -> None:
-        """Of the first line one unit; whoever has no such unit left is refused."""
+        """Cancel one unit of the first line. The command is rejected if none is left."""
         self.execute(f"cancels a line of {order_id}", CancelOrder(order_id, lines={1: 1}), "customer")
 
     # --- operators ---
 
     def hold(self, order_id: str) -> None:
-        reason = self._chance.choice(list(HoldReason))
+        reason = self._rng.choice(list(HoldReason))
         self.execute(f"holds {order_id}", HoldOrder(order_id, reason=reason))
 
     def release(self, order_id: str) -> None:
         self.execute(f"releases {order_id}", ReleaseOrder(order_id))
 
-    def execute(self, what: str, command: Command, actor: str = "ann") -> None:
+    def execute(self, description: str, command: Command, actor: str = "ann") -> None:
         """Run a command, retrying with the same key until it has a result."""
         key = self.command_id()
-        self.persist(what, lambda: self.handler.execute(command, actor=actor, key=key))
+        self.run_with_retries(description, lambda: self.handler.execute(command, actor=actor, key=key))
 
     # --- goods ---
 
     def deliver(self, warehouse: str, sku: str, quantity: int) -> None:
-        """A truck brings goods. The papers name the delivery, so it is booked once."""
+        """Receive stock. The delivery ID makes retries idempotent."""
         receive = ReceiveStock(warehouse, sku, quantity, delivery=self.command_id())
         self.execute(f"brings {quantity} {sku} to {warehouse}", receive, "truck")
 
     def lose(self, warehouse: str, sku: str, quantity: int) -> None:
-        """Somebody counts, and finds less."""
+        """Reduce the stock, as after an inventory count."""
         loss = AdjustStock(warehouse, sku, -quantity, reason="broken")
         self.execute(f"loses {quantity} {sku} at {warehouse}", loss, "eve")
 
@@ -147,17 +151,17 @@ class People:
         self._commands += 1
         return f"command-{self._commands}"
 
-    def persist(self, what: str, action: Callable[[], object]) -> None:
-        """Do it until there is an answer."""
+    def run_with_retries(self, description: str, action: Callable[[], object]) -> None:
+        """Retry the action until it succeeds or is rejected."""
         try:
             action()
-            self._world.trace.note("people", what)
+            self._world.trace.note("users", description)
         except (Killed, StoreUnavailable, BrokerUnavailable, VersionConflict):
-            pause = PATIENCE_S * self._chance.random()
-            self._world.agenda.after(pause, "people", "", lambda: self.persist(what, action))
+            pause = MAX_RETRY_DELAY_S * self._rng.random()
+            self._world.scheduler.after(pause, "users", "", lambda: self.run_with_retries(description, action))
         except KeyConflict as conflict:
-            self._world.oracle.find("people", f"{what}: an identical retry was rejected: {conflict}")
-        except CommandRefused as refusal:
-            self._world.trace.note("people", f"{what}, refused: {refusal}")
+            self._world.oracle.report("users", f"{description}: an identical retry was rejected: {conflict}")
+        except CommandRefused as rejection:
+            self._world.trace.note("users", f"{description}, rejected: {rejection}")
         except OrderwrightError as error:
-            self._world.oracle.find("people", f"{what}: {error!r}")
+            self._world.oracle.report("users", f"{description}: {error!r}")

@@ -1,0 +1,115 @@
+"""Wrappers around the simulator's operations: they inject seeded business outcomes and report duplicated effects."""
+
+from dataclasses import replace
+
+from orderwright.domain.outside import MUST_ACT
+from orderwright.infrastructure.simulator import carrier, payments, warehouse
+from orderwright.infrastructure.simulator import request_bodies as bodies
+from orderwright.infrastructure.simulator.calls import Call, Inquiry
+from orderwright.infrastructure.simulator.request_context import Answer, RequestContext, done, moment, refused
+from tests.support.service_faults import authorize_and_capture, with_behaviour
+
+PICK_S = (0.1, 5.0, 60.0, 30_000.0)
+OWN_LABEL_SHARE = 0.3
+
+
+class Outcomes:
+    """A method that has the name of an operation wraps that operation."""
+
+    def __init__(self, services: "ExternalServices") -> None:
+        self._services, self._records = services, services.records
+        self._active_picks: dict[str, str] = {}  # reference -> fulfillment ID
+        self._packed: set[str] = set()
+        self._own_tracking: dict[str, str] = {}
+
+    def intercept(self, call: Call) -> Call:
+        wrapper = getattr(self, call.operation, None)
+        return call if wrapper is None or isinstance(call, Inquiry) else replace(call, perform=wrapper)
+
+    def authorize(self, context: RequestContext, body: bodies.Authorization) -> Answer:
+        services = self._services
+        if services.faults_stopped:  # the customer has supplied a card again
+            context.ledger.sql("DELETE FROM used_tokens")
+        if services.rejects("decline", context.key):
+            hard = services.is_sampled(0.3, "hard", body.order_id)
+            code = "stolen_card" if hard else MUST_ACT
+            return Answer(status=402, body={"result": "declined", "code": code, "hard": hard})
+        held = self._records.held(body.order_id)
+        response = (authorize_and_capture if services.is_prepaid(body.order_id) else payments.authorize)(context, body)
+        if held and response.status == 200:
+            services.report(body.order_id, "is authorized twice")
+        return replace(response, body=response.body | {"one_capture": context.behaviour.one_capture})
+
+    def capture(self, context: RequestContext, body: bodies.Capture) -> Answer:
+        response, parcel = payments.capture(context, body), context.key.partition(":")[0]
+        if sum(transfer.key.startswith(f"{parcel}:") for transfer in self._records.captures) > 1:
+            self._services.report(parcel, "is captured twice")
+        return response
+
+    def refund(self, context: RequestContext, body: bodies.Refund) -> Answer:
+        response, refund = payments.refund(context, body), context.key.rpartition(":")[0]
+        if response == refused("amount_exceeds_captured"):
+            self._services.report(context.key, "more is refunded than was captured")
+        if sum(transfer.key.startswith(f"{refund}:") for transfer in self._records.refunds) > 1:
+            self._services.report(context.key, "is refunded twice")
+        return response
+
+    def label(self, context: RequestContext, body: bodies.Label) -> Answer:
+        if self._services.rejects("label", context.key):
+            context = with_behaviour(context, refused_label_share=1.0)
+        return carrier.buy_label(context, body)
+
+    def hand_over(self, context: RequestContext, body: bodies.HandOver) -> Answer:
+        return (
+            refused("badly_packed") if self._services.rejects("scan", context.key) else carrier.hand_over(context, body)
+        )
+
+    def pick(self, context: RequestContext, body: bodies.Pick) -> Answer:
+        services = self._services
+        if services.rejects("pick", context.key):
+            return refused("too_heavy")
+        short = services.rejects("shelf", context.key) or services.rejects("missing", context.key)
+        response = warehouse.pick(with_behaviour(context, short_share=float(short)), body)
+        if response.body["result"] == "accepted":
+            if body.fulfillment_id in self._active_picks.values():
+                services.report(body.fulfillment_id, "is picked twice")
+            reference = str(response.body["reference"])
+            self._active_picks[reference] = body.fulfillment_id
+            if not short and services.rejects("packed", context.key):
+                self._packed.add(reference)
+            delay_s = PICK_S[int(len(PICK_S) * services.number("pick", context.key))]
+            services.after(
+                delay_s, "warehouse", f"finishes {context.key}", lambda: self._finish(reference, body, short)
+            )
+        return response
+
+    def stand_down(self, context: RequestContext, body: bodies.StandDown) -> Answer:
+        response = refused("too_late") if body.reference in self._packed else warehouse.stand_down(context, body)
+        if response.status == 200:
+            self._active_picks.pop(body.reference, None)
+        return response
+
+    def follow(self, context: RequestContext, reference: str) -> Answer:
+        response = warehouse.follow(context, reference)
+        if response.body.get("error") == "stood_down":  # a stale status
+            return done("picking", at=moment(context.now_ms))
+        if tracking := self._own_tracking.get(reference):
+            return replace(response, body=response.body | {"tracking": tracking, "carrier": "van"})
+        return response
+
+    def _finish(self, reference: str, body: bodies.Pick, short: bool) -> None:
+        """Complete a pick now. The simulator alone would ship it only when the pipeline polls."""
+        if reference not in self._active_picks:
+            return
+        services, tracking = self._services, body.tracking
+        if short:
+            del self._active_picks[reference]
+        elif self._records.labels[tracking].refunded:
+            services.report(body.fulfillment_id, "leaves with a refunded label")
+        elif services.is_sampled(OWN_LABEL_SHARE, "own label", reference):
+            tracking = self._own_tracking[reference] = services.own_label(body.fulfillment_id)
+        context = services.context(reference)
+        context.ledger.sql(
+            "UPDATE picks SET ready_at = ?, tracking = ? WHERE reference = ?", context.now_ms, tracking, reference
+        )
+        warehouse.follow(context, reference)
