@@ -1,4 +1,4 @@
-"""Measurements, made the same way everywhere: `python -m benchmarks` prints the machine, the settings and the figures.
+"""Performance benchmarks. `python -m benchmarks` prints the machine, the settings and the results.
 
-Machines differ and drift, so rows of one run are compared with each other, and the first row is the yardstick of the others.
+Performance varies between machines and over time, so compare rows within one run, using the first as the baseline.
 """

@@ -1,4 +1,4 @@
-"""What this machine's disk, PostgreSQL and Python allow at best, without anything of ours: the yardsticks of the other figures."""
+"""Baseline benchmarks: the upper limits of this machine's disk, PostgreSQL and Python without Orderwright."""
 
 import json
 import time
@@ -9,7 +9,7 @@ import psycopg
 from psycopg.types.json import Jsonb
 
 from benchmarks.flow import fresh_database
-from benchmarks.processors import Meter
+from benchmarks.processors import CpuMeter
 
 BATCH = 500
 DATA = Jsonb(
@@ -22,9 +22,9 @@ COPY = "COPY ceiling (stream, version, type, schema, data, meta) FROM STDIN (FOR
 
 
 def commits(seconds: float) -> tuple[float, float]:
-    """One row of an event a transaction, over one connection: how many a second, and the processor time of each in microseconds."""
+    """Commit one event per transaction on one connection. Return commits/s and CPU microseconds per commit."""
     with _table() as connection:
-        postgres, client = Meter({"postgres": [connection.info.backend_pid]}), time.process_time()
+        postgres, client = CpuMeter({"postgres": [connection.info.backend_pid]}), time.process_time()
         started, count = time.monotonic(), 0
         while time.monotonic() < started + seconds:
             connection.execute(INSERT, [f"order-B{count}", 1, DATA, META], prepare=True)
@@ -34,8 +34,8 @@ def commits(seconds: float) -> tuple[float, float]:
 
 
 def copied_per_s(seconds: float) -> float:
-    """Events by binary COPY, BATCH of them a transaction, over one connection."""
-    data, meta = (Jsonb(json.dumps(one.obj), dumps=str.encode) for one in (DATA, META))
+    """Return events per second written by binary COPY on one connection, in transactions of BATCH events."""
+    data, meta = (Jsonb(json.dumps(value.obj), dumps=str.encode) for value in (DATA, META))
     with _table() as connection, connection.cursor() as cursor:
         started, count = time.monotonic(), 0
         while time.monotonic() < started + seconds:
@@ -48,7 +48,7 @@ def copied_per_s(seconds: float) -> float:
 
 
 def python_per_s(seconds: float) -> float:
-    """Calls of a small function in one process, each of which makes a dictionary and a text, as most of a worker's time goes into that."""
+    """Return calls per second of a small function that builds a dict and a string, which is most of a worker's work."""
 
     def changed(row: dict[str, object], number: int) -> dict[str, object]:
         return {**row, "number": number, "text": f"{number}"}
@@ -63,7 +63,7 @@ def python_per_s(seconds: float) -> float:
 
 @contextmanager
 def _table() -> Iterator[psycopg.Connection[tuple[object, ...]]]:
-    """A table with the columns, checks and indexes of the events."""
+    """Create a table with the same columns, constraints and indexes as `events`."""
     with fresh_database() as dsn, psycopg.connect(dsn, autocommit=True) as connection:
         connection.execute("CREATE TABLE ceiling (LIKE events INCLUDING ALL)")
         yield connection

@@ -1,7 +1,8 @@
-"""`python -m benchmarks.check`: whether something has become slow that must not. Exits with 1 if a bound is crossed.
+"""Performance regression check. Exits with status 1 if a ratio exceeds its limit.
 
-Only ratios of the same minute are looked at, most of them of processor time, because the machine may be slow and busy; the best of two
-interleaved rounds counts, and the bounds are wide. `--spoil` lets every new event of the older store look through thousands of others, to see the guard bark.
+The machine may be slow or busy, so the check compares measurements from the same run, mostly of CPU time. It uses the
+best of two interleaved rounds and generous limits. `--spoil` verifies the check itself by making every insert into the
+preloaded database scan thousands of events.
 """
 
 import argparse
@@ -13,72 +14,75 @@ from dataclasses import dataclass
 import psycopg
 
 from benchmarks.ceilings import commits
-from benchmarks.flow import Case, Figures, carry, fresh_database, measure
+from benchmarks.flow import Case, Figures, fresh_database, measure, process_orders
 from benchmarks.machine import describe
-from benchmarks.older import FREE, old_store
-from benchmarks.waiting import serve_all
+from benchmarks.older import NEXT_ORDER_NUMBER, preloaded_database
+from benchmarks.waiting import measure_backorders
 
 ROUNDS = 2
 ORDERS = 400
-OLDER = 60_000
+PRELOADED_EVENTS = 60_000
 COMMITS_S = 2.0
-SPOIL = """
-    CREATE FUNCTION look_back() RETURNS trigger LANGUAGE plpgsql AS $$
+SLOW_TRIGGER = """
+    CREATE FUNCTION scan_events() RETURNS trigger LANGUAGE plpgsql AS $$
     BEGIN PERFORM count(data) FROM (SELECT data FROM events LIMIT 5000) AS older; RETURN NEW; END $$;
-    CREATE TRIGGER look_back BEFORE INSERT ON events FOR EACH ROW EXECUTE FUNCTION look_back()"""
+    CREATE TRIGGER scan_events BEFORE INSERT ON events FOR EACH ROW EXECUTE FUNCTION scan_events()"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Guard:
-    """`value` may be `bound` at most."""
+class Ratio:
+    """A measured ratio and its upper bound."""
 
     name: str
     value: float
     bound: float
 
 
-def guards(*, spoil: bool) -> list[Guard]:
+def measure_ratios(*, spoil: bool) -> list[Ratio]:
     case = Case(name="", orders=ORDERS)
-    new, old = list[Figures](), list[Figures]()
-    with old_store(OLDER) as store:
+    empty, preloaded = list[Figures](), list[Figures]()
+    with preloaded_database(PRELOADED_EVENTS) as store:
         if spoil:
             with psycopg.connect(store) as connection:
-                connection.execute(SPOIL)
+                connection.execute(SLOW_TRIGGER)
         for number in range(ROUNDS):
-            new.append(measure(case))
-            old.append(carry(store, case, FREE + number * ORDERS))
-    cost, a_commit, served = _cost(new), commits(COMMITS_S)[1], serve_all(case)
-    times = max(one.flow_per_s for one in new) / max(one.flow_per_s for one in old)
+            empty.append(measure(case))
+            preloaded.append(process_orders(store, case, NEXT_ORDER_NUMBER + number * ORDERS))
+    cost, commit_us, backorders = _cost(empty), commits(COMMITS_S)[1], measure_backorders(case)
+    slowdown = max(result.flow_per_s for result in empty) / max(result.flow_per_s for result in preloaded)
     return [
-        Guard(name=f"processor time of an order, {OLDER:,} older events / none", value=_cost(old) / cost, bound=1.5),
-        Guard(name="the same in time that passes", value=times, bound=2.5),
-        Guard(
-            name="processor time of an order that has waited for goods / new",
-            value=sum(served.cost_us) / cost,
+        Ratio(
+            name=f"CPU time per order, {PRELOADED_EVENTS:,} preloaded events / none",
+            value=_cost(preloaded) / cost,
             bound=1.5,
         ),
-        Guard(name="processor time of an order / of a commit of one row", value=cost / a_commit, bound=25),
+        Ratio(name=f"elapsed time, {PRELOADED_EVENTS:,} preloaded events / none", value=slowdown, bound=2.5),
+        Ratio(
+            name="CPU time per order, backorder / new order",
+            value=sum(backorders.cost_us) / cost,
+            bound=1.5,
+        ),
+        Ratio(name="CPU time per order / per single-row commit", value=cost / commit_us, bound=25),
     ]
 
 
-def _cost(found: list[Figures]) -> float:
-    return min(one.worker_us + one.postgres_us for one in found)
+def _cost(results: list[Figures]) -> float:
+    return min(result.worker_us + result.postgres_us for result in results)
 
 
 def main() -> None:
-    """Measure, print, and judge."""
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that the servers end, too
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # run cleanup, which stops the servers
     parser = argparse.ArgumentParser(prog="python -m benchmarks.check", description=__doc__)
-    parser.add_argument("--spoil", action="store_true", help="make the older store slow: the check must fail")
+    parser.add_argument("--spoil", action="store_true", help="inject a regression; the check must then fail")
     options, started = parser.parse_args(), time.monotonic()
     with fresh_database() as dsn:
         sys.stdout.write("".join(f"{line}\n" for line in describe(dsn)))
-    found = guards(spoil=options.spoil)
-    for guard in found:
-        verdict = "ok" if guard.value <= guard.bound else "TOO SLOW"
-        sys.stdout.write(f"{guard.name:66}{guard.value:>7.2f}  at most {guard.bound:>4}  {verdict}\n")
+    results = measure_ratios(spoil=options.spoil)
+    for ratio in results:
+        status = "ok" if ratio.value <= ratio.bound else "TOO SLOW"
+        sys.stdout.write(f"{ratio.name:66}{ratio.value:>7.2f}  at most {ratio.bound:>4}  {status}\n")
     sys.stdout.write(f"took {time.monotonic() - started:.0f} s\n")
-    sys.exit(any(guard.value > guard.bound for guard in found))
+    sys.exit(any(ratio.value > ratio.bound for ratio in results))
 
 
 if __name__ == "__main__":

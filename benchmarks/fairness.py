@@ -1,7 +1,7 @@
-"""Whether every order was carried to its end once, in the right order of its events, and none waited much longer than those around it.
+"""Check from the event log that every order completed once and in sequence, and measure scheduling fairness.
 
-All of it is read from the events. Fairness is said in three figures: Jain's index of the times from acceptance to close (1: all alike),
-the slowest in terms of the median, and overtaking: how many orders that came later were closed before the most overtaken one.
+Fairness has three metrics: Jain's index of the times from acceptance to close (1 means all equal), the slowest time as
+a multiple of the median, and the largest number of later orders that closed before any one order.
 """
 
 from bisect import bisect_left, insort
@@ -29,7 +29,7 @@ TIMES = """
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Fairness:
-    """`jain`, `slowest` (in medians) and `overtaken` (orders) of one run; `median_s` from acceptance to close."""
+    """Fairness metrics of one run. `median_s` is the median time from acceptance to close."""
 
     jain: float
     slowest: float
@@ -37,20 +37,20 @@ class Fairness:
     median_s: float
 
 
-def check_order(dsn: str, orders: int) -> None:
-    """Raises `AssertionError` unless each order was placed once, first, and closed once, last, with no version out of its place."""
+def check_event_order(dsn: str, orders: int) -> None:
+    """Assert that each order starts with its only OrderPlaced, ends with its only OrderClosed, and is in sequence."""
     with psycopg.connect(dsn) as connection:
-        found = connection.execute(ORDERS).fetchall()
+        rows = connection.execute(ORDERS).fetchall()
         misplaced = connection.execute(OUT_OF_ORDER).fetchone()
-    assert misplaced == (0,), f"{misplaced} events stand out of their order"
-    assert len(found) == orders, f"{len(found)} of {orders} orders are there"
-    for order_id, types in found:
+    assert misplaced == (0,), f"{misplaced} events are out of sequence"
+    assert len(rows) == orders, f"{len(rows)} of {orders} orders are stored"
+    for order_id, types in rows:
         ends = (types[0], types[-1], types.count("OrderPlaced"), types.count("OrderClosed"))
         assert ends == ("OrderPlaced", "OrderClosed", 1, 1), f"{order_id}: {types}"
 
 
 def measure_fairness(dsn: str) -> Fairness:
-    """Of all orders that were closed."""
+    """Compute the fairness metrics over all closed orders."""
     with psycopg.connect(dsn) as connection:
         rows = connection.execute(TIMES).fetchall()
     times = [float(seconds) for seconds, _ in rows]
@@ -67,10 +67,10 @@ def jain(values: Sequence[float]) -> float:
 
 
 def most_overtaken(closed: Sequence[int]) -> int:
-    """`closed`: where each order was closed, in the order of their arrival. First come, first served is 0."""
+    """Return the most times any order was overtaken (0 for FIFO), given the close positions in arrival order."""
     later: list[int] = []
-    most = 0
+    maximum = 0
     for position in reversed(closed):
-        most = max(most, bisect_left(later, position))
+        maximum = max(maximum, bisect_left(later, position))
         insort(later, position)
-    return most
+    return maximum

@@ -1,4 +1,4 @@
-"""Figures of several rounds, as a table for people, as JSON for programs, and as the table of `docs/reference/benchmarks.md`."""
+"""Aggregate benchmark rounds and format them for the terminal or for `docs/reference/benchmarks.md`."""
 
 import re
 from collections.abc import Iterable, Sequence
@@ -7,12 +7,12 @@ from pathlib import Path
 from statistics import median
 
 PAGE = Path(__file__).parent.parent / "docs/reference/benchmarks.md"
-PLACE = re.compile(r"(?<=<!-- figures -->\n).*(?=<!-- end of the figures -->)", re.DOTALL)
+RESULTS_SECTION = re.compile(r"(?<=<!-- figures -->\n).*(?=<!-- end of the figures -->)", re.DOTALL)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Figure:
-    """What one round came to. `cost_us`: processor time an order, of the workers and of PostgreSQL."""
+    """One measurement from one round. `cost_us` is the CPU time per order of the workers and of PostgreSQL."""
 
     name: str
     value: float
@@ -22,7 +22,7 @@ class Figure:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Row:
-    """The medians of a figure, each by itself, and what they were taken from."""
+    """The medians of one measurement, computed per field, and its value in each round."""
 
     name: str
     unit: str
@@ -33,7 +33,7 @@ class Row:
 
     @property
     def spread(self) -> str:
-        return f"{_short(min(self.rounds))} - {_short(max(self.rounds))}"
+        return f"{_format_number(min(self.rounds))} - {_format_number(max(self.rounds))}"
 
     @property
     def cost(self) -> str:
@@ -42,34 +42,38 @@ class Row:
         return f"{self.worker_us / 1000:.2f} + {self.postgres_us / 1000:.2f} ms"
 
 
-def rows(found: Iterable[Figure]) -> list[Row]:
-    """In the order in which the figures were first seen."""
+def rows(results: Iterable[Figure]) -> list[Row]:
+    """Aggregate figures by name, in order of first appearance."""
     by_name: dict[str, list[Figure]] = {}
-    for figure in found:
+    for figure in results:
         by_name.setdefault(figure.name, []).append(figure)
     return [_row(figures) for figures in by_name.values()]
 
 
-def text(found: Sequence[Row]) -> str:
-    width = max((len(row.name) for row in found), default=0)
-    lines = [f"{'':{width}}{'median':>10} {'':14}{'rounds':18}worker + PostgreSQL an order"]
-    lines += [f"{row.name:{width}}{_short(row.value):>10} {row.unit:14}{row.spread:18}{row.cost}" for row in found]
+def text(results: Sequence[Row]) -> str:
+    width = max((len(row.name) for row in results), default=0)
+    lines = [f"{'':{width}}{'median':>10} {'':14}{'rounds':18}worker + PostgreSQL per order"]
+    lines += [
+        f"{row.name:{width}}{_format_number(row.value):>10} {row.unit:14}{row.spread:18}{row.cost}" for row in results
+    ]
     return "".join(f"{line.rstrip()}\n" for line in lines)
 
 
-def renewed(page: str, machine: Sequence[str], found: Sequence[Row]) -> str:
-    """The page with these figures in the place of those that are there."""
+def renewed(page: str, machine: Sequence[str], results: Sequence[Row]) -> str:
+    """Return the page with its results table replaced."""
     lines = [
         "```text",
         *machine,
         "```",
         "",
-        "| | median | | lowest - highest | processor time an order |",
+        "| | median | | lowest - highest | CPU time per order |",
         "|---|--:|---|---|--:|",
     ]
-    lines += [f"| {row.name} | {_short(row.value)} | {row.unit} | {row.spread} | {row.cost} |" for row in found]
-    new, count = PLACE.subn(lambda _: "\n" + "\n".join(lines) + "\n\n", page)
-    assert count == 1, "the page has no place for the figures"
+    lines += [
+        f"| {row.name} | {_format_number(row.value)} | {row.unit} | {row.spread} | {row.cost} |" for row in results
+    ]
+    new, count = RESULTS_SECTION.subn(lambda _: "\n" + "\n".join(lines) + "\n\n", page)
+    assert count == 1, "the page lacks the <!-- figures --> and <!-- end of the figures --> markers"
     return new
 
 
@@ -85,5 +89,5 @@ def _row(figures: Sequence[Figure]) -> Row:
     )
 
 
-def _short(value: float) -> str:
+def _format_number(value: float) -> str:
     return f"{value:,.0f}" if value >= 100 else f"{value:.3g}"

@@ -1,6 +1,7 @@
-"""`python -m benchmarks.first_release [--rounds N]`: the first release and this one, in turn in the same minutes, as ratios.
+"""Compare the throughput of this checkout with the first release, in alternating runs.
 
-That release comes from the history of this repository, and runs with the libraries of today. Each measures itself by its own benchmarks.
+The first release is extracted from the Git history and runs with the current dependencies. Each release runs its own
+benchmark code.
 """
 
 import argparse
@@ -18,7 +19,8 @@ from statistics import median
 from benchmarks.submission import order_lines
 from tests.upgrade.former import FIRST_RELEASE, unpack
 
-HERE = Path(__file__).parents[1]
+ROOT = Path(__file__).parents[1]
+# These scripts run in both releases, so the benchmark names that they import must not change.
 FLOW = """
 import json, sys
 from benchmarks.flow import Case, measure
@@ -29,7 +31,8 @@ import os, subprocess, sys
 import psycopg
 from benchmarks.flow import fresh_database
 with fresh_database() as dsn:
-    subprocess.run([sys.executable, "-m", sys.argv[1], "submit", sys.argv[2]], env={**os.environ, "DATABASE_URL": dsn}, check=True, capture_output=True)
+    command = [sys.executable, "-m", sys.argv[1], "submit", sys.argv[2]]
+    subprocess.run(command, env={**os.environ, "DATABASE_URL": dsn}, check=True, capture_output=True)
     with psycopg.connect(dsn) as connection:
         span = "extract(epoch FROM max(recorded_at) - min(recorded_at))::float"
         print(connection.execute(f"SELECT count(*) / {span} FROM events WHERE type = 'OrderPlaced'").fetchone()[0])
@@ -47,39 +50,41 @@ with fresh_database() as template:
 
 
 class Release:
-    """A checkout that can be asked for its figures. `module` is the program."""
+    """A checkout to benchmark. `module` is its command-line entry point."""
 
-    def __init__(self, folder: Path, module: str) -> None:
-        self._folder = folder
+    def __init__(self, directory: Path, module: str) -> None:
+        self._directory = directory
         self.module = module
 
-    def measured(self, code: str, *arguments: str) -> float:
-        """What the code printed last."""
-        environment = {**os.environ, "PYTHONPATH": str(self._folder)}
+    def measure(self, code: str, *arguments: str) -> float:
+        """Run the code in this checkout and return the last number it prints."""
+        environment = {**os.environ, "PYTHONPATH": str(self._directory)}
         command = [sys.executable, "-c", code, *arguments]
-        done = subprocess.run(command, cwd=self._folder, env=environment, stdout=subprocess.PIPE, check=True, text=True)
-        return float(done.stdout.split()[-1])
+        process = subprocess.run(
+            command, cwd=self._directory, env=environment, stdout=subprocess.PIPE, check=True, text=True
+        )
+        return float(process.stdout.split()[-1])
 
 
 @contextmanager
 def first_release() -> Iterator[Release]:
-    """From the history."""
-    with tempfile.TemporaryDirectory(prefix="ow-first-") as folder:
-        unpack(FIRST_RELEASE, Path(folder))
-        yield Release(Path(folder), "workers")
+    """Extract the first release into a temporary directory."""
+    with tempfile.TemporaryDirectory(prefix="ow-first-") as directory:
+        unpack(FIRST_RELEASE, Path(directory))
+        yield Release(Path(directory), "workers")
 
 
 def figures(release: Release, orders: int, file: Path, workers: int) -> Iterator[tuple[str, float]]:
-    """With gateways in their processes, only one worker of the first release finishes."""
+    """Yield each benchmark's result. With in-process gateways, the first release only finishes with one worker."""
     cases: Mapping[str, Mapping[str, int]] = {
-        "whole flow, gateways in the process, orders/s": {"orders": orders, "workers": workers},
-        "whole flow, HTTP simulator at 0 ms, 2 workers, orders/s": {
+        "end to end, in-process gateways, orders/s": {"orders": orders, "workers": workers},
+        "end to end, HTTP simulator at 0 ms, 2 workers, orders/s": {
             "orders": orders,
             "workers": 2,
             "latency_ms": 0,
             "threads": 64,
         },
-        "whole flow, HTTP simulator at 50 ms, 2 workers, orders/s": {
+        "end to end, HTTP simulator at 50 ms, 2 workers, orders/s": {
             "orders": orders,
             "workers": 2,
             "latency_ms": 50,
@@ -87,30 +92,29 @@ def figures(release: Release, orders: int, file: Path, workers: int) -> Iterator
         },
     }
     for name, case in cases.items():
-        yield name, release.measured(FLOW, json.dumps(case))
-    yield "`orderwright submit` of a file, orders/s", release.measured(SUBMISSION, release.module, str(file))
-    yield "read models catching up, 1 projector, events/s", release.measured(READ_MODELS, str(20 * orders))
+        yield name, release.measure(FLOW, json.dumps(case))
+    yield "`orderwright submit` of a file, orders/s", release.measure(SUBMISSION, release.module, str(file))
+    yield "read models catching up, 1 projector, events/s", release.measure(READ_MODELS, str(20 * orders))
 
 
 def main() -> None:
-    """Measure and print."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.first_release", description=__doc__)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--orders", type=int, default=3000, help="of a whole flow")
+    parser.add_argument("--orders", type=int, default=3000, help="base number of orders per end-to-end run")
     options = parser.parse_args()
-    found: dict[str, list[tuple[float, float]]] = defaultdict(list)
-    with first_release() as first, tempfile.TemporaryDirectory(prefix="ow-bench-") as folder:
-        file = Path(folder, "orders.jsonl")
+    results: dict[str, list[tuple[float, float]]] = defaultdict(list)
+    with first_release() as first, tempfile.TemporaryDirectory(prefix="ow-bench-") as directory:
+        file = Path(directory, "orders.jsonl")
         file.write_text("".join(order_lines(5 * options.orders)), encoding="utf-8")
         for _ in range(options.rounds):
             before = figures(first, options.orders, file, workers=1)
-            after = figures(Release(HERE, "orderwright"), options.orders, file, workers=2)
-            for (name, then), (_, now) in zip(before, after, strict=True):
-                found[name].append((then, now))
-                sys.stderr.write(f"{name}: {then:.0f} and {now:.0f}\n")
-    for name, pairs in found.items():
-        then, now, times = (median(some) for some in zip(*[(a, b, b / a) for a, b in pairs], strict=True))
-        sys.stdout.write(f"{name:58}{then:>8,.0f}{now:>8,.0f}{times:>7.2f} times\n")
+            after = figures(Release(ROOT, "orderwright"), options.orders, file, workers=2)
+            for (name, old), (_, new) in zip(before, after, strict=True):
+                results[name].append((old, new))
+                sys.stderr.write(f"{name}: {old:.0f} and {new:.0f}\n")
+    for name, pairs in results.items():
+        old, new, speedup = (median(column) for column in zip(*[(a, b, b / a) for a, b in pairs], strict=True))
+        sys.stdout.write(f"{name:58}{old:>8,.0f}{new:>8,.0f}{speedup:>7.2f} times\n")
 
 
 if __name__ == "__main__":

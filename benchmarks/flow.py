@@ -1,7 +1,7 @@
-"""The whole flow: orders accepted, then carried by real worker processes from acceptance to close.
+"""End-to-end throughput benchmark: real worker processes take accepted orders through to close.
 
-The clock runs from the first wake-up to the last `OrderClosed`. Every order has one line; everything is in stock. The processors' time is
-that of the workers and of PostgreSQL: it holds where others use the machine, too.
+Timing runs from the first wake-up to the last `OrderClosed`. Every order has one line, which is in stock. CPU time
+covers only the workers and PostgreSQL, so it remains meaningful on a shared machine.
 """
 
 import os
@@ -18,7 +18,7 @@ from typing import Any, LiteralString
 
 import psycopg
 
-from benchmarks.processors import Meter, peak_mb, postmaster_of
+from benchmarks.processors import CpuMeter, peak_mb, postmaster_of
 from orderwright.application.ports.encryption import unsealed
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.settings.model import load
@@ -40,10 +40,10 @@ from orderwright.infrastructure.postgres.store import PostgresStore
 SKUS = 50
 CUSTOMERS = 1000
 ADDRESS = Address(name="Ada Example", street="Main Street 1", city="Berlin", country="DE", postal_code="10115")
-PATIENCE_S = 900.0
-HOLD = "UPDATE step_runs SET due_at = 'infinity', wake_at = 'infinity'"
-LET_GO = "UPDATE step_runs SET due_at = clock_timestamp(), wake_at = clock_timestamp()"
-SINCE = """
+TIMEOUT_S = 900.0
+POSTPONE_RUNS = "UPDATE step_runs SET due_at = 'infinity', wake_at = 'infinity'"
+RELEASE_RUNS = "UPDATE step_runs SET due_at = clock_timestamp(), wake_at = clock_timestamp()"
+EVENT_STATS = """
     SELECT count(*), count(*) FILTER (WHERE type = 'OrderClosed'),
         extract(epoch FROM min(recorded_at) FILTER (WHERE type = 'FulfillmentPlanned') - %(began)s)::float
     FROM events WHERE position > %(position)s"""
@@ -51,7 +51,11 @@ SINCE = """
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Case:
-    """One row: how many orders, which outside world, how many workers with how many call threads (0: on the spot); and whether people are sealed."""
+    """The parameters of one benchmark run.
+
+    `latency_ms` is the HTTP simulator's latency, or None for in-process gateways. `threads` is the number of concurrent
+    calls, or 0 for inline calls. `encrypted` controls the encryption of personal data.
+    """
 
     name: str
     orders: int
@@ -60,12 +64,12 @@ class Case:
     threads: int = 0
     batch: int = 200
     broker_url: str = "pgmq://"
-    sealed: bool = True
+    encrypted: bool = True
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Figures:
-    """What a case came to. `planned_s`: from the wake-up to the first planned order; `worker_mb`: a worker's largest size."""
+    """The results of one run. `planned_s` is the time to the first planned order; `worker_mb` is peak worker memory."""
 
     intake_per_s: float
     flow_per_s: float
@@ -78,8 +82,8 @@ class Figures:
 
 @contextmanager
 def fresh_database() -> Iterator[str]:
-    """A durable server of its own in a temporary folder."""
-    with tempfile.TemporaryDirectory(prefix="ow-bench-") as folder, EmbeddedPostgres(Path(folder)) as server:
+    """Start a durable, migrated PostgreSQL server in a temporary directory and yield its DSN."""
+    with tempfile.TemporaryDirectory(prefix="ow-bench-") as directory, EmbeddedPostgres(Path(directory)) as server:
         migrate.up(server.dsn)
         yield server.dsn
 
@@ -89,33 +93,33 @@ def measure(case: Case) -> Figures:
     with fresh_database() as dsn:
         with Runtime(load({"database_url": dsn}, environment={})[0]) as runtime:
             _stock_up(runtime.storage.store())
-        return carry(dsn, case)
+        return process_orders(dsn, case)
 
 
-def carry(dsn: str, case: Case, first: int = 0) -> Figures:
-    """Run one case in this store, where the goods are there and no order has a number from `first` on."""
+def process_orders(dsn: str, case: Case, first: int = 0) -> Figures:
+    """Run one case on a database that has stock and no orders numbered `first` or higher."""
     numbers = range(first, first + case.orders)
     with ExitStack() as stack:
-        told = {"database_url": dsn, "broker_url": case.broker_url}
-        runtime = stack.enter_context(Runtime(load(told, environment={})[0]))
-        watch = stack.enter_context(psycopg.connect(dsn, autocommit=True))
-        intake_s = _accept_all(runtime.storage.store(), numbers, sealed=case.sealed)
-        # A worker takes what is due, woken or not: the first one would begin before the others are there.
-        watch.execute(HOLD)
-        watch.execute("VACUUM step_runs")
+        flags = {"database_url": dsn, "broker_url": case.broker_url}
+        runtime = stack.enter_context(Runtime(load(flags, environment={})[0]))
+        monitor = stack.enter_context(psycopg.connect(dsn, autocommit=True))
+        intake_s = _accept_all(runtime.storage.store(), numbers, encrypted=case.encrypted)
+        # Workers claim due runs even without a wake-up, so postpone the runs until all workers have started.
+        monitor.execute(POSTPONE_RUNS)
+        monitor.execute("VACUUM step_runs")
         gateway = stack.enter_context(_simulator(case.latency_ms)) if case.latency_ms is not None else ""
         workers = [stack.enter_context(_worker(dsn, gateway, case)) for _ in range(case.workers)]
         pids = [worker.pid for worker in workers]
-        position, began = _row(watch, "SELECT max(position), clock_timestamp() FROM events")
-        meter = Meter({"workers": pids, "postgres": [postmaster_of(dsn)]})
+        position, began = _row(monitor, "SELECT max(position), clock_timestamp() FROM events")
+        meter = CpuMeter({"workers": pids, "postgres": [postmaster_of(dsn)]})
         started = time.monotonic()
-        watch.execute(LET_GO)
+        monitor.execute(RELEASE_RUNS)
         runtime.messaging.wake_ups().announce(("risk", _order_id(number)) for number in numbers)
-        _wait_until_done(watch)
+        _wait_until_done(monitor)
         flow_s, used = time.monotonic() - started, meter.used()
         worker_mb = max(map(peak_mb, pids))
-        events, closed, planned_s = _row(watch, SINCE, {"position": position, "began": began})
-    assert closed == case.orders, f"{closed} of {case.orders} orders are closed, and nothing is left to do"
+        events, closed, planned_s = _row(monitor, EVENT_STATS, {"position": position, "began": began})
+    assert closed == case.orders, f"{closed} of {case.orders} orders are closed, but the job queue is empty"
     return Figures(
         intake_per_s=case.orders / intake_s,
         flow_per_s=case.orders / flow_s,
@@ -133,17 +137,17 @@ def _order_id(number: int) -> str:
 
 @cache
 def _keys(store: PostgresStore) -> Sequence[PersonKey]:
-    """Those of all customers."""
-    safe = EnvelopeKeyStore(store.person_keys, MasterKeys([]))
-    return safe.keys_of([CustomerIdentity(customer_id=f"C{number}") for number in range(CUSTOMERS)])
+    """Return the encryption keys of all customers."""
+    key_store = EnvelopeKeyStore(store.person_keys, MasterKeys([]))
+    return key_store.keys_of([CustomerIdentity(customer_id=f"C{number}") for number in range(CUSTOMERS)])
 
 
-def _placed(number: int, store: PostgresStore, *, sealed: bool) -> OrderPlaced:
+def _placed(number: int, store: PostgresStore, *, encrypted: bool) -> OrderPlaced:
     key, person = _keys(store)[number % CUSTOMERS], Person(customer_id=f"C{number % CUSTOMERS}", ship_to=ADDRESS)
     return OrderPlaced(
         order_id=_order_id(number),
         customer=key.owner,
-        person=key.seal_person(person) if sealed else unsealed(person),
+        person=key.seal_person(person) if encrypted else unsealed(person),
         country=ADDRESS.country,
         lines=(OrderLine(number=1, sku=f"SKU{number % SKUS}", quantity=2, amount=4_990),),
         shipping=Money(amount=490, currency="EUR"),
@@ -156,31 +160,31 @@ def _placed(number: int, store: PostgresStore, *, sealed: bool) -> OrderPlaced:
 
 
 def _accept(store: PostgresStore, count: int) -> float:
-    """Stock and orders; returns the seconds that the orders took."""
+    """Add stock and orders. Return the seconds taken to store the orders."""
     _stock_up(store)
     return _accept_all(store, range(count))
 
 
 def _stock_up(store: PostgresStore) -> None:
     at = store.now()
-    units = []
+    requests = []
     for number in range(SKUS):
         stream = processes.stock_stream("MAIN", f"SKU{number}")
         event = stocks.StockReceived(quantity=10_000_000, delivery="bench", at=at)
         meta = Meta(command_id=f"receive:{number}")
-        units.append(AppendRequest(lock=stream, expected={stream: 0}, events=[(stream, event)], meta=meta))
-    store.append(units)
+        requests.append(AppendRequest(lock=stream, expected={stream: 0}, events=[(stream, event)], meta=meta))
+    store.append(requests)
 
 
-def _accept_all(store: PostgresStore, numbers: Sequence[int], *, sealed: bool = True) -> float:
+def _accept_all(store: PostgresStore, numbers: Sequence[int], *, encrypted: bool = True) -> float:
     started = time.monotonic()
     for first in range(0, len(numbers), 500):
-        store.append([_place(number, store, sealed=sealed) for number in numbers[first : first + 500]])
+        store.append([_place(number, store, encrypted=encrypted) for number in numbers[first : first + 500]])
     return time.monotonic() - started
 
 
-def _place(number: int, store: PostgresStore, *, sealed: bool = True) -> AppendRequest:
-    placed = _placed(number, store, sealed=sealed)
+def _place(number: int, store: PostgresStore, *, encrypted: bool = True) -> AppendRequest:
+    placed = _placed(number, store, encrypted=encrypted)
     stream = processes.order_stream(placed.order_id)
     events: Sequence[orders.OrderEvent] = [placed]
     view = processes.extend(OrderView(order_id=placed.order_id), stream, events)
@@ -211,7 +215,7 @@ def _worker(dsn: str, gateway: str, case: Case) -> Iterator[subprocess.Popen[str
         process.communicate()
 
 
-def _end(worker: subprocess.Popen[str]) -> float:
+def _stop_worker(worker: subprocess.Popen[str]) -> float:
     worker.terminate()
     assert worker.stdout is not None
     used = float(worker.stdout.readline())
@@ -221,11 +225,11 @@ def _end(worker: subprocess.Popen[str]) -> float:
 
 @contextmanager
 def _simulator(latency_ms: int) -> Iterator[str]:
-    with tempfile.TemporaryDirectory(prefix="ow-bench-") as folder:
-        port_file = Path(folder) / "port"
+    with tempfile.TemporaryDirectory(prefix="ow-bench-") as directory:
+        port_file = Path(directory) / "port"
         options = [
             "--ledger",
-            f"{folder}/ledger.sqlite",
+            f"{directory}/ledger.sqlite",
             "--port-file",
             str(port_file),
             "--latency-ms",
@@ -248,10 +252,10 @@ def _simulator(latency_ms: int) -> Iterator[str]:
 
 
 def _wait_until_done(connection: psycopg.Connection[tuple[Any, ...]]) -> None:
-    """Until nothing is left on the work list. That is cheap to ask, however many events there are."""
-    deadline = time.monotonic() + PATIENCE_S
+    """Wait until the job queue is empty. The cost of this query does not depend on the number of events."""
+    deadline = time.monotonic() + TIMEOUT_S
     while _row(connection, "SELECT EXISTS (SELECT FROM step_runs)")[0]:
-        assert time.monotonic() < deadline, "there is work left"
+        assert time.monotonic() < deadline, "timed out waiting for the job queue to drain"
         time.sleep(0.02)
 
 
@@ -264,9 +268,9 @@ def _row(
 
 
 def _wait_until_closed(dsn: str, count: int) -> int:
-    """Returns how many events there are when all orders are closed."""
+    """Wait until all orders are closed, and return the number of events."""
     with psycopg.connect(dsn, autocommit=True) as connection:
         _wait_until_done(connection)
         closed, events = _row(connection, "SELECT count(*) FILTER (WHERE type = 'OrderClosed'), count(*) FROM events")
-    assert closed == count, f"{closed} of {count} orders are closed, and nothing is left to do"
+    assert closed == count, f"{closed} of {count} orders are closed, but the job queue is empty"
     return int(events)

@@ -1,6 +1,6 @@
-"""How long one order takes where nothing is in its way: orders come in one by one, and the time runs from accepted to handed over.
+"""Measure order latency under light load, from acceptance to handover to the carrier.
 
-The outside world is the HTTP simulator, which answers at once.
+Orders arrive one at a time. The external services are the HTTP simulator with no added latency.
 """
 
 import time
@@ -14,7 +14,7 @@ from orderwright.application.settings.model import load
 from orderwright.entrypoints.bootstrap import Runtime
 
 RATE = 5.0
-WARM = 10  # the first orders of a worker that has just started are not counted
+WARMUP_ORDERS = 10  # the first orders of a worker that has just started are not counted
 TIMES = """
     SELECT extract(epoch FROM h.recorded_at - p.recorded_at)::float * 1000
     FROM events p JOIN events h ON h.stream = replace(p.stream, 'order-', 'fulfillment-') || '+1' AND h.type = 'HandedOver'
@@ -22,7 +22,7 @@ TIMES = """
 
 
 def times_ms(orders: int) -> tuple[float, float]:
-    """p50 and p99, at RATE orders a second."""
+    """Return the p50 and p99 latency at RATE orders per second."""
     with ExitStack() as stack:
         dsn = stack.enter_context(fresh_database())
         runtime = stack.enter_context(Runtime(load({"database_url": dsn}, environment={})[0]))
@@ -31,13 +31,13 @@ def times_ms(orders: int) -> tuple[float, float]:
         gateway = stack.enter_context(_simulator(0))
         stack.enter_context(_worker(dsn, gateway, Case(name="", orders=orders, threads=16)))
         started = time.monotonic()
-        for number in range(WARM + orders):
+        for number in range(WARMUP_ORDERS + orders):
             time.sleep(max(0.0, started + number / RATE - time.monotonic()))
             store.append([_place(number, store)])
             wake_ups.announce([("risk", _order_id(number))])
         connection = stack.enter_context(psycopg.connect(dsn, autocommit=True))
         _wait_until_done(connection)
-        taken = [float(row[0]) for row in connection.execute(TIMES)][WARM:]
-    assert len(taken) == orders, f"{len(taken)} of {orders} orders were handed over"
-    percentiles = quantiles(taken, n=100, method="inclusive")
+        latencies = [float(row[0]) for row in connection.execute(TIMES)][WARMUP_ORDERS:]
+    assert len(latencies) == orders, f"{len(latencies)} of {orders} orders were handed over"
+    percentiles = quantiles(latencies, n=100, method="inclusive")
     return percentiles[49], percentiles[98]

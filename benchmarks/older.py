@@ -1,17 +1,17 @@
-"""A store with a past: real orders, written many times over under other names, and one article that a tenth of all events are about."""
+"""Build a database with a large event history by copying completed orders. One SKU gets a tenth of all events."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 import psycopg
 
-from benchmarks.flow import Case, _stock_up, carry, fresh_database
+from benchmarks.flow import Case, _stock_up, fresh_database, process_orders
 from orderwright.application.settings.model import load
 from orderwright.entrypoints.bootstrap import Runtime
 
-SEEDS = 200  # orders that were really carried, and are then copied
-FREE = 2 * SEEDS  # the next number of an order
-ARTICLE = "stock-MAIN+SKU0"
+TEMPLATE_ORDERS = 200  # orders that are processed normally and then copied
+NEXT_ORDER_NUMBER = 2 * TEMPLATE_ORDERS  # the first unused order number
+HOT_STOCK_STREAM = "stock-MAIN+SKU0"
 COPY_ORDERS = """
     INSERT INTO events (stream, version, type, schema, data, meta)
     SELECT regexp_replace(e.stream, '-', '-' || c || '.'), e.version, e.type, e.schema, e.data, e.meta
@@ -19,38 +19,38 @@ COPY_ORDERS = """
     WHERE e.position <= %(last)s AND e.stream NOT LIKE 'stock-%%'
     ORDER BY c, e.position"""
 COPY_COMMANDS = "INSERT INTO commands (id) SELECT c || '.' || id FROM generate_series(1, %(copies)s) AS c, commands"
-COPY_ARTICLE = """
+COPY_STOCK_EVENTS = """
     INSERT INTO events (stream, version, type, schema, data, meta)
     SELECT e.stream, top.version + 2 * n + (e.type = 'StockShipped')::integer - 1, e.type, e.schema,
         e.data || jsonb_build_object('fulfillment_id', 'old-' || n || '+1'), e.meta
     FROM generate_series(1, %(pairs)s) AS n,
-        (SELECT DISTINCT ON (type) * FROM events WHERE stream = %(article)s AND type IN ('StockAllocated', 'StockShipped')
+        (SELECT DISTINCT ON (type) * FROM events WHERE stream = %(stream)s AND type IN ('StockAllocated', 'StockShipped')
          ORDER BY type, position) AS e,
-        (SELECT max(version) AS version FROM events WHERE stream = %(article)s) AS top
+        (SELECT max(version) AS version FROM events WHERE stream = %(stream)s) AS top
     ORDER BY n, e.type"""
 
 
 @contextmanager
-def old_store(events: int) -> Iterator[str]:
-    """About so many events; the goods are there, and of each stock the snapshot that the workers would have left."""
+def preloaded_database(events: int) -> Iterator[str]:
+    """Yield the DSN of a database with about this many events, available stock and current stock snapshots."""
     with fresh_database() as dsn:
         with Runtime(load({"database_url": dsn}, environment={})[0]) as runtime:
             _stock_up(runtime.storage.store())
-        carry(dsn, Case(name="", orders=SEEDS))
+        process_orders(dsn, Case(name="", orders=TEMPLATE_ORDERS))
         with psycopg.connect(dsn, autocommit=True) as connection:
-            _age(connection, events)
-        carry(dsn, Case(name="", orders=SEEDS), first=SEEDS)
+            _copy_history(connection, events)
+        process_orders(dsn, Case(name="", orders=TEMPLATE_ORDERS), first=TEMPLATE_ORDERS)
         yield dsn
 
 
-def _age(connection: psycopg.Connection[tuple[object, ...]], events: int) -> None:
-    an_order = connection.execute("SELECT count(*) FROM events WHERE stream NOT LIKE 'stock-%'").fetchone()
+def _copy_history(connection: psycopg.Connection[tuple[object, ...]], events: int) -> None:
+    order_events = connection.execute("SELECT count(*) FROM events WHERE stream NOT LIKE 'stock-%'").fetchone()
     last = connection.execute("SELECT max(position) FROM events").fetchone()
-    assert an_order is not None
+    assert order_events is not None
     assert last is not None
-    copies = max(0, events * 9 // 10 // int(str(an_order[0])))
+    copies = max(0, events * 9 // 10 // int(str(order_events[0])))
     connection.execute(COPY_COMMANDS, {"copies": copies})
     connection.execute(COPY_ORDERS, {"copies": copies, "last": last[0]})
-    connection.execute(COPY_ARTICLE, {"pairs": events // 20, "article": ARTICLE})
+    connection.execute(COPY_STOCK_EVENTS, {"pairs": events // 20, "stream": HOT_STOCK_STREAM})
     connection.execute("VACUUM ANALYZE events, commands")
     connection.execute("CHECKPOINT")

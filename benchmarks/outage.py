@@ -1,9 +1,9 @@
-"""`python -m benchmarks.outage`: the payment gateway is down for a minute while orders keep coming in.
+"""Benchmark recovery from a one-minute payment gateway outage while orders keep arriving.
 
-Orders arrive at a steady rate; two workers and a relay carry them over HTTP to the simulator. Then the gateway is gone: either every
-payment operation answers 503, or the whole outside refuses connections. What counts is taken from the simulator's own list of calls
-and from the database: whether anything died, how many attempts are still charged to runs, how many calls got through while the breaker
-was half-open, the gateway's busiest second afterwards beside its normal rate, and how fast the backlog was worked off.
+Two workers and a relay process a steady stream of orders against the HTTP simulator. During the outage, either all
+payment operations return 503 or all services refuse connections. The results come from the simulator's call log and the
+database: dead letters, attempts consumed, calls admitted while the circuit breaker was half-open, the peak call rate
+after the outage relative to normal, and how quickly the backlog drained.
 """
 
 import argparse
@@ -40,14 +40,14 @@ SERVICES = {
 }
 PAYMENT = SERVICES["payment"]
 TICK_S = 0.1
-WARM = 10  # orders before the clock starts, so that everybody is there
-LAG_S = 0.6  # until every process has heard of a change
-PATIENCE_S = 600.0
+WARMUP_ORDERS = 10  # processed before timing starts, so that all processes are running
+LAG_S = 0.6  # time for a circuit breaker change to reach every process
+TIMEOUT_S = 600.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Case:
-    """`rate` orders arrive in a second; the outage begins after `before_s` and lasts `outage_s`."""
+    """Outage parameters. `rate` is in orders per second; the outage starts after `before_s` and lasts `outage_s`."""
 
     kind: Literal["503", "refused"]
     orders: int = 2000
@@ -60,13 +60,13 @@ class Case:
 
     @property
     def service(self) -> str:
-        """What keeps all orders waiting: when nothing answers, that is what an order needs first."""
+        """The service that blocks all orders. If all services are down, it is the first one that an order calls."""
         return "payment" if self.kind == "503" else "risk"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Figures:
-    """What a case came to; ratios are to the rate of a service before the outage."""
+    """The results of one run. Ratios are relative to the service's call rate before the outage."""
 
     kind: str
     dead: int
@@ -83,25 +83,25 @@ class Figures:
     drain_s: float
 
 
-def measure(case: Case, dsn: str, folder: Path) -> Figures:
+def measure(case: Case, dsn: str, directory: Path) -> Figures:
     """Run one case on a migrated, empty database."""
     with ExitStack() as stack:
         settings, _ = load({"database_url": dsn}, environment={})
         runtime = stack.enter_context(Runtime(settings))
         _accept(runtime.storage.store(), 0)
-        simulator = Simulator(folder, case.latency_ms)
+        simulator = Simulator(directory, case.latency_ms)
         stack.callback(simulator.kill)
         environment = _environment(case, dsn, simulator.url)
         for role in [*["worker"] * case.workers, "relay"]:
-            stack.enter_context(_running(role, environment, folder))
-        _place_orders(runtime, 0, WARM)
-        _await_closed(dsn, WARM)
+            stack.enter_context(_running(role, environment, directory))
+        _place_orders(runtime, 0, WARMUP_ORDERS)
+        _await_closed(dsn, WARMUP_ORDERS)
         began = time.time()
-        arrivals = threading.Thread(target=_arrive, args=(runtime, case), daemon=True)
+        arrivals = threading.Thread(target=_submit_steadily, args=(runtime, case), daemon=True)
         arrivals.start()
         _wait(case.before_s)
         down_at = time.time()
-        burnt = _outage(case, simulator, dsn)
+        consumed = _outage(case, simulator, dsn)
         back_at = time.time()
         _await_closed(dsn, case.orders)
         arrivals.join()
@@ -109,31 +109,31 @@ def measure(case: Case, dsn: str, folder: Path) -> Figures:
         transitions = _transitions(dsn)
         dead = _scalar(dsn, "SELECT count(*) FROM dead_letters")
     times = Times(began=began, down=down_at, back=back_at, closed=closed_at)
-    return _figures(case, simulator.ledger, times, transitions, dead=dead, burnt=burnt)
+    return _figures(case, simulator.ledger, times, transitions, dead=dead, consumed=consumed)
 
 
 def _outage(case: Case, simulator: "Simulator", dsn: str) -> int:
-    """The outage itself; returns how many attempts are charged to runs that are waiting when it is about to end."""
+    """Run the outage. Return the failed attempts counted against waiting runs just before it ends."""
     if case.kind == "refused":
         simulator.kill()
     else:
         simulator.behave(faults_of={name: {"unavailable": 1.0} for name in (*PAYMENT, "inquire")})
     _wait(case.outage_s)
-    burnt = _scalar(dsn, "SELECT coalesce(sum(cardinality(failed_at)), 0) FROM step_runs")
+    consumed = _scalar(dsn, "SELECT coalesce(sum(cardinality(failed_at)), 0) FROM step_runs")
     if case.kind == "refused":
         simulator.start()
     else:
         simulator.behave(faults_of={})
-    return burnt
+    return consumed
 
 
-class Seen:
-    """The simulator's list of calls to one service, by its clock."""
+class CallLog:
+    """The calls that one simulated service received, with the simulator's timestamps."""
 
     def __init__(self, ledger: Path, service: str) -> None:
         operations = SERVICES[service]
-        with closing(sqlite3.connect(f"file:{ledger}?mode=ro", uri=True)) as books:
-            rows = books.execute("SELECT at, operation, subject FROM calls").fetchall()
+        with closing(sqlite3.connect(f"file:{ledger}?mode=ro", uri=True)) as connection:
+            rows = connection.execute("SELECT at, operation, subject FROM calls").fetchall()
         keys = {key for _, operation, key in rows if operation in operations}
         self.calls = sorted(
             (at / 1000, key)
@@ -145,62 +145,62 @@ class Seen:
         return [key for at, key in self.calls if begin <= at < end]
 
     def busiest_second(self, begin: float, end: float) -> int:
-        """Of any second, not only of those that begin with a whole number."""
+        """Return the most calls in any sliding one-second window."""
         times = [at for at, _ in self.calls if begin <= at < end]
         return max((bisect_left(times, at + 1.0) - number for number, at in enumerate(times)), default=0)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Times:
-    """When the orders began to come, the gateway went and came back, and the last order was closed."""
+    """Timestamps of the first arrival, the start and end of the outage, and the last close."""
 
     began: float
     down: float
     back: float
     closed: float
 
-    def normal(self, seen: Seen) -> float:
-        """Calls a second before the outage, without the first seconds."""
+    def normal(self, call_log: CallLog) -> float:
+        """Return calls per second before the outage, excluding warm-up."""
         warm = self.began + min(5.0, (self.down - self.began) / 3)
-        return len(seen.between(warm, self.down)) / (self.down - warm)
+        return len(call_log.between(warm, self.down)) / (self.down - warm)
 
 
 def _figures(
-    case: Case, ledger: Path, times: Times, transitions: Sequence[Transition], *, dead: int, burnt: int
+    case: Case, ledger: Path, times: Times, transitions: Sequence[Transition], *, dead: int, consumed: int
 ) -> Figures:
-    all_seen = {service: Seen(ledger, service) for service in SERVICES}
-    seen = all_seen[case.service]
-    changes = [one for one in reversed(transitions) if one.dependency == case.service]
-    probes = [len(set(seen.between(begin, end))) for begin, end in _phases(changes, State.HALF_OPEN)]
+    call_logs = {service: CallLog(ledger, service) for service in SERVICES}
+    call_log = call_logs[case.service]
+    changes = [change for change in reversed(transitions) if change.dependency == case.service]
+    probes = [len(set(call_log.between(begin, end))) for begin, end in _phases(changes, State.HALF_OPEN)]
     opened = [(begin + LAG_S, min(end, times.back)) for begin, end in _phases(changes, State.OPEN)]
     recovering = [phase for phase in _phases(changes, State.RECOVERING) if phase[0] >= times.back]
     released, drained = recovering[0] if recovering else (times.back, times.closed)
     drained = min(drained, times.closed)
-    normal = times.normal(seen)
-    peaks = {name: one.busiest_second(times.back, times.closed) for name, one in all_seen.items()}
-    ratios = {name: peak / times.normal(all_seen[name]) for name, peak in peaks.items()}
+    normal = times.normal(call_log)
+    peaks = {name: log.busiest_second(times.back, times.closed) for name, log in call_logs.items()}
+    ratios = {name: peak / times.normal(call_logs[name]) for name, peak in peaks.items()}
     other = max(set(SERVICES) - {case.service}, key=lambda name: ratios[name])
     return Figures(
         kind=case.kind,
         dead=dead,
-        attempts_burnt=burnt,
-        calls_while_open=sum(len(seen.between(begin, end)) for begin, end in opened),
+        attempts_burnt=consumed,
+        calls_while_open=sum(len(call_log.between(begin, end)) for begin, end in opened),
         phases=len(probes),
         most_in_a_phase=max(probes, default=0),
         normal_per_s=normal,
         peak=peaks[case.service],
         peak_ratio=ratios[case.service],
         other=f"{ratios[other]:.2f} ({other})",
-        drain_ratio=len(seen.between(released, drained)) / (drained - released) / normal,
+        drain_ratio=len(call_log.between(released, drained)) / (drained - released) / normal,
         back_after_s=released - times.back,
         drain_s=times.closed - times.back,
     )
 
 
 def _phases(changes: Sequence[Transition], state: State) -> list[tuple[float, float]]:
-    """When the breaker entered the state, and left it."""
-    times = [one.at.timestamp() for one in changes] + [float("inf")]
-    return [(times[n], times[n + 1]) for n, one in enumerate(changes) if one.after is state]
+    """Return the intervals that the circuit breaker spent in a state."""
+    times = [change.at.timestamp() for change in changes] + [float("inf")]
+    return [(times[n], times[n + 1]) for n, change in enumerate(changes) if change.after is state]
 
 
 def _transitions(dsn: str) -> Sequence[Transition]:
@@ -208,11 +208,11 @@ def _transitions(dsn: str) -> Sequence[Transition]:
         return PostgresBreakers(database).transitions(limit=100_000)
 
 
-def _arrive(runtime: Runtime, case: Case) -> None:
-    """Orders come in at a steady rate, whatever happens."""
-    began, placed = time.monotonic(), WARM
+def _submit_steadily(runtime: Runtime, case: Case) -> None:
+    """Submit orders at a constant rate, regardless of the outage."""
+    began, placed = time.monotonic(), WARMUP_ORDERS
     while placed < case.orders:
-        due = min(case.orders, WARM + int((time.monotonic() - began) * case.rate))
+        due = min(case.orders, WARMUP_ORDERS + int((time.monotonic() - began) * case.rate))
         if due > placed:
             _place_orders(runtime, placed, due)
             placed = due
@@ -226,22 +226,22 @@ def _place_orders(runtime: Runtime, first: int, end: int) -> None:
 
 
 class Simulator:
-    """The outside world as a process; `kill` and `start` keep its books and its port."""
+    """The simulator process. Its ledger and port survive `kill` and `start`."""
 
-    def __init__(self, folder: Path, latency_ms: int) -> None:
-        self.ledger = folder / "ledger.db"
-        self._folder = folder
+    def __init__(self, directory: Path, latency_ms: int) -> None:
+        self.ledger = directory / "ledger.db"
+        self._directory = directory
         self._latency_ms = latency_ms
         self._port = 0
         self.start()
         self.url = f"http://127.0.0.1:{self._port}"
 
     def start(self) -> None:
-        port_file = self._folder / "port"
+        port_file = self._directory / "port"
         port_file.unlink(missing_ok=True)
         options = [f"--ledger={self.ledger}", f"--port-file={port_file}", f"--latency-ms={self._latency_ms}"]
         command = [sys.executable, "-m", "orderwright.infrastructure.simulator", *options, f"--port={self._port}"]
-        with (self._folder / "simulator.log").open("ab") as log:
+        with (self._directory / "simulator.log").open("ab") as log:
             self._process = subprocess.Popen(command, stdout=log, stderr=log)
         deadline = time.monotonic() + 20
         while not port_file.exists() or not port_file.read_text().strip():
@@ -261,15 +261,15 @@ class Simulator:
 
 
 def _environment(case: Case, dsn: str, url: str) -> dict[str, str]:
-    foreign = ("ORDERWRIGHT_", "PG", "DATABASE_URL")
-    kept = {name: value for name, value in os.environ.items() if not name.startswith(foreign)}
-    ours = {"DATABASE_URL": dsn, "ORDERWRIGHT_GATEWAY_URL": url, "ORDERWRIGHT_LOG_FORMAT": "json", **case.settings}
-    return {**kept, **ours}
+    excluded = ("ORDERWRIGHT_", "PG", "DATABASE_URL")
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith(excluded)}
+    overrides = {"DATABASE_URL": dsn, "ORDERWRIGHT_GATEWAY_URL": url, "ORDERWRIGHT_LOG_FORMAT": "json", **case.settings}
+    return {**inherited, **overrides}
 
 
 @contextmanager
-def _running(role: str, environment: Mapping[str, str], folder: Path) -> Iterator[None]:
-    with (folder / f"{role}.log").open("ab") as log:
+def _running(role: str, environment: Mapping[str, str], directory: Path) -> Iterator[None]:
+    with (directory / f"{role}.log").open("ab") as log:
         process = subprocess.Popen([sys.executable, "-m", "orderwright", role], env=environment, stdout=log, stderr=log)
     try:
         yield
@@ -282,7 +282,7 @@ def _running(role: str, environment: Mapping[str, str], folder: Path) -> Iterato
 
 
 def _await_closed(dsn: str, count: int) -> None:
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     query = "SELECT (SELECT count(*) FROM events WHERE type = 'OrderClosed') - (SELECT count(*) FROM step_runs)"
     while (closed := _scalar(dsn, query)) < count:
         assert time.monotonic() < deadline, f"{closed} of {count} orders are closed"
@@ -302,43 +302,42 @@ def _wait(seconds: float) -> None:
 
 ROWS = (
     ("dead letters", "dead", "0"),
-    ("attempts burnt", "attempts_burnt", "0"),
+    ("attempts consumed", "attempts_burnt", "0"),
     ("calls while open", "calls_while_open", "0"),
     ("half-open phases", "phases", ""),
-    ("most calls in one", "most_in_a_phase", "3 at most"),
+    ("max calls per phase", "most_in_a_phase", "3 at most"),
     ("normal calls/s", "normal_per_s", ""),
-    ("busiest second after", "peak", ""),
-    ("  in terms of normal", "peak_ratio", "1.5 at most"),
-    ("  of the worst other service", "other", ""),
-    ("drain, in terms of normal", "drain_ratio", "0.7 at least"),
+    ("peak calls/s after outage", "peak", ""),
+    ("  relative to normal", "peak_ratio", "1.5 at most"),
+    ("  worst other service", "other", ""),
+    ("drain, relative to normal", "drain_ratio", "0.7 at least"),
     ("seconds until released", "back_after_s", ""),
     ("seconds until all closed", "drain_s", ""),
 )
 
 
-def show(found: Sequence[Figures]) -> None:
+def show(results: Sequence[Figures]) -> None:
     out = sys.stdout.write
-    out(f"{'':32}" + "".join(f"{one.kind:>16}" for one in found) + "   promised\n")
-    for title, name, promise in ROWS:
-        values = [getattr(one, name) for one in found]
+    out(f"{'':32}" + "".join(f"{result.kind:>16}" for result in results) + "   target\n")
+    for title, name, target in ROWS:
+        values = [getattr(result, name) for result in results]
         cells = "".join(f"{value:>16.2f}" if isinstance(value, float) else f"{value:>16}" for value in values)
-        out(f"{title:32}{cells}   {promise}\n")
+        out(f"{title:32}{cells}   {target}\n")
 
 
 def main() -> None:
-    """Measure and print."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.outage", description=__doc__)
     parser.add_argument("--orders", type=int, default=2000)
     parser.add_argument("--rate", type=float, default=20.0)
     parser.add_argument("--outage-s", type=float, default=60.0)
     parser.add_argument("--kind", choices=["503", "refused"], action="append")
     options = parser.parse_args()
-    found = []
+    results = []
     for kind in options.kind or ["503", "refused"]:
         case = Case(kind=kind, orders=options.orders, rate=options.rate, outage_s=options.outage_s)
-        with fresh_database() as dsn, tempfile.TemporaryDirectory(prefix="ow-outage-") as folder:
-            found.append(measure(case, dsn, Path(folder)))
-    show(found)
+        with fresh_database() as dsn, tempfile.TemporaryDirectory(prefix="ow-outage-") as directory:
+            results.append(measure(case, dsn, Path(directory)))
+    show(results)
 
 
 if __name__ == "__main__":

@@ -1,8 +1,8 @@
-"""`python -m benchmarks.projectors [--events N] [--rounds N]`: how fast read models catch up, by partitions and by processes.
+"""Benchmark how fast read models catch up, by number of partitions and projector processes.
 
-One history of orders is written many times over under other names. The projectors are started and share out the partitions while
-an appender that never commits holds back the mark; then it lets go, and the time counts until every partition is at the end. Rounds
-are interleaved, the median counts, and ratios are to one process with one partition.
+One order history is copied many times under new IDs. An open append transaction blocks the projectors while they start
+and distribute the partitions. Timing runs from its rollback until every partition has caught up. Results are medians of
+interleaved rounds, and ratios are relative to one process with one partition.
 """
 
 import argparse
@@ -32,9 +32,9 @@ from orderwright.workers.projector.projector import Projector
 from tests.application.projections.histories import Company, store_events
 
 DEADLINE_S = 600.0
-LOOK_S = 0.01
+POLL_S = 0.01
 SAMPLE = 4000
-AT_THE_END = """
+CAUGHT_UP = """
 SELECT bool_and(c.position = (SELECT max(e.position) FROM events e)) FROM checkpoints c WHERE c.position IS NOT NULL"""
 COPIES = """
 INSERT INTO events (stream, version, type, schema, data, meta)
@@ -45,7 +45,7 @@ ORDER BY c, e.position"""
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Case:
-    """So many processes for so many partitions of each read model."""
+    """The number of partitions per read model and the number of projector processes."""
 
     partitions: int
     processes: int
@@ -54,8 +54,8 @@ class Case:
 CASES = [Case(partitions=p, processes=n) for p, n in ((1, 1), (2, 1), (4, 1), (1, 2), (2, 2), (4, 2), (4, 4))]
 
 
-def work(dsn: str, name: str) -> None:
-    """One projector process, until it is killed."""
+def run_projector(dsn: str, name: str) -> None:
+    """Run one projector until the process is killed."""
     logs.configure(pretty=False, level="error")
     leases = Leases(PostgresLeases(dsn), name, timedelta(seconds=10))
     projections = PostgresProjector(dsn, guard=leases.table.guard)
@@ -63,22 +63,24 @@ def work(dsn: str, name: str) -> None:
 
 
 def measure(server: str, template: str, case: Case) -> float:
-    """Seconds to the end of the log."""
+    """Return the seconds needed to project the whole event log."""
     with (
         copy_of(server, template) as dsn,
-        held_back(dsn) as let_go,
-        psycopg.connect(dsn, autocommit=True) as watch,  # always the same: a new one each time would take half a core
+        block_readers(dsn) as unblock,
+        psycopg.connect(dsn, autocommit=True) as monitor,  # reconnecting for each poll would use half a core
     ):
         partition(dsn, case.partitions)
         names = [f"bench-{number}" for number in range(case.processes)]
-        processes = [multiprocessing.get_context("spawn").Process(target=work, args=(dsn, name)) for name in names]
+        processes = [
+            multiprocessing.get_context("spawn").Process(target=run_projector, args=(dsn, name)) for name in names
+        ]
         try:
             for process in processes:
                 process.start()
-            wait_until(lambda: are_shared_out(dsn, case), processes)
+            wait_until(lambda: is_balanced(dsn, case), processes)
             started = time.monotonic()
-            let_go()
-            wait_until(lambda: watch.execute(AT_THE_END).fetchone() == (True,), processes)
+            unblock()
+            wait_until(lambda: monitor.execute(CAUGHT_UP).fetchone() == (True,), processes)
             return time.monotonic() - started
         finally:
             for process in processes:
@@ -86,8 +88,8 @@ def measure(server: str, template: str, case: Case) -> float:
                 process.join(10)
 
 
-def are_shared_out(dsn: str, case: Case) -> bool:
-    """Every lease is held, by every process about as many as by another."""
+def is_balanced(dsn: str, case: Case) -> bool:
+    """Return whether all leases are held and evenly distributed across the processes."""
     with psycopg.connect(dsn) as connection:
         held = connection.execute(
             "SELECT holder, count(*) FROM leases WHERE name LIKE 'projector:%' AND holder IS NOT NULL GROUP BY 1"
@@ -98,17 +100,17 @@ def are_shared_out(dsn: str, case: Case) -> bool:
 
 
 def wait_until(condition: Callable[[], bool], processes: Sequence[BaseProcess]) -> None:
-    """Look again and again; a process that has ended is an error."""
-    until = time.monotonic() + DEADLINE_S
+    """Poll until the condition holds. Raise RuntimeError on timeout or if a process exits."""
+    deadline = time.monotonic() + DEADLINE_S
     while not condition():
-        if time.monotonic() > until or not all(process.is_alive() for process in processes):
-            raise RuntimeError("a projector ended, or did not come to the end")
-        time.sleep(LOOK_S)
+        if time.monotonic() > deadline or not all(process.is_alive() for process in processes):
+            raise RuntimeError("a projector exited or timed out")
+        time.sleep(POLL_S)
 
 
 @contextmanager
-def held_back(dsn: str) -> Iterator[Callable[[], None]]:
-    """Keep readers from going on, until told."""
+def block_readers(dsn: str) -> Iterator[Callable[[], None]]:
+    """Block readers of the event log until the yielded function is called."""
     with psycopg.connect(dsn) as appender:
         appender.execute("SELECT pg_advisory_xact_lock_shared(7301, 1)")
         yield appender.rollback
@@ -116,7 +118,7 @@ def held_back(dsn: str) -> Iterator[Callable[[], None]]:
 
 @contextmanager
 def copy_of(server: str, template: str) -> Iterator[str]:
-    """A database like the template."""
+    """Yield the DSN of a temporary copy of the template database."""
     name = f"copy_{time.monotonic_ns()}"
     with psycopg.connect(server, autocommit=True) as connection:
         connection.execute(
@@ -129,7 +131,7 @@ def copy_of(server: str, template: str) -> Iterator[str]:
 
 
 def fill(dsn: str, events: int) -> int:
-    """Write the history; returns how many events there are."""
+    """Write the history and return the number of events."""
     company = Company(random=Random(1))
     for sku in ("mug", "desk"):
         company.receive(warehouse="berlin", sku=sku, quantity=3)
@@ -143,7 +145,6 @@ def fill(dsn: str, events: int) -> int:
 
 
 def main() -> None:
-    """Measure and print."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.projectors", description=__doc__)
     parser.add_argument("--events", type=int, default=100_000)
     parser.add_argument("--rounds", type=int, default=3)
@@ -155,15 +156,15 @@ def main() -> None:
             name = connection.info.dbname
         server = make_conninfo(template, dbname="template1")
         events = fill(template, options.events)
-        taken: dict[Case, list[float]] = {case: [] for case in CASES}
+        durations: dict[Case, list[float]] = {case: [] for case in CASES}
         for _ in range(options.rounds):
             for case in CASES:
-                taken[case].append(measure(server, name, case))
+                durations[case].append(measure(server, name, case))
     out(f"\n{events} events, median of {options.rounds}\n")
     out(f"{'partitions':>10}{'processes':>11}{'events/s':>10}{'ratio':>7}\n")
-    first = median(taken[CASES[0]])
+    first = median(durations[CASES[0]])
     for case in CASES:
-        seconds = median(taken[case])
+        seconds = median(durations[case])
         out(f"{case.partitions:>10}{case.processes:>11}{events / seconds:>10.0f}{first / seconds:>7.2f}\n")
 
 

@@ -1,7 +1,7 @@
-"""`python -m benchmarks.read_models [--happenings N] [--rounds N]`: what finding orders by anything costs the projector, in processor time an event.
+"""Measure the projector CPU time per event that the dashboard's search support adds.
 
-The same history is applied in batches as they come under load, first by the read models of old with their three indexes, then with what was added
-for the pages, one thing after the other. Rounds are interleaved, the median counts.
+The same history is projected in batches of the size seen under load: first into the base read models with their three
+indexes, then with each search index and read model added in turn. Results are medians of interleaved rounds.
 """
 
 import argparse
@@ -15,15 +15,16 @@ import psycopg
 
 from benchmarks.flow import fresh_database
 from benchmarks.machine import describe
-from benchmarks.processors import Meter, postmaster_of
+from benchmarks.processors import CpuMeter, postmaster_of
 from orderwright.infrastructure.postgres.projections import READ_MODELS, PostgresProjector
 from tests.application.projections.histories import company, store_events
 
 BATCH = 500
-OLD = ("order_summary", "stock_levels")
-LATER = """
+BASE_MODELS = ("order_summary", "stock_levels")
+SEARCH_INDEXES = """
 SELECT indexrelid::regclass::text FROM pg_index
-WHERE indrelid = 'order_summary_v1'::regclass AND (indpred IS NOT NULL OR pg_get_indexdef(indexrelid) ~ 'customer_id|payment')"""
+WHERE indrelid = 'order_summary_v1'::regclass
+    AND (indpred IS NOT NULL OR pg_get_indexdef(indexrelid) ~ 'customer_id|payment')"""
 INDEXES: Mapping[str, str] = {
     "holds": "(placed_position) WHERE holds <> '{}'",
     "customer": "(customer_id)",
@@ -33,7 +34,7 @@ INDEXES: Mapping[str, str] = {
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """Which read models are kept, and which of the later indexes `order_summary` has."""
+    """The read models to maintain and the search indexes to create on `order_summary`."""
 
     name: str
     models: Sequence[str]
@@ -41,16 +42,16 @@ class Case:
 
 
 CASES = (
-    Case("order_summary and stock_levels", OLD),
-    Case("and the index of holds", OLD, ["holds"]),
-    Case("and that of customers", OLD, ["holds", "customer"]),
-    Case("and that of statuses", OLD, ["holds", "customer", "statuses"]),
-    Case("and the read model overview", [*OLD, "overview"], list(INDEXES)),
+    Case("order_summary and stock_levels", BASE_MODELS),
+    Case("+ holds index", BASE_MODELS, ["holds"]),
+    Case("+ customer index", BASE_MODELS, ["holds", "customer"]),
+    Case("+ status index", BASE_MODELS, ["holds", "customer", "statuses"]),
+    Case("+ overview read model", [*BASE_MODELS, "overview"], list(INDEXES)),
 )
 
 
 def cost_us(dsn: str, case: Case) -> float:
-    """Of the projector and of PostgreSQL together, an event."""
+    """Return the combined CPU microseconds per event of the projector and PostgreSQL."""
     with psycopg.connect(dsn, autocommit=True) as connection:
         tables = ", ".join(table.name for model in READ_MODELS.values() for table in model.tables)
         connection.execute(f"TRUNCATE {tables}, checkpoints")
@@ -59,36 +60,33 @@ def cost_us(dsn: str, case: Case) -> float:
             if name in case.indexes:
                 connection.execute(f"CREATE INDEX bench_{name} ON order_summary_v1 {definition}")
         connection.execute("CHECKPOINT")
-    meter, began, events = Meter({"postgres": [postmaster_of(dsn)]}), time.process_time(), 0
+    meter, began, events = CpuMeter({"postgres": [postmaster_of(dsn)]}), time.process_time(), 0
     projector = PostgresProjector(dsn, case.models, page=BATCH)
-    while (done := projector.advance()).more:
-        events += done.events
+    while (progress := projector.advance()).more:
+        events += progress.events
     used = meter.used()["postgres"] + time.process_time() - began
     projector.close()
-    return used / (events + done.events) * 1e6
+    return used / (events + progress.events) * 1e6
 
 
 def main() -> None:
-    """Measure and print."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.read_models", description=__doc__)
-    parser.add_argument(
-        "--happenings", type=int, default=20_000, help="in the life of the company whose orders they are"
-    )
+    parser.add_argument("--actions", type=int, default=20_000, help="number of actions in the simulated order history")
     parser.add_argument("--rounds", type=int, default=3)
     options = parser.parse_args()
     out = sys.stdout.write
     with fresh_database() as dsn:
         out("".join(f"{line}\n" for line in describe(dsn)))
-        store_events(dsn, company(1, options.happenings).appended)
+        store_events(dsn, company(1, options.actions).appended)
         with psycopg.connect(dsn, autocommit=True) as connection:
-            for (name,) in connection.execute(LATER).fetchall():
+            for (name,) in connection.execute(SEARCH_INDEXES).fetchall():
                 connection.execute(f"DROP INDEX {name}")
-        found: dict[str, list[float]] = {case.name: [] for case in CASES}
+        results: dict[str, list[float]] = {case.name: [] for case in CASES}
         for _ in range(options.rounds):
             for case in CASES:
-                found[case.name].append(cost_us(dsn, case))
-    out(f"\nprocessor time an event, median of {options.rounds}\n")
-    for name, costs in found.items():
+                results[case.name].append(cost_us(dsn, case))
+    out(f"\nCPU time per event, median of {options.rounds}\n")
+    for name, costs in results.items():
         out(f"{name:36}{median(costs):>8.0f} µs\n")
 
 

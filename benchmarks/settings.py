@@ -1,8 +1,8 @@
-"""`python -m benchmarks.settings`: how long a change of a live setting takes until the last running worker goes by it.
+"""Measure how long a change to a live setting takes to reach every running worker. The target is one second.
 
-Real worker processes follow settings in PostgreSQL and, where it is installed, in etcd with three members. A change is timed from the
-moment before it is sent until a worker has told all its parts of it, which it says in its log; both by the clock of this machine. The
-workers are otherwise idle. What was promised is one second.
+Idle worker processes watch settings in PostgreSQL and, if etcd is installed, in a three-member etcd cluster. Timing
+runs from just before the change is sent until the last worker logs that it has applied it, both on this machine's
+clock.
 """
 
 import argparse
@@ -27,56 +27,56 @@ from orderwright.entrypoints.bootstrap.coordination import settings_store
 from tests.servers.etcd import EtcdCluster, find_etcd
 from tests.waiting import await_that
 
-PATIENCE_S = 60.0
-NOBODY = "http://127.0.0.1:9"  # no order comes, so nobody is called
+TIMEOUT_S = 60.0
+UNUSED_GATEWAY_URL = "http://127.0.0.1:9"  # never called, because no orders are submitted
 
 
 class Worker:
-    """A worker process and what it has said."""
+    """A worker process and its log."""
 
-    def __init__(self, folder: Path, number: int, environment: Mapping[str, str]) -> None:
-        self._log = folder / f"worker-{number}.log"
+    def __init__(self, directory: Path, number: int, environment: Mapping[str, str]) -> None:
+        self._log = directory / f"worker-{number}.log"
         with self._log.open("wb") as log:
             self._process = subprocess.Popen(
-                [sys.executable, "-m", "orderwright", "worker", "--gateway-url", NOBODY],
+                [sys.executable, "-m", "orderwright", "worker", "--gateway-url", UNUSED_GATEWAY_URL],
                 env={**os.environ, "PYTHONPATH": str(Path.cwd()), **environment},
-                cwd=folder,
+                cwd=directory,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
             )
 
     def await_registered(self) -> None:
-        await_that(lambda: "registered" in self._said(), self._said, within_s=PATIENCE_S)
+        await_that(lambda: "registered" in self._read_log(), self._read_log, within_s=TIMEOUT_S)
 
     def applied_at(self, version: int) -> float:
-        """When it went by a version, in seconds since 1970."""
-        await_that(lambda: version in self._applied(), self._said, within_s=PATIENCE_S)
+        """Wait until the worker applies a settings version, and return the Unix time at which it did."""
+        await_that(lambda: version in self._applied(), self._read_log, within_s=TIMEOUT_S)
         return self._applied()[version]
 
-    def end(self) -> None:
+    def stop(self) -> None:
         self._process.terminate()
-        self._process.wait(PATIENCE_S)
+        self._process.wait(TIMEOUT_S)
 
     def _applied(self) -> dict[int, float]:
-        told = [json.loads(line) for line in self._said().splitlines() if '"settings in force"' in line]
-        return {one["version"]: datetime.fromisoformat(one["timestamp"]).timestamp() for one in told}
+        records = [json.loads(line) for line in self._read_log().splitlines() if '"settings in force"' in line]
+        return {record["version"]: datetime.fromisoformat(record["timestamp"]).timestamp() for record in records}
 
-    def _said(self) -> str:
+    def _read_log(self) -> str:
         return self._log.read_text(encoding="utf-8")
 
 
 def measure(environment: Mapping[str, str], *, workers: int, changes: int) -> list[float]:
-    """Seconds from each change until the last worker had applied it."""
+    """Return, for each change, the seconds until the last worker applied it."""
     with ExitStack() as stack:
-        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="ow-bench-")))
+        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="ow-bench-")))
         settings, _ = load({}, environment=environment)
         assert settings.database_url is not None
         store = settings_store(settings, settings.database_url.get_secret_value())
         stack.enter_context(closing(store))
-        running = [Worker(folder, number, environment) for number in range(workers)]
+        running = [Worker(directory, number, environment) for number in range(workers)]
         for worker in running:
-            stack.callback(worker.end)
+            stack.callback(worker.stop)
         for worker in running:
             worker.await_registered()
         return [_change(store, running, version) for version in range(changes)]
@@ -85,32 +85,31 @@ def measure(environment: Mapping[str, str], *, workers: int, changes: int) -> li
 def _change(store: SettingsStore, running: Sequence[Worker], version: int) -> float:
     began = time.time()
     values = {"batch": 100 + version}
-    made = store.change(version, values, who="benchmark", why="to see how long it takes", request=uuid4().hex)
-    return max(worker.applied_at(made.version) for worker in running) - began
+    change = store.change(version, values, who="benchmark", why="measure propagation time", request=uuid4().hex)
+    return max(worker.applied_at(change.version) for worker in running) - began
 
 
 @contextmanager
 def etcd() -> Iterator[Mapping[str, str] | None]:
-    """A cluster of our own; None where it is not installed."""
+    """Start a temporary etcd cluster. Yield None if etcd is not installed."""
     if find_etcd() is None:
         yield None
         return
-    with tempfile.TemporaryDirectory(prefix="ow-bench-") as folder:
-        cluster = EtcdCluster(Path(folder))
+    with tempfile.TemporaryDirectory(prefix="ow-bench-") as directory:
+        cluster = EtcdCluster(Path(directory))
         try:
             yield {"ORDERWRIGHT_COORDINATION_URL": cluster.start()}
         finally:
             cluster.stop()
 
 
-def show(name: str, taken_s: Sequence[float]) -> None:
-    milliseconds = [1000 * one for one in sorted(taken_s)]
+def show(name: str, durations_s: Sequence[float]) -> None:
+    milliseconds = [1000 * seconds for seconds in sorted(durations_s)]
     sys.stdout.write(f"{name:14}{len(milliseconds):>8}{median(milliseconds):>12.0f}{milliseconds[-1]:>9.0f}\n")
     sys.stdout.flush()
 
 
 def main() -> None:
-    """Measure and print."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.settings", description=__doc__)
     parser.add_argument("--changes", type=int, default=20)
     parser.add_argument("--workers", type=int, default=4)

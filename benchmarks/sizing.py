@@ -1,10 +1,10 @@
-"""`python -m benchmarks.sizing [--orders N]`: what an order costs the database, for who plans disks, vacuum and connections.
+"""Measure the database resources used per order, for planning disk space, vacuum and connections.
 
-Orders with one line each go from acceptance to close, with one process of each role; the outside world is in the worker. Then the
-server is asked. Its settings are the defaults of PostgreSQL, so a checkpoint falls now and then, and WAL has its full page images.
+One process of each role takes single-line orders from acceptance to close, with in-process gateways. PostgreSQL uses
+its default settings, so checkpoints occur occasionally and the WAL includes full-page images.
 
-`step_runs` loses a row with every step, so that is where vacuum matters: it is kept away until everything has ended, and then let at it
-with the table's own settings.
+Every step deletes a row from `step_runs`, so vacuum matters most there. Autovacuum is disabled for that table until all
+orders are closed, and then runs with the table's own settings.
 """
 
 import argparse
@@ -26,8 +26,8 @@ from orderwright.application.settings.model import load
 from orderwright.entrypoints.bootstrap import Runtime
 
 ROLES = ("relay", "projector", "intake", "keeper")
-PATIENCE_S = 300.0
-FEW = 3 * 8192  # bytes; what has no more is not shown
+TIMEOUT_S = 300.0
+SIZE_THRESHOLD_BYTES = 3 * 8192  # only larger relations are listed
 
 CONNECTIONS = """
     SELECT application_name, count(*) FROM pg_stat_activity
@@ -54,7 +54,6 @@ out = sys.stdout.write
 
 
 def main() -> None:
-    """Measure and print."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.sizing", description=__doc__)
     parser.add_argument("--orders", type=int, default=2000)
     orders = parser.parse_args().orders
@@ -62,18 +61,21 @@ def main() -> None:
         out("".join(f"{line}\n" for line in describe(dsn)))
         connection.execute(NO_VACUUM)
         before = _number(connection, WAL)
-        used = _carry(dsn, connection, orders)
+        peak_connections = _process_orders(dsn, connection, orders)
         wal = _number(connection, WAL) - before
         events = _number(connection, "SELECT count(*) FROM events") - SKUS
-        out(f"orders {orders}, events an order {events / orders:.1f}, WAL an order {wal / orders:,.0f} bytes\n\n")
+        out(f"orders {orders}, events per order {events / orders:.1f}, WAL per order {wal / orders:,.0f} bytes\n\n")
         _print_sizes(connection, orders)
         _print_vacuum(connection)
-        shown = ", ".join(f"{name} {count}" for name, count in used.items())
-        out(f"\nconnections of a process, at most: {shown}\n")
+        summary = ", ".join(f"{name} {count}" for name, count in peak_connections.items())
+        out(f"\npeak connections per process: {summary}\n")
 
 
-def _carry(dsn: str, connection: psycopg.Connection[tuple[Any, ...]], orders: int) -> Counter[str]:
-    """Returns the most connections that each role was seen with. All have ended then, so that the server has their figures."""
+def _process_orders(dsn: str, connection: psycopg.Connection[tuple[Any, ...]], orders: int) -> Counter[str]:
+    """Process the orders and return each role's peak connection count.
+
+    Waits for all sessions to end, so that their statistics are flushed to the server.
+    """
     with ExitStack() as stack:
         runtime = stack.enter_context(Runtime(load({"database_url": dsn}, environment={})[0]))
         _accept(runtime.storage.store(), orders)
@@ -81,22 +83,22 @@ def _carry(dsn: str, connection: psycopg.Connection[tuple[Any, ...]], orders: in
         stack.enter_context(_worker(make_conninfo(dsn, application_name="worker"), "", case))
         processes = [stack.enter_context(_role(dsn, name)) for name in ROLES]
         runtime.messaging.wake_ups().announce(("risk", _order_id(number)) for number in range(orders))
-        used = Counter[str]()
+        peak_connections = Counter[str]()
 
         def is_done() -> bool:
-            assert all(process.poll() is None for process in processes), "a role has ended"
+            assert all(process.poll() is None for process in processes), "a process exited early"
             for name, count in connection.execute(CONNECTIONS, [["worker", *ROLES]]):
-                used[name] = max(used[name], count)
+                peak_connections[name] = max(peak_connections[name], count)
             return connection.execute(CLOSED, [orders]).fetchone() == (True,)
 
         _wait_until(is_done, "all orders are closed and projected")
     _wait_until(lambda: not connection.execute(CONNECTIONS, [["worker", *ROLES]]).fetchall(), "all sessions have ended")
-    return used
+    return peak_connections
 
 
 @contextmanager
 def _role(dsn: str, name: str) -> Iterator[subprocess.Popen[bytes]]:
-    """A process of ours, whose connections have its name."""
+    """Start a role as a subprocess, with the role as its connections' `application_name`."""
     environment = {**os.environ, "DATABASE_URL": make_conninfo(dsn, application_name=name)}
     process = subprocess.Popen([sys.executable, "-m", "orderwright", name, "--log-level", "warning"], env=environment)
     try:
@@ -107,11 +109,11 @@ def _role(dsn: str, name: str) -> Iterator[subprocess.Popen[bytes]]:
 
 
 def _print_sizes(connection: psycopg.Connection[tuple[Any, ...]], orders: int) -> None:
-    found = connection.execute(SIZES).fetchall()
-    for table, index, size in found:
-        if size > FEW:
-            out(f"{'  ' + index if index else table:40}{size / orders:>10,.0f} bytes an order\n")
-    out(f"{'all':40}{sum(size for _, _, size in found) / orders:>10,.0f} bytes an order\n\n")
+    sizes = connection.execute(SIZES).fetchall()
+    for table, index, size in sizes:
+        if size > SIZE_THRESHOLD_BYTES:
+            out(f"{'  ' + index if index else table:40}{size / orders:>10,.0f} bytes per order\n")
+    out(f"{'all':40}{sum(size for _, _, size in sizes) / orders:>10,.0f} bytes per order\n\n")
 
 
 def _print_vacuum(connection: psycopg.Connection[tuple[Any, ...]]) -> None:
@@ -120,8 +122,8 @@ def _print_vacuum(connection: psycopg.Connection[tuple[Any, ...]]) -> None:
         connection.execute(statement.encode())
     connection.execute("SELECT pg_reload_conf()")
     started = time.monotonic()
-    _wait_until(lambda: _runs(connection)[5] > 0, "autovacuum has been there")
-    _print_runs(connection, f"{time.monotonic() - started:.1f} s after it was let in")
+    _wait_until(lambda: _runs(connection)[5] > 0, "autovacuum has run")
+    _print_runs(connection, f"{time.monotonic() - started:.1f} s after enabling autovacuum")
 
 
 def _print_runs(connection: psycopg.Connection[tuple[Any, ...]], when: str) -> None:
@@ -138,10 +140,10 @@ def _runs(connection: psycopg.Connection[tuple[Any, ...]]) -> tuple[Any, ...]:
     return row
 
 
-def _wait_until(condition: Callable[[], bool], what: str) -> None:
-    deadline = time.monotonic() + PATIENCE_S
+def _wait_until(condition: Callable[[], bool], description: str) -> None:
+    deadline = time.monotonic() + TIMEOUT_S
     while not condition():
-        assert time.monotonic() < deadline, f"not within {PATIENCE_S:.0f} s: {what}"
+        assert time.monotonic() < deadline, f"timed out after {TIMEOUT_S:.0f} s waiting until {description}"
         time.sleep(0.1)
 
 

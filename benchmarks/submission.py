@@ -1,4 +1,4 @@
-"""`orderwright submit` of a file, as a shop runs it: orders a second from the first stored order to the last."""
+"""Benchmark `orderwright submit` with a file of orders."""
 
 import json
 import os
@@ -19,17 +19,17 @@ RATE = """
 
 
 def submitted_per_s(orders: int) -> float:
-    """The start of the program is not counted."""
-    with tempfile.TemporaryDirectory(prefix="ow-bench-") as folder, fresh_database() as dsn:
-        file = Path(folder) / "orders.jsonl"
+    """Return orders per second from the first stored order to the last, which excludes startup time."""
+    with tempfile.TemporaryDirectory(prefix="ow-bench-") as directory, fresh_database() as dsn:
+        file = Path(directory) / "orders.jsonl"
         file.write_text("".join(order_lines(orders)), encoding="utf-8")
         command = [sys.executable, "-m", "orderwright", "submit", str(file)]
         subprocess.run(command, env={**os.environ, "DATABASE_URL": dsn}, check=True, capture_output=True)
         with psycopg.connect(dsn) as connection:
-            found = connection.execute(RATE).fetchone()
-    assert found is not None
-    assert found[0] == orders, f"{found[0]} of {orders} orders are stored"
-    return float(found[1])
+            row = connection.execute(RATE).fetchone()
+    assert row is not None
+    assert row[0] == orders, f"{row[0]} of {orders} orders are stored"
+    return float(row[1])
 
 
 def order_lines(orders: int) -> Iterator[str]:

@@ -1,6 +1,6 @@
-"""`python -m benchmarks.waiting [--orders N]`: orders that wait for one article, and a delivery that suffices for all of them.
+"""Benchmark the release of backorders: many orders wait for one SKU, and a single delivery covers them all.
 
-The clock runs from the delivery to the last `OrderClosed`; the ratio is to as many new orders whose goods are there.
+Timing runs from the delivery to the last `OrderClosed`. The ratio is relative to the same number of in-stock orders.
 """
 
 import argparse
@@ -12,25 +12,25 @@ from dataclasses import dataclass
 import psycopg
 
 from benchmarks.flow import Case, _order_id, _place, _wait_until_closed, _worker, fresh_database, measure
-from benchmarks.processors import Meter, peak_mb, postmaster_of
+from benchmarks.processors import CpuMeter, peak_mb, postmaster_of
 from orderwright.application.commands.stock import ReceiveStock
 from orderwright.application.settings.model import load
 from orderwright.entrypoints.bootstrap import Runtime
 
-PATIENCE_S = 600.0
+TIMEOUT_S = 600.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Served:
-    """From the delivery on; `cost_us`: processor time an order, of the worker and of PostgreSQL."""
+class BackorderResult:
+    """Results measured from the delivery. `cost_us` is the CPU time per order of the worker and of PostgreSQL."""
 
     per_s: float
     cost_us: tuple[float, float]
     worker_mb: float
 
 
-def serve_all(case: Case) -> Served:
-    """One run on a fresh database."""
+def measure_backorders(case: Case) -> BackorderResult:
+    """Run the benchmark once on a fresh database."""
     with ExitStack() as stack:
         dsn = stack.enter_context(fresh_database())
         runtime = stack.enter_context(Runtime(load({"database_url": dsn}, environment={})[0]))
@@ -41,33 +41,34 @@ def serve_all(case: Case) -> Served:
         worker = stack.enter_context(_worker(dsn, "", case))
         runtime.messaging.wake_ups().announce(("risk", _order_id(50 * number)) for number in range(case.orders))
         _wait_until_queued(dsn, case.orders)
-        meter, started = Meter({"worker": [worker.pid], "postgres": [postmaster_of(dsn)]}), time.monotonic()
+        meter, started = CpuMeter({"worker": [worker.pid], "postgres": [postmaster_of(dsn)]}), time.monotonic()
         runtime.handler().execute(ReceiveStock("MAIN", "SKU0", 2 * case.orders, delivery="truck"), actor="bench")
         _wait_until_closed(dsn, case.orders)
         seconds = time.monotonic() - started
         worker_us, postgres_us = (used / case.orders * 1e6 for used in meter.used().values())
-        return Served(per_s=case.orders / seconds, cost_us=(worker_us, postgres_us), worker_mb=peak_mb(worker.pid))
+        return BackorderResult(
+            per_s=case.orders / seconds, cost_us=(worker_us, postgres_us), worker_mb=peak_mb(worker.pid)
+        )
 
 
 def _wait_until_queued(dsn: str, count: int) -> None:
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + TIMEOUT_S
     with psycopg.connect(dsn, autocommit=True) as connection:
         query = "SELECT count(*) FROM events WHERE type = 'StockBackordered'"
         while connection.execute(query).fetchone() != (count,):
-            assert time.monotonic() < deadline, "not all orders wait"
+            assert time.monotonic() < deadline, "timed out waiting for all orders to be backordered"
             time.sleep(0.1)
 
 
 def main() -> None:
-    """Measure and print."""
     parser = argparse.ArgumentParser(prog="python -m benchmarks.waiting", description=__doc__)
     parser.add_argument("--orders", type=int, default=10_000)
     case = Case(name="waiting", orders=parser.parse_args().orders)
-    served = serve_all(case)
+    result = measure_backorders(case)
     new = measure(case).flow_per_s
     sys.stdout.write(
-        f"{case.orders} waiting: {served.per_s:.0f} orders/s, {served.per_s / new:.2f} of new ones ({new:.0f}/s),"
-        f" {served.worker_mb:.0f} MB\n"
+        f"{case.orders} backorders: {result.per_s:.0f} orders/s, {result.per_s / new:.2f}x in-stock ({new:.0f}/s),"
+        f" {result.worker_mb:.0f} MB\n"
     )
 
 

@@ -1,6 +1,6 @@
-"""A step worker for measuring: as `orderwright worker`, but its outside world may live in its own process.
+"""Step worker for benchmarks. Works like `orderwright worker`, but can use in-process gateways.
 
-Prints `ready` when it listens, and on SIGTERM its processor time in seconds before it ends.
+Prints `ready` once started. On SIGTERM, prints its CPU time in seconds and exits.
 """
 
 import argparse
@@ -20,7 +20,7 @@ SECRETS = ("DATABASE_URL", "ORDERWRIGHT_BROKER_URL")
 def main() -> None:
     """Run one worker until SIGTERM."""
     parser = argparse.ArgumentParser()
-    parser.add_argument("--gateway", default="", help="URL of the simulator; empty: in this process")
+    parser.add_argument("--gateway", default="", help="URL of the simulator (default: in-process gateways)")
     parser.add_argument("--batch", type=int, default=200)
     parser.add_argument("--threads", type=int, default=16)
     options = parser.parse_args()
@@ -33,14 +33,14 @@ def main() -> None:
     }
     settings, _ = load(flags, environment={name: os.environ[name] for name in SECRETS})
     with Runtime(settings) as runtime:
-        world = None if options.gateway else StatelessWorld().outside()
-        role = roles.step_worker(runtime, world=world)
+        gateways = None if options.gateway else StatelessWorld().outside()
+        role = roles.step_worker(runtime, world=gateways)
         signal.signal(signal.SIGTERM, lambda *_: role.stop())
         sys.stdout.write("ready\n")
         sys.stdout.flush()
         role.run()
-    used = resource.getrusage(resource.RUSAGE_SELF)
-    sys.stdout.write(f"{used.ru_utime + used.ru_stime:.3f}\n")
+    usage = resource.getrusage(resource.RUSAGE_SELF)
+    sys.stdout.write(f"{usage.ru_utime + usage.ru_stime:.3f}\n")
 
 
 if __name__ == "__main__":

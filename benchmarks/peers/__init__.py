@@ -1,1 +1,1 @@
-"""`make bench-peers`: the same orders, the same steps and events, the same outside world, carried by others."""
+"""Comparison with Celery and DBOS on the same orders, steps, events and gateways (`make bench-peers`)."""

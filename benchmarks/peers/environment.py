@@ -1,4 +1,4 @@
-"""An environment of its own for each peer, with this program beside it: our locked packages do not bind them."""
+"""Install each compared system with Orderwright in its own virtual environment, independent of our lock files."""
 
 import subprocess
 import sys
@@ -9,15 +9,19 @@ HOME = ROOT / ".venv" / "peers"  # `make clean` removes it
 
 
 def python_with(package: str) -> Path:
-    """The Python of the environment, which is made anew with the newest release when what this program needs has changed."""
-    folder = HOME / package
-    python, made_for, needs = folder / "bin" / "python", folder / "made-for", (ROOT / "pyproject.toml").read_bytes()
-    if not made_for.exists() or made_for.read_bytes() != needs:
-        sys.stderr.write(f"installing {package} into {folder}\n")
-        subprocess.run([sys.executable, "-m", "venv", "--clear", folder], check=True)
+    """Return the environment's Python. Rebuild it with the package's latest release if pyproject.toml has changed."""
+    directory = HOME / package
+    python, stamp, pyproject = (
+        directory / "bin" / "python",
+        directory / "made-for",
+        (ROOT / "pyproject.toml").read_bytes(),
+    )
+    if not stamp.exists() or stamp.read_bytes() != pyproject:
+        sys.stderr.write(f"installing {package} into {directory}\n")
+        subprocess.run([sys.executable, "-m", "venv", "--clear", directory], check=True)
         install = [python, "-m", "pip", "install", "-qq", "--disable-pip-version-check", "--no-input"]
         subprocess.run([*install, "--editable", ROOT, package], check=True)
-        made_for.write_bytes(needs)
+        stamp.write_bytes(pyproject)
     return python
 
 

@@ -1,8 +1,9 @@
-"""An order in ten steps, as somebody would write it for a task queue: call the outside, then store the step's events.
+"""The ten-step order workflow, written for a conventional task queue: call a service, then store the step's events.
 
-The events are those that ours writes, with the same contents, in a table like ours. Each step is one statement and so one commit, and a
-repeated step writes nothing. It is less than ours does, all to the peers' advantage: an intent is stored with its answer instead of
-before the call, versions and the order's contents are known without a look, and nothing is folded, fenced or decided by what is stored.
+It writes the same events as Orderwright to a similar table. Each step is one statement and one commit, and a repeated
+step writes nothing. It does less than Orderwright, always to the peers' advantage: it stores an intent with its
+response instead of before the call, knows versions and order contents without reading them, and does no event replay,
+fencing or state-based decisions.
 """
 
 import json
@@ -28,10 +29,12 @@ from orderwright.infrastructure.gateways.inprocess import StatelessWorld
 SKUS = 50
 SCHEMA = """
     CREATE TABLE events (
-        position bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, stream text COLLATE "C" NOT NULL, version integer NOT NULL,
+        position bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+        stream text COLLATE "C" NOT NULL, version integer NOT NULL,
         type text COLLATE "C" NOT NULL, data jsonb NOT NULL, meta jsonb NOT NULL,
         recorded_at timestamptz NOT NULL DEFAULT clock_timestamp(), UNIQUE (stream, version));
-    CREATE TABLE stock (sku text PRIMARY KEY, available integer NOT NULL CHECK (available >= 0), version integer NOT NULL);
+    CREATE TABLE stock (
+        sku text PRIMARY KEY, available integer NOT NULL CHECK (available >= 0), version integer NOT NULL);
     INSERT INTO stock SELECT 'SKU' || n, 10000000, 1 FROM generate_series(0, 49) AS n"""
 APPEND = """
     INSERT INTO events (stream, version, type, data, meta)
@@ -46,15 +49,15 @@ APPEND_WITH_STOCK = f"""
         WHERE sku = %(sku)s AND EXISTS (SELECT FROM new) RETURNING version)
     INSERT INTO events (stream, version, type, data, meta)
     SELECT 'stock-MAIN+' || %(sku)s, version, %(stock_type)s, %(stock_data)s::jsonb, %(meta)s::jsonb
-    FROM changed"""  # noqa: S608 - all of it stands here
+    FROM changed"""  # noqa: S608 - built from constants
 Order = dict[str, Any]
 Event = tuple[str, int, str, dict[str, Any]]
 ADDRESS = {"name": "Ada Example", "street": "Main Street 1", "city": "Berlin", "country": "DE", "postal_code": "10115"}
 PRICE = {"amount": 5480, "currency": "EUR"}
 
 
-def an_order(number: int) -> Order:
-    """Tasks are given the number alone, and know the rest without reading it anywhere."""
+def make_order(number: int) -> Order:
+    """Build an order from its number, so that tasks need no database read."""
     line = {"number": 1, "sku": f"SKU{number % SKUS}", "name": "", "quantity": 2, "amount": 4990}
     money = {"shipping": {"amount": 490, "currency": "EUR"}, "total": PRICE}
     rest = {"ship_to": ADDRESS, "payment_token": "tok_ok", "policy": "ship-partial", "content_hash": f"{number:x}"}
@@ -62,99 +65,109 @@ def an_order(number: int) -> Order:
 
 
 class Job:
-    """One for each thread that works: it has a connection of its own."""
+    """The workflow steps. Each thread needs its own instance, which owns a database connection."""
 
     def __init__(self, dsn: str) -> None:
         self._connection = psycopg.connect(dsn, autocommit=True)
-        self._world = StatelessWorld()
+        self._services = StatelessWorld()
 
     def close_connection(self) -> None:
         self._connection.close()
 
     def place(self, orders: Iterable[Order]) -> None:
-        """The first step, for many at once, as ours does it: the order is accepted before the clock starts."""
-        events = [(f"order-{one['order_id']}", 1, "OrderPlaced", {**one, "placed_at": _now()}) for one in orders]
+        """Accept orders in bulk. As for Orderwright, this first step runs before timing starts."""
+        events = [
+            (f"order-{payload['order_id']}", 1, "OrderPlaced", {**payload, "placed_at": _now()}) for payload in orders
+        ]
         self._append("", "place", events)
 
     def risk(self, order: Order) -> None:
-        name, total = order["order_id"], Money(**order["total"])
-        request = AssessRisk(key=f"{name}:risk", order_id=name, person=_person(order), total=total, country="DE")
-        found = self._world.assess(request)
-        data = {"at": _now(), "decision": found.decision, "score": found.score, "reasons": []}
-        self._append(name, "risk", [(f"order-{name}", 2, "RiskAssessed", data)])
+        order_id, total = order["order_id"], Money(**order["total"])
+        request = AssessRisk(
+            key=f"{order_id}:risk", order_id=order_id, person=_person(order), total=total, country="DE"
+        )
+        assessment = self._services.assess(request)
+        data = {"at": _now(), "decision": assessment.decision, "score": assessment.score, "reasons": []}
+        self._append(order_id, "risk", [(f"order-{order_id}", 2, "RiskAssessed", data)])
 
     def authorize(self, order: Order) -> None:
-        name, key = order["order_id"], f"{order['order_id']}:auth:1"
-        request = AuthorizePayment(key=key, order_id=name, amount=Money(**PRICE), token=order["payment_token"])
-        answer, stream = self._world.authorize(request), f"payment-{name}"
+        order_id, key = order["order_id"], f"{order['order_id']}:auth:1"
+        request = AuthorizePayment(key=key, order_id=order_id, amount=Money(**PRICE), token=order["payment_token"])
+        response, stream = self._services.authorize(request), f"payment-{order_id}"
         started = {"at": _now(), "key": key, "amount": PRICE, "ordinal": 1}
-        done = {"at": _now(), "key": key, "amount": PRICE, "reference": answer.reference}
-        done["expires_at"] = answer.expires_at.isoformat()
-        self._append(name, "authorize", [(stream, 1, "AuthorizationStarted", started), (stream, 2, "Authorized", done)])
+        authorized = {"at": _now(), "key": key, "amount": PRICE, "reference": response.reference}
+        authorized["expires_at"] = response.expires_at.isoformat()
+        self._append(
+            order_id, "authorize", [(stream, 1, "AuthorizationStarted", started), (stream, 2, "Authorized", authorized)]
+        )
 
     def allocate(self, order: Order) -> None:
-        name, parcel, line = order["order_id"], f"{order['order_id']}+1", order["lines"][0]
+        order_id, parcel, line = order["order_id"], f"{order['order_id']}+1", order["lines"][0]
         units = [{"sku": line["sku"], "line": 1, "quantity": line["quantity"]}]
         assignment = {"units": units, "warehouse": "MAIN", "fulfillment_id": parcel}
         planned = {"at": _now(), "backorders": [], "assignments": [assignment]}
         events: list[Event] = [
-            (f"order-{name}", 3, "FulfillmentPlanned", planned),
-            (f"fulfillment-{parcel}", 1, "FulfillmentCreated", {"at": _now(), "order_id": name, **assignment}),
+            (f"order-{order_id}", 3, "FulfillmentPlanned", planned),
+            (f"fulfillment-{parcel}", 1, "FulfillmentCreated", {"at": _now(), "order_id": order_id, **assignment}),
         ]
-        allocated = {"order_id": name, "quantity": line["quantity"], "fulfillment_id": parcel}
-        self._append_with_stock(name, "allocate", events, line["sku"], ("StockAllocated", allocated, line["quantity"]))
+        allocated = {"order_id": order_id, "quantity": line["quantity"], "fulfillment_id": parcel}
+        self._append_with_stock(
+            order_id, "allocate", events, line["sku"], ("StockAllocated", allocated, line["quantity"])
+        )
 
     def label(self, order: Order) -> None:
-        name, parcel = order["order_id"], f"{order['order_id']}+1"
+        order_id, parcel = order["order_id"], f"{order['order_id']}+1"
         key = f"{parcel}:label:1"
         request = BuyLabel(key=key, fulfillment_id=parcel, warehouse="MAIN", person=_person(order), units=2)
-        answer, stream = self._world.buy_label(request), f"fulfillment-{parcel}"
-        cost = {"amount": answer.cost.amount, "currency": answer.cost.currency}
-        bought = {"at": _now(), "key": key, "cost": cost, "carrier": answer.carrier, "tracking": answer.tracking}
+        response, stream = self._services.buy_label(request), f"fulfillment-{parcel}"
+        cost = {"amount": response.cost.amount, "currency": response.cost.currency}
+        bought = {"at": _now(), "key": key, "cost": cost, "carrier": response.carrier, "tracking": response.tracking}
         started = {"at": _now(), "key": key, "ordinal": 1}
-        self._append(name, "label", [(stream, 2, "LabelStarted", started), (stream, 3, "LabelPurchased", bought)])
+        self._append(order_id, "label", [(stream, 2, "LabelStarted", started), (stream, 3, "LabelPurchased", bought)])
 
     def hand_over(self, order: Order) -> None:
-        name, parcel, line = order["order_id"], f"{order['order_id']}+1", order["lines"][0]
+        order_id, parcel, line = order["order_id"], f"{order['order_id']}+1", order["lines"][0]
         key, stream = f"{parcel}:scan:1", f"fulfillment-{parcel}"
-        answer = self._world.hand_over(HandOverParcel(key=key, tracking=f"trk_{parcel}:label:1"))
+        response = self._services.hand_over(HandOverParcel(key=key, tracking=f"trk_{parcel}:label:1"))
         events: list[Event] = [
             (stream, 4, "HandOverStarted", {"at": _now(), "key": key, "ordinal": 1}),
-            (stream, 5, "HandedOver", {"at": _now(), "key": key, "scan_id": answer.scan_id}),
+            (stream, 5, "HandedOver", {"at": _now(), "key": key, "scan_id": response.scan_id}),
         ]
         shipped = {"quantity": line["quantity"], "fulfillment_id": parcel}
-        self._append_with_stock(name, "hand_over", events, line["sku"], ("StockShipped", shipped, 0))
+        self._append_with_stock(order_id, "hand_over", events, line["sku"], ("StockShipped", shipped, 0))
 
     def capture(self, order: Order) -> None:
-        name, parcel = order["order_id"], f"{order['order_id']}+1"
-        key, stream = f"{parcel}:capture:1", f"payment-{name}"
-        answer = self._world.capture(
-            CapturePayment(key=key, authorization=f"auth_{name}:auth:1", amount=Money(**PRICE))
+        order_id, parcel = order["order_id"], f"{order['order_id']}+1"
+        key, stream = f"{parcel}:capture:1", f"payment-{order_id}"
+        response = self._services.capture(
+            CapturePayment(key=key, authorization=f"auth_{order_id}:auth:1", amount=Money(**PRICE))
         )
-        about = {"at": _now(), "key": key, "amount": PRICE, "fulfillment_id": parcel}
+        fields = {"at": _now(), "key": key, "amount": PRICE, "fulfillment_id": parcel}
         events: list[Event] = [
-            (stream, 3, "CaptureStarted", {**about, "ordinal": 1}),
-            (stream, 4, "Captured", {**about, "reference": answer.reference}),
+            (stream, 3, "CaptureStarted", {**fields, "ordinal": 1}),
+            (stream, 4, "Captured", {**fields, "reference": response.reference}),
         ]
-        self._append(name, "capture", events)
+        self._append(order_id, "capture", events)
 
     def deliver(self, order: Order) -> None:
-        name, parcel = order["order_id"], f"{order['order_id']}+1"
-        answer = self._world.track(TrackParcel(tracking=f"trk_{parcel}:label:1"))
-        self._append(name, "deliver", [(f"fulfillment-{parcel}", 6, "Delivered", {"at": answer.at.isoformat()})])
+        order_id, parcel = order["order_id"], f"{order['order_id']}+1"
+        response = self._services.track(TrackParcel(tracking=f"trk_{parcel}:label:1"))
+        self._append(order_id, "deliver", [(f"fulfillment-{parcel}", 6, "Delivered", {"at": response.at.isoformat()})])
 
     def notify(self, order: Order) -> None:
-        name = order["order_id"]
+        order_id = order["order_id"]
         request = NotifyCustomer(
-            key=f"{name}:notify:1:1", order_id=name, person=_person(order), template="parcel_shipped"
+            key=f"{order_id}:notify:1:1", order_id=order_id, person=_person(order), template="parcel_shipped"
         )
-        detail = self._world.notify(request).message_id
+        detail = self._services.notify(request).message_id
         data = {"at": _now(), "part": 1, "step": "notify", "detail": detail, "ordinal": 1}
-        self._append(name, "notify", [(f"process-{name}", 1, "StepSucceeded", data)])
+        self._append(order_id, "notify", [(f"process-{order_id}", 1, "StepSucceeded", data)])
 
     def close(self, order: Order) -> None:
-        name = order["order_id"]
-        self._append(name, "close", [(f"order-{name}", 4, "OrderClosed", {"at": _now(), "outcome": "delivered"})])
+        order_id = order["order_id"]
+        self._append(
+            order_id, "close", [(f"order-{order_id}", 4, "OrderClosed", {"at": _now(), "outcome": "delivered"})]
+        )
 
     def _append(self, order_id: str, step: str, events: list[Event]) -> None:
         self._connection.execute(APPEND, _columns(order_id, step, events), prepare=True)
@@ -163,8 +176,8 @@ class Job:
         self, order_id: str, step: str, events: list[Event], sku: str, stock: tuple[str, dict[str, Any], int]
     ) -> None:
         kind, data, taken = stock
-        about = {"sku": sku, "taken": taken, "stock_type": kind, "stock_data": json.dumps(data)}
-        self._connection.execute(APPEND_WITH_STOCK, _columns(order_id, step, events) | about, prepare=True)
+        fields = {"sku": sku, "taken": taken, "stock_type": kind, "stock_data": json.dumps(data)}
+        self._connection.execute(APPEND_WITH_STOCK, _columns(order_id, step, events) | fields, prepare=True)
 
 
 STEPS: tuple[Callable[[Job, Order], None], ...] = (
@@ -178,7 +191,7 @@ STEPS: tuple[Callable[[Job, Order], None], ...] = (
     Job.notify,
     Job.close,
 )
-"""Behind the first one, which accepts the order."""
+"""The steps that follow `Job.place`."""
 
 
 def _person(order: Order) -> Person:
@@ -190,7 +203,7 @@ def _columns(order_id: str, step: str, events: list[Event]) -> dict[str, Any]:
     run = f"{order_id}/{step}/0/1"
     meta = {"actor": "worker@host:4711", "command_id": f"{run}@1", "causation_id": run, "correlation_id": order_id}
     columns = {"streams": list(streams), "versions": list(versions), "types": list(types)}
-    return columns | {"data": [json.dumps(one) for one in data], "meta": json.dumps(meta)}
+    return columns | {"data": [json.dumps(payload) for payload in data], "meta": json.dumps(meta)}
 
 
 def _now() -> str:

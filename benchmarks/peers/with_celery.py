@@ -1,7 +1,7 @@
-"""The job as a chain of Celery tasks on RabbitMQ.
+"""The benchmark workflow as a chain of Celery tasks on RabbitMQ.
 
-Settings after Celery's guide to optimizing, for many short tasks: prefetch 64 a child, no results, no gossip. As safe as ours: queues and
-messages are durable, publishers wait for confirms, and a task is acknowledged when it is done.
+Settings follow Celery's optimization guide for many short tasks: a prefetch of 64 per child, no results, no gossip.
+Durability matches Orderwright: durable queues and messages, publisher confirms, and acknowledgment after completion.
 """
 
 import os
@@ -10,7 +10,7 @@ from functools import cache
 
 from celery import Celery, Task, chain, signals
 
-from benchmarks.peers.job import STEPS, Job, an_order
+from benchmarks.peers.job import STEPS, Job, make_order
 
 app = Celery("peers", broker=os.environ["BROKER_URL"])
 app.conf.update(
@@ -26,15 +26,15 @@ app.conf.update(
 
 @cache
 def job() -> Job:
-    """Made at the first task, so that each child has its own."""
+    """Create the job on first use, so that each child process has its own connection."""
     return Job(os.environ["DATABASE_URL"])
 
 
 def _task(number: int) -> Task:
-    """After Celery's advice, a task is told which order it is about, not what is in it."""
+    """Register the task for a step. As Celery recommends, it receives the order's number, not its contents."""
 
     def run(order: int) -> None:
-        STEPS[number](job(), an_order(order))
+        STEPS[number](job(), make_order(order))
 
     return app.task(run, name=STEPS[number].__name__)
 
@@ -43,7 +43,7 @@ TASKS = [_task(number) for number in range(len(STEPS))]
 
 
 @signals.worker_ready.connect
-def tell(**_: object) -> None:
+def print_ready(**_: object) -> None:
     sys.stdout.write("ready\n")
     sys.stdout.flush()
 
@@ -51,7 +51,7 @@ def tell(**_: object) -> None:
 def main() -> None:
     """Send the orders."""
     with app.producer_pool.acquire(block=True) as producer:
-        tell()
+        print_ready()
         for order in range(int(sys.argv[1])):
             chain(*(task.si(order) for task in TASKS)).apply_async(producer=producer)
 

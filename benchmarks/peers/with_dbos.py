@@ -1,7 +1,7 @@
-"""The job as a DBOS workflow, each step a step of DBOS, in PostgreSQL alone.
+"""The benchmark workflow as a DBOS workflow, with one DBOS step per step and no broker.
 
-Settings after DBOS's reference: a queue with a limit a process, and an executor id for each process. The queue is asked twenty times a second,
-and there are as many threads and connections as workflows at once.
+Settings follow the DBOS reference: a queue with a per-process concurrency limit, and an executor ID per process. The
+queue is polled 20 times per second. Each concurrent workflow has one thread and one connection.
 """
 
 import os
@@ -12,44 +12,44 @@ from collections.abc import Callable
 
 from dbos import DBOS, DBOSClient
 
-from benchmarks.peers.job import STEPS, Job, an_order
+from benchmarks.peers.job import STEPS, Job, make_order
 
-AT_ONCE = 16
+CONCURRENCY = 16
 QUEUE = "orders"
-own = threading.local()
+thread_state = threading.local()
 
 
 def job() -> Job:
-    """One for each thread."""
-    if not hasattr(own, "job"):
-        own.job = Job(os.environ["DATABASE_URL"])
-    found: Job = own.job
-    return found
+    """Return the current thread's job."""
+    if not hasattr(thread_state, "job"):
+        thread_state.job = Job(os.environ["DATABASE_URL"])
+    current: Job = thread_state.job
+    return current
 
 
 def _step(number: int) -> Callable[[int], None]:
     def run(order: int) -> None:
-        STEPS[number](job(), an_order(order))
+        STEPS[number](job(), make_order(order))
 
     return DBOS.step(name=STEPS[number].__name__)(run)
 
 
-ALL = [_step(number) for number in range(len(STEPS))]
+DBOS_STEPS = [_step(number) for number in range(len(STEPS))]
 
 
-@DBOS.workflow(name="carry")
-def carry(order: int) -> None:
-    for step in ALL:
+@DBOS.workflow(name="process_order")
+def process_order(order: int) -> None:
+    for step in DBOS_STEPS:
         step(order)
 
 
-def tell() -> None:
+def print_ready() -> None:
     sys.stdout.write("ready\n")
     sys.stdout.flush()
 
 
 def work() -> None:
-    """Until SIGTERM."""
+    """Run a worker until SIGTERM."""
     stopped = threading.Event()
     signal.signal(signal.SIGTERM, lambda *_: stopped.set())
     DBOS(
@@ -59,22 +59,22 @@ def work() -> None:
             "application_version": "1",
             "executor_id": f"worker-{os.getpid()}",
             "log_level": "ERROR",
-            "max_executor_threads": AT_ONCE,
-            "sys_db_pool_size": AT_ONCE,
+            "max_executor_threads": CONCURRENCY,
+            "sys_db_pool_size": CONCURRENCY,
         }
     )
     DBOS.launch()
-    DBOS.register_queue(QUEUE, worker_concurrency=AT_ONCE, polling_interval_sec=0.05)
-    tell()
+    DBOS.register_queue(QUEUE, worker_concurrency=CONCURRENCY, polling_interval_sec=0.05)
+    print_ready()
     stopped.wait()
     DBOS.destroy()
 
 
 def send(count: int) -> None:
     client = DBOSClient(system_database_url=os.environ["SYSTEM_URL"])
-    tell()
+    print_ready()
     for number in range(count):
-        client.enqueue({"queue_name": QUEUE, "workflow_name": "carry", "app_version": "1"}, number)
+        client.enqueue({"queue_name": QUEUE, "workflow_name": "process_order", "app_version": "1"}, number)
     client.destroy()
 
 

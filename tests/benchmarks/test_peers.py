@@ -4,7 +4,7 @@ import psycopg
 import pytest
 
 from benchmarks import flow
-from benchmarks.peers.job import SCHEMA, STEPS, Job, an_order
+from benchmarks.peers.job import SCHEMA, STEPS, Job, make_order
 
 EVENT_TYPES_BY_STREAM = """
     SELECT stream, array_agg(type ORDER BY version) FROM events
@@ -16,12 +16,12 @@ def test_the_peer_job_writes_the_same_event_types_as_orderwright_even_if_repeate
     with flow.fresh_database() as dsn, psycopg.connect(dsn, autocommit=True) as connection:
         with flow.Runtime(flow.load({"database_url": dsn}, environment={})[0]) as runtime:
             flow._stock_up(runtime.storage.store())
-        flow.carry(dsn, flow.Case(name="", orders=1))
+        flow.process_orders(dsn, flow.Case(name="", orders=1))
         expected = dict(connection.execute(EVENT_TYPES_BY_STREAM).fetchall())
 
     with psycopg.connect(empty_database, autocommit=True) as connection:
         connection.execute(SCHEMA)
-        job, order = Job(empty_database), an_order(0)
+        job, order = Job(empty_database), make_order(0)
         job.place([order])
         for step in (*STEPS, *STEPS):
             step(job, order)

@@ -1,7 +1,7 @@
-"""A container engine of our own: dockerd, started by hand as root in a temporary folder, and ended by its pid.
+"""Run a private Docker daemon as root in a temporary directory.
 
-It listens on a socket in that folder only, and publishes ports on 127.0.0.1 only. The bridge and its rules in the kernel are what
-every dockerd makes; a second dockerd on the machine would use the same ones, so there must be none.
+It listens only on a socket in that directory and publishes ports only on 127.0.0.1. It uses the default bridge and
+firewall rules, so no other Docker daemon may be running on the machine.
 """
 
 import os
@@ -14,23 +14,23 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Self
 
-START_S = 60.0
-STOP_S = 60.0
+START_TIMEOUT_S = 60.0
+STOP_TIMEOUT_S = 60.0
 
 
 class Engine:
-    """Runs while the block does."""
+    """Context manager that starts and stops the daemon."""
 
-    def __init__(self, folder: Path) -> None:
-        self._folder = folder
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
         self._process: subprocess.Popen[bytes] | None = None
 
     @property
     def environment(self) -> Mapping[str, str]:
-        """What makes `docker`, `docker-compose` and testcontainers speak to it."""
+        """The environment that points `docker`, `docker-compose` and testcontainers at this daemon."""
         return {
             **os.environ,
-            "DOCKER_HOST": f"unix://{self._folder}/docker.sock",
+            "DOCKER_HOST": f"unix://{self._directory}/docker.sock",
             "DOCKER_BUILDKIT": "0",
             "COMPOSE_DOCKER_CLI_BUILD": "0",
         }
@@ -42,40 +42,48 @@ class Engine:
             )
         if Path("/var/run/docker.sock").is_socket():
             raise SystemExit("containers: another dockerd seems to run on this machine (/var/run/docker.sock)")
-        self._folder.mkdir(parents=True, exist_ok=True)
-        folder = str(self._folder)
-        command = ["dockerd", "--ip", "127.0.0.1", "-H", f"unix://{folder}/docker.sock", "--pidfile", f"{folder}/pid"]
-        command += ["--data-root", f"{folder}/data", "--exec-root", f"{folder}/exec"]
-        with (self._folder / "dockerd.log").open("ab") as log:
+        self._directory.mkdir(parents=True, exist_ok=True)
+        directory = str(self._directory)
+        command = [
+            "dockerd",
+            "--ip",
+            "127.0.0.1",
+            "-H",
+            f"unix://{directory}/docker.sock",
+            "--pidfile",
+            f"{directory}/pid",
+        ]
+        command += ["--data-root", f"{directory}/data", "--exec-root", f"{directory}/exec"]
+        with (self._directory / "dockerd.log").open("ab") as log:
             self._process = subprocess.Popen(
                 command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
             )
-        self._await()
+        self._wait_until_ready()
         return self
 
     def __exit__(self, *_: object) -> None:
         if self._process is not None:
             self._process.send_signal(signal.SIGTERM)
-            self._process.wait(STOP_S)
+            self._process.wait(STOP_TIMEOUT_S)
             self._unmount()
 
     def _unmount(self) -> None:
-        """A network of the host stays mounted behind dockerd (seen with 20.10), and then the folder cannot be deleted."""
+        """Unmount the host network namespace, which dockerd 20.10 leaves behind and which blocks directory removal."""
         for line in Path("/proc/self/mounts").read_text().splitlines():
-            place = line.split()[1]
-            if place.startswith(f"{self._folder}/"):
-                subprocess.run(["umount", place], timeout=STOP_S, check=False)
+            mount_point = line.split()[1]
+            if mount_point.startswith(f"{self._directory}/"):
+                subprocess.run(["umount", mount_point], timeout=STOP_TIMEOUT_S, check=False)
 
-    def _await(self) -> None:
-        until = time.monotonic() + START_S
+    def _wait_until_ready(self) -> None:
+        deadline = time.monotonic() + START_TIMEOUT_S
         while subprocess.run(
-            ["docker", "version"], env=self.environment, capture_output=True, timeout=START_S, check=False
+            ["docker", "version"], env=self.environment, capture_output=True, timeout=START_TIMEOUT_S, check=False
         ).returncode:
-            if time.monotonic() > until or self._process is None or self._process.poll() is not None:
-                raise SystemExit(f"containers: dockerd did not start; see {self._folder}/dockerd.log")
+            if time.monotonic() > deadline or self._process is None or self._process.poll() is not None:
+                raise SystemExit(f"containers: dockerd did not start; see {self._directory}/dockerd.log")
             time.sleep(0.2)
 
 
 def files_limit() -> int:
-    """How many files a container may open here at most."""
+    """Return the highest open-file limit that a container can have on this machine."""
     return min(65536, resource.getrlimit(resource.RLIMIT_NOFILE)[1])

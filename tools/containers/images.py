@@ -1,7 +1,7 @@
-"""Images without a registry: a Debian root by debootstrap, and on it stand-ins that are called like the official images.
+"""Build container images without a registry: a debootstrap base, and substitutes tagged like the official images.
 
-They keep the official images' contract as far as compose and testcontainers use it, and nothing more. What is proved with them is
-proved about our files and programs, not about the official images.
+The substitutes implement only what Compose and testcontainers use. Tests with them verify this project's files and
+programs, not the official images.
 """
 
 import re
@@ -13,50 +13,56 @@ from pathlib import Path
 HERE = Path(__file__).parent
 ROOT = HERE.parents[1]
 BASE = "orderwright-test/debian:12"
-STAND_INS = {
+SUBSTITUTES = {
     "python": "python:3.11-slim",
     "postgres": "postgres:15",
     "rabbitmq": "rabbitmq:3.10",
-    "etcd": "orderwright-etcd",  # no stand-in: the one that compose builds
+    "etcd": "orderwright-etcd",  # not a substitute: Compose builds the same image
 }
-BUILD_S = 1200
+BUILD_TIMEOUT_S = 1200
 
 
 def mirror() -> str:
-    """Where this machine has Debian's own packages from."""
-    places = [Path("/etc/apt/sources.list"), *sorted(Path("/etc/apt/sources.list.d").glob("*"))]
-    for place in (place for place in places if place.is_file()):
-        found = re.search(
-            r"^(?:URIs:|deb(?: \[.*?\])?) *(https?://\S+/debian/?)(?:\s|$)", place.read_text(), re.MULTILINE
+    """Return the URL of the Debian mirror that this machine uses."""
+    sources = [Path("/etc/apt/sources.list"), *sorted(Path("/etc/apt/sources.list.d").glob("*"))]
+    for source in (source for source in sources if source.is_file()):
+        match = re.search(
+            r"^(?:URIs:|deb(?: \[.*?\])?) *(https?://\S+/debian/?)(?:\s|$)", source.read_text(), re.MULTILINE
         )
-        if found:
-            return found[1]
-    raise SystemExit("containers: no mirror of Debian in /etc/apt")
+        if match:
+            return match[1]
+    raise SystemExit("containers: no Debian mirror is configured in /etc/apt")
 
 
-def make_base(folder: Path, environment: Mapping[str, str]) -> None:
-    """A small Debian as an image."""
-    root = folder / "root"
+def build_base(directory: Path, environment: Mapping[str, str]) -> None:
+    """Build a minimal Debian base image."""
+    root = directory / "root"
     if not (root / "etc" / "debian_version").exists():
         _run(["debootstrap", "--variant=minbase", "bookworm", str(root), mirror()], environment)
-    for trash in ("var/cache/apt/archives", "var/lib/apt/lists", "usr/share/doc", "usr/share/locale", "usr/share/man"):
-        shutil.rmtree(root / trash, ignore_errors=True)
-    for wanted in ("var/cache/apt/archives/partial", "var/lib/apt/lists/partial"):
-        (root / wanted).mkdir(parents=True)
-    with subprocess.Popen(["tar", "-C", str(root), "-c", "."], stdout=subprocess.PIPE) as packed:
+    for unneeded in (
+        "var/cache/apt/archives",
+        "var/lib/apt/lists",
+        "usr/share/doc",
+        "usr/share/locale",
+        "usr/share/man",
+    ):
+        shutil.rmtree(root / unneeded, ignore_errors=True)
+    for required in ("var/cache/apt/archives/partial", "var/lib/apt/lists/partial"):
+        (root / required).mkdir(parents=True)
+    with subprocess.Popen(["tar", "-C", str(root), "-c", "."], stdout=subprocess.PIPE) as tar:
         subprocess.run(
             ["docker", "import", "-", BASE],
-            stdin=packed.stdout,
+            stdin=tar.stdout,
             env=environment,
             check=True,
-            timeout=BUILD_S,
+            timeout=BUILD_TIMEOUT_S,
             stdout=subprocess.DEVNULL,
         )
 
 
-def make_stand_ins(environment: Mapping[str, str]) -> None:
-    """Those that our files name."""
-    for name, tag in STAND_INS.items():
+def build_substitutes(environment: Mapping[str, str]) -> None:
+    """Build the third-party images that the Dockerfile, Compose and the tests refer to."""
+    for name, tag in SUBSTITUTES.items():
         _run(
             [
                 "docker",
@@ -75,14 +81,14 @@ def make_stand_ins(environment: Mapping[str, str]) -> None:
 
 
 def fetch_wheels(python: str, environment: Mapping[str, str]) -> None:
-    """What the image is made of, by the index that pip uses on this machine; the build itself has no network."""
+    """Download the image's wheels from pip's configured index, because the build has no network access."""
     lock = ROOT / "requirements" / "image.lock"
     command = [python, "-m", "pip", "download", "-q", "--require-hashes", "--no-deps", "--only-binary", ":all:"]
     _run([*command, "-r", str(lock), "-d", str(ROOT / "build" / "wheels")], environment)
 
 
-def make_ours(environment: Mapping[str, str]) -> None:
-    """The product's image, without a network."""
+def build_orderwright(environment: Mapping[str, str]) -> None:
+    """Build the Orderwright image without network access."""
     revision = subprocess.run(
         ["git", "rev-parse", "--short", "HEAD"], cwd=ROOT, capture_output=True, text=True, check=False
     ).stdout.strip()
@@ -91,14 +97,20 @@ def make_ours(environment: Mapping[str, str]) -> None:
 
 
 def sizes(environment: Mapping[str, str]) -> str:
-    """All images with their sizes."""
+    """Return a listing of all images and their sizes."""
     command = ["docker", "images", "--format", "{{.Size}}\t{{.Repository}}:{{.Tag}}"]
     return subprocess.run(command, env=environment, capture_output=True, text=True, check=True, timeout=60).stdout
 
 
 def _run(command: list[str], environment: Mapping[str, str]) -> None:
-    done = subprocess.run(
-        command, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=BUILD_S, check=False
+    result = subprocess.run(
+        command,
+        env=environment,
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        timeout=BUILD_TIMEOUT_S,
+        check=False,
     )
-    if done.returncode:
-        raise SystemExit(f"containers: {' '.join(command[:3])} failed:\n{(done.stdout + done.stderr)[-3000:]}")
+    if result.returncode:
+        raise SystemExit(f"containers: {' '.join(command[:3])} failed:\n{(result.stdout + result.stderr)[-3000:]}")

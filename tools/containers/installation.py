@@ -1,4 +1,4 @@
-"""The compose installation under test: started, given orders, scaled, stopped; and what must be true of it then."""
+"""Start, scale, inspect and stop the Docker Compose installation under test."""
 
 import json
 import subprocess
@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
-PATIENCE_S = 600.0
+TIMEOUT_S = 600.0
 ORDER = {
     "currency": "EUR",
     "lines": [{"sku": "CUP-BLUE", "quantity": 1, "amount": 995}],
@@ -32,23 +32,23 @@ class Installation:
         self._environment = {**environment, "COMPOSE_PROJECT_NAME": "owtest"}
 
     def up(self, workers: int) -> None:
-        """Start, or scale to so many workers, and wait until everything says that it is healthy."""
+        """Start or scale to this many workers, and wait until all containers are healthy."""
         self.compose("up", "--detach", "--no-build", "--scale", f"worker={workers}")
-        _await(lambda: self._unhealthy(workers) == [], lambda: f"not healthy: {self._unhealthy(workers)}")
+        _wait_until(lambda: self._unhealthy(workers) == [], lambda: f"not healthy: {self._unhealthy(workers)}")
 
     def submit(self, prefix: str, orders: int) -> None:
-        """By the one line of the manual."""
+        """Submit orders with the command that the manual documents."""
         lines = [json.dumps({"order_id": f"{prefix}-{n}", "customer_id": f"c-{n}", **ORDER}) for n in range(orders)]
-        self.compose("run", "--rm", "-T", "cli", "submit", "-", given="\n".join(lines) + "\n")
+        self.compose("run", "--rm", "-T", "cli", "submit", "-", stdin="\n".join(lines) + "\n")
 
-    def cli(self, *words: str) -> str:
-        return self.compose("run", "--rm", "-T", "cli", *words)
+    def cli(self, *arguments: str) -> str:
+        return self.compose("run", "--rm", "-T", "cli", *arguments)
 
     def await_finished(self, orders: int) -> None:
-        _await(lambda: self._finished(orders), lambda: f"not all finished: {self.stages()}")
+        _wait_until(lambda: self._finished(orders), lambda: f"not all finished: {self.stages()}")
 
     def stages(self) -> Counter[str]:
-        """How many orders are where."""
+        """Return the number of orders in each stage."""
         rows = json.loads(self.cli("orders", "list", "--json", "--limit", "100000"))
         return Counter(row["stage"] for row in rows)
 
@@ -57,38 +57,38 @@ class Installation:
         return sum(stages.values()) == orders and not {"placed", "open"} & stages.keys()
 
     def exit_codes(self) -> dict[str, int]:
-        """Of every container that has ended."""
+        """Return the exit code of each container that has exited."""
         return {name: state["ExitCode"] for name, state in self._states().items() if state["Status"] == "exited"}
 
     def down(self) -> None:
         self.compose("down", "--volumes", "--timeout", "60")
 
-    def compose(self, *words: str, given: str = "") -> str:
-        done = subprocess.run(
-            ["docker-compose", *words],
+    def compose(self, *arguments: str, stdin: str = "") -> str:
+        result = subprocess.run(
+            ["docker-compose", *arguments],
             cwd=ROOT,
             env=self._environment,
-            input=given,
+            input=stdin,
             capture_output=True,
             text=True,
-            timeout=PATIENCE_S,
+            timeout=TIMEOUT_S,
             check=False,
         )
-        if done.returncode:
+        if result.returncode:
             raise SystemExit(
-                f"containers: docker-compose {' '.join(words[:2])} failed:\n{(done.stdout + done.stderr)[-3000:]}"
+                f"containers: docker-compose {' '.join(arguments[:2])} failed:\n{(result.stdout + result.stderr)[-3000:]}"
             )
-        return done.stdout
+        return result.stdout
 
     def _unhealthy(self, workers: int) -> list[str]:
         running = {name: state for name, state in self._states().items() if state["Status"] != "exited"}
-        bad = [name for name, state in running.items() if state["Health"]["Status"] != "healthy"]
+        unhealthy = [name for name, state in running.items() if state["Health"]["Status"] != "healthy"]
         missing = workers - sum("_worker_" in name for name in running)
-        return bad + ["a worker"] * max(0, missing)
+        return unhealthy + ["a worker"] * max(0, missing)
 
     def _states(self) -> dict[str, dict]:
         ids = self.compose("ps", "--all", "--quiet").split()
-        said = subprocess.run(
+        output = subprocess.run(
             ["docker", "inspect", "--format", "{{.Name}} {{json .State}}", *ids],
             env=self._environment,
             capture_output=True,
@@ -96,12 +96,12 @@ class Installation:
             check=True,
             timeout=60,
         ).stdout
-        return {line.split(" ", 1)[0].strip("/"): json.loads(line.split(" ", 1)[1]) for line in said.splitlines()}
+        return {line.split(" ", 1)[0].strip("/"): json.loads(line.split(" ", 1)[1]) for line in output.splitlines()}
 
 
-def _await(condition: Callable[[], bool], why: Callable[[], str]) -> None:
-    until = time.monotonic() + PATIENCE_S
+def _wait_until(condition: Callable[[], bool], describe_failure: Callable[[], str]) -> None:
+    deadline = time.monotonic() + TIMEOUT_S
     while not condition():
-        if time.monotonic() > until:
-            raise SystemExit(f"containers: {why()}")
+        if time.monotonic() > deadline:
+            raise SystemExit(f"containers: {describe_failure()}")
         time.sleep(1.0)

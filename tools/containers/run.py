@@ -1,10 +1,10 @@
-"""Run the compose installation and the tests by testcontainers for real, on a plain Debian machine, as root and without a registry.
+"""Test the Compose installation and the testcontainers setup with real containers. Needs Debian and root.
 
-    sudo python tools/containers/run.py                   # needs docker.io, docker-compose, debootstrap
-    sudo python tools/containers/run.py --folder /var/tmp/ow-containers       # kept for the next time
+    sudo python tools/containers/run.py  # needs docker.io, docker-compose, debootstrap
+    sudo python tools/containers/run.py --folder /var/tmp/ow-containers  # keeps images for the next run
 
-It is no part of `make test`: it starts an engine of its own, and downloads Debian packages and wheels. The images of others are
-stand-ins made here (see `images.py`). Exit code 0 means that every check below held; the figures are printed as they come.
+This is not part of `make test`, because it starts a Docker daemon and downloads Debian packages and wheels. It needs no
+registry: `images.py` builds substitutes for third-party images. Prints timings, and exits with 0 if all checks pass.
 """
 
 import argparse
@@ -28,17 +28,17 @@ TESTS = (
 
 
 def main() -> int:
-    """Everything, in order."""
+    """Build the images, test the Compose installation, then run the testcontainers tests."""
     options = _options()
     with ExitStack() as stack:
-        folder = Path(
+        directory = Path(
             options.folder or stack.enter_context(tempfile.TemporaryDirectory(prefix="ow-containers-", dir="/var/tmp"))
         )
-        engine = stack.enter_context(Engine(folder))
-        _measured("base image by debootstrap", lambda: images.make_base(folder, engine.environment))
-        _measured("stand-ins", lambda: images.make_stand_ins(engine.environment))
-        _measured("wheels", lambda: images.fetch_wheels(options.python, engine.environment))
-        _measured("our image, without a network", lambda: images.make_ours(engine.environment))
+        engine = stack.enter_context(Engine(directory))
+        _timed("base image by debootstrap", lambda: images.build_base(directory, engine.environment))
+        _timed("substitute images", lambda: images.build_substitutes(engine.environment))
+        _timed("wheels", lambda: images.fetch_wheels(options.python, engine.environment))
+        _timed("Orderwright image, offline", lambda: images.build_orderwright(engine.environment))
         print(images.sizes(engine.environment), flush=True)
         _compose(engine.environment, options.orders)
         return 0 if options.no_tests else _tests(engine.environment, options.python, options.tests)
@@ -46,58 +46,68 @@ def main() -> int:
 
 def _options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--folder", help="for the engine and the Debian root; kept (default: a temporary one)")
-    parser.add_argument("--python", default=sys.executable, help="has pip, and for the tests what `make test` installs")
-    parser.add_argument("--orders", type=int, default=400, help="in each of two rounds")
-    parser.add_argument("--no-tests", action="store_true", help="compose only")
-    parser.add_argument("--tests", nargs="*", default=list(TESTS), help="what runs by testcontainers")
+    parser.add_argument(
+        "--folder", help="directory in which to keep Docker data and the Debian root (default: temporary)"
+    )
+    parser.add_argument("--python", default=sys.executable, help="interpreter with pip and the test dependencies")
+    parser.add_argument("--orders", type=int, default=400, help="orders to submit in each of two rounds")
+    parser.add_argument("--no-tests", action="store_true", help="test only the Compose installation")
+    parser.add_argument("--tests", nargs="*", default=list(TESTS), help="tests to run with testcontainers")
     return parser.parse_args()
 
 
 def _compose(environment: Mapping[str, str], orders: int) -> None:
-    one = Installation(
+    installation = Installation(
         {
             **environment,
-            "POSTGRES_IMAGE": images.STAND_INS["postgres"],
-            "RABBITMQ_IMAGE": images.STAND_INS["rabbitmq"],
-            "ETCD_IMAGE": images.STAND_INS["etcd"],
+            "POSTGRES_IMAGE": images.SUBSTITUTES["postgres"],
+            "RABBITMQ_IMAGE": images.SUBSTITUTES["rabbitmq"],
+            "ETCD_IMAGE": images.SUBSTITUTES["etcd"],
             "RABBITMQ_NOFILE": str(files_limit()),
         }
     )
     try:
-        _measured("compose up, four workers, all healthy", lambda: one.up(4))
-        one.cli("stock", "receive", "MAIN", "CUP-BLUE", "1000000", "--delivery", "truck-1")
-        _measured(f"submit {orders} orders", lambda: one.submit("A", orders))
-        _measured("until all are finished", lambda: one.await_finished(orders))
-        _measured("scale to two workers", lambda: one.up(2))
-        _measured(f"submit {orders} more", lambda: one.submit("B", orders))
-        _measured("until all are finished", lambda: one.await_finished(2 * orders))
-        print("stages:", dict(one.stages()))
-        print(one.cli("broker", "check"), one.cli("reconcile"), one.cli("doctor", "--verify-all"), sep="\n", flush=True)
-        _measured("compose stop", lambda: one.compose("stop", "--timeout", "60"))
-        codes = one.exit_codes()
+        _timed("compose up, four workers, all healthy", lambda: installation.up(4))
+        installation.cli("stock", "receive", "MAIN", "CUP-BLUE", "1000000", "--delivery", "truck-1")
+        _timed(f"submit {orders} orders", lambda: installation.submit("A", orders))
+        _timed("until all are finished", lambda: installation.await_finished(orders))
+        _timed("scale to two workers", lambda: installation.up(2))
+        _timed(f"submit {orders} more", lambda: installation.submit("B", orders))
+        _timed("until all are finished", lambda: installation.await_finished(2 * orders))
+        print("stages:", dict(installation.stages()))
+        print(
+            installation.cli("broker", "check"),
+            installation.cli("reconcile"),
+            installation.cli("doctor", "--verify-all"),
+            sep="\n",
+            flush=True,
+        )
+        _timed("compose stop", lambda: installation.compose("stop", "--timeout", "60"))
+        codes = installation.exit_codes()
         print("exit codes:", codes, flush=True)
         if any(codes.values()):
-            raise SystemExit(f"containers: not every container ended in an orderly way: {codes}")
+            raise SystemExit(f"containers: some containers exited with an error: {codes}")
     finally:
-        one.down()
+        installation.down()
 
 
 def _tests(environment: Mapping[str, str], python: str, tests: list[str]) -> int:
-    told = {
+    test_environment = {
         **environment,
         "ORDERWRIGHT_TEST_SERVERS": "containers",
-        "ORDERWRIGHT_TEST_POSTGRES_IMAGE": images.STAND_INS["postgres"],
-        "ORDERWRIGHT_TEST_RABBITMQ_IMAGE": images.STAND_INS["rabbitmq"],
+        "ORDERWRIGHT_TEST_POSTGRES_IMAGE": images.SUBSTITUTES["postgres"],
+        "ORDERWRIGHT_TEST_RABBITMQ_IMAGE": images.SUBSTITUTES["rabbitmq"],
         "TESTCONTAINERS_CONNECTION_MODE": "docker_host",
     }
-    return subprocess.run([python, "-m", "pytest", "-q", "-n", "0", *tests], cwd=ROOT, env=told, check=False).returncode
+    return subprocess.run(
+        [python, "-m", "pytest", "-q", "-n", "0", *tests], cwd=ROOT, env=test_environment, check=False
+    ).returncode
 
 
-def _measured(what: str, do: Callable[[], object]) -> None:
+def _timed(label: str, action: Callable[[], object]) -> None:
     started = time.monotonic()
-    do()
-    print(f"{time.monotonic() - started:7.1f} s  {what}", flush=True)
+    action()
+    print(f"{time.monotonic() - started:7.1f} s  {label}", flush=True)
 
 
 if __name__ == "__main__":

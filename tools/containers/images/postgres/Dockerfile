@@ -1,4 +1,4 @@
-# Stand-in for postgres:15: Debian's server behind the official image's contract, as far as compose and testcontainers use it.
+# Substitute for postgres:15, built from Debian packages. Supports only what Compose and testcontainers use.
 ARG BASE
 FROM ${BASE}
 RUN apt-get update -qq \

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Make a cluster on the first start, with the user, the password and the database of the environment; then run the server as PID 1.
+# On first start, create a cluster with the user, password and database from the environment. Run the server as PID 1.
 set -eu
 if [ "$(id -u)" = 0 ]; then
     mkdir -p "$PGDATA"

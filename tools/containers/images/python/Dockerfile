@@ -1,4 +1,4 @@
-# Stand-in for python:3.11-slim: Debian's Python where the official image has its own.
+# Substitute for python:3.11-slim, built from Debian packages.
 ARG BASE
 FROM ${BASE}
 RUN apt-get update -qq \

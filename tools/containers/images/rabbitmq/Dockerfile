@@ -1,4 +1,4 @@
-# Stand-in for rabbitmq:3.10: Debian's server behind the official image's contract, as far as compose and testcontainers use it.
+# Substitute for rabbitmq:3.10, built from Debian packages. Supports only what Compose and testcontainers use.
 ARG BASE
 FROM ${BASE}
 RUN printf '#!/bin/sh\nexit 101\n' >/usr/sbin/policy-rc.d && chmod +x /usr/sbin/policy-rc.d \

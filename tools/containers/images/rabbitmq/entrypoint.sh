@@ -1,5 +1,5 @@
 #!/bin/sh
-# Run the node as its own user, with the user and the password of the environment; commands for it find the same cookie.
+# Run the node as the rabbitmq user, with credentials from the environment. CLI tools share its Erlang cookie.
 set -eu
 if [ "$(id -u)" = 0 ] && [ "$1" = rabbitmq-server ]; then
     chown -R rabbitmq:rabbitmq /var/lib/rabbitmq
@@ -14,6 +14,6 @@ if [ -n "${RABBITMQ_ERLANG_COOKIE:-}" ] && [ ! -e "$HOME/.erlang.cookie" ]; then
     chmod 600 "$HOME/.erlang.cookie"
 fi
 ulimit -n 65536 2>/dev/null || true
-# Debian's command of that name starts the node as a child and does not tell it of signals.
+# Bypass Debian's wrapper, which starts the node as a child process and does not forward signals.
 if [ "$1" = rabbitmq-server ]; then set -- "/usr/lib/rabbitmq/bin/$1"; fi
 exec "$@"
