@@ -15,15 +15,15 @@ from itertools import count
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from benchmarks import history, projectors
+from benchmarks.backorders import measure_backorders
 from benchmarks.ceilings import commits, copied_per_s, python_per_s
-from benchmarks.figures import PAGE, Figure, renewed, rows, text
+from benchmarks.figures import PAGE, Figure, rows, text, update_page
 from benchmarks.flow import Case, Figures, fresh_database, measure, process_orders
 from benchmarks.idle import idle
 from benchmarks.latency import RATE, times_ms
 from benchmarks.machine import describe
-from benchmarks.older import NEXT_ORDER_NUMBER, preloaded_database
+from benchmarks.preloaded_database import NEXT_ORDER_NUMBER, preloaded_database
 from benchmarks.submission import submitted_per_s
-from benchmarks.waiting import measure_backorders
 
 CEILING_S = 3.0
 IDLE_S = 15.0
@@ -175,7 +175,7 @@ def main() -> None:
         machine = describe(dsn)
     results = rows(_measure_all(options))
     if options.markdown:
-        PAGE.write_text(renewed(PAGE.read_text(encoding="utf-8"), machine, results), encoding="utf-8")
+        PAGE.write_text(update_page(PAGE.read_text(encoding="utf-8"), machine, results), encoding="utf-8")
     if options.json:
         settings = {name: vars(options)[name] for name in ("rounds", "orders", "older", "waiting")}
         report = {"machine": machine, "settings": settings, "figures": [asdict(row) for row in results]}

@@ -9,7 +9,7 @@ import psycopg
 from psycopg.types.json import Jsonb
 
 from benchmarks.flow import fresh_database
-from benchmarks.processors import CpuMeter
+from benchmarks.resource_usage import CpuMeter
 
 BATCH = 500
 DATA = Jsonb(

@@ -13,11 +13,11 @@ from dataclasses import dataclass
 
 import psycopg
 
+from benchmarks.backorders import measure_backorders
 from benchmarks.ceilings import commits
 from benchmarks.flow import Case, Figures, fresh_database, measure, process_orders
 from benchmarks.machine import describe
-from benchmarks.older import NEXT_ORDER_NUMBER, preloaded_database
-from benchmarks.waiting import measure_backorders
+from benchmarks.preloaded_database import NEXT_ORDER_NUMBER, preloaded_database
 
 ROUNDS = 2
 ORDERS = 400

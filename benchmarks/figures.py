@@ -59,7 +59,7 @@ def text(results: Sequence[Row]) -> str:
     return "".join(f"{line.rstrip()}\n" for line in lines)
 
 
-def renewed(page: str, machine: Sequence[str], results: Sequence[Row]) -> str:
+def update_page(page: str, machine: Sequence[str], results: Sequence[Row]) -> str:
     """Return the page with its results table replaced."""
     lines = [
         "```text",

@@ -18,7 +18,7 @@ from typing import Any, LiteralString
 
 import psycopg
 
-from benchmarks.processors import CpuMeter, peak_mb, postmaster_of
+from benchmarks.resource_usage import CpuMeter, peak_mb, postmaster_of
 from orderwright.application.ports.encryption import unsealed
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.settings.model import load

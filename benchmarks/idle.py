@@ -7,7 +7,7 @@ from contextlib import ExitStack
 import psycopg
 
 from benchmarks.flow import Case, _row, _stock_up, _worker, fresh_database
-from benchmarks.processors import CpuMeter, postmaster_of
+from benchmarks.resource_usage import CpuMeter, postmaster_of
 from benchmarks.sizing import _role, _wait_until
 from orderwright.application.settings.model import load
 from orderwright.entrypoints.bootstrap import Runtime

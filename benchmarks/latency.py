@@ -17,7 +17,8 @@ RATE = 5.0
 WARMUP_ORDERS = 10  # the first orders of a worker that has just started are not counted
 TIMES = """
     SELECT extract(epoch FROM h.recorded_at - p.recorded_at)::float * 1000
-    FROM events p JOIN events h ON h.stream = replace(p.stream, 'order-', 'fulfillment-') || '+1' AND h.type = 'HandedOver'
+    FROM events p
+    JOIN events h ON h.stream = replace(p.stream, 'order-', 'fulfillment-') || '+1' AND h.type = 'HandedOver'
     WHERE p.type = 'OrderPlaced' ORDER BY p.position"""
 
 

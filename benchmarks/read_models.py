@@ -15,7 +15,7 @@ import psycopg
 
 from benchmarks.flow import fresh_database
 from benchmarks.machine import describe
-from benchmarks.processors import CpuMeter, postmaster_of
+from benchmarks.resource_usage import CpuMeter, postmaster_of
 from orderwright.infrastructure.postgres.projections import READ_MODELS, PostgresProjector
 from tests.application.projections.histories import company, store_events
 

@@ -27,7 +27,7 @@ from kombu import Connection
 from benchmarks.fairness import Fairness, check_event_order, measure_fairness
 from benchmarks.flow import Case, _accept, _order_id, _place, _stop_worker, _worker, fresh_database
 from benchmarks.machine import describe
-from benchmarks.processors import CpuMeter, postmaster_of
+from benchmarks.resource_usage import CpuMeter, postmaster_of
 from orderwright.application.settings.model import load
 from orderwright.entrypoints.bootstrap import DEAD_QUEUE, QUEUES, Runtime
 from tests.faults.rabbitmq import pid_of

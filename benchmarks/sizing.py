@@ -129,8 +129,8 @@ def _print_vacuum(connection: psycopg.Connection[tuple[Any, ...]]) -> None:
 def _print_runs(connection: psycopg.Connection[tuple[Any, ...]], when: str) -> None:
     inserted, updated, hot, deleted, dead, _, table, indexes = _runs(connection)
     out(
-        f"step_runs {when}: {inserted} inserted, {updated} updated ({100 * hot / updated:.0f} % HOT), {deleted} deleted,"
-        f" {dead} dead; table {table / 1024:,.0f} KiB, indexes {indexes / 1024:,.0f} KiB\n"
+        f"step_runs {when}: {inserted} inserted, {updated} updated ({100 * hot / updated:.0f} % HOT),"
+        f" {deleted} deleted, {dead} dead; table {table / 1024:,.0f} KiB, indexes {indexes / 1024:,.0f} KiB\n"
     )
 
 

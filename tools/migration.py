@@ -18,7 +18,7 @@ from tests.servers.postgres import postgres_server_in
 ROOT = Path(__file__).parents[1]
 FUNCTIONS = ROOT / "migrations/functions"
 MIGRATIONS = ROOT / "migrations"
-WHY_IS_MISSING = "-- (Describe what changes, why, and how it affects processes running the previous release.)"
+HEADER_PLACEHOLDER = "-- (Describe what changes, why, and how it affects processes running the previous release.)"
 SKIP_BODY_CHECKS = "SET LOCAL check_function_bodies = off; -- they may call each other\n\n"
 
 Connection = psycopg.Connection[Any]
@@ -106,7 +106,7 @@ def _dry_run(connection: Connection, text: str, desired: Definitions) -> None:
         try:
             connection.execute(text.encode())
         except psycopg.Error as error:
-            raise CannotReplace(f"PostgreSQL refuses: {error.diag.message_primary}. {advice}") from error
+            raise CannotReplace(f"PostgreSQL rejected the change: {error.diag.message_primary}. {advice}") from error
         for name, definitions in functions_of(connection).items():
             if len(definitions) > len(desired[name]):
                 raise CannotReplace(f"{name} has other arguments, so it would create an overload. {advice}")
@@ -135,7 +135,7 @@ def main(name: str) -> None:
         return
     number = 1 + max(int(path.name[:4]) for path in MIGRATIONS.glob("*.sql"))
     path = MIGRATIONS / f"{number:04}_{name}.sql"
-    path.write_text(f"{WHY_IS_MISSING}\n\n{text}", encoding="utf-8")
+    path.write_text(f"{HEADER_PLACEHOLDER}\n\n{text}", encoding="utf-8")
     print(f"Created migrations/{path.name}. Replace its first line with the reason for the change.")
 
 

@@ -26,7 +26,7 @@ from benchmarks.flow import Case, fresh_database, measure
 from benchmarks.machine import describe
 from benchmarks.peers.environment import ROOT, python_with, version_of
 from benchmarks.peers.job import SCHEMA, Job, make_order
-from benchmarks.processors import CpuMeter, postmaster_of
+from benchmarks.resource_usage import CpuMeter, postmaster_of
 from tests.faults.rabbitmq import pid_of
 from tests.servers.rabbitmq import RabbitNode, find_server_script
 
@@ -58,7 +58,10 @@ class Result:
     cost_us: float
 
 
-CELERY_WORKER = f"-m celery -A benchmarks.peers.with_celery worker --pool prefork --concurrency {CELERY_CONCURRENCY} --loglevel ERROR"
+CELERY_WORKER = (
+    f"-m celery -A benchmarks.peers.with_celery worker --pool prefork "
+    f"--concurrency {CELERY_CONCURRENCY} --loglevel ERROR"
+)
 PEERS = (
     Peer(
         package="celery",

@@ -1,12 +1,12 @@
 """Test how benchmark results are aggregated and written to the benchmarks page."""
 
-from benchmarks.figures import PAGE, Figure, renewed, rows, text
+from benchmarks.figures import PAGE, Figure, rows, text, update_page
 
 
 def test_update_replaces_only_the_results_table() -> None:
     page = PAGE.read_text(encoding="utf-8")
-    first = renewed(page, ["machine: one"], rows([Figure(name="flow", value=1234.5, unit="orders/s")]))
-    second = renewed(first, ["machine: two"], rows([Figure(name="flow", value=0.5, unit="orders/s")]))
+    first = update_page(page, ["machine: one"], rows([Figure(name="flow", value=1234.5, unit="orders/s")]))
+    second = update_page(first, ["machine: two"], rows([Figure(name="flow", value=0.5, unit="orders/s")]))
     assert "| flow | 1,234 | orders/s |" in first
     assert "| flow | 0.5 | orders/s |" in second
     assert "machine: one" not in second

@@ -76,7 +76,8 @@ class Installation:
         )
         if result.returncode:
             raise SystemExit(
-                f"containers: docker-compose {' '.join(arguments[:2])} failed:\n{(result.stdout + result.stderr)[-3000:]}"
+                f"containers: docker-compose {' '.join(arguments[:2])} failed:\n"
+                f"{(result.stdout + result.stderr)[-3000:]}"
             )
         return result.stdout
 

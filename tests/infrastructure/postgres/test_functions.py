@@ -82,8 +82,13 @@ def test_generated_migration_contains_only_the_changed_functions(
     ("name", "old", "new", "message"),
     [
         ("lock_keys", "keys text[]", "keys text[], softly boolean", "lock_keys has other arguments"),
-        ("lock_keys", "keys text[]", "names text[]", 'refuses: cannot change name of input parameter "keys"'),
-        ("stream_version", "RETURNS integer", "RETURNS bigint", "refuses: cannot change return type"),
+        (
+            "lock_keys",
+            "keys text[]",
+            "names text[]",
+            'rejected the change: cannot change name of input parameter "keys"',
+        ),
+        ("stream_version", "RETURNS integer", "RETURNS bigint", "rejected the change: cannot change return type"),
         ("orderwright_load", "REVOKE", "-- REVOKE", "orderwright_load would keep its old rights"),
         ("partition_of", "6))::bit(24)", "5))::bit(20)", "partition_of is immutable"),
         ("lock_keys", "END IF", "END", "lock_keys.sql: syntax error"),
@@ -116,4 +121,4 @@ def test_every_migration_has_a_header_comment() -> None:
     for path in migration.MIGRATIONS.glob("*.sql"):
         text = path.read_text()
         assert text.startswith("-- ")
-        assert migration.WHY_IS_MISSING not in text
+        assert migration.HEADER_PLACEHOLDER not in text

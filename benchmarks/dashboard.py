@@ -25,7 +25,7 @@ from psycopg.sql import SQL, Composed, Identifier
 
 from benchmarks.flow import fresh_database
 from benchmarks.machine import describe
-from benchmarks.processors import CpuMeter, postmaster_of
+from benchmarks.resource_usage import CpuMeter, postmaster_of
 from orderwright.application.settings.model import load
 from orderwright.domain.personal import CustomerIdentity
 from orderwright.entrypoints.bootstrap import Runtime
@@ -81,7 +81,8 @@ _OVERRIDES: Mapping[str, SQL] = {
 _RELATED_TABLES = (
     """
 INSERT INTO order_articles_v1 (sku, placed_position)
-SELECT a.sku || CASE WHEN copies.n %% 4 = 0 THEN '' ELSE '-' || copies.n::bigint * 7919 %% %(skus)s END,
+SELECT a.sku || CASE WHEN copies.n %% 4 = 0 THEN ''
+    ELSE '-' || copies.n::bigint * 7919 %% %(skus)s END,
     copies.placed_position
 FROM copies JOIN order_summary_v1 s ON s.order_id = copies.template_id
 JOIN order_articles_v1 a ON a.placed_position = s.placed_position
@@ -148,14 +149,14 @@ def searches(orders: int, head: int) -> Mapping[str, Search]:
     return {
         "newest orders": lambda browser, _: browser.get("/orders"),
         "later page": lambda browser, random: browser.get("/orders", before=random.randint(1, head)),
-        "order ID": lambda browser, random: browser.get("/orders", begins=random_order_id(random)),
+        "order ID": lambda browser, random: browser.get("/orders", id_prefix=random_order_id(random)),
         "order ID prefix": lambda browser, random: browser.get(
-            "/orders", begins=random_order_id(random)[: random.randint(3, 8)]
+            "/orders", id_prefix=random_order_id(random)[: random.randint(3, 8)]
         ),
-        "SKU": lambda browser, random: browser.get("/orders", article=random_sku(random)),
-        "common SKU": lambda browser, random: browser.get("/orders", article="mug", before=random.randint(1, head)),
+        "SKU": lambda browser, random: browser.get("/orders", sku=random_sku(random)),
+        "common SKU": lambda browser, random: browser.get("/orders", sku="mug", before=random.randint(1, head)),
         "SKU and status": lambda browser, random: browser.get(
-            "/orders", article=random.choice(("mug", random_sku(random))), stage=random.choice(stages)
+            "/orders", sku=random.choice(("mug", random_sku(random))), stage=random.choice(stages)
         ),
         "email address": lambda browser, random: browser.find(f"c{random.randrange(CUSTOMERS)}@example.com"),
         "stage": lambda browser, random: browser.get("/orders", stage=random.choice(stages)),
@@ -222,7 +223,7 @@ def dashboard_process(dsn: str) -> Iterator[tuple[int, int]]:
     """Start the dashboard in a subprocess and yield its port and process ID."""
     with tempfile.TemporaryDirectory(prefix="ow-bench-") as directory:
         port = Path(directory, "port")
-        command = [sys.executable, "-m", "orderwright", "web", "--serve=pages", "--port=0", f"--port-file={port}"]
+        command = [sys.executable, "-m", "orderwright", "web", "--serve=dashboard", "--port=0", f"--port-file={port}"]
         environment = os.environ | {"DATABASE_URL": dsn, "ORDERWRIGHT_BROKER_URL": "memory://"}
         with subprocess.Popen(
             command, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
@@ -264,7 +265,7 @@ def measure_searches(
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="python -m benchmarks.pages", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.dashboard", description=__doc__)
     parser.add_argument("--orders", type=int, default=1_000_000)
     parser.add_argument("--requests", type=int, default=100, help="requests per kind of search")
     options = parser.parse_args()

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 import psycopg
 
 from benchmarks.flow import Case, _order_id, _place, _wait_until_closed, _worker, fresh_database, measure
-from benchmarks.processors import CpuMeter, peak_mb, postmaster_of
+from benchmarks.resource_usage import CpuMeter, peak_mb, postmaster_of
 from orderwright.application.commands.stock import ReceiveStock
 from orderwright.application.settings.model import load
 from orderwright.entrypoints.bootstrap import Runtime
@@ -61,7 +61,7 @@ def _wait_until_queued(dsn: str, count: int) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="python -m benchmarks.waiting", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m benchmarks.backorders", description=__doc__)
     parser.add_argument("--orders", type=int, default=10_000)
     case = Case(name="waiting", orders=parser.parse_args().orders)
     result = measure_backorders(case)

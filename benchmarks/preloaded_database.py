@@ -24,7 +24,8 @@ COPY_STOCK_EVENTS = """
     SELECT e.stream, top.version + 2 * n + (e.type = 'StockShipped')::integer - 1, e.type, e.schema,
         e.data || jsonb_build_object('fulfillment_id', 'old-' || n || '+1'), e.meta
     FROM generate_series(1, %(pairs)s) AS n,
-        (SELECT DISTINCT ON (type) * FROM events WHERE stream = %(stream)s AND type IN ('StockAllocated', 'StockShipped')
+        (SELECT DISTINCT ON (type) * FROM events WHERE stream = %(stream)s
+             AND type IN ('StockAllocated', 'StockShipped')
          ORDER BY type, position) AS e,
         (SELECT max(version) AS version FROM events WHERE stream = %(stream)s) AS top
     ORDER BY n, e.type"""
