@@ -99,7 +99,8 @@ SELECT s.order_id, 'capture', 1, 1, CASE WHEN s.placed_position %% 10 = 0 THEN '
 FROM order_summary_v1 s WHERE s.outcome IS NULL""",
     """
 INSERT INTO dead_letters (kind, order_id, step, part, ordinal, attempts, reason)
-SELECT 'run', r.order_id, r.step, r.part, r.ordinal, 1, 'Poison: bad response' FROM step_runs r WHERE r.state = 'dead'""",
+SELECT 'run', r.order_id, r.step, r.part, r.ordinal, 1, 'Poison: bad response'
+FROM step_runs r WHERE r.state = 'dead'""",
     "VACUUM ANALYZE order_summary_v1, order_articles_v1, order_rates_v1, step_runs, dead_letters, person_keys",
 )
 

@@ -77,8 +77,8 @@ def _check_refunds(oracle: Oracle, records: ProviderRecords) -> Iterator[Finding
         refunded[refund.key.partition(":")[0]] += refund.amount
     recorded = Counter[str]()
     for order_id, order in sorted(oracle.orders.items()):
-        for number, refund in order.refunds.items():
-            for name, share in refund.items():
+        for number, shares in order.refunds.items():
+            for name, share in shares.items():
                 recorded[name] += share.amount if share.state == "refunded" else 0
                 if share.state in ("owed", "refused", "bounced"):
                     yield order_id, f"refund {number} of {share.amount} is {share.state}"

@@ -1,6 +1,7 @@
 """Wrappers around the simulator's operations: they inject seeded business outcomes and report duplicated effects."""
 
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from orderwright.domain.outside import MUST_ACT
 from orderwright.infrastructure.simulator import carrier, payments, warehouse
@@ -8,6 +9,9 @@ from orderwright.infrastructure.simulator import request_bodies as bodies
 from orderwright.infrastructure.simulator.calls import Call, Inquiry
 from orderwright.infrastructure.simulator.request_context import Answer, RequestContext, done, moment, refused
 from tests.support.service_faults import authorize_and_capture, with_behaviour
+
+if TYPE_CHECKING:
+    from tests.simulation.external_services import ExternalServices
 
 PICK_S = (0.1, 5.0, 60.0, 30_000.0)
 OWN_LABEL_SHARE = 0.3
