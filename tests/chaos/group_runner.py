@@ -29,16 +29,16 @@ def run_group(group: str, rows: Sequence[Row], *, seed: int, directory: Path, do
     """Run the rows and call `done` with each outcome."""
     remaining = list(rows)
     while remaining:
-        directory = directory / remaining[0].number
-        directory.mkdir(parents=True)
+        row_directory = directory / remaining[0].number
+        row_directory.mkdir(parents=True)
         try:
-            remaining = _in_one_installation(group, remaining, seed, directory, done)
+            remaining = _in_one_installation(group, remaining, seed, row_directory, done)
         except UnsupportedEnvironment as reason:
             for row in remaining:
                 done(Outcome(row=row, verdict=f"not tested here: {reason}", passed=True, tested=False))
             return
         except (Exception, pytest.fail.Exception) as error:  # noqa: BLE001 - the remaining rows must still run
-            done(_startup_failure(remaining[0], error, directory))
+            done(_startup_failure(remaining[0], error, row_directory))
             remaining = remaining[1:]
 
 

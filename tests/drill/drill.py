@@ -2,7 +2,7 @@
 
 import threading
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from functools import partial
 from time import monotonic, time
@@ -134,7 +134,7 @@ class Drill:
     def _with_activity(self, result: FaultResult) -> FaultResult:
         query = ACTIVITY.format(begin=result.began, end=result.healed)
         rows = self._environment.shop.observer.ask(query) or [()]
-        return FaultResult(**{**{name: getattr(result, name) for name in FaultResult.__slots__}, "moved": rows[0]})
+        return replace(result, activity=rows[0])
 
 
 class NoFault:
