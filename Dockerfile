@@ -1,9 +1,11 @@
-# One image for all roles: `docker run IMAGE worker`, `relay`, `migrate up`, ... It runs as a user without a name, writes to
-# /run/orderwright (the heartbeat) and /var/lib/orderwright (the simulator's books) only, and holds no compiler and no build backend.
-# Any builder can build it: nothing here needs BuildKit.
+# One image for all roles: `docker run IMAGE worker`, `relay`, `migrate up`, ... It runs unprivileged and writes only to
+# /run/orderwright (heartbeat) and /var/lib/orderwright (cached settings, simulator ledger).
+# It contains no compiler or build backend, and does not require BuildKit.
 #
 #   docker build -t orderwright .
-#   pip download --no-deps -r requirements/image.lock --only-binary :all: -d build/wheels     # beforehand, to build without a network
+#
+# Offline build:
+#   pip download --no-deps -r requirements/image.lock --only-binary :all: -d build/wheels
 #   docker build -t orderwright --build-arg PIP_NO_INDEX=1 .
 ARG PYTHON_IMAGE=python:3.11-slim
 
@@ -12,7 +14,7 @@ ARG PIP_INDEX_URL
 ARG PIP_NO_INDEX
 ENV PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_CACHE_DIR=1 PIP_NO_INPUT=1 PIP_FIND_LINKS=/build/wheels
 WORKDIR /build
-# The package index changes less often than the code does. The pattern lets the folder be missing.
+# Install dependencies first for layer caching. The glob makes the wheels directory optional.
 COPY requirements/image.lock build/wheels/*.whl /build/wheels/
 RUN python3 -m venv /opt/orderwright \
     && /opt/orderwright/bin/pip install --quiet --require-hashes --no-deps --only-binary :all: -r /build/wheels/image.lock
@@ -24,7 +26,7 @@ COPY entrypoints /build/entrypoints
 COPY infrastructure /build/infrastructure
 COPY migrations /build/migrations
 COPY workers /build/workers
-# What built the wheel goes again, and with it everything that only the build needs.
+# Remove the build-only packages.
 RUN /opt/orderwright/bin/pip install --quiet --no-deps --no-build-isolation --no-index /build \
     && /opt/orderwright/bin/pip uninstall --quiet --yes hatchling pathspec pluggy trove-classifiers \
     && /opt/orderwright/bin/pip check \
@@ -36,7 +38,7 @@ ARG VERSION=0.1.0
 ARG REVISION=unknown
 ARG CREATED=1970-01-01T00:00:00Z
 LABEL org.opencontainers.image.title="Orderwright" \
-      org.opencontainers.image.description="Takes orders from acceptance to delivery" \
+      org.opencontainers.image.description="Event-sourced order fulfillment pipeline" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}" \

@@ -1,11 +1,11 @@
-# A whole installation: PostgreSQL, RabbitMQ, etcd, the simulated outside world, and every role of Orderwright.
+# Complete installation: PostgreSQL, RabbitMQ, etcd, simulated external services and all Orderwright roles.
 # Valid for docker-compose 1.29 and for `docker compose`. See docs/operations/containers.md.
 #
 #   docker compose up --build --detach --scale worker=4
 #   docker compose run --rm cli stock receive MAIN CUP-BLUE 100 --delivery truck-1
 #   docker compose run --rm -T cli submit - < orders.jsonl
 #   docker compose run --rm cli orders list
-#   docker compose down                 # --volumes: and throw away orders, queues and passwords
+#   docker compose down                 # --volumes also deletes orders, queues and passwords
 
 x-settings: &settings
   ORDERWRIGHT_DATABASE_URL_FILE: /run/secrets/database_url
@@ -41,7 +41,7 @@ x-role: &role
     timeout: 5s
     start_period: 60s
     retries: 3
-  depends_on: &needs # the servers by name, too: `stop` ends what depends on them first, and looks no further than this
+  depends_on: &dependencies # includes the servers, because `stop` orders only by direct dependencies
     postgres: {condition: service_healthy}
     rabbitmq: {condition: service_healthy}
     logins: {condition: service_completed_successfully}
@@ -53,7 +53,7 @@ services:
     <<: *role
     command: [worker]
     depends_on:
-      <<: *needs
+      <<: *dependencies
       simulator: {condition: service_healthy}
 
   relay:
@@ -63,7 +63,7 @@ services:
   projector:
     <<: *role
     command: [projector]
-    environment: *settings # it has nothing to do with the broker, and cannot log in there
+    environment: *settings # projectors need no broker credentials
     volumes:
       - projector-secrets:/run/secrets:ro
       - state:/var/lib/orderwright
@@ -76,7 +76,7 @@ services:
     <<: *role
     command: [keeper]
 
-  # The outside world, played. With GATEWAY_URL naming your own, nobody asks it.
+  # Fake external services. Unused when GATEWAY_URL points to your own.
   simulator:
     <<: *orderwright
     command: [simulator, --host, 0.0.0.0, --exposed, --port, "8077"]
@@ -93,7 +93,7 @@ services:
       test: ["CMD", "orderwright", "health", "ready"]
       interval: 3s
 
-  # The owner of the database; nothing that runs all day logs in as it. Also for `docker compose run --rm migrate replay`.
+  # Connects as the database owner, unlike long-running services. Also for `docker compose run --rm migrate replay`.
   migrate:
     <<: *orderwright
     command: [migrate, up]
@@ -103,7 +103,7 @@ services:
     depends_on:
       postgres: {condition: service_healthy}
 
-  # Gives writers and projectors a login each, and the rights that they need.
+  # Creates the writer and projector logins and grants their privileges.
   logins:
     <<: *orderwright
     entrypoint: [python, /make_logins.py]
@@ -125,7 +125,7 @@ services:
     depends_on:
       rabbitmq: {condition: service_healthy}
 
-  # For people: `docker compose run --rm cli ...`; never started by `up`.
+  # For operators: `docker compose run --rm cli ...`. Not started by `up`.
   cli:
     <<: *orderwright
     profiles: [tools]
@@ -141,7 +141,7 @@ services:
       POSTGRES_USER: orderwright
       POSTGRES_DB: orderwright
       POSTGRES_PASSWORD_FILE: /run/secrets/password
-      PGDATA: /var/lib/postgresql/data # from 18 on the image has another default, and refuses this mount beside it
+      PGDATA: /var/lib/postgresql/data # PostgreSQL 18 images reject this mount with their new default path
     volumes:
       - postgres:/var/lib/postgresql/data
       - postgres-secrets:/run/secrets:ro
@@ -151,7 +151,7 @@ services:
     stop_grace_period: 60s
     shm_size: 256m
     mem_limit: 2g
-    healthcheck: # over TCP: the server that makes the database listens on its socket only
+    healthcheck: # uses TCP, because the temporary server during initialization listens only on its socket
       test: ["CMD", "pg_isready", "-q", "-h", "127.0.0.1", "-U", "orderwright", "-d", "orderwright"]
       interval: 2s
       timeout: 5s
@@ -160,7 +160,7 @@ services:
 
   rabbitmq:
     image: ${RABBITMQ_IMAGE:-rabbitmq:4}
-    hostname: rabbitmq # a node's data belong to its name
+    hostname: rabbitmq # RabbitMQ stores data by node name
     volumes:
       - rabbitmq:/var/lib/rabbitmq
       - rabbitmq-secrets:/etc/rabbitmq/conf.d:ro
@@ -171,7 +171,7 @@ services:
     ulimits:
       nofile: {soft: "${RABBITMQ_NOFILE:-65536}", hard: "${RABBITMQ_NOFILE:-65536}"}
     mem_limit: 1g
-    healthcheck: # not before the server has made its cookie: we would make it as root, and it could not read it
+    healthcheck: # waits for the Erlang cookie; otherwise the check creates it as root, unreadable by the server
       test: ["CMD-SHELL", "test -s /var/lib/rabbitmq/.erlang.cookie && rabbitmq-diagnostics -q check_port_connectivity"]
       interval: 5s
       timeout: 20s
@@ -203,7 +203,7 @@ services:
       start_period: 30s
       retries: 10
 
-  # Makes passwords once and ends. The one service that says how our image is built: builders that run side by side are in each other's way.
+  # Generates missing secrets and exits. Only this service builds the image, because parallel builds conflict.
   secrets:
     <<: *orderwright
     build:
@@ -213,7 +213,7 @@ services:
         PIP_NO_INDEX: ${PIP_NO_INDEX:-}
     entrypoint: [python, /make_secrets.py]
     command: []
-    user: "0:0" # the volumes are root's
+    user: "0:0" # root owns the volumes
     environment: {}
     healthcheck: {disable: true}
     volumes:
@@ -229,7 +229,7 @@ volumes:
   rabbitmq:
   etcd:
   simulator:
-  state: # the last good live settings: what a role goes by that starts while their store is away
+  state: # cached live settings, used when a process starts while the settings store is unavailable
   owner-secrets:
   writer-secrets:
   projector-secrets:

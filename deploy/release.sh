@@ -1,6 +1,6 @@
 #!/bin/sh
-# Installs this checkout as a release: a virtual environment /opt/orderwright/COMMIT with the packages of the lock file. Prints its folder.
-# Releases that are there, and whatever runs, are left alone. Run it as root; see docs/operations/one-server.md.
+# Install this checkout with pinned dependencies into the virtual environment /opt/orderwright/COMMIT; print its path.
+# Existing releases and running processes are unaffected. Run as root; see docs/operations/one-server.md.
 set -eu
 cd "$(dirname "$0")/.."
 release=/opt/orderwright/$(git rev-parse --short HEAD)

@@ -1,46 +1,50 @@
-"""Make the secrets of a compose installation, each where only those find it who need it; what is there already stays.
+"""Generate missing secrets for Docker Compose, on volumes mounted only by the services that need them.
 
-Runs once, in a container, before everything else: so no password is in the repository, in an environment or in a command line, and
-nobody has to think of one. The volumes they are on live as long as those with the data.
+Runs before all other services, which keeps passwords out of the repository, environment and command lines.
+Keep the secret volumes as long as the data volumes.
 """
 
 import secrets
 from pathlib import Path
 
-FOLDER = Path("/secrets")
-# By volume: who logs in to the database with what is on it.
+SECRETS_DIR = Path("/secrets")
+# Database login for each volume.
 LOGINS = {"owner": "orderwright", "writer": "ow_writer", "projector": "ow_projector"}
-# And who logs in to the broker, and seals personal data.
-SENDERS = {"owner", "writer"}
+# Volumes that also receive the broker URL and the master key.
+WRITER_VOLUMES = {"owner", "writer"}
 
 
 def main() -> None:
-    """Write what is missing."""
-    database = _once(FOLDER / "postgres" / "password", _password())
-    broker = _once(FOLDER / "owner" / "broker_password", _password())
-    users = f"default_user = orderwright\ndefault_pass = {broker}\nlog.console = true\n"
-    _once(FOLDER / "rabbitmq" / "20-orderwright.conf", users)
-    master_key = _once(FOLDER / "owner" / "master_key", _password())
-    for kind, login in LOGINS.items():
-        password = database if kind == "owner" else _password()
-        _once(FOLDER / kind / "database_url", f"postgresql://{login}:{password}@postgres:5432/orderwright")
-        if kind in SENDERS:
-            _once(FOLDER / kind / "broker_url", f"amqp://orderwright:{broker}@rabbitmq:5672//")
-            _once(FOLDER / kind / "master_key", master_key)
+    """Write the secret files that do not exist yet."""
+    owner_password = _write_if_missing(SECRETS_DIR / "postgres" / "password", _random_secret())
+    broker_password = _write_if_missing(SECRETS_DIR / "owner" / "broker_password", _random_secret())
+    rabbitmq_config = f"default_user = orderwright\ndefault_pass = {broker_password}\nlog.console = true\n"
+    _write_if_missing(SECRETS_DIR / "rabbitmq" / "20-orderwright.conf", rabbitmq_config)
+    master_key = _write_if_missing(SECRETS_DIR / "owner" / "master_key", _random_secret())
+    for volume, login in LOGINS.items():
+        password = owner_password if volume == "owner" else _random_secret()
+        _write_if_missing(
+            SECRETS_DIR / volume / "database_url", f"postgresql://{login}:{password}@postgres:5432/orderwright"
+        )
+        if volume in WRITER_VOLUMES:
+            _write_if_missing(
+                SECRETS_DIR / volume / "broker_url", f"amqp://orderwright:{broker_password}@rabbitmq:5672//"
+            )
+            _write_if_missing(SECRETS_DIR / volume / "master_key", master_key)
 
 
-def _password() -> str:
+def _random_secret() -> str:
     return secrets.token_hex(24)
 
 
-def _once(path: Path, text: str) -> str:
-    """Write the text, unless the file is there; give what it says. The reader is another user in another container."""
+def _write_if_missing(path: Path, text: str) -> str:
+    """Create the file if missing and return its content. It is world-readable because containers use different UIDs."""
     if not path.exists():
-        draft = path.with_suffix(".part")
-        draft.write_text(text, encoding="ascii")
-        draft.chmod(0o444)
-        draft.replace(path)
-        print(f"made {path}")
+        temporary = path.with_suffix(".part")
+        temporary.write_text(text, encoding="ascii")
+        temporary.chmod(0o444)
+        temporary.replace(path)
+        print(f"created {path}")
     return path.read_text(encoding="ascii")
 
 

@@ -103,7 +103,7 @@ def test_secrets_are_generated_once(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     script = load_script("make_secrets")
     for name in ("postgres", "rabbitmq", *script.LOGINS):
         (tmp_path / name).mkdir()
-    monkeypatch.setattr(script, "FOLDER", tmp_path)
+    monkeypatch.setattr(script, "SECRETS_DIR", tmp_path)
     script.main()
     generated = {path: path.read_text() for path in tmp_path.rglob("*") if path.is_file()}
     script.main()
@@ -119,8 +119,8 @@ def test_logins_have_least_privilege_and_support_password_rotation(
     tmp_path: Path, database: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     script = load_script("make_logins")
-    names = {kind: f"ow_{kind}_{secrets.token_hex(4)}" for kind in script.KINDS}
-    monkeypatch.setattr(script, "FOLDER", tmp_path)
+    names = {kind: f"ow_{kind}_{secrets.token_hex(4)}" for kind in script.ROLES}
+    monkeypatch.setattr(script, "SECRETS_DIR", tmp_path)
     write_url(tmp_path / "owner", database)
     try:
         for password in ("first", "second"):

@@ -1,4 +1,4 @@
-"""What `docs/operations/cluster.md` says is so: its settings are settings, its commands are commands, its kinds of faults happen."""
+"""Check the settings, drill options and fault kinds in `docs/operations/cluster.md`."""
 
 import re
 
@@ -12,26 +12,28 @@ from tests.drill.schedule import KINDS
 PAGE = Page("docs/operations/cluster.md")
 
 
-def test_the_settings_of_a_cluster_are_accepted() -> None:
+def test_example_settings_are_valid() -> None:
     (block,) = PAGE.blocks("ini")
-    given = dict(line.split("=", 1) for line in block.splitlines())
-    _, origins = load(environment=given)
-    told = {name for name, origin in origins.items() if origin == "environment"}
-    assert len(told) == len(given), "each line is a setting"
+    environment = dict(line.split("=", 1) for line in block.splitlines())
+    _, origins = load(environment=environment)
+    documented = {name for name, origin in origins.items() if origin == "environment"}
+    assert len(documented) == len(environment), "each line is a setting"
 
 
-def test_the_commands_of_the_drill_are_understood(capsys: pytest.CaptureFixture[str]) -> None:
+def test_documented_drill_options_exist(capsys: pytest.CaptureFixture[str]) -> None:
     makefile = (ROOT / "Makefile").read_text(encoding="utf-8")
     assert re.search(r"^drill:", makefile, re.MULTILINE)
-    with pytest.raises(SystemExit) as left:
+    with pytest.raises(SystemExit) as exit_info:
         main(["--help"])
-    assert left.value.code == 0
-    known = capsys.readouterr().out
-    named = set(re.findall(r"--[a-z]+", "".join(PAGE.blocks("sh"))))
-    assert named
-    assert [option for option in named if option not in known] == []
+    assert exit_info.value.code == 0
+    help_text = capsys.readouterr().out
+    options = set(re.findall(r"--[a-z]+", "".join(PAGE.blocks("sh"))))
+    assert options
+    assert [option for option in options if option not in help_text] == []
 
 
-def test_every_kind_of_fault_of_the_drill_is_told() -> None:
-    told = set(re.findall(r"^\| (\w[\w ]*) \| .*signal|^\| (freeze|cut|kill|fail over) \|", PAGE.text, re.MULTILINE))
-    assert {*KINDS, "fail over"} <= {kind for pair in told for kind in pair}
+def test_every_fault_kind_is_documented() -> None:
+    documented = set(
+        re.findall(r"^\| (\w[\w ]*) \| .*signal|^\| (freeze|cut|kill|fail over) \|", PAGE.text, re.MULTILINE)
+    )
+    assert {*KINDS, "fail over"} <= {kind for pair in documented for kind in pair}

@@ -1,4 +1,4 @@
-"""The page about containers names only commands, settings, functions and files that exist; its SQL is run."""
+"""Check the commands, settings, paths and SQL in `docs/operations/containers.md`."""
 
 import re
 import shlex
@@ -14,31 +14,31 @@ PAGE = (ROOT / "docs" / "operations" / "containers.md").read_text(encoding="utf-
 COMPOSE = (ROOT / "docker-compose.yml").read_text(encoding="utf-8")
 
 
-def commands() -> list[list[str]]:
-    """What the page tells people to type after `cli`."""
+def documented_commands() -> list[list[str]]:
+    """Return the arguments of each `docker compose run ... cli` example."""
     lines = re.findall(r"^\$ docker compose run .*? cli (.*)$", PAGE, re.MULTILINE)
     return [shlex.split(line.split(" < ")[0]) for line in lines]
 
 
-def test_the_page_names_commands_and_settings_that_exist() -> None:
-    assert len(commands()) >= 3
-    assert all(is_command(words) for words in commands())
+def test_documented_commands_and_settings_exist() -> None:
+    assert len(documented_commands()) >= 3
+    assert all(is_command(words) for words in documented_commands())
     settings = set(re.findall(r"ORDERWRIGHT_[A-Z_]+", PAGE)) - {"ORDERWRIGHT_IMAGE", "ORDERWRIGHT_TEST_SERVERS"}
     assert all(is_setting(name) for name in settings), settings
 
 
-def test_the_page_tells_every_variable_of_the_compose_file_that_people_need() -> None:
+def test_compose_variables_are_documented() -> None:
     variables = set(re.findall(r"\$\{([A-Z_]+)[:-]", COMPOSE)) - {"LOG_LEVEL", "PIP_NO_INDEX"}
     assert {name for name in variables if f"`{name}`" not in PAGE} == set()
 
 
-def test_the_files_that_the_page_names_are_there() -> None:
-    named = re.findall(r"`((?:deploy|tools|tests|requirements)/[\w./-]+)`", PAGE)
-    assert named
-    assert all((ROOT / name).exists() for name in named)
+def test_documented_paths_exist() -> None:
+    paths = re.findall(r"`((?:deploy|tools|tests|requirements)/[\w./-]+)`", PAGE)
+    assert paths
+    assert all((ROOT / name).exists() for name in paths)
 
 
-def test_the_sql_of_the_page_makes_a_role_that_can_count_and_nothing_else(empty_database: str) -> None:
+def test_scaler_role_can_query_the_load(empty_database: str) -> None:
     (statements,) = re.findall(r"```sql\n(.*?)```", PAGE, re.DOTALL)
     migrate.up(empty_database)
     with psycopg.connect(empty_database) as connection:

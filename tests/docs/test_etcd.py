@@ -1,4 +1,4 @@
-"""What `docs/operations/etcd.md` says can be done: its settings are settings, its commands are commands, its flags are etcd's."""
+"""Check the settings, commands and etcd flags in `docs/operations/etcd.md`."""
 
 import re
 import shutil
@@ -16,30 +16,30 @@ from tests.docs.page import Page
 PAGE = Page("docs/operations/etcd.md")
 
 
-def test_the_settings_are_accepted_and_lead_to_a_cluster(tmp_path: Path) -> None:
+def test_example_settings_create_an_etcd_client(tmp_path: Path) -> None:
     (block,) = PAGE.blocks("ini")
-    given = dict(line.split("=", 1) for line in block.splitlines())
-    settings, origins = load(environment=given, file=None)
+    environment = dict(line.split("=", 1) for line in block.splitlines())
+    settings, origins = load(environment=environment, file=None)
     assert [name for name, origin in origins.items() if origin == "environment"] == [
-        name.removeprefix("ORDERWRIGHT_").lower() for name in given
+        name.removeprefix("ORDERWRIGHT_").lower() for name in environment
     ]
     without_files = settings.model_copy(update={"etcd_ca": None, "etcd_cert": None, "etcd_key": None})
     etcd(without_files).close()
 
 
-def test_the_commands_are_commands() -> None:
-    told = re.findall(r"^orderwright (\w+) (\w+)(.*)$", "".join(PAGE.blocks("sh")), re.MULTILINE)
-    assert len(told) == 3
-    for group, name, rest in told:
-        shown = CliRunner().invoke(app, [group, name, "--help"], env={"COLUMNS": "200", "TERM": "dumb"})
-        assert shown.exit_code == 0, f"{group} {name}"
-        assert all(option in shown.output for option in re.findall(r"--\w+", rest))
+def test_documented_commands_exist() -> None:
+    commands = re.findall(r"^orderwright (\w+) (\w+)(.*)$", "".join(PAGE.blocks("sh")), re.MULTILINE)
+    assert len(commands) == 3
+    for group, name, arguments in commands:
+        result = CliRunner().invoke(app, [group, name, "--help"], env={"COLUMNS": "200", "TERM": "dumb"})
+        assert result.exit_code == 0, f"{group} {name}"
+        assert all(option in result.output for option in re.findall(r"--\w+", arguments))
 
 
 @pytest.mark.skipif(shutil.which("etcd") is None, reason="etcd is not installed (Debian: apt install etcd-server)")
-def test_the_flags_are_those_of_etcd() -> None:
+def test_documented_etcd_flags_exist() -> None:
     (start,) = [block for block in PAGE.blocks("sh") if block.startswith("etcd --name")]
-    known = subprocess.run(["etcd", "--help"], capture_output=True, text=True, check=False, timeout=30)
+    etcd_help = subprocess.run(["etcd", "--help"], capture_output=True, text=True, check=False, timeout=30)
     flags = re.findall(r" (--[a-z-]+)", start)
     assert len(flags) > 15
-    assert [flag for flag in flags if f"{flag} " not in known.stdout + known.stderr] == []
+    assert [flag for flag in flags if f"{flag} " not in etcd_help.stdout + etcd_help.stderr] == []

@@ -1,4 +1,4 @@
-"""`docs/operations/projections.md` is run as it stands, on a database with a history."""
+"""Run the examples in `docs/operations/projections.md` against a populated database."""
 
 import re
 from pathlib import Path
@@ -16,17 +16,17 @@ PAGE = Page("docs/operations/projections.md")
 
 
 @pytest.mark.e2e
-def test_every_command_works_and_all_is_as_it_was_at_the_end(tmp_path: Path, database: str) -> None:
+def test_examples_run_and_restore_the_initial_state(tmp_path: Path, database: str) -> None:
     store_events(database, company(91, 100).appended)
-    with reader(tmp_path, database) as someone:
-        someone.type("orderwright replay")
-        with someone.leaves_all_as_it_was():
-            someone.read(PAGE)
+    with reader(tmp_path, database) as shell:
+        shell.type("orderwright replay")
+        with shell.leaves_all_as_it_was():
+            shell.read(PAGE)
     assert verify(database) == []
     (query,) = PAGE.blocks("sql")
     assert execute(database, query) == [(status(database)[0].position,)]
 
 
-def test_the_page_tells_every_state_that_the_status_knows() -> None:
-    told = set(re.findall(r"^\| (\w+) \|", PAGE.text, re.MULTILINE)) - {"state"}
-    assert told == set(ProjectionStatus.__annotations__["state"].__args__)
+def test_every_projection_state_is_documented() -> None:
+    documented = set(re.findall(r"^\| (\w+) \|", PAGE.text, re.MULTILINE)) - {"state"}
+    assert documented == set(ProjectionStatus.__annotations__["state"].__args__)

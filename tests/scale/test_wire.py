@@ -39,16 +39,16 @@ def test_sql_injection_lint_rule_is_enforced() -> None:
 @pytest.mark.parametrize(
     ("label", "limits"),
     [
-        ("an order's document", [parse.MAX_BYTES, parse.MAX_VALUES, schema.MAX_LINES]),
-        ("quantity of a line", [schema.MAX_QUANTITY]),
-        ("refusal of one document", [errors.MAX_ERRORS]),
-        ("a wake-up frame", [wakeup_codec.MAX_BYTES, wakeup_codec.MAX_ORDERS]),
-        ("a broker message", [BrokerSettings(url="memory://").body_limit]),
-        ("an answer of a gateway", [connection.MAX_HEAD, connection.MAX_BODY]),
-        ("`Retry-After` of a gateway", [int(classify.MAX_RETRY_AFTER_S)]),
-        ("a secret file", [secret_files.LARGEST]),
-        ("a file of orders", [json_documents.MAX_LINE_BYTES]),
-        ("a line of a table", [text_files.LONGEST_LINE]),
+        ("Order document", [parse.MAX_BYTES, parse.MAX_VALUES, schema.MAX_LINES]),
+        ("Line quantity", [schema.MAX_QUANTITY]),
+        ("Validation errors", [errors.MAX_ERRORS]),
+        ("Wake-up message", [wakeup_codec.MAX_BYTES, wakeup_codec.MAX_ORDERS]),
+        ("Broker message", [BrokerSettings(url="memory://").body_limit]),
+        ("Gateway response", [connection.MAX_HEAD, connection.MAX_BODY]),
+        ("Gateway `Retry-After`", [int(classify.MAX_RETRY_AFTER_S)]),
+        ("Secret file", [secret_files.LARGEST]),
+        ("Order or stock file", [json_documents.MAX_LINE_BYTES]),
+        ("CSV line", [text_files.LONGEST_LINE]),
     ],
 )
 def test_documented_limits_match_the_code(label: str, limits: list[int]) -> None:

@@ -1,4 +1,4 @@
-# Nobody here speaks to the cluster's own API.
+# Service account. The pods do not use the Kubernetes API.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -1,5 +1,6 @@
-# What is no secret. Each role has a Secret of its own (`orderwright-worker` and so on; `orderwright-setup` for the Jobs) with the keys
-# database_url and broker_url, those of worker, intake and keeper also master_key, and `orderwright-scaler` has the key scaler_url; they are not in any repository.
+# Non-secret settings. Create the Secrets separately and keep them out of version control:
+#   orderwright-ROLE, orderwright-setup: database_url, broker_url (plus master_key for worker, intake and keeper)
+#   orderwright-scaler: scaler_url
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,4 +1,4 @@
-# A node that is emptied takes one of each role at a time.
+# Disruption budgets: draining a node evicts one pod per role at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -1,4 +1,4 @@
-# Takes orders from the broker.
+# Intake: accepts orders from the broker.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

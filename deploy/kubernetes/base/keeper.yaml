@@ -1,4 +1,4 @@
-# Keeps the broker's dead letters. While it is away they wait at the broker.
+# Dead-letter consumer: stores the broker's dead letters in PostgreSQL. They stay queued while it is down.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,4 +1,5 @@
-# Every role of Orderwright, without the servers that it needs. An overlay names image, addresses and numbers; see ../overlays/example.
+# All Orderwright roles, without PostgreSQL, RabbitMQ or etcd.
+# Set the image, addresses and sizes in an overlay; see ../overlays/example.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 labels:
@@ -20,6 +21,6 @@ resources:
   - network.yaml
   - scaling.yaml
 patches:
-  - path: role.yaml # what all roles have in common
+  - path: role.yaml # shared by all roles
     target:
       kind: Deployment

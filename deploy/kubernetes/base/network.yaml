@@ -1,4 +1,4 @@
-# Nobody calls Orderwright: orders come in by the broker and by the database. Going out: names, the three servers, and gateways by TLS.
+# Deny ingress, because orders arrive through the broker or database. Allow egress to DNS and the ports below.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -15,6 +15,6 @@ spec:
     - ports:
         - {protocol: TCP, port: 5432} # PostgreSQL
         - {protocol: TCP, port: 6432} # pgbouncer
-        - {protocol: TCP, port: 5671} # RabbitMQ by TLS
+        - {protocol: TCP, port: 5671} # RabbitMQ over TLS
         - {protocol: TCP, port: 2379} # etcd
         - {protocol: TCP, port: 443} # gateways

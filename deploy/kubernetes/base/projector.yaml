@@ -1,4 +1,4 @@
-# Two, so that one can go; they share out the partitions of the read models.
+# Projectors: two replicas for availability, sharing the read model partitions.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,4 +1,4 @@
-# Two, so that one can go; they share out the due work.
+# Relays: two replicas for availability, sending wake-ups for due jobs.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,4 +1,4 @@
-# Merged into every Deployment: what a role may do, how it is asked how it is, and how it ends. Its secrets are its own.
+# Patch for every Deployment: security context, probes and graceful shutdown. Secrets are set per role.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -20,12 +20,12 @@ spec:
         fsGroup: 10001
         seccompProfile: {type: RuntimeDefault}
       initContainers:
-        - name: schema # the Job `orderwright-migrate` brings the schema and the rights; nobody begins before both are there
+        - name: schema # waits for the Job `orderwright-migrate` to apply migrations and grants
           image: orderwright
           args: [migrate, wait, --timeout, "300"]
           envFrom:
             - configMapRef: {name: orderwright}
-          securityContext: &nothing
+          securityContext: &unprivileged
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
@@ -56,7 +56,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 2
-          securityContext: *nothing
+          securityContext: *unprivileged
           resources:
             requests: {cpu: 100m, memory: 128Mi}
             limits: {memory: 512Mi}
@@ -64,7 +64,7 @@ spec:
       volumes:
         - name: runtime # the heartbeat
           emptyDir: {medium: Memory, sizeLimit: 1Mi}
-        - name: data # the last good live settings
+        - name: data # cached live settings
           emptyDir: {sizeLimit: 64Mi}
       topologySpreadConstraints:
         - maxSkew: 1

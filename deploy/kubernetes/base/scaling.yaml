@@ -1,5 +1,6 @@
-# Needs KEDA. orderwright_load(step) counts what is due and what workers have in hand; its role needs EXECUTE on that function only.
-# 500 is half of what a worker holds at once (in_flight). Without KEDA: leave this file out and set `replicas` of the worker.
+# Worker autoscaling with KEDA. Without KEDA, omit this file and set the worker's `replicas`.
+# orderwright_load(step) counts due and running jobs; the scaler's role needs only EXECUTE on it.
+# The target of 500 is half of a worker's capacity (in_flight).
 apiVersion: keda.sh/v1alpha1
 kind: TriggerAuthentication
 metadata:

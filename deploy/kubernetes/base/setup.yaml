@@ -1,4 +1,5 @@
-# The schema, and then the rights of the logins (which a person made; see docs/operations/containers.md). A Job cannot be changed: delete it before a new version is applied; a second run finds nothing to do.
+# Apply migrations and grants. Create the database roles first; see docs/operations/containers.md.
+# Jobs are immutable, so delete them before applying a new version. Rerunning them is safe.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -27,11 +28,11 @@ spec:
           args: [migrate, up]
           envFrom: &settings
             - configMapRef: {name: orderwright}
-          securityContext: &nothing
+          securityContext: &unprivileged
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          resources: &little
+          resources: &resources
             requests: {cpu: 100m, memory: 96Mi}
             limits: {memory: 256Mi}
           volumeMounts: &mounts
@@ -42,8 +43,8 @@ spec:
           image: orderwright
           args: [migrate, grants, --writer, ow_writer, --projector, ow_projector]
           envFrom: *settings
-          securityContext: *nothing
-          resources: *little
+          securityContext: *unprivileged
+          resources: *resources
           volumeMounts: *mounts
       volumes:
         - name: data
@@ -51,7 +52,7 @@ spec:
         - name: secrets
           secret: {secretName: orderwright-setup, defaultMode: 0440}
 ---
-# The queues. Roles would declare them, too; whoever gives them no right to configure needs this.
+# Declare the queues. Required when the other RabbitMQ users lack the configure permission.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -1,4 +1,4 @@
-# Moves orders. How many there are is KEDA's to say (scaling.yaml).
+# Workers: process orders. KEDA sets the replica count (scaling.yaml).
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,4 +1,4 @@
-# An installation: kubectl apply -k deploy/kubernetes/overlays/example
+# Example overlay. Create the secrets below, then run: kubectl apply -k deploy/kubernetes/overlays/example
 #
 #   kubectl create namespace orderwright
 #   for role in setup worker relay projector intake keeper; do
