@@ -20,11 +20,11 @@ _MAX_WARNINGS = 10
 class StockRow(NamedTuple):
     """A quantity of one SKU at one warehouse, with the row's location in the file and its extra columns."""
 
-    place: str
+    location: str
     warehouse: str
     sku: str
     units: int
-    said: Mapping[str, str]
+    extra: Mapping[str, str]
 
 
 @dataclass(slots=True)
@@ -36,34 +36,34 @@ class StockTable:
 
     path: Path
     column: str
-    others: Sequence[str] = ()
+    extra_columns: Sequence[str] = ()
     signed: bool = False
-    remarks: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
 
     def __iter__(self) -> Iterator[StockRow]:
         """Yield the rows. Raise `CommandRefused` with the line number for an invalid row."""
         lines, skipped = TextLines(self.path), 0
-        for number, row in read_table(self.path, ("warehouse", "sku", self.column), self.others, lines=lines):
+        for number, row in read_table(self.path, ("warehouse", "sku", self.column), self.extra_columns, lines=lines):
             if row["warehouse"] and row["sku"]:
                 yield self._row(f"{self.path} line {number}", row)
             elif (skipped := skipped + 1) <= _MAX_WARNINGS:
                 missing = "sku" if row["warehouse"] else "warehouse"
                 remark = f"{self.path} line {number} has no {missing} and was skipped (it may be a totals row)"
-                self.remarks.append(remark)
+                self.warnings.append(remark)
         if skipped > _MAX_WARNINGS:
-            self.remarks.append(f"... and {skipped - _MAX_WARNINGS} more lines were skipped")
+            self.warnings.append(f"... and {skipped - _MAX_WARNINGS} more lines were skipped")
         if lines.was_guessed:
-            self.remarks.append(f"{self.path} is not UTF-8; it was read as Windows-1252")
+            self.warnings.append(f"{self.path} is not UTF-8; it was read as Windows-1252")
 
     def _row(self, place: str, row: Mapping[str, str]) -> StockRow:
         if _SCIENTIFIC_NOTATION.fullmatch(row["sku"]):
             raise CommandRefused("the sku was shortened by a spreadsheet: format its column as text", field=place)
-        sku = keys.encode_id(keys.checked(row["sku"], f"{place}: sku"))
+        sku = keys.encode_id(keys.validate_id(row["sku"], f"{place}: sku"))
         match = _UNITS.fullmatch(row[self.column])
         if match is None or (match[1][0] in "+-" and not self.signed):
             example = "-3 or 12" if self.signed else "1204"
             raise CommandRefused(f"{self.column} must be a whole number of units, written as {example}", field=place)
-        extra = {name: row.get(name, "") for name in self.others}
+        extra = {name: row.get(name, "") for name in self.extra_columns}
         return StockRow(place, row["warehouse"], sku, int(match[1]), extra)
 
 
@@ -71,7 +71,7 @@ class StockTable:
 class Cancellation:
     """A request to cancel the given units of an order, or all open units if `lines` is empty."""
 
-    place: str
+    location: str
     order_id: str
     lines: Sequence[tuple[int, int]]
     reason: CancelReason | None
@@ -83,7 +83,7 @@ def read_cancellations(path: Path) -> Iterator[Cancellation]:
     by_order: dict[str, Any] = {}
     for number, row in read_table(path, ("order_id",), ("line", "quantity", "reason", "note")):
         place = f"{path} line {number}"
-        key = keys.encode_id(keys.checked(row["order_id"], f"{place}: order_id"))
+        key = keys.encode_id(keys.validate_id(row["order_id"], f"{place}: order_id"))
         lines = _lines(row, place)
         if key in by_order:
             if not (lines and by_order[key]["lines"]):
@@ -91,7 +91,7 @@ def read_cancellations(path: Path) -> Iterator[Cancellation]:
             by_order[key]["lines"] += lines
         else:
             reason = _reason(row.get("reason", ""), place)
-            by_order[key] = {"place": place, "lines": lines, "reason": reason, "note": row.get("note", "")}
+            by_order[key] = {"location": place, "lines": lines, "reason": reason, "note": row.get("note", "")}
     for key, fields in by_order.items():
         yield Cancellation(order_id=key, **fields)
 

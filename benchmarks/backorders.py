@@ -39,7 +39,7 @@ def measure_backorders(case: Case) -> BackorderResult:
             orders = [_place(50 * number, runtime.storage.store()) for number in numbers]  # all of SKU0
             runtime.storage.store().append(orders)
         worker = stack.enter_context(_worker(dsn, "", case))
-        runtime.messaging.wake_ups().announce(("risk", _order_id(50 * number)) for number in range(case.orders))
+        runtime.messaging.wake_ups().send(("risk", _order_id(50 * number)) for number in range(case.orders))
         _wait_until_queued(dsn, case.orders)
         meter, started = CpuMeter({"worker": [worker.pid], "postgres": [postmaster_of(dsn)]}), time.monotonic()
         runtime.handler().execute(ReceiveStock("MAIN", "SKU0", 2 * case.orders, delivery="truck"), actor="bench")

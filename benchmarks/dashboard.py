@@ -30,10 +30,10 @@ from orderwright.application.settings.model import load
 from orderwright.domain.personal import CustomerIdentity
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.web_users import web_users
-from orderwright.entrypoints.web.dashboard.passwords import hashed
+from orderwright.entrypoints.web.dashboard.passwords import hash_password
 from orderwright.infrastructure.postgres.projections import PostgresProjector
 from orderwright.infrastructure.postgres.projections.models import OrderSummaries
-from tests.application.projections.histories import company, store_events
+from tests.application.projections.histories import generate_history, store_events
 
 SAMPLE = 6000
 CUSTOMERS = 20_000
@@ -178,15 +178,15 @@ def searches(orders: int, head: int) -> Mapping[str, Search]:
 
 def fill(dsn: str, orders: int) -> int:
     """Create the orders and return the position of the newest."""
-    store_events(dsn, company(1, SAMPLE).appended)
+    store_events(dsn, generate_history(1, SAMPLE).appended)
     projector = PostgresProjector(dsn)
     while projector.advance().more:
         pass
     projector.close()
     with Runtime(load({"database_url": dsn}, environment={})[0]) as runtime:
         identities = [CustomerIdentity(customer_id=f"c{n}", email=f"c{n}@example.com") for n in range(CUSTOMERS)]
-        customers = [key.owner for key in runtime.storage.safe().keys_of(identities)]
-        web_users(runtime).add("bench", "operate", hashed(PASSWORD))
+        customers = [key.owner for key in runtime.storage.key_store().get_or_create_keys(identities)]
+        web_users(runtime).add("bench", "operate", hash_password(PASSWORD))
     numbers = {"orders": orders, "events": EVENTS, "skus": SKUS, "customers": customers, "people": CUSTOMERS}
     with psycopg.connect(dsn, autocommit=True, cursor_factory=psycopg.ClientCursor) as connection:
         connection.execute(_COPY_PLAN, numbers)

@@ -17,7 +17,7 @@ from pathlib import Path
 from statistics import median
 
 from benchmarks.submission import order_lines
-from tests.upgrade.former import FIRST_RELEASE, unpack
+from tests.upgrade.releases import FIRST_RELEASE, unpack
 
 ROOT = Path(__file__).parents[1]
 # These scripts run in both releases, so the benchmark names that they import must not change.

@@ -19,7 +19,7 @@ from typing import Any, LiteralString
 import psycopg
 
 from benchmarks.resource_usage import CpuMeter, peak_mb, postmaster_of
-from orderwright.application.ports.encryption import unsealed
+from orderwright.application.ports.encryption import wrap_unencrypted
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.settings.model import load
 from orderwright.domain import order as orders
@@ -114,7 +114,7 @@ def process_orders(dsn: str, case: Case, first: int = 0) -> Figures:
         meter = CpuMeter({"workers": pids, "postgres": [postmaster_of(dsn)]})
         started = time.monotonic()
         monitor.execute(RELEASE_RUNS)
-        runtime.messaging.wake_ups().announce(("risk", _order_id(number)) for number in numbers)
+        runtime.messaging.wake_ups().send(("risk", _order_id(number)) for number in numbers)
         _wait_until_done(monitor)
         flow_s, used = time.monotonic() - started, meter.used()
         worker_mb = max(map(peak_mb, pids))
@@ -139,7 +139,7 @@ def _order_id(number: int) -> str:
 def _keys(store: PostgresStore) -> Sequence[PersonKey]:
     """Return the encryption keys of all customers."""
     key_store = EnvelopeKeyStore(store.person_keys, MasterKeys([]))
-    return key_store.keys_of([CustomerIdentity(customer_id=f"C{number}") for number in range(CUSTOMERS)])
+    return key_store.get_or_create_keys([CustomerIdentity(customer_id=f"C{number}") for number in range(CUSTOMERS)])
 
 
 def _placed(number: int, store: PostgresStore, *, encrypted: bool) -> OrderPlaced:
@@ -147,7 +147,7 @@ def _placed(number: int, store: PostgresStore, *, encrypted: bool) -> OrderPlace
     return OrderPlaced(
         order_id=_order_id(number),
         customer=key.owner,
-        person=key.seal_person(person) if encrypted else unsealed(person),
+        person=key.encrypt_person(person) if encrypted else wrap_unencrypted(person),
         country=ADDRESS.country,
         lines=(OrderLine(number=1, sku=f"SKU{number % SKUS}", quantity=2, amount=4_990),),
         shipping=Money(amount=490, currency="EUR"),

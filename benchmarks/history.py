@@ -15,7 +15,7 @@ from datetime import datetime
 import psycopg
 
 from benchmarks.flow import ADDRESS, Case, _stop_worker, _worker, fresh_database
-from orderwright.application.ports.encryption import unsealed
+from orderwright.application.ports.encryption import wrap_unencrypted
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.application.settings.model import load
 from orderwright.domain import process as processes
@@ -97,7 +97,7 @@ def _process_orders(dsn: str, runtime: Runtime, name: str, order_ids: list[str])
     for first in range(0, len(order_ids), 200):
         numbers = range(first, min(first + 200, len(order_ids)))
         store.append([_place(order_ids[number], number, store.now()) for number in numbers])
-    runtime.messaging.wake_ups().announce(("risk", order_id) for order_id in order_ids)
+    runtime.messaging.wake_ups().send(("risk", order_id) for order_id in order_ids)
     with (
         _worker(dsn, "", Case(name="history", orders=len(order_ids))) as worker,
         _event_counter(dsn, store.head()) as count,
@@ -134,7 +134,7 @@ def _place(order_id: str, number: int, at: datetime) -> AppendRequest:
     placed = OrderPlaced(
         order_id=order_id,
         customer=f"C{number}",
-        person=unsealed(Person(customer_id=f"C{number}", ship_to=ADDRESS)),
+        person=wrap_unencrypted(Person(customer_id=f"C{number}", ship_to=ADDRESS)),
         country=ADDRESS.country,
         lines=tuple(OrderLine(number=n, sku=f"SKU{a}", quantity=2, amount=300) for n, a in enumerate(skus, 1)),
         shipping=Money(amount=490, currency="EUR"),

@@ -35,7 +35,7 @@ def times_ms(orders: int) -> tuple[float, float]:
         for number in range(WARMUP_ORDERS + orders):
             time.sleep(max(0.0, started + number / RATE - time.monotonic()))
             store.append([_place(number, store)])
-            wake_ups.announce([("risk", _order_id(number))])
+            wake_ups.send([("risk", _order_id(number))])
         connection = stack.enter_context(psycopg.connect(dsn, autocommit=True))
         _wait_until_done(connection)
         latencies = [float(row[0]) for row in connection.execute(TIMES)][WARMUP_ORDERS:]

@@ -70,10 +70,10 @@ class Figures:
 
     kind: str
     dead: int
-    attempts_burnt: int
+    attempts_consumed: int
     calls_while_open: int
     phases: int
-    most_in_a_phase: int
+    max_calls_per_phase: int
     normal_per_s: float
     peak: int
     peak_ratio: float
@@ -183,10 +183,10 @@ def _figures(
     return Figures(
         kind=case.kind,
         dead=dead,
-        attempts_burnt=consumed,
+        attempts_consumed=consumed,
         calls_while_open=sum(len(call_log.between(begin, end)) for begin, end in opened),
         phases=len(probes),
-        most_in_a_phase=max(probes, default=0),
+        max_calls_per_phase=max(probes, default=0),
         normal_per_s=normal,
         peak=peaks[case.service],
         peak_ratio=ratios[case.service],
@@ -222,7 +222,7 @@ def _submit_steadily(runtime: Runtime, case: Case) -> None:
 def _place_orders(runtime: Runtime, first: int, end: int) -> None:
     store = runtime.storage.store()
     store.append([_place(number, store) for number in range(first, end)])
-    runtime.messaging.wake_ups().announce([("risk", _order_id(number)) for number in range(first, end)])
+    runtime.messaging.wake_ups().send([("risk", _order_id(number)) for number in range(first, end)])
 
 
 class Simulator:
@@ -302,10 +302,10 @@ def _wait(seconds: float) -> None:
 
 ROWS = (
     ("dead letters", "dead", "0"),
-    ("attempts consumed", "attempts_burnt", "0"),
+    ("attempts consumed", "attempts_consumed", "0"),
     ("calls while open", "calls_while_open", "0"),
     ("half-open phases", "phases", ""),
-    ("max calls per phase", "most_in_a_phase", "3 at most"),
+    ("max calls per phase", "max_calls_per_phase", "3 at most"),
     ("normal calls/s", "normal_per_s", ""),
     ("peak calls/s after outage", "peak", ""),
     ("  relative to normal", "peak_ratio", "1.5 at most"),

@@ -24,12 +24,12 @@ from psycopg.conninfo import make_conninfo
 from benchmarks.flow import fresh_database
 from benchmarks.machine import describe
 from orderwright.application.leases.balancer import PartitionBalancer
-from orderwright.application.leases.manager import Leases
+from orderwright.application.leases.manager import LeaseManager
 from orderwright.application.support import logs
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.projections import READ_MODELS, PostgresProjector, partition
 from orderwright.workers.projector.projector import Projector
-from tests.application.projections.histories import Company, store_events
+from tests.application.projections.histories import HistoryGenerator, store_events
 
 DEADLINE_S = 600.0
 POLL_S = 0.01
@@ -57,7 +57,7 @@ CASES = [Case(partitions=p, processes=n) for p, n in ((1, 1), (2, 1), (4, 1), (1
 def run_projector(dsn: str, name: str) -> None:
     """Run one projector until the process is killed."""
     logs.configure(pretty=False, level="error")
-    leases = Leases(PostgresLeases(dsn), name, timedelta(seconds=10))
+    leases = LeaseManager(PostgresLeases(dsn), name, timedelta(seconds=10))
     projections = PostgresProjector(dsn, guard=leases.table.guard)
     Projector(projections, PartitionBalancer(leases, "projector", projections.names)).run()
 
@@ -132,10 +132,10 @@ def copy_of(server: str, template: str) -> Iterator[str]:
 
 def fill(dsn: str, events: int) -> int:
     """Write the history and return the number of events."""
-    company = Company(random=Random(1))
+    company = HistoryGenerator(random=Random(1))
     for sku in ("mug", "desk"):
         company.receive(warehouse="berlin", sku=sku, quantity=3)
-    store_events(dsn, company.live(SAMPLE).appended)
+    store_events(dsn, company.generate(SAMPLE).appended)
     with psycopg.connect(dsn, autocommit=True) as connection:
         copies = max(0, round(events / max(1, len(company.appended))) - 1)
         connection.execute(COPIES, [copies])

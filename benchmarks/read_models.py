@@ -17,7 +17,7 @@ from benchmarks.flow import fresh_database
 from benchmarks.machine import describe
 from benchmarks.resource_usage import CpuMeter, postmaster_of
 from orderwright.infrastructure.postgres.projections import READ_MODELS, PostgresProjector
-from tests.application.projections.histories import company, store_events
+from tests.application.projections.histories import generate_history, store_events
 
 BATCH = 500
 BASE_MODELS = ("order_summary", "stock_levels")
@@ -77,7 +77,7 @@ def main() -> None:
     out = sys.stdout.write
     with fresh_database() as dsn:
         out("".join(f"{line}\n" for line in describe(dsn)))
-        store_events(dsn, company(1, options.actions).appended)
+        store_events(dsn, generate_history(1, options.actions).appended)
         with psycopg.connect(dsn, autocommit=True) as connection:
             for (name,) in connection.execute(SEARCH_INDEXES).fetchall():
                 connection.execute(f"DROP INDEX {name}")

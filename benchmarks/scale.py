@@ -123,7 +123,7 @@ def _submit(runtime: Runtime, first: int, count: int) -> int:
     numbers = range(first, first + count)
     store = runtime.storage.store()
     store.append([_place(number, store) for number in numbers])
-    runtime.messaging.wake_ups().announce(("risk", _order_id(number)) for number in numbers)
+    runtime.messaging.wake_ups().send(("risk", _order_id(number)) for number in numbers)
     return count
 
 

@@ -82,7 +82,7 @@ def _process_orders(dsn: str, connection: psycopg.Connection[tuple[Any, ...]], o
         case = Case(name="", orders=orders)
         stack.enter_context(_worker(make_conninfo(dsn, application_name="worker"), "", case))
         processes = [stack.enter_context(_role(dsn, name)) for name in ROLES]
-        runtime.messaging.wake_ups().announce(("risk", _order_id(number)) for number in range(orders))
+        runtime.messaging.wake_ups().send(("risk", _order_id(number)) for number in range(orders))
         peak_connections = Counter[str]()
 
         def is_done() -> bool:

@@ -12,7 +12,7 @@ import sys
 from orderwright.application.settings.model import load
 from orderwright.application.support import logs
 from orderwright.entrypoints.bootstrap import Runtime, roles
-from orderwright.infrastructure.gateways.inprocess import StatelessWorld
+from orderwright.infrastructure.gateways.inprocess import StatelessServices
 
 SECRETS = ("DATABASE_URL", "ORDERWRIGHT_BROKER_URL")
 
@@ -33,8 +33,8 @@ def main() -> None:
     }
     settings, _ = load(flags, environment={name: os.environ[name] for name in SECRETS})
     with Runtime(settings) as runtime:
-        gateways = None if options.gateway else StatelessWorld().outside()
-        role = roles.step_worker(runtime, world=gateways)
+        gateways = None if options.gateway else StatelessServices().gateways()
+        role = roles.step_worker(runtime, gateways=gateways)
         signal.signal(signal.SIGTERM, lambda *_: role.stop())
         sys.stdout.write("ready\n")
         sys.stdout.flush()

@@ -4,7 +4,7 @@ from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.values import Money
 
 
-def money(amount: Money) -> str:
+def format_money(amount: Money) -> str:
     """Format an amount with its currency, such as `EUR 12.50` or `JPY 1250`."""
     digits = EXPONENTS.get(amount.currency, 2)
     whole, fraction = divmod(abs(amount.amount), 10**digits)

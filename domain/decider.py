@@ -28,7 +28,7 @@ class Decider(Generic[C, S, E]):
             current = self.evolve(current, event)
         return current
 
-    def answer(self, commands: Iterable[C], state: S) -> list[E]:
+    def decide_all(self, commands: Iterable[C], state: S) -> list[E]:
         """Decide the commands in order, each against the state left by the previous ones, and return all events."""
         events: list[E] = []
         new_events: Sequence[E] = ()

@@ -13,9 +13,9 @@ from unicodedata import normalize
 
 from orderwright.domain.errors import CommandRefused
 
-LONGEST = 64
-LONGEST_INSIDE = LONGEST * 4 * 3  # up to four UTF-8 bytes per character, three characters per escaped byte
-RULE = f"must be 1 to {LONGEST} printable characters, without leading or trailing spaces"
+MAX_ID_LENGTH = 64
+MAX_ENCODED_ID_LENGTH = MAX_ID_LENGTH * 4 * 3  # up to four UTF-8 bytes per character, three characters per escaped byte
+ID_RULE = f"must be 1 to {MAX_ID_LENGTH} printable characters, without leading or trailing spaces"
 
 _PLAIN = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*")
 _ALPHANUMERIC = frozenset(b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789")
@@ -23,25 +23,25 @@ _UNESCAPED = _ALPHANUMERIC | frozenset(b"._-")
 _ENCODED = re.compile(r"(?:%[0-9A-F]{2})+")
 
 
-def checked(text: str, field: str = "key") -> str:
+def validate_id(text: str, field: str = "key") -> str:
     """Return the normalized ID. Raises `CommandRefused` for `field` if the ID is invalid."""
-    if len(text) <= LONGEST and _PLAIN.fullmatch(text):
+    if len(text) <= MAX_ID_LENGTH and _PLAIN.fullmatch(text):
         return text
-    if len(text) <= 4 * LONGEST:  # NFC can shorten the text, but is very slow on long runs of combining marks
+    if len(text) <= 4 * MAX_ID_LENGTH:  # NFC can shorten the text, but is very slow on long runs of combining marks
         key = normalize("NFC", text)
-        if 0 < len(key) <= LONGEST and key.isprintable() and key.strip() == key:
+        if 0 < len(key) <= MAX_ID_LENGTH and key.isprintable() and key.strip() == key:
             return key
-    raise CommandRefused(RULE, field=field)
+    raise CommandRefused(ID_RULE, field=field)
 
 
 def encode_id(text: str) -> str:
     """Encode a validated ID, or a prefix of one."""
     if not text or _PLAIN.fullmatch(text):
         return text
-    return _percent_encode(text[0], _ALPHANUMERIC) + amid(text[1:])
+    return _percent_encode(text[0], _ALPHANUMERIC) + encode_fragment(text[1:])
 
 
-def amid(text: str) -> str:
+def encode_fragment(text: str) -> str:
     """Encode a substring that does not start at the beginning of an ID."""
     return _percent_encode(text, _UNESCAPED)
 
@@ -51,7 +51,7 @@ def decode_id(name: str) -> str:
     return _ENCODED.sub(_percent_decode, name) if "%" in name else name
 
 
-def in_a_shell(name: str) -> str:
+def shell_quote_id(name: str) -> str:
     """Decode an ID and quote it for use in a shell command."""
     return shlex.quote(decode_id(name))
 

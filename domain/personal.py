@@ -26,11 +26,11 @@ class Sealed(Struct, frozen=True, kw_only=True, gc=False):
 Note = str | Sealed
 """Free text: encrypted if a user typed it, plain if the system generated it."""
 
-Seal = Callable[[str, str], Note]
+NoteEncryptor = Callable[[str, str], Note]
 """A function that encrypts a note, given (owner, text). With an empty owner it returns the text unchanged."""
 
 
-def as_typed(_owner: str, text: str) -> Note:
+def plaintext_note(_owner: str, text: str) -> Note:
     """Return the note unencrypted. For tests and simulations without real personal data."""
     return text
 
@@ -54,7 +54,7 @@ class Person(Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
     fields: tuple[tuple[str, str], ...] = ()
 
 
-def opened(person: Person | Sealed) -> Person:
+def require_decrypted(person: Person | Sealed) -> Person:
     """Return `person`, or raise `TypeError` if it is still encrypted."""
     if isinstance(person, Sealed):
         raise TypeError("personal data is still encrypted; decrypt it before this call")
@@ -69,7 +69,7 @@ class CustomerIdentity(Struct, frozen=True, kw_only=True, gc=False):
     message: str = ""
     email: str = ""
 
-    def unique(self) -> str:
+    def lookup_name(self) -> str:
         """Return an identifier, prefixed by its kind so that customer, order and message IDs cannot collide."""
         if self.message:
             return f"message {self.message}"

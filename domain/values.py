@@ -72,7 +72,7 @@ class Units(Struct, frozen=True, kw_only=True, gc=False):
     quantity: int
 
 
-def without(units: Sequence[Units], removed: Sequence[Units]) -> tuple[Units, ...]:
+def subtract_units(units: Sequence[Units], removed: Sequence[Units]) -> tuple[Units, ...]:
     """Subtract `removed` from `units`, omitting lines that reach zero."""
     to_remove: Counter[int] = Counter()
     for item in removed:

@@ -137,7 +137,7 @@ class Supervisor:
                 running.backoff.reset()
             return
         if running.restart_at is None:
-            pause_s = running.backoff.next_pause()
+            pause_s = running.backoff.next_delay()
             running.restart_at = now + pause_s
             self._notify(f"{running.child.name} exited with code {code}; restarting in {pause_s:.1f} s")
         elif now >= running.restart_at:

@@ -15,7 +15,7 @@ log = structlog.get_logger()
 VERIFIED = "verify-full"
 
 
-def is_this_machine(host: str) -> bool:
+def is_local_host(host: str) -> bool:
     """Return whether the host is local. Names are not resolved, so only `localhost` counts as a local name."""
     if not host or host.startswith(("/", "@")) or host == "localhost":
         return True
@@ -25,17 +25,17 @@ def is_this_machine(host: str) -> bool:
         return False
 
 
-def warn_of_database(dsn: str, setting: str = "database_url") -> None:
+def warn_if_database_unverified(dsn: str, setting: str = "database_url") -> None:
     """Warn if the DSN has a remote host and does not set `sslmode=verify-full`."""
     params = conninfo_to_dict(dsn)
     hosts = str(params.get("hostaddr") or params.get("host") or "").split(",")
-    if params.get("sslmode") != VERIFIED and not all(map(is_this_machine, hosts)):
+    if params.get("sslmode") != VERIFIED and not all(map(is_local_host, hosts)):
         _warn(setting, "add sslmode=verify-full and sslrootcert=FILE")
 
 
-def warn_of(setting: str, hosts: Iterable[str], advice: str) -> None:
+def warn_if_remote(setting: str, hosts: Iterable[str], advice: str) -> None:
     """Warn if any of these hosts, which the caller connects to without verified TLS, is remote."""
-    if not all(map(is_this_machine, hosts)):
+    if not all(map(is_local_host, hosts)):
         _warn(setting, advice)
 
 

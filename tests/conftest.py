@@ -21,10 +21,10 @@ import pytest
 
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from tests.servers.certificates import Certificates, find_openssl
-from tests.servers.choice import Node, choose, new_rabbitmq, postgres_in
 from tests.servers.etcd import EtcdCluster, find_etcd
 from tests.servers.pgbouncer import PgBouncer, find_pgbouncer
-from tests.servers.postgres import FORGETFUL, PostgresServer
+from tests.servers.postgres import ACCEPT_DATA_LOSS_ENV, PostgresServer
+from tests.servers.selection import Node, choose, new_rabbitmq, postgres_in
 
 pytest_plugins = [
     "tests.plugins.retries",
@@ -44,8 +44,8 @@ def pytest_configure() -> None:
 
 
 def pytest_report_header() -> str:
-    """Report which servers the tests use. See `tests.servers.choice`."""
-    return choose().sentence()
+    """Report which servers the tests use. See `tests.servers.selection`."""
+    return choose().describe()
 
 
 def pytest_collection_finish() -> None:
@@ -62,7 +62,7 @@ def _clean_environment() -> Iterator[None]:
             ):
                 patch.delenv(name)
         patch.delenv("DATABASE_URL", raising=False)
-        for name, value in FORGETFUL.items():
+        for name, value in ACCEPT_DATA_LOSS_ENV.items():
             patch.setenv(name, value)
         yield
 

@@ -66,7 +66,7 @@ def installation(directory: Path) -> Iterator[tuple[Program, Simulator, str]]:
     program = Program(directory, {"ORDERWRIGHT_CONFIG": str(settings), "ORDERWRIGHT_GATEWAY_URL": simulator.url})
     try:
         with program.running("dev") as dev:
-            dev.await_word("dashboard URL")
+            dev.await_output("dashboard URL")
             program.call("users", "add", NAME, "--role", "operate", stdin=PASSWORD.encode())
             goods = scenario.first_delivery(islice(northwind.submissions(), ORDERS))
             rows = [f"{warehouse},{sku},{units}" for (warehouse, sku), units in goods.items()]
@@ -75,7 +75,7 @@ def installation(directory: Path) -> Iterator[tuple[Program, Simulator, str]]:
             try:
                 yield program, simulator, STARTUP_LINK.findall(dev.log.read_text(encoding="utf-8"))[-1]
             finally:
-                dev.end(signal.SIGINT)
+                dev.stop(signal.SIGINT)
     finally:
         simulator.kill()
 

@@ -15,7 +15,7 @@ from typing import Protocol
 
 import structlog
 
-from orderwright.application.ports.dead_letters import BODY_LIMIT, Message
+from orderwright.application.ports.dead_letters import BODY_LIMIT, RejectedMessage
 from orderwright.application.ports.messaging import Consumer, Inbound
 from orderwright.application.support.backoff import Backoff
 from orderwright.application.support.failpoints import reach
@@ -33,7 +33,7 @@ HEARTBEAT_INTERVAL_S = 1.0
 class StoreMessage(Protocol):
     """Store a message and return its dead letter ID."""
 
-    def __call__(self, message: Message) -> int: ...
+    def __call__(self, message: RejectedMessage) -> int: ...
 
 
 class DeadLetterConsumer:
@@ -43,21 +43,21 @@ class DeadLetterConsumer:
         self,
         consumer: Consumer,
         store: StoreMessage,
-        tidy: Callable[[], int] = lambda: 0,
+        cleanup: Callable[[], int] = lambda: 0,
         *,
-        tidy_every_s: float = CLEANUP_INTERVAL_S,
-        doubt: Callable[[Inbound], str | None] = lambda _inbound: None,
-        pulse: HeartbeatPort | None = None,
+        cleanup_interval_s: float = CLEANUP_INTERVAL_S,
+        check_signature: Callable[[Inbound], str | None] = lambda _inbound: None,
+        heartbeat: HeartbeatPort | None = None,
     ) -> None:
         self._consumer = consumer
         self._store = store
-        self._cleanup = tidy
-        self._cleanup_interval_s = tidy_every_s
-        self._check_signature = doubt
+        self._cleanup = cleanup
+        self._cleanup_interval_s = cleanup_interval_s
+        self._check_signature = check_signature
         self._stop = threading.Event()
-        self.kept = 0
-        self._heartbeat = pulse or NullHeartbeat()
-        self._backoff = Backoff(longest_s=1.0)  # shared by all messages, since each is requeued after one attempt
+        self.stored_count = 0
+        self._heartbeat = heartbeat or NullHeartbeat()
+        self._backoff = Backoff(max_s=1.0)  # shared by all messages, since each is requeued after one attempt
 
     def stop(self) -> None:
         """Request shutdown."""
@@ -69,7 +69,7 @@ class DeadLetterConsumer:
         cleanup_at = time.monotonic() + self._cleanup_interval_s
         while not self._stop.wait(min(HEARTBEAT_INTERVAL_S, self._cleanup_interval_s)):
             ready = not self._backoff.failures and self._consumer.connected
-            self._heartbeat.beat(reached=ready, at=self._consumer.turned_at)
+            self._heartbeat.beat(reached=ready, at=self._consumer.last_loop_at)
             if time.monotonic() >= cleanup_at:
                 cleanup_at = time.monotonic() + self._cleanup_interval_s
                 self._clean_up_broker()
@@ -83,25 +83,25 @@ class DeadLetterConsumer:
             log.warning("failed to delete abandoned reply queues", reason=error.reason)
 
     def _handle(self, inbound: Inbound) -> None:
-        message = self._flag_invalid_signature(inbound, message_of(inbound))
+        message = self._flag_invalid_signature(inbound, to_stored_message(inbound))
         reach("before_bury")
         try:
             dead_letter_id = self._store_with_fallback(message)
             self._backoff.reset()
         except StoreUnavailable as error:
-            pause_s = self._backoff.next_pause()
+            pause_s = self._backoff.next_delay()
             log.warning("database unavailable; requeueing dead letter", reason=error.reason)
             self._stop.wait(pause_s)
             inbound.release()
             return
         reach("after_bury_before_ack")
-        inbound.settle()
-        self.kept += 1
+        inbound.ack()
+        self.stored_count += 1
         log.warning(
             "dead letter stored", letter=dead_letter_id, queue=message.origin, size=message.size, reason=message.reason
         )
 
-    def _flag_invalid_signature(self, inbound: Inbound, message: Message) -> Message:
+    def _flag_invalid_signature(self, inbound: Inbound, message: RejectedMessage) -> RejectedMessage:
         """Flag the stated reason if the signature is invalid, since any publisher could have written it."""
         reason = self._check_signature(inbound)
         return (
@@ -110,7 +110,7 @@ class DeadLetterConsumer:
             else replace(message, reason=f"signature invalid ({reason}); unverified reason: {message.reason}")
         )
 
-    def _store_with_fallback(self, message: Message) -> int:
+    def _store_with_fallback(self, message: RejectedMessage) -> int:
         try:
             return self._store(message)
         except Poison as error:
@@ -118,19 +118,19 @@ class DeadLetterConsumer:
             return self._store(replace(message, origin="", message_id="", headers={}, reason=_ascii(message.reason)))
 
 
-def leave(inbound: Inbound, reason: str) -> None:
+def requeue(inbound: Inbound, reason: str) -> None:
     """Requeue a message whose handler failed. It is already a dead letter, so it cannot be dead-lettered again."""
     log.error("failed to store dead letter; requeueing", queue=inbound.queue, reason=reason)
     inbound.release()
 
 
-def message_of(inbound: Inbound) -> Message:
+def to_stored_message(inbound: Inbound) -> RejectedMessage:
     """Convert a broker message for storage. If it was truncated, use the original size and hash from its headers."""
     headers = {_safe_text(name)[:100]: _json_safe(value) for name, value in list(inbound.headers.items())[:MAX_HEADERS]}
     properties = {"content-type": inbound.content_type, "content-encoding": inbound.content_encoding}
     properties |= {"reply-to": inbound.reply_to, "correlation-id": inbound.correlation_id}
     size, sha256 = _original_size_and_hash(inbound, headers)
-    return Message(
+    return RejectedMessage(
         reason=str(headers.get("ow-reason") or _broker_reason(headers)),
         origin=str(headers.get("ow-queue") or headers.get("x-first-death-queue") or inbound.queue),
         body=inbound.body[:BODY_LIMIT],

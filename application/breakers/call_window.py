@@ -19,10 +19,10 @@ MAX_TRACKED_ORDERS = 10
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Tripped:
+class TripReason:
     """The reason to open a breaker, with the time of the first relevant failure and a sample of failing orders."""
 
-    why: str
+    reason: str
     failure_rate: float
     failing_since: float
     orders: tuple[str, ...]
@@ -46,7 +46,7 @@ class CallWindow:
         self._first_failure_by_order: dict[str, float] = {}
         self._consecutive_failures = 0
 
-    def change(self, limits: Limits) -> None:
+    def set_limits(self, limits: Limits) -> None:
         """Apply new thresholds, keeping the recorded calls."""
         self._limits = limits
 
@@ -56,7 +56,7 @@ class CallWindow:
         self._failed = self._slow = 0
         self._record_success(now)
 
-    def add(self, now: float, *, order_id: str, failed: bool, slow: bool) -> Tripped | None:
+    def add(self, now: float, *, order_id: str, failed: bool, slow: bool) -> TripReason | None:
         """Record a call that ended at `now`. Return the reason to open the breaker, or None."""
         self._evict_old_calls(now)
         self._calls.append(_Call(now, failed, slow))
@@ -88,20 +88,20 @@ class CallWindow:
             self._failed -= call.failed
             self._slow -= call.slow
 
-    def _check_failure_rate(self) -> Tripped | None:
+    def _check_failure_rate(self) -> TripReason | None:
         count, rate = len(self._calls), self._failed / len(self._calls)
         if count < self._limits.minimum_calls or rate < self._limits.failure_rate:
             return None
         return self._trip_reason(f"{self._failed} of the last {count} calls failed", rate)
 
-    def _check_slow_rate(self) -> Tripped | None:
+    def _check_slow_rate(self) -> TripReason | None:
         count = len(self._calls)
         if count < self._limits.minimum_calls or self._slow / count < self._limits.slow_rate:
             return None
         why = f"{self._slow} of the last {count} calls took {self._limits.slow_s:g} s or more"
         return self._trip_reason(why, self._failed / count)
 
-    def _check_consecutive_failures(self, now: float) -> Tripped | None:
+    def _check_consecutive_failures(self, now: float) -> TripReason | None:
         limits = self._limits
         since_success_s = now - self._succeeded_at
         if (
@@ -112,10 +112,10 @@ class CallWindow:
             return None
         since = min(self._first_failure_by_order.values())
         why = f"all calls have failed for {since_success_s:.0f} s"
-        return Tripped(why=why, failure_rate=1.0, failing_since=since, orders=tuple(self._first_failure_by_order))
+        return TripReason(reason=why, failure_rate=1.0, failing_since=since, orders=tuple(self._first_failure_by_order))
 
-    def _trip_reason(self, why: str, rate: float) -> Tripped:
+    def _trip_reason(self, why: str, rate: float) -> TripReason:
         first_failure_at = next((call.at for call in self._calls if call.failed), self._calls[0].at)
-        return Tripped(
-            why=why, failure_rate=rate, failing_since=first_failure_at, orders=tuple(self._first_failure_by_order)
+        return TripReason(
+            reason=why, failure_rate=rate, failing_since=first_failure_at, orders=tuple(self._first_failure_by_order)
         )

@@ -5,15 +5,15 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from orderwright.application.breakers.fleet import MAX_CAS_ATTEMPTS, SLOT_S
-from orderwright.application.breakers.interfaces import steps_of
+from orderwright.application.breakers.interfaces import steps_calling
 from orderwright.application.breakers.model import Breaker, BreakerStore, Changed, Force, Limits, State, Transition
-from orderwright.application.breakers.outage_credits import ExcludeOutageTime, nobody_forgives
-from orderwright.application.breakers.state_machine import apply, lapse
+from orderwright.application.breakers.outage_credits import ExcludeOutageTime, no_outage_credit
+from orderwright.application.breakers.state_machine import apply, expire_override
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.domain.process.runs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
-NAMES = tuple(sorted(set(DEPENDENCY.values())))
+BREAKER_NAMES = tuple(sorted(set(DEPENDENCY.values())))
 MAX_BACKLOG_COUNT = 100_000
 
 
@@ -40,14 +40,19 @@ class BreakerControl:
     """Inspect and override circuit breakers. Every method may raise `StoreUnavailable`."""
 
     def __init__(
-        self, store: BreakerStore, limits: Limits, *, process: str, overlook: ExcludeOutageTime = nobody_forgives
+        self,
+        store: BreakerStore,
+        limits: Limits,
+        *,
+        process: str,
+        exclude_outage_time: ExcludeOutageTime = no_outage_credit,
     ) -> None:
         self._store = store
         self._limits = limits
         self._process = process
-        self._exclude_outage_time = overlook
+        self._exclude_outage_time = exclude_outage_time
 
-    def view(self, names: Iterable[str] = NAMES) -> list[BreakerView]:
+    def view(self, names: Iterable[str] = BREAKER_NAMES) -> list[BreakerView]:
         """Return the status of the named breakers (all by default), including those that have never opened."""
         now, breakers = self._store.read()
         return [self._view(breakers.get(name, Breaker(dependency=name)), now) for name in names]
@@ -57,7 +62,7 @@ class BreakerControl:
         return self._store.transitions(_validate_dependency(dependency) if dependency else None, limit)
 
     def force(
-        self, dependency: str, to: State | None, *, lasting: timedelta | None, who: str, why: str
+        self, dependency: str, to: State | None, *, duration: timedelta | None, who: str, why: str
     ) -> tuple[Changed, ...]:
         """Force a breaker open or closed, or return it to automatic mode if `to` is None.
 
@@ -67,21 +72,21 @@ class BreakerControl:
         for _ in range(MAX_CAS_ATTEMPTS):
             now, breakers = self._store.read()
             before = breakers.get(dependency, Breaker(dependency=dependency))
-            until = now + lasting if lasting else None
+            until = now + duration if duration else None
             rate = self._store.normal_rate(dependency, slot_s=SLOT_S)
             event = Force(to=to, until=until, who=who, why=why, normal_rate=rate)
             after, outputs = apply(before, event, now, self._limits)
             changes = tuple(output for output in outputs if isinstance(output, Changed))
-            if after == before or self._store.change(after, changes, process=self._process):
+            if after == before or self._store.compare_and_set(after, changes, process=self._process):
                 if after.state is State.CLOSED and before.state is not State.CLOSED:
-                    self._exclude_outage_time(steps_of(dependency, frozenset(Step)), before.troubled_since, now)
+                    self._exclude_outage_time(steps_calling(dependency, frozenset(Step)), before.troubled_since, now)
                 return changes
         raise StoreUnavailable(
             f"cannot update the {dependency} circuit breaker: too many concurrent changes; try again"
         )
 
     def _view(self, stored: Breaker, now: datetime) -> BreakerView:
-        breaker, _ = lapse(stored, now)
+        breaker, _ = expire_override(stored, now)
         limited = breaker.is_limited()
         return BreakerView(
             dependency=breaker.dependency,
@@ -92,15 +97,15 @@ class BreakerControl:
             forced_until=breaker.forced_until,
             failure_rate=breaker.failure_rate if limited else None,
             permits_out=sum(permit.expires_at > now for permit in breaker.permits),
-            waiting=self._store.waiting(steps_of(breaker.dependency, frozenset(Step)), MAX_BACKLOG_COUNT),
+            waiting=self._store.count_waiting(steps_calling(breaker.dependency, frozenset(Step)), MAX_BACKLOG_COUNT),
             next_probe=breaker.next_probe(),
-            held_until=breaker.hold_until if breaker.is_held(now) else None,
+            held_until=breaker.hold_until if breaker.is_paused(now) else None,
             normal_rate=self._store.normal_rate(breaker.dependency, slot_s=SLOT_S),
             release_rate=breaker.rate(now, self._limits) if breaker.state is State.RECOVERING else None,
         )
 
 
 def _validate_dependency(dependency: str) -> str:
-    if dependency not in NAMES:
-        raise CommandRefused(f"unknown circuit breaker {dependency}: choose one of {', '.join(NAMES)}")
+    if dependency not in BREAKER_NAMES:
+        raise CommandRefused(f"unknown circuit breaker {dependency}: choose one of {', '.join(BREAKER_NAMES)}")
     return dependency

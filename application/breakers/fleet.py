@@ -21,37 +21,37 @@ from datetime import datetime, timedelta
 
 import structlog
 
-from orderwright.application.breakers.call_window import Tripped
-from orderwright.application.breakers.interfaces import steps_of
+from orderwright.application.breakers.call_window import TripReason
+from orderwright.application.breakers.interfaces import steps_calling
 from orderwright.application.breakers.local_state import LocalBreakerState
 from orderwright.application.breakers.model import (
     NEVER,
-    Ask,
+    BacklogMeasured,
     Breaker,
     BreakerStore,
+    CallSucceeded,
     Changed,
-    GiveBack,
     Granted,
     Input,
     Limits,
-    Looked,
     Output,
     Pause,
-    Probed,
+    ProbeFinished,
+    RequestGrants,
+    ReturnGrants,
     State,
     Trip,
-    Worked,
 )
 from orderwright.application.breakers.outage_credits import (
     ExcludeOutageTime,
     OutageCredits,
     RestoreAttempts,
-    nobody_forgives,
+    no_outage_credit,
 )
 from orderwright.application.breakers.outliers import outliers
 from orderwright.application.breakers.state_machine import apply
-from orderwright.application.support.greenlets import aside
-from orderwright.application.support.randomness import chance
+from orderwright.application.support.greenlets import run_blocking
+from orderwright.application.support.randomness import default_rng
 from orderwright.domain.errors import (
     BreakerOpen,
     CommandRefused,
@@ -81,17 +81,17 @@ class FleetBreakers:
         *,
         process: str,
         limits: Limits | None = None,
-        forgive: RestoreAttempts = nobody_forgives,
-        overlook: ExcludeOutageTime = nobody_forgives,
-        look_s: float = 0.5,
+        restore_attempts: RestoreAttempts = no_outage_credit,
+        exclude_outage_time: ExcludeOutageTime = no_outage_credit,
+        refresh_interval_s: float = 0.5,
         clock: Callable[[], float] = time.monotonic,
-        random: Callable[[], float] = chance.random,
+        random: Callable[[], float] = default_rng.random,
     ) -> None:
         self._store = store
         self._process = process
         self._limits = limits or Limits()
-        self._outage_credits = OutageCredits(forgive, overlook, clock)
-        self._refresh_interval_s = look_s
+        self._outage_credits = OutageCredits(restore_attempts, exclude_outage_time, clock)
+        self._refresh_interval_s = refresh_interval_s
         self._clock = clock
         self._random = random
         self._local_states = {
@@ -105,17 +105,17 @@ class FleetBreakers:
         self._store_unavailable = False
         self._time: tuple[datetime, float] = (NEVER, 0.0)
 
-    def change(self, limits: Limits) -> None:
+    def set_limits(self, limits: Limits) -> None:
         """Apply new thresholds, keeping the recorded calls."""
         self._limits = limits
         for local in self._local_states.values():
-            local.change(limits)
+            local.set_limits(limits)
 
     def limited(self) -> frozenset[str]:
         """Return the services whose runs can only be claimed with a grant."""
         return self._limited
 
-    def troubled(self) -> frozenset[str]:
+    def unhealthy(self) -> frozenset[str]:
         """Return the services whose breaker is not closed."""
         return self._limited
 
@@ -149,11 +149,11 @@ class FleetBreakers:
         if local is None:
             return wanted
         with local.update_lock:
-            outputs = self._apply_shared(local, Ask(wanted=wanted + local.debt, holder=self._process))
+            outputs = self._apply_shared(local, RequestGrants(wanted=wanted + local.debt, holder=self._process))
             granted = [output for output in outputs if isinstance(output, Granted)]
             return sum(local.add_grants(grant.count, grant.permits) for grant in granted)
 
-    def give_back(self, dependency: str, count: int, /) -> None:
+    def return_unused(self, dependency: str, count: int, /) -> None:
         """Return unused permits or tokens to the shared breaker."""
         local = self._local_states.get(dependency)
         if local is None or count <= 0:
@@ -161,7 +161,7 @@ class FleetBreakers:
         permits, tokens = local.take_unused_grants(count)
         if permits or tokens:
             with local.update_lock:
-                self._apply_shared(local, GiveBack(permits=permits, tokens=tokens))
+                self._apply_shared(local, ReturnGrants(permits=permits, tokens=tokens))
 
     def admit(self, dependency: str, run: Run, requests: int = 1, /) -> None:
         """Raise `BreakerOpen` unless the call is allowed."""
@@ -182,41 +182,43 @@ class FleetBreakers:
         """Update the breaker, offloading store access so that it does not block other greenlets on this thread."""
         probe = local.pop_probe_permit(run)
         if _is_inconclusive(error):
-            aside(lambda: self._handle_inconclusive(local, error, probe.id if probe else None))
+            run_blocking(lambda: self._handle_inconclusive(local, error, probe.id if probe else None))
             return
         failed, slow = _is_failure(error), elapsed_s >= self._limits.slow_s
         self._urgent = self._urgent or failed
         if probe is not None:
             why = _describe_error(error) if failed else f"the call took {elapsed_s:.1f} s"
             succeeded, order_id = not (failed or slow), run.key.order_id
-            probed = Probed(permit=probe.id, succeeded=succeeded, why=why, chance=self._random(), order_id=order_id)
-            aside(lambda: self._record_result(local, probed))
+            probed = ProbeFinished(
+                permit=probe.id, succeeded=succeeded, why=why, jitter=self._random(), order_id=order_id
+            )
+            run_blocking(lambda: self._record_result(local, probed))
             return
         if failed and (local.breaker.dependency, run.key.order_id) in self._outliers:
             return
-        if not failed and local.breaker.learns_from(run.key.order_id):
-            aside(lambda: self._record_result(local, Worked(order_id=run.key.order_id)))
+        if not failed and local.breaker.is_affected_by_success(run.key.order_id):
+            run_blocking(lambda: self._record_result(local, CallSucceeded(order_id=run.key.order_id)))
         now = self._clock()
         tripped = local.record_call(run, failed=failed, slow=slow, began=now - elapsed_s, now=now, slot=self._slot())
         if tripped is not None:
-            aside(lambda: self._trip(local, tripped))
+            run_blocking(lambda: self._trip(local, tripped))
         elif isinstance(error, Unavailable) and (since := local.take_outage_start()) is not None:
-            aside(lambda: self._restore_attempts(local, since))
+            run_blocking(lambda: self._restore_attempts(local, since))
 
     # --- Writing shared state ---
 
-    def _trip(self, local: LocalBreakerState, tripped: Tripped) -> None:
+    def _trip(self, local: LocalBreakerState, tripped: TripReason) -> None:
         with local.update_lock:
             breaker = local.breaker
-            forced = breaker.forced and not breaker.is_lapsed(self._now())
+            forced = breaker.forced and not breaker.is_override_expired(self._now())
             if forced or breaker.state not in {State.CLOSED, State.RECOVERING}:
                 return
             rate = self._normal_rate(local)
             event = Trip(
-                why=tripped.why,
+                why=tripped.reason,
                 failure_rate=tripped.failure_rate,
                 normal_rate=rate,
-                chance=self._random(),
+                jitter=self._random(),
                 orders=tripped.orders,
             )
             outputs = self._apply_shared(local, event)
@@ -227,7 +229,7 @@ class FleetBreakers:
         ago = timedelta(seconds=self._clock() - failing_since)
         self._outage_credits.restore_attempts(local.breaker.dependency, self._now() - ago - OUTAGE_START_MARGIN)
 
-    def _record_result(self, local: LocalBreakerState, event: Probed | Worked) -> None:
+    def _record_result(self, local: LocalBreakerState, event: ProbeFinished | CallSucceeded) -> None:
         with local.update_lock:
             self._apply_shared(local, event)
 
@@ -235,7 +237,7 @@ class FleetBreakers:
         """Free the permit for another call, and share any pause that the service requested with all processes."""
         with local.update_lock:
             if permit is not None:
-                self._apply_shared(local, GiveBack(permits=frozenset({permit})))
+                self._apply_shared(local, ReturnGrants(permits=frozenset({permit})))
             if isinstance(error, RateLimited):
                 rate = self._normal_rate(local)
                 self._apply_shared(
@@ -257,7 +259,7 @@ class FleetBreakers:
         """Store the new state. On a version conflict, or if the database time is unknown, reload and return False."""
         unsynced = False
         try:
-            if self._time[0] == NEVER or not self._store.change(after, changes, process=self._process):
+            if self._time[0] == NEVER or not self._store.compare_and_set(after, changes, process=self._process):
                 self._reload()
                 return False
             after = replace(after, version=after.version + 1)
@@ -295,7 +297,7 @@ class FleetBreakers:
         self._flush_call_counts()
         self._outage_credits.apply_due()
         for local in self._local_states.values():
-            if local.breaker.ends_with_the_backlog(self._now()):
+            if local.breaker.needs_backlog_check(self._now()):
                 self._check_backlog(local)
 
     def _reload(self) -> None:
@@ -312,7 +314,7 @@ class FleetBreakers:
     def _update_local(
         self, local: LocalBreakerState, breaker: Breaker, requested_at: float, *, unsynced: bool = False
     ) -> Breaker | None:
-        previous = local.adopt(breaker, self._clock(), requested_at=requested_at, unsynced=unsynced)
+        previous = local.update(breaker, self._clock(), requested_at=requested_at, unsynced=unsynced)
         self._limited = frozenset(name for name, local in self._local_states.items() if local.breaker.is_limited())
         self._outliers = frozenset(
             (name, order_id)
@@ -332,9 +334,9 @@ class FleetBreakers:
     def _check_backlog(self, local: LocalBreakerState) -> None:
         name = local.breaker.dependency
         limit = int(local.breaker.rate(self._now(), self._limits) * self._limits.idle_s) + 1
-        backlog = self._store.waiting(steps_of(name, frozenset(Step)), min(limit, 100_000))
+        backlog = self._store.count_waiting(steps_calling(name, frozenset(Step)), min(limit, 100_000))
         with local.update_lock:
-            self._apply_shared(local, Looked(backlog=backlog))
+            self._apply_shared(local, BacklogMeasured(backlog=backlog))
 
     def _flush_call_counts(self) -> None:
         successes = {name: local.take_success_counts(self._slot()) for name, local in self._local_states.items()}
@@ -342,7 +344,7 @@ class FleetBreakers:
         if not calls:
             return
         try:
-            self._store.count(calls, slot_s=SLOT_S)
+            self._store.add_call_counts(calls, slot_s=SLOT_S)
         except StoreUnavailable:
             for name, slots in successes.items():
                 self._local_states[name].restore_success_counts(slots)
@@ -372,7 +374,7 @@ def _describe_error(error: Exception | None) -> str:
 
 
 def _trip_event(breaker: Breaker, chance: float) -> Trip:
-    return Trip(why=breaker.why, failure_rate=breaker.failure_rate, normal_rate=breaker.normal_rate, chance=chance)
+    return Trip(why=breaker.why, failure_rate=breaker.failure_rate, normal_rate=breaker.normal_rate, jitter=chance)
 
 
 def _log_transition(dependency: str, before: State, after: State, reason: str, operator: str) -> None:

@@ -33,7 +33,7 @@ class Grants(Protocol):
         """Return how many runs of a limited service may be claimed now."""
         ...
 
-    def give_back(self, dependency: str, count: int, /) -> None:
+    def return_unused(self, dependency: str, count: int, /) -> None:
         """Return grants for which no run was found."""
         ...
 
@@ -45,7 +45,7 @@ class Breakers(Gate, Grants, Protocol):
         """Reload the shared state if due. Never raises; falls back to local state if the store is unavailable."""
         ...
 
-    def troubled(self) -> frozenset[str]:
+    def unhealthy(self) -> frozenset[str]:
         """Return the services whose breaker is not closed. Their failures do not use up a run's attempts."""
         ...
 
@@ -71,24 +71,24 @@ class AllClosed:
         del dependency
         return wanted
 
-    def give_back(self, dependency: str, count: int, /) -> None:
+    def return_unused(self, dependency: str, count: int, /) -> None:
         """Do nothing; grants are not tracked."""
 
     def refresh(self) -> None:
         """Do nothing; there is no shared state."""
 
-    def troubled(self) -> frozenset[str]:
+    def unhealthy(self) -> frozenset[str]:
         return self.limited()
 
     def outliers(self) -> frozenset[tuple[str, str]]:
         return frozenset()
 
 
-def steps_of(dependency: str, steps: frozenset[Step]) -> list[Step]:
+def steps_calling(dependency: str, steps: frozenset[Step]) -> list[Step]:
     """Return the steps in `steps` that call the given service."""
     return sorted(step for step in steps if DEPENDENCY.get(step) == dependency)
 
 
-def without(steps: frozenset[Step], dependencies: frozenset[str]) -> frozenset[Step]:
+def steps_not_calling(steps: frozenset[Step], dependencies: frozenset[str]) -> frozenset[Step]:
     """Return the steps that call none of the given services."""
     return frozenset(step for step in steps if DEPENDENCY.get(step) not in dependencies) if dependencies else steps

@@ -8,7 +8,7 @@ import threading
 from collections import Counter
 from datetime import datetime
 
-from orderwright.application.breakers.call_window import CallWindow, Tripped
+from orderwright.application.breakers.call_window import CallWindow, TripReason
 from orderwright.application.breakers.model import Breaker, Limits, Permit, State
 from orderwright.domain.errors import BreakerOpen
 from orderwright.domain.process.runs import Run
@@ -36,7 +36,7 @@ class LocalBreakerState:
         self._successes_by_slot: Counter[int] = Counter()
         self._reported_outage_start: float | None = None
 
-    def adopt(self, breaker: Breaker, now: float, *, requested_at: float, unsynced: bool = False) -> Breaker | None:
+    def update(self, breaker: Breaker, now: float, *, requested_at: float, unsynced: bool = False) -> Breaker | None:
         """Cache `breaker`. Return the previous breaker if the state changed, otherwise None.
 
         An older version normally comes from a slow read and is ignored. If the read began after the newer version was
@@ -56,10 +56,10 @@ class LocalBreakerState:
             self._tokens = self._debt = 0
             return before
 
-    def change(self, limits: Limits) -> None:
+    def set_limits(self, limits: Limits) -> None:
         """Apply new thresholds to the call window."""
         with self._lock:
-            self._window.change(limits)
+            self._window.set_limits(limits)
 
     @property
     def debt(self) -> int:
@@ -91,7 +91,7 @@ class LocalBreakerState:
             breaker = self.breaker
             if breaker.state is State.CLOSED:
                 return
-            if not breaker.is_held(now):
+            if not breaker.is_paused(now):
                 self._permits = [permit for permit in self._permits if permit.expires_at > now]
                 if breaker.state is State.HALF_OPEN and self._permits:
                     self._probing[run.key, run.epoch] = self._permits.pop(0)
@@ -109,7 +109,9 @@ class LocalBreakerState:
         with self._lock:
             return self._probing.pop((run.key, run.epoch), None)
 
-    def record_call(self, run: Run, *, failed: bool, slow: bool, began: float, now: float, slot: int) -> Tripped | None:
+    def record_call(
+        self, run: Run, *, failed: bool, slow: bool, began: float, now: float, slot: int
+    ) -> TripReason | None:
         """Add a call to the window, unless it began before the breaker entered its current state."""
         with self._lock:
             if began < self._state_observed_at:

@@ -67,7 +67,7 @@ class Limits:
     least_factor: float = 0.25
     burst_s: float = 0.15
     idle_s: float = 0.25
-    patience: float = 5.0
+    recovery_time_factor: float = 5.0
     doubling_s: float = 20.0
     pause_s: float = 1.0
     pause_cap_s: float = 86_400.0
@@ -122,20 +122,20 @@ class Breaker:
         """Return whether calls need a grant."""
         return self.state is not State.CLOSED
 
-    def is_held(self, now: datetime) -> bool:
+    def is_paused(self, now: datetime) -> bool:
         """Return whether a pause requested by the service is in effect."""
         return now < self.hold_until
 
-    def ends_with_the_backlog(self, now: datetime) -> bool:
+    def needs_backlog_check(self, now: datetime) -> bool:
         """Return whether the current state ends once the backlog is empty, so the backlog must be polled."""
         probes_succeeded = self.state is State.HALF_OPEN and self.succeeded > self.failed
-        return (probes_succeeded or self.state is State.RECOVERING) and not self.is_held(now)
+        return (probes_succeeded or self.state is State.RECOVERING) and not self.is_paused(now)
 
-    def is_lapsed(self, now: datetime) -> bool:
+    def is_override_expired(self, now: datetime) -> bool:
         """Return whether an operator's override has expired but is still stored."""
         return self.forced and self.forced_until is not None and now >= self.forced_until
 
-    def learns_from(self, order_id: str) -> bool:
+    def is_affected_by_success(self, order_id: str) -> bool:
         """Return whether a successful call for this order would change `failing`."""
         return any(order.order_id == order_id or not order.passed for order in self.failing)
 
@@ -162,12 +162,12 @@ class Trip:
     why: str
     failure_rate: float
     normal_rate: float
-    chance: float
+    jitter: float
     orders: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Ask:
+class RequestGrants:
     """A process requests permission for `wanted` calls."""
 
     wanted: int
@@ -175,7 +175,7 @@ class Ask:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class GiveBack:
+class ReturnGrants:
     """A process returns unused permits or tokens."""
 
     permits: frozenset[int] = frozenset()
@@ -183,18 +183,18 @@ class GiveBack:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Probed:
+class ProbeFinished:
     """A probe call finished."""
 
     permit: int
     succeeded: bool
     why: str
-    chance: float
+    jitter: float
     order_id: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Worked:
+class CallSucceeded:
     """A regular call succeeded while other orders are recorded as failing."""
 
     order_id: str
@@ -210,7 +210,7 @@ class Pause:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Looked:
+class BacklogMeasured:
     """A measurement of how many runs are waiting for the service."""
 
     backlog: int
@@ -227,7 +227,7 @@ class Force:
     normal_rate: float = 0.0
 
 
-Input = Trip | Ask | GiveBack | Probed | Worked | Pause | Looked | Force
+Input = Trip | RequestGrants | ReturnGrants | ProbeFinished | CallSucceeded | Pause | BacklogMeasured | Force
 
 # --- outputs ---
 
@@ -275,14 +275,14 @@ class BreakerStore(Protocol):
         """Return the database time and every breaker that has ever changed."""
         ...
 
-    def change(self, after: Breaker, changes: Sequence[Changed], *, process: str) -> bool:
+    def compare_and_set(self, after: Breaker, changes: Sequence[Changed], *, process: str) -> bool:
         """Write the breaker and its transitions if the stored version equals `after.version`.
 
         Return False otherwise.
         """
         ...
 
-    def count(self, calls: Mapping[tuple[str, int], int], *, slot_s: float) -> None:
+    def add_call_counts(self, calls: Mapping[tuple[str, int], int], *, slot_s: float) -> None:
         """Add counts of calls that succeeded while closed, keyed by service and time slot (Unix time // `slot_s`)."""
         ...
 
@@ -290,7 +290,7 @@ class BreakerStore(Protocol):
         """Return the median calls per second over the last hour's non-empty slots, or 0 if there is too little data."""
         ...
 
-    def waiting(self, steps: Sequence[Step], limit: int) -> int:
+    def count_waiting(self, steps: Sequence[Step], limit: int) -> int:
         """Count the due, unclaimed runs of these steps, up to `limit`."""
         ...
 

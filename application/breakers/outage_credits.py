@@ -11,7 +11,7 @@ from typing import Protocol
 
 import structlog
 
-from orderwright.application.breakers.interfaces import steps_of
+from orderwright.application.breakers.interfaces import steps_calling
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process.runs import Step
 
@@ -33,7 +33,7 @@ class ExcludeOutageTime(Protocol):
     def __call__(self, steps: Sequence[Step], began: datetime, ended: datetime, /) -> int: ...
 
 
-def nobody_forgives(steps: Sequence[Step], since: datetime, ended: datetime | None = None, /) -> int:
+def no_outage_credit(steps: Sequence[Step], since: datetime, ended: datetime | None = None, /) -> int:
     """Do nothing. The default for processes that make no external calls."""
     del steps, since, ended
     return 0
@@ -66,7 +66,7 @@ class OutageCredits:
         while (entry := self._pop_due(now)) is not None:
             _, dependency, credit = entry
             try:
-                runs = credit(steps_of(dependency, frozenset(Step)))
+                runs = credit(steps_calling(dependency, frozenset(Step)))
             except StoreUnavailable as error:
                 self._enqueue(entry)
                 log.warning("failed to restore attempts; will retry", dependency=dependency, reason=error.reason)

@@ -9,8 +9,8 @@ dead-lettered.
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
-TIMES = 3
-KEPT = 50
+OUTLIER_THRESHOLD = 3
+MAX_FAILING_ORDERS = 50
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,7 +31,7 @@ def after_failures(failing: tuple[FailingOrder, ...], order_ids: Iterable[str]) 
     for order_id in order_ids:
         order = by_id.pop(order_id, FailingOrder(order_id=order_id))
         by_id[order_id] = replace(order, passed=False, times=order.times + order.passed)
-    return tuple(by_id.values())[-KEPT:]
+    return tuple(by_id.values())[-MAX_FAILING_ORDERS:]
 
 
 def after_success(failing: tuple[FailingOrder, ...], order_id: str) -> tuple[FailingOrder, ...]:
@@ -41,4 +41,4 @@ def after_success(failing: tuple[FailingOrder, ...], order_id: str) -> tuple[Fai
 
 def outliers(failing: Iterable[FailingOrder]) -> frozenset[str]:
     """Return the IDs of the orders that keep failing while others succeed."""
-    return frozenset(order.order_id for order in failing if order.times >= TIMES)
+    return frozenset(order.order_id for order in failing if order.times >= OUTLIER_THRESHOLD)

@@ -18,7 +18,7 @@ class CallRates(Protocol):
         """Take up to `wanted` tokens. Return the number taken."""
         ...
 
-    def give_back(self, dependency: str, count: int, rate: float) -> None:
+    def return_unused(self, dependency: str, count: int, rate: float) -> None:
         """Return unused tokens."""
         ...
 
@@ -31,7 +31,7 @@ class RateLimiter:
         self._buckets = buckets
         self._rates: Mapping[str, float] = {}
 
-    def adopt(self, rates: Mapping[str, float]) -> None:
+    def set_rates(self, rates: Mapping[str, float]) -> None:
         """Set the limits, in runs per second by service. Thread-safe."""
         self._rates = rates
 
@@ -47,13 +47,13 @@ class RateLimiter:
             return allowed
         granted = self._breakers.grant(dependency, allowed)
         if rate is not None and granted < allowed:
-            self._buckets.give_back(dependency, allowed - granted, rate)
+            self._buckets.return_unused(dependency, allowed - granted, rate)
         return granted
 
-    def give_back(self, dependency: str, count: int, /) -> None:
+    def return_unused(self, dependency: str, count: int, /) -> None:
         """Return unused grants to the token bucket and the breaker."""
         rate = self._rates.get(dependency)
         if rate is not None and count > 0:
-            self._buckets.give_back(dependency, count, rate)
+            self._buckets.return_unused(dependency, count, rate)
         if dependency in self._breakers.limited():
-            self._breakers.give_back(dependency, count)
+            self._breakers.return_unused(dependency, count)

@@ -9,22 +9,22 @@ from typing import assert_never
 
 from orderwright.application.breakers.model import (
     NEVER,
-    Ask,
+    BacklogMeasured,
     Breaker,
+    CallSucceeded,
     Changed,
     Force,
-    GiveBack,
     Granted,
     Input,
     Limits,
-    Looked,
     Output,
     Pause,
     Permit,
-    Probed,
+    ProbeFinished,
+    RequestGrants,
+    ReturnGrants,
     State,
     Trip,
-    Worked,
 )
 from orderwright.application.breakers.outliers import after_failures, after_success
 
@@ -36,7 +36,7 @@ StateAndOutputs = tuple[Breaker, tuple[Output, ...]]
 
 def apply(breaker: Breaker, event: Input, now: datetime, limits: Limits) -> StateAndOutputs:
     """Apply an input to the breaker. Return the new breaker and the resulting grants and transitions."""
-    breaker, lapsed = lapse(breaker, now)
+    breaker, lapsed = expire_override(breaker, now)
     after, outputs = _dispatch(breaker, event, now, limits)
     return after, (*lapsed, *outputs)
 
@@ -45,17 +45,17 @@ def _dispatch(breaker: Breaker, event: Input, now: datetime, limits: Limits) -> 
     match event:
         case Trip():
             return _trip(breaker, event, now, limits)
-        case Ask():
+        case RequestGrants():
             return _request_grants(breaker, event, now, limits)
-        case GiveBack():
+        case ReturnGrants():
             return _return_grants(breaker, event), ()
-        case Probed():
+        case ProbeFinished():
             return _record_probe(_track_outliers(breaker, event), event, now, limits)
-        case Worked(order_id=order_id):
+        case CallSucceeded(order_id=order_id):
             return replace(breaker, failing=after_success(breaker.failing, order_id)), ()
         case Pause():
             return _pause(breaker, event, now, limits)
-        case Looked():
+        case BacklogMeasured():
             return _check_backlog(breaker, event, now, limits)
         case Force():
             return _force(breaker, event, now)
@@ -63,9 +63,9 @@ def _dispatch(breaker: Breaker, event: Input, now: datetime, limits: Limits) -> 
             assert_never(event)
 
 
-def lapse(breaker: Breaker, now: datetime) -> StateAndOutputs:
+def expire_override(breaker: Breaker, now: datetime) -> StateAndOutputs:
     """End an operator's override if it has expired."""
-    if not breaker.is_lapsed(now):
+    if not breaker.is_override_expired(now):
         return breaker, ()
     return _resume_automatic(breaker, now, who="", why="the manual override expired")
 
@@ -76,7 +76,7 @@ def _trip(breaker: Breaker, event: Trip, now: datetime, limits: Limits) -> State
     updated = replace(breaker, failure_rate=event.failure_rate, failing=after_failures(breaker.failing, event.orders))
     if breaker.state is State.CLOSED:
         updated = replace(updated, troubled_since=now, normal_rate=event.normal_rate)
-    return _open(updated, event.why, event.chance, now, limits)
+    return _open(updated, event.why, event.jitter, now, limits)
 
 
 def _open(breaker: Breaker, why: str, chance: float, now: datetime, limits: Limits) -> StateAndOutputs:
@@ -85,8 +85,8 @@ def _open(breaker: Breaker, why: str, chance: float, now: datetime, limits: Limi
     return _transition(State.OPEN, replace(breaker, probe_at=probe_at, openings=breaker.openings + 1), now, why)
 
 
-def _request_grants(breaker: Breaker, event: Ask, now: datetime, limits: Limits) -> StateAndOutputs:
-    if event.wanted <= 0 or breaker.is_held(now):
+def _request_grants(breaker: Breaker, event: RequestGrants, now: datetime, limits: Limits) -> StateAndOutputs:
+    if event.wanted <= 0 or breaker.is_paused(now):
         return breaker, ()
     match breaker.state:
         case State.CLOSED:
@@ -101,7 +101,7 @@ def _request_grants(breaker: Breaker, event: Ask, now: datetime, limits: Limits)
             assert_never(breaker.state)
 
 
-def _half_open_if_due(breaker: Breaker, event: Ask, now: datetime, limits: Limits) -> StateAndOutputs:
+def _half_open_if_due(breaker: Breaker, event: RequestGrants, now: datetime, limits: Limits) -> StateAndOutputs:
     longest = timedelta(seconds=limits.open_cap_s) * CLOCK_MARGIN
     if breaker.forced or now < breaker.probe_at <= now + longest:
         return breaker, ()
@@ -110,7 +110,7 @@ def _half_open_if_due(breaker: Breaker, event: Ask, now: datetime, limits: Limit
     return after, (*transitions, *granted)
 
 
-def _issue_permits(breaker: Breaker, event: Ask, now: datetime, limits: Limits) -> StateAndOutputs:
+def _issue_permits(breaker: Breaker, event: RequestGrants, now: datetime, limits: Limits) -> StateAndOutputs:
     active = _active_permits(breaker, now, limits)
     free = limits.permits - breaker.succeeded - breaker.failed - len(active)
     count = min(event.wanted, free)
@@ -143,7 +143,7 @@ def _issue_tokens(breaker: Breaker, wanted: int, now: datetime, limits: Limits) 
     )
 
 
-def _return_grants(breaker: Breaker, event: GiveBack) -> Breaker:
+def _return_grants(breaker: Breaker, event: ReturnGrants) -> Breaker:
     if breaker.state is State.HALF_OPEN and event.permits:
         return replace(breaker, permits=tuple(permit for permit in breaker.permits if permit.id not in event.permits))
     if breaker.state is State.RECOVERING and event.tokens > 0:
@@ -151,7 +151,7 @@ def _return_grants(breaker: Breaker, event: GiveBack) -> Breaker:
     return breaker
 
 
-def _track_outliers(breaker: Breaker, event: Probed) -> Breaker:
+def _track_outliers(breaker: Breaker, event: ProbeFinished) -> Breaker:
     """Update outlier tracking with a probe result, even one that arrives too late to affect the state."""
     if not event.order_id:
         return breaker
@@ -160,7 +160,7 @@ def _track_outliers(breaker: Breaker, event: Probed) -> Breaker:
     return replace(breaker, failing=after_failures(breaker.failing, [event.order_id]))
 
 
-def _record_probe(breaker: Breaker, event: Probed, now: datetime, limits: Limits) -> StateAndOutputs:
+def _record_probe(breaker: Breaker, event: ProbeFinished, now: datetime, limits: Limits) -> StateAndOutputs:
     remaining = tuple(permit for permit in breaker.permits if permit.id != event.permit)
     if breaker.state is not State.HALF_OPEN or len(remaining) == len(breaker.permits):
         return breaker, ()
@@ -171,7 +171,7 @@ def _record_probe(breaker: Breaker, event: Probed, now: datetime, limits: Limits
         failed=breaker.failed + (not event.succeeded),
     )
     if updated.failed >= limits.failure_rate * limits.permits:
-        return _open(updated, f"{updated.failed} of its probes failed: {event.why}", event.chance, now, limits)
+        return _open(updated, f"{updated.failed} of its probes failed: {event.why}", event.jitter, now, limits)
     if limits.permits - updated.succeeded < limits.failure_rate * limits.permits:
         return _recover(updated, f"{updated.succeeded} of its probes succeeded", now, limits)
     return updated, ()
@@ -180,7 +180,7 @@ def _record_probe(breaker: Breaker, event: Probed, now: datetime, limits: Limits
 def _recover(breaker: Breaker, why: str, now: datetime, limits: Limits) -> StateAndOutputs:
     """Start recovery. At 1.25 times the normal rate, clearing the backlog takes four times as long as the outage."""
     rate_is_known = breaker.normal_rate > 0
-    steady = (now - breaker.troubled_since) * limits.patience if rate_is_known else timedelta(0)
+    steady = (now - breaker.troubled_since) * limits.recovery_time_factor if rate_is_known else timedelta(0)
     rate = max(limits.release_floor, breaker.normal_rate * limits.release_factor)
     return _transition(State.RECOVERING, _with_rate(breaker, rate, now, steady), now, why)
 
@@ -198,19 +198,19 @@ def _pause(breaker: Breaker, event: Pause, now: datetime, limits: Limits) -> Sta
     paused = replace(breaker, hold_until=max(breaker.hold_until, now + pause))
     if breaker.state in {State.OPEN, State.HALF_OPEN} or paused.hold_until == breaker.hold_until:
         return paused, ()
-    if breaker.is_held(now):
-        steady = pause * limits.patience if breaker.normal_rate > 0 else timedelta(0)
+    if breaker.is_paused(now):
+        steady = pause * limits.recovery_time_factor if breaker.normal_rate > 0 else timedelta(0)
         return _with_rate(paused, breaker.release_rate, paused.hold_until, steady), ()
     if breaker.state is State.RECOVERING:
         lower = max(limits.release_floor, breaker.normal_rate * limits.least_factor, breaker.rate(now, limits) * 0.7)
-        return _with_rate(paused, lower, paused.hold_until, pause * limits.patience), ()
+        return _with_rate(paused, lower, paused.hold_until, pause * limits.recovery_time_factor), ()
     rate_is_known = event.normal_rate > 0
     updated = replace(paused, troubled_since=now, normal_rate=event.normal_rate)
     slower = _with_rate(
         updated,
         max(limits.release_floor, event.normal_rate),
         paused.hold_until,
-        pause * limits.patience if rate_is_known else timedelta(0),
+        pause * limits.recovery_time_factor if rate_is_known else timedelta(0),
     )
     return _transition(State.RECOVERING, slower, now, event.why)
 
@@ -225,8 +225,8 @@ def _is_service_wide_pause(breaker: Breaker, now: datetime, limits: Limits) -> b
     return limited_again or breaker.state in {State.OPEN, State.HALF_OPEN}
 
 
-def _check_backlog(breaker: Breaker, event: Looked, now: datetime, limits: Limits) -> StateAndOutputs:
-    if not breaker.ends_with_the_backlog(now):
+def _check_backlog(breaker: Breaker, event: BacklogMeasured, now: datetime, limits: Limits) -> StateAndOutputs:
+    if not breaker.needs_backlog_check(now):
         return breaker, ()
     if breaker.state is State.HALF_OPEN:
         return _recover_if_idle(breaker, event, now, limits)
@@ -235,7 +235,7 @@ def _check_backlog(breaker: Breaker, event: Looked, now: datetime, limits: Limit
     return _transition(State.CLOSED, replace(breaker, openings=0), now, "the backlog is empty")
 
 
-def _recover_if_idle(breaker: Breaker, event: Looked, now: datetime, limits: Limits) -> StateAndOutputs:
+def _recover_if_idle(breaker: Breaker, event: BacklogMeasured, now: datetime, limits: Limits) -> StateAndOutputs:
     """Start recovery if no run is left to probe with, because the next order may not arrive for a day."""
     if event.backlog or _active_permits(breaker, now, limits):
         return breaker, ()
@@ -253,7 +253,7 @@ def _force(breaker: Breaker, event: Force, now: datetime) -> StateAndOutputs:
 
 def _resume_automatic(breaker: Breaker, now: datetime, *, who: str, why: str) -> StateAndOutputs:
     """Return the breaker to automatic mode. An open breaker can be probed immediately."""
-    if not breaker.forced and not breaker.is_held(now) and breaker.state is not State.OPEN:
+    if not breaker.forced and not breaker.is_paused(now) and breaker.state is not State.OPEN:
         return breaker, ()
     tokens_at = min(breaker.tokens_at, now)  # may be the end time of the pause being cancelled
     automatic = replace(breaker, forced=False, forced_until=None, probe_at=now, hold_until=NEVER, tokens_at=tokens_at)

@@ -17,9 +17,9 @@ def request_for(change: Transition, policy: Policy, meta: Meta, stock_versions: 
         expected={stream: 0 for stream, _ in change.events} | dict(change.before.versions) | dict(stock_versions),
         events=change.events,
         meta=meta,
-        wanted=sorted(run for key, run in after.wants.items() if key not in before.wants),
-        dropped=sorted(before.wants.keys() - after.wants.keys()),
-        due_now=after.hastened(before.wants),
+        wanted=sorted(run for key, run in after.desired_runs.items() if key not in before.desired_runs),
+        dropped=sorted(before.desired_runs.keys() - after.desired_runs.keys()),
+        due_now=after.expedited(before.desired_runs),
     )
 
 

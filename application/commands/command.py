@@ -15,7 +15,7 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.personal import Note
 from orderwright.domain.process import OrderView, extend
-from orderwright.domain.process.steps.context import Changes, Context, accepted
+from orderwright.domain.process.steps.context import Changes, Context, require_placed
 from orderwright.domain.values import Units
 
 T = TypeVar("T")
@@ -30,7 +30,7 @@ class CommandContext(Context, frozen=True, kw_only=True):
 
     def encrypt(self, view: OrderView, note: str) -> Note:
         """Encrypt a note with the customer's key, because it may contain personal data."""
-        return self.key_store.note(accepted(view).person.owner, note) if self.key_store else note
+        return self.key_store.encrypt_note(require_placed(view).person.owner, note) if self.key_store else note
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +67,7 @@ class OrderCommand(ABC):
     order_id: str
 
     def __post_init__(self) -> None:
-        for name, value in {"order_id": keys.checked(self.order_id, "order_id"), **self.validate()}.items():
+        for name, value in {"order_id": keys.validate_id(self.order_id, "order_id"), **self.validate()}.items():
             object.__setattr__(self, name, value)
 
     def validate(self) -> dict[str, object]:
@@ -110,7 +110,7 @@ class StockCommand(ABC):
         check_warehouse(self.warehouse)
         if type(self.quantity) is not int:
             raise CommandRefused(f"must be a whole number, not {self.quantity!r}", field="quantity")
-        object.__setattr__(self, "sku", keys.checked(self.sku, "sku"))
+        object.__setattr__(self, "sku", keys.validate_id(self.sku, "sku"))
 
     def idempotency_key(self, key: str, /) -> str:
         """Return the key to deduplicate by, given the caller's."""
@@ -142,6 +142,6 @@ def with_skus(view: OrderView, quantities: Counter[int]) -> tuple[Units, ...]:
     """Return the units with their SKUs as the shop spells them, in line order."""
     return tuple(
         Units(line=line.number, sku=keys.decode_id(line.sku), quantity=quantities[line.number])
-        for line in accepted(view).lines
+        for line in require_placed(view).lines
         if quantities[line.number]
     )

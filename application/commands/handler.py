@@ -13,7 +13,7 @@ from orderwright.application.commands.command import Command, CommandContext, Or
 from orderwright.application.commands.idempotency import command_id, find_earlier
 from orderwright.application.commands.result import CommandResult, Effect, KeyConflict, Status, StockChange, TooLate
 from orderwright.application.commands.stock_losses import StockLoss
-from orderwright.application.engine.batch import Store
+from orderwright.application.engine.batch import TransactionalStore
 from orderwright.application.engine.order_runner import LoadedOrder, view_of
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.engine.wakeups import SendWakeUps
@@ -26,7 +26,7 @@ from orderwright.domain.errors import CommandRefused, VersionConflict
 from orderwright.domain.keys import decode_id, encode_id
 from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.process.runs import Step
-from orderwright.domain.process.steps.context import accepted, waiting_elsewhere
+from orderwright.domain.process.steps.context import backordered_elsewhere, require_placed
 
 MAX_ATTEMPTS = 10
 
@@ -35,8 +35,8 @@ MAX_ATTEMPTS = 10
 class CommandHandler:
     """Runs the commands of every entry point. Thread-safe."""
 
-    store: Store
-    announce: SendWakeUps
+    store: TransactionalStore
+    send_wakeups: SendWakeUps
     policy: Policy
     warehouses: Sequence[str] = ()
     key_store: KeyStore | None = None
@@ -60,13 +60,13 @@ class CommandHandler:
                 return attempt()
         return attempt()
 
-    def known(self, order_id: str) -> LoadedOrder:
+    def load_order(self, order_id: str) -> LoadedOrder:
         """Load an order by its encoded ID. Raises `CommandRefused` if it does not exist."""
         return LoadedOrder.of(self._load(order_id)[0], self.policy)
 
     def currency(self, order_id: str) -> str:
         """Return the currency in which to parse an amount for the order with this encoded ID."""
-        return accepted(self._load(order_id)[0]).total.currency
+        return require_placed(self._load(order_id)[0]).total.currency
 
     def now(self) -> datetime:
         """Return the database time, against which deadlines are checked."""
@@ -110,7 +110,7 @@ class CommandHandler:
     def _change_order(
         self, command: OrderCommand, view: OrderView, context: CommandContext, meta: Meta
     ) -> CommandResult:
-        target: Store | Transaction = self.store
+        target: TransactionalStore | Transaction = self.store
         with ExitStack() as stack:
             if streams := sorted(command.stock_streams(view)):
                 cache = self._read_stock(streams, dry_run=context.dry_run)
@@ -160,8 +160,8 @@ class CommandHandler:
         others = [processes.stock_stream(other, sku) for other in self.warehouses if other != command.warehouse]
         cache = self._read_stock([stream, *others], dry_run=dry_run)
         with self.store.transaction() as transaction:
-            book = cache.locked_book(transaction, [stream], beside=[f"command {meta.command_id}"])
-            mark, version = book.mark(), book.version(stream)
+            book = cache.locked_book(transaction, [stream], extra_locks=[f"command {meta.command_id}"])
+            mark, version = book.savepoint(), book.version(stream)
             events = stocks.decide(change, book[stream])
             if not events:
                 return []
@@ -171,7 +171,10 @@ class CommandHandler:
                 expected={stream: version},
                 events=[(stream, event) for event in events],
                 meta=meta,
-                due_now=[*book.gainers(mark), *waiting_elsewhere(cache.book([stream, *others]), stream, others)],
+                due_now=[
+                    *book.newly_fillable_orders(mark),
+                    *backordered_elsewhere(cache.book([stream, *others]), stream, others),
+                ],
             )
             if not dry_run:
                 append(transaction, [request])
@@ -197,7 +200,7 @@ class CommandHandler:
 
     def _wake_workers(self, requests: Sequence[AppendRequest]) -> None:
         due = [(run.key.step, run.key.order_id) for request in requests for run in request.wanted if run.due is None]
-        self.announce(due + [(Step.ALLOCATE, order_id) for request in requests for order_id in request.due_now])
+        self.send_wakeups(due + [(Step.ALLOCATE, order_id) for request in requests for order_id in request.due_now])
 
 
 def _order_result(command: OrderCommand, change: Transition) -> CommandResult:

@@ -11,7 +11,7 @@ from orderwright.application.commands.command import Command, OrderCommand, Tran
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.store import Meta, RecordedEvent
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.keys import checked, encode_id
+from orderwright.domain.keys import encode_id, validate_id
 
 MAX_KEY_BYTES = 2_000  # PostgreSQL limits the size of an index entry
 
@@ -22,7 +22,7 @@ def command_id(command: Command, key: str) -> str:
         if "\0" in key or len(key.encode(errors="replace")) > MAX_KEY_BYTES:
             raise CommandRefused(f"must be at most {MAX_KEY_BYTES} bytes, without NUL characters", field="key")
         return f"{command.operation}:{encode_id(command.order_id)}:{key or uuid4()}"
-    key = checked(command.idempotency_key(key) or str(uuid4()))
+    key = validate_id(command.idempotency_key(key) or str(uuid4()))
     return f"{command.operation}:{encode_id(key)}:{command.warehouse}:{encode_id(command.sku)}"
 
 

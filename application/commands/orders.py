@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, by_line, with_skus
 from orderwright.application.commands.result import Effect, Status, TooLate
 from orderwright.application.commands.validation import Lines, as_units, checked_lines, one_of
-from orderwright.application.ports.encryption import KeyStore, unsealed
+from orderwright.application.ports.encryption import KeyStore, wrap_unencrypted
 from orderwright.application.submission import parse_note, parse_ship_to
 from orderwright.domain import order as orders
 from orderwright.domain.errors import CommandRefused, Misconfigured
@@ -19,7 +19,7 @@ from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.personal import CustomerIdentity, Person, Sealed
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.pricing import value_cancelled
-from orderwright.domain.process.steps.context import Changes, accepted, on_order
+from orderwright.domain.process.steps.context import Changes, on_order, require_placed
 from orderwright.domain.values import Address
 
 
@@ -173,14 +173,14 @@ class ChangeAddress(OrderCommand):
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         key_store = _key_store(context)
-        person = key_store.person(accepted(view).person)
+        person = key_store.decrypt_person(require_placed(view).person)
         if person is None:
             raise CommandRefused("the personal data of this order were erased")
         if person.ship_to == self.address:
             return ()
         moved = replace(person, ship_to=self.address)
         change = orders.ChangeShippingAddress(
-            person=unsealed(moved) if context.dry_run else _encrypt(moved, view, key_store),
+            person=wrap_unencrypted(moved) if context.dry_run else _encrypt(moved, view, key_store),
             country=self.address.country,
             by=context.actor,
             at=context.now,
@@ -190,7 +190,7 @@ class ChangeAddress(OrderCommand):
         return on_order(view, change)
 
     def matches(self, earlier: Transition, context: CommandContext) -> bool:
-        person = _key_store(context).person(accepted(earlier.after).person)
+        person = _key_store(context).decrypt_person(require_placed(earlier.after).person)
         return person is None or person.ship_to == self.address
 
 
@@ -202,9 +202,9 @@ def _key_store(context: CommandContext) -> KeyStore:
 
 def _encrypt(person: Person, view: OrderView, key_store: KeyStore) -> Sealed:
     """Encrypt personal data. This stores a new key if the order predates encryption."""
-    owner = accepted(view).person.owner
+    owner = require_placed(view).person.owner
     key = key_store.key(owner) if owner else None
     if key is None:
         customer = CustomerIdentity(customer_id=person.customer_id, order_id=view.order_id, email=person.email)
-        [key] = key_store.keys_of([customer])
-    return key.seal_person(person)
+        [key] = key_store.get_or_create_keys([customer])
+    return key.encrypt_person(person)

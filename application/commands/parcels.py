@@ -80,7 +80,7 @@ class ShipParcel(_WarehouseReport):
         return {**super().validate(), **names, "lines": checked_lines(self.lines)}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        return shipment_reports.shipped(
+        return shipment_reports.report_shipment(
             view,
             self._number(view),
             context,
@@ -126,7 +126,7 @@ class ReportShortPick(_WarehouseReport):
         return {**super().validate(), "lines": checked_lines(self.lines or ())}
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        return picking.short(view, self._number(view), as_units(self.lines), context.actor, context)
+        return picking.record_short_pick(view, self._number(view), as_units(self.lines), context.actor, context)
 
     def effect(self, change: Transition) -> Effect:
         return Effect(parcel=self._number(change.before), units=with_skus(change.before, by_line(as_units(self.lines))))

@@ -61,7 +61,7 @@ class RefundOrder(OrderCommand):
         }
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        return refunds.promise(
+        return refunds.approve_refund(
             view,
             lines=list(dict(self.lines or ()).items()),
             amount=self.amount,
@@ -175,8 +175,8 @@ class ChangePaymentToken(OrderCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         changes = on_order(view, orders.ChangePaymentToken(token=self.token, by=context.actor, at=context.now))
         view = Transition.of(view, changes).after
-        if changes and unpaid_parcels.unpaid(view) and view.payment.open is None:
-            changes += unpaid_parcels.ask_again(view, by=context.actor, note="", now=context.now)
+        if changes and unpaid_parcels.unpaid_parcel_numbers(view) and view.payment.open is None:
+            changes += unpaid_parcels.reauthorize(view, by=context.actor, note="", now=context.now)
         return changes
 
     def effect(self, change: Transition) -> Effect:
@@ -208,7 +208,7 @@ class CollectPayment(OrderCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         note = context.encrypt(view, self.note)
         if self.how is Collection.AGAIN:
-            return unpaid_parcels.ask_again(view, by=context.actor, note=note, now=context.now)
+            return unpaid_parcels.reauthorize(view, by=context.actor, note=note, now=context.now)
         how: payments.Settlement = "elsewhere" if self.how is Collection.ELSEWHERE else "written_off"
         return unpaid_parcels.settle(view, how, by=context.actor, note=note, now=context.now)
 
@@ -219,7 +219,7 @@ class CollectPayment(OrderCommand):
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         if settled := earlier.find(payments.ParcelSettled):
             return settled[0].how == self.how.value
-        return self.how is Collection.AGAIN or not unpaid_parcels.unpaid(earlier.before)
+        return self.how is Collection.AGAIN or not unpaid_parcels.unpaid_parcel_numbers(earlier.before)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -259,7 +259,7 @@ class ConfirmCustomerPayment(OrderCommand):
 
 
 def _unpaid_amount(view: OrderView) -> Money | None:
-    numbers = unpaid_parcels.unpaid(view)
+    numbers = unpaid_parcels.unpaid_parcel_numbers(view)
     return _total([parcel_value(view, number, after=numbers[:index]) for index, number in enumerate(numbers)])
 
 

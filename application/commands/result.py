@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from orderwright.domain.amounts import money
+from orderwright.domain.amounts import format_money
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.values import Money, Units
 
@@ -73,7 +73,7 @@ class Effect:
         parts = [f"{units.quantity} x {units.sku}" for units in self.units[:SUMMARY_LINES]]
         if len(self.units) > SUMMARY_LINES:
             parts.append(f"{len(self.units) - SUMMARY_LINES} more lines")
-        parts += [f"{verb} {money(amount)}" for verb, amount in amounts.items() if amount]
+        parts += [f"{verb} {format_money(amount)}" for verb, amount in amounts.items() if amount]
         for change in self.stock:
             verb = "add" if change.quantity > 0 else "write off"
             parts.append(f"{verb} {abs(change.quantity)} x {change.sku} at {change.warehouse}")

@@ -28,7 +28,7 @@ class ReceiveStock(StockCommand):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        keys.checked(self.delivery, "delivery")
+        keys.validate_id(self.delivery, "delivery")
 
     def idempotency_key(self, _key: str) -> str:
         return self.delivery

@@ -7,14 +7,14 @@ from msgspec.structs import replace
 
 from orderwright.application.commands.appending import append, request_for
 from orderwright.application.commands.command import Transition
-from orderwright.application.engine.batch import Batch, Store
+from orderwright.application.engine.batch import BatchProcessor, TransactionalStore
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.ports.store import AppendRequest, Meta
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused, VersionConflict
 from orderwright.domain.process import Policy
 from orderwright.domain.process.steps import Context, StockBook
-from orderwright.domain.process.steps.stock_losses import is_spared, losers, short_pick
+from orderwright.domain.process.steps.stock_losses import allocations_to_remove, is_parcel_locked, short_pick
 
 if TYPE_CHECKING:
     from orderwright.application.engine.order_runner import LoadedOrder
@@ -26,7 +26,7 @@ MAX_ORDERS = 1_000  # per transaction
 class StockLoss:
     """One attempt to book a negative stock adjustment."""
 
-    def __init__(self, store: Store, policy: Policy, stream: str, adjust: stocks.Adjust) -> None:
+    def __init__(self, store: TransactionalStore, policy: Policy, stream: str, adjust: stocks.Adjust) -> None:
         self._store = store
         self._policy = policy
         self._stream = stream
@@ -39,7 +39,7 @@ class StockLoss:
         self._lost_allocations(unlocked[self._stream])  # loads the orders to lock
         locked, version = list(self._orders), unlocked.version(self._stream)
         with self._store.transaction() as transaction:
-            book = cache.locked_book(transaction, [self._stream], beside=[f"command {meta.command_id}", *locked])
+            book = cache.locked_book(transaction, [self._stream], extra_locks=[f"command {meta.command_id}", *locked])
             lost = self._lost_allocations(book[self._stream])
             if len(self._orders) > len(locked):  # the loss now affects orders that are not locked
                 raise VersionConflict(self._stream, expected=version, current=book.version(self._stream))
@@ -52,9 +52,11 @@ class StockLoss:
         """Return the units to take from each fulfillment, skipping parcels that can no longer change."""
         spared: set[str] = set()
         while True:
-            found = losers(stock, self._adjust, spared)
+            found = allocations_to_remove(stock, self._adjust, spared)
             self._load({_split_id(name)[0] for name in found})
-            fixed = {name for name in found if is_spared(self._orders[_split_id(name)[0]].view, _split_id(name)[1])}
+            fixed = {
+                name for name in found if is_parcel_locked(self._orders[_split_id(name)[0]].view, _split_id(name)[1])
+            }
             if not fixed:
                 return found
             spared |= fixed
@@ -63,7 +65,7 @@ class StockLoss:
         missing = sorted(order_ids - self._orders.keys())
         if len(missing) + len(self._orders) > MAX_ORDERS:
             raise CommandRefused(f"affects more than {MAX_ORDERS} orders: book it in smaller steps", field="quantity")
-        self._orders |= Batch(self._store, self._policy, ()).look_at(missing)
+        self._orders |= BatchProcessor(self._store, self._policy, ()).reload_many(missing)
 
     def _requests(self, book: StockBook, lost: Mapping[str, int], meta: Meta) -> list[AppendRequest]:
         by_order: dict[str, dict[int, int]] = {}

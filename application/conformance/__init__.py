@@ -6,14 +6,14 @@ The checks call a service the way the pipeline does. Both `orderwright services 
 from collections.abc import Mapping, Sequence
 
 from orderwright.application.conformance.carrier import CARRIER
-from orderwright.application.conformance.check import Check, CheckResult, examine
+from orderwright.application.conformance.check import Check, CheckResult, run_checks
 from orderwright.application.conformance.notifier import MAIL
 from orderwright.application.conformance.payment import PAYMENT
 from orderwright.application.conformance.risk import RISK
-from orderwright.application.conformance.runner import CheckFailed, CheckRunner, Outside
+from orderwright.application.conformance.runner import CheckFailed, CheckRunner, ServiceUnderTest
 from orderwright.application.conformance.warehouse import WAREHOUSE
 
-PROMISES: Mapping[str, Sequence[Check]] = {
+CHECKS: Mapping[str, Sequence[Check]] = {
     "payment": PAYMENT,
     "carrier": CARRIER,
     "warehouse": WAREHOUSE,
@@ -22,4 +22,4 @@ PROMISES: Mapping[str, Sequence[Check]] = {
 }
 """The checks for each service, keyed by its name in the settings."""
 
-__all__ = ["PROMISES", "Check", "CheckFailed", "CheckResult", "CheckRunner", "Outside", "examine"]
+__all__ = ["CHECKS", "Check", "CheckFailed", "CheckResult", "CheckRunner", "ServiceUnderTest", "run_checks"]

@@ -19,7 +19,7 @@ from orderwright.domain.outside import (
 
 
 def _label_request(runner: CheckRunner) -> BuyLabel:
-    parcel = f"{runner.order()}+1"
+    parcel = f"{runner.new_order_id()}+1"
     return BuyLabel(key=f"{parcel}:label:1", fulfillment_id=parcel, warehouse="MAIN", person=runner.person(), units=3)
 
 
@@ -28,13 +28,13 @@ def _buy_label(runner: CheckRunner) -> str:
 
 
 def _refund_request(runner: CheckRunner, tracking: str) -> RefundLabel:
-    return RefundLabel(key=f"{runner.order()}+1:label-refund:1", tracking=tracking)
+    return RefundLabel(key=f"{runner.new_order_id()}+1:label-refund:1", tracking=tracking)
 
 
 def _handover_request(runner: CheckRunner, tracking: str) -> HandOverParcel:
     if not runner.hands_over:
         raise CheckSkipped("warehouse_service is set, so Orderwright does not hand parcels over to the carrier")
-    return HandOverParcel(key=f"{runner.order()}+1:scan:1", tracking=tracking)
+    return HandOverParcel(key=f"{runner.new_order_id()}+1:scan:1", tracking=tracking)
 
 
 def _check_purchase(runner: CheckRunner) -> None:
@@ -84,7 +84,7 @@ def _check_refund_after_handover(runner: CheckRunner) -> None:
 
 def _check_unknown_parcel(runner: CheckRunner) -> None:
     try:
-        status = runner.outside.call(TrackParcel(tracking=runner.order()), inquire_first=False)
+        status = runner.service.call(TrackParcel(tracking=runner.new_order_id()), inquire_first=False)
     except Unavailable:
         raise
     except (Poison, Transient):

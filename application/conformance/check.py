@@ -13,8 +13,8 @@ from orderwright.domain.errors import Misconfigured, Unavailable
 class Check:
     """A conformance check. `run` returns on success and raises `CheckFailed` or an adapter error on failure."""
 
-    words: str
-    keep: Callable[[CheckRunner], None]
+    description: str
+    run: Callable[[CheckRunner], None]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,7 +30,7 @@ class CheckResult:
     came: str = ""
 
 
-def examine(checks: Sequence[Check], runner: CheckRunner) -> Iterator[CheckResult]:
+def run_checks(checks: Sequence[Check], runner: CheckRunner) -> Iterator[CheckResult]:
     """Run the checks in order. If the first fails, skip the rest, because they depend on it.
 
     `Unavailable` and `Misconfigured` propagate: an unreachable service has not failed a check.
@@ -40,20 +40,20 @@ def examine(checks: Sequence[Check], runner: CheckRunner) -> Iterator[CheckResul
     yield first_result
     for check in others:
         if first_result.state == "fail":
-            yield CheckResult(state="skip", promise=check.words, came="the first check failed")
+            yield CheckResult(state="skip", promise=check.description, came="the first check failed")
         else:
             yield _run_check(check, runner)
 
 
 def _run_check(check: Check, runner: CheckRunner) -> CheckResult:
     try:
-        check.keep(runner)
+        check.run(runner)
     except CheckFailed as failure:
-        return CheckResult(state="fail", promise=check.words, expected=failure.expected, came=failure.actual)
+        return CheckResult(state="fail", promise=check.description, expected=failure.expected, came=failure.actual)
     except CheckSkipped as skipped:
-        return CheckResult(state="skip", promise=check.words, came=str(skipped))
+        return CheckResult(state="skip", promise=check.description, came=str(skipped))
     except (Unavailable, Misconfigured):
         raise
     except Exception as error:  # noqa: BLE001 - any adapter error is a check failure
-        return CheckResult(state="fail", promise=check.words, expected="a valid response", came=describe(error))
-    return CheckResult(state="ok", promise=check.words)
+        return CheckResult(state="fail", promise=check.description, expected="a valid response", came=describe(error))
+    return CheckResult(state="ok", promise=check.description)

@@ -38,10 +38,10 @@ def authentication_check(make_request: RequestFactory) -> Check:
     """Build a check that the service verifies the bearer token."""
 
     def run(runner: CheckRunner) -> None:
-        if runner.stranger is None:
+        if runner.unauthorized_service is None:
             raise CheckSkipped("applies only to HTTP services, and only if service_token is set")
         try:
-            response = runner.stranger.call(make_request(runner), inquire_first=False)
+            response = runner.unauthorized_service.call(make_request(runner), inquire_first=False)
         except (Unavailable, OutcomeUnknown):
             raise
         except Transient:

@@ -7,7 +7,7 @@ from orderwright.domain.outside import CustomerNotified, NotifyCustomer
 
 
 def _email_request(runner: CheckRunner) -> NotifyCustomer:
-    order = runner.order()
+    order = runner.new_order_id()
     return NotifyCustomer(
         key=f"{order}:notify:1:1",
         order_id=order,

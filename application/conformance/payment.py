@@ -28,7 +28,7 @@ CONCURRENT_REQUESTS = 8
 
 
 def _authorize_request(runner: CheckRunner, amount: int = 1000) -> AuthorizePayment:
-    order = runner.order()
+    order = runner.new_order_id()
     return AuthorizePayment(key=f"{order}:auth:1", order_id=order, amount=runner.money(amount), token=runner.token)
 
 
@@ -38,12 +38,12 @@ def _authorize(runner: CheckRunner, amount: int = 1000) -> PaymentAuthorized:
 
 def _capture_request(runner: CheckRunner, authorization: PaymentAuthorized, amount: int) -> CapturePayment:
     return CapturePayment(
-        key=f"{runner.order()}+1:capture:1", authorization=authorization.reference, amount=runner.money(amount)
+        key=f"{runner.new_order_id()}+1:capture:1", authorization=authorization.reference, amount=runner.money(amount)
     )
 
 
 def _void_request(runner: CheckRunner, authorization: PaymentAuthorized) -> VoidPayment:
-    return VoidPayment(key=f"{runner.order()}:void:1", authorization=authorization.reference)
+    return VoidPayment(key=f"{runner.new_order_id()}:void:1", authorization=authorization.reference)
 
 
 def _is_single_capture(runner: CheckRunner, authorization: PaymentAuthorized) -> bool:
@@ -62,7 +62,10 @@ def _authorize_and_capture(runner: CheckRunner) -> tuple[str, str]:
 def _refund_request(runner: CheckRunner, captured: tuple[str, str], amount: int) -> RefundPayment:
     authorization, capture = captured
     return RefundPayment(
-        key=f"{runner.order()}+1:refund:1:1", authorization=authorization, capture=capture, amount=runner.money(amount)
+        key=f"{runner.new_order_id()}+1:refund:1:1",
+        authorization=authorization,
+        capture=capture,
+        amount=runner.money(amount),
     )
 
 
@@ -81,7 +84,7 @@ def _check_amount_and_expiry(runner: CheckRunner) -> None:
 def _check_decline(runner: CheckRunner) -> None:
     if not runner.declined:
         raise CheckSkipped("pass --declined TOKEN with a payment token that the gateway declines")
-    order = runner.order()
+    order = runner.new_order_id()
     request = AuthorizePayment(key=f"{order}:auth:1", order_id=order, amount=runner.money(1000), token=runner.declined)
     runner.expect_same(request, runner.expect(request, PaymentDeclined))
 
@@ -102,7 +105,7 @@ def _check_concurrent_captures(runner: CheckRunner) -> None:
 
     def send(_: int) -> Answer | None:
         try:
-            return runner.outside.call(request, inquire_first=False)
+            return runner.service.call(request, inquire_first=False)
         except Unavailable:
             raise
         except Transient:

@@ -7,7 +7,7 @@ from orderwright.domain.outside import AssessRisk, RiskVerdict
 
 
 def _assessment_request(runner: CheckRunner) -> AssessRisk:
-    order = runner.order()
+    order = runner.new_order_id()
     return AssessRisk(key=order, order_id=order, person=runner.person(), total=runner.money(1000), country="GB")
 
 

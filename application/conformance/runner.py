@@ -23,7 +23,7 @@ TEST_ADDRESS = Address(
 )
 
 
-class Outside(Protocol):
+class ServiceUnderTest(Protocol):
     """The service under test, accessed through its adapter."""
 
     def call(self, request: Request, *, inquire_first: bool) -> Answer: ...
@@ -58,8 +58,8 @@ class CheckRunner:
         timeout_s: The maximum time to wait for a final response.
     """
 
-    outside: Outside
-    stranger: Outside | None = None
+    service: ServiceUnderTest
+    unauthorized_service: ServiceUnderTest | None = None
     token: str = "tok_visa"  # noqa: S105 - a test card token
     declined: str = ""
     currency: str = "EUR"
@@ -67,10 +67,10 @@ class CheckRunner:
     email: str = ""
     one_capture: bool = False
     hands_over: bool = True
-    patience_s: float = 30.0
-    pause: Callable[[float], object] = field(default=time.sleep)
+    timeout_s: float = 30.0
+    sleep: Callable[[float], object] = field(default=time.sleep)
 
-    def order(self) -> str:
+    def new_order_id(self) -> str:
         """Return a new, unique order ID."""
         return f"check-{uuid4().hex}"
 
@@ -103,12 +103,12 @@ class CheckRunner:
 
     def expect_known(self, request: Request, first: Answer) -> None:
         """Assert that a status lookup returns the first response."""
-        if (recorded := self.outside.inquire(request)) != first:
+        if (recorded := self.service.inquire(request)) != first:
             raise CheckFailed(f"the original response, {describe(first)}", recorded)
 
     def expect_unknown(self, request: Request) -> None:
         """Assert that a status lookup reports the idempotency key as unknown."""
-        if (recorded := self.outside.inquire(request)) is not None:
+        if (recorded := self.service.inquire(request)) is not None:
             raise CheckFailed("an unknown-key response (404 unknown_key, or None)", recorded)
 
     def expect_refused(self, request: Request, reason: str) -> None:
@@ -135,23 +135,23 @@ class CheckRunner:
 
     def _await_final_response(self, request: Request) -> Answer:
         """Poll until the response is no longer pending. Raise `CheckFailed` on timeout; adapter errors propagate."""
-        deadline = time.monotonic() + self.patience_s
+        deadline = time.monotonic() + self.timeout_s
         response = self._send_with_backoff(request, deadline)
         while isinstance(response, Pending):
             self._wait(response.after / timedelta(seconds=1), deadline, response)
-            response = self.outside.inquire(request) or self._send_with_backoff(request, deadline)
+            response = self.service.inquire(request) or self._send_with_backoff(request, deadline)
         return response
 
     def _send_with_backoff(self, request: Request, deadline: float) -> Answer:
         """Send the request, retrying while the service is rate limiting."""
         while True:
             try:
-                return self.outside.call(request, inquire_first=False)
+                return self.service.call(request, inquire_first=False)
             except RateLimited as error:
                 self._wait(error.retry_after_s or 1.0, deadline, error)
 
     def _wait(self, delay_s: float, deadline: float, last_outcome: object) -> None:
         delay_s = min(max(delay_s, MIN_DELAY_S), MAX_DELAY_S)
         if time.monotonic() + delay_s > deadline:
-            raise CheckFailed(f"a final response within {self.patience_s:g} s", last_outcome)
-        self.pause(delay_s)
+            raise CheckFailed(f"a final response within {self.timeout_s:g} s", last_outcome)
+        self.sleep(delay_s)

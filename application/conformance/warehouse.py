@@ -20,7 +20,7 @@ from orderwright.domain.values import Units
 
 
 def _pick_request(runner: CheckRunner) -> PickParcel:
-    order = runner.order()
+    order = runner.new_order_id()
     return PickParcel(
         key=f"{order}+1:pick:1",
         fulfillment_id=f"{order}+1",
@@ -38,7 +38,7 @@ def _create_pick(runner: CheckRunner) -> str:
 
 
 def _cancel_request(runner: CheckRunner, reference: str) -> StandDownPick:
-    return StandDownPick(key=f"{runner.order()}+1:stand-down:1", reference=reference)
+    return StandDownPick(key=f"{runner.new_order_id()}+1:stand-down:1", reference=reference)
 
 
 def _check_pick(runner: CheckRunner) -> None:
@@ -70,7 +70,7 @@ def _check_cancellation(runner: CheckRunner) -> None:
 
 
 def _check_unknown_pick(runner: CheckRunner) -> None:
-    runner.expect_failure(_cancel_request(runner, runner.order()), "the pick does not exist")
+    runner.expect_failure(_cancel_request(runner, runner.new_order_id()), "the pick does not exist")
 
 
 WAREHOUSE = (

@@ -7,6 +7,6 @@ from orderwright.application.dead_letters.decision import Outcome
 from orderwright.application.dead_letters.dry_run import DryRunResult
 from orderwright.application.dead_letters.filters import parse_filter
 from orderwright.application.dead_letters.manager import DeadLetterManager
-from orderwright.application.dead_letters.redrive import Redrive, Tally
+from orderwright.application.dead_letters.redrive import Redrive, RedriveProgress
 
-__all__ = ["DeadLetterManager", "DryRunResult", "Outcome", "Redrive", "Tally", "parse_filter"]
+__all__ = ["DeadLetterManager", "DryRunResult", "Outcome", "Redrive", "RedriveProgress", "parse_filter"]

@@ -2,21 +2,21 @@
 
 from orderwright.application.dead_letters.decision import DecisionContext
 from orderwright.application.ports.dead_letters import DeadLetterRecord
-from orderwright.application.ports.store import Reader, RecordedEvent
+from orderwright.application.ports.store import EventReader, RecordedEvent
 from orderwright.domain import process as processes
-from orderwright.domain.amounts import money
-from orderwright.domain.dead_letters import DeadLetterEvent, letter_stream
-from orderwright.domain.keys import decode_id, in_a_shell
+from orderwright.domain.amounts import format_money
+from orderwright.domain.dead_letters import DeadLetterEvent, dead_letter_stream
+from orderwright.domain.keys import decode_id, shell_quote_id
 from orderwright.domain.process import StepDiscarded, StepRestored, StepRetried, steps
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.runs import RunKey, Step
 from orderwright.domain.process.steps.definitions import DEFINITIONS, ManualResolution
-from orderwright.domain.process.steps.manual_resolution import refused_refund
+from orderwright.domain.process.steps.manual_resolution import is_rejected_refund
 
 
-def history_of(store: Reader, record: DeadLetterRecord) -> list[RecordedEvent]:
+def history_of(store: EventReader, record: DeadLetterRecord) -> list[RecordedEvent]:
     """Return the operator decisions from the dead letter's own stream and its order's process stream."""
-    events = list(store.read({letter_stream(record.id): 0}))
+    events = list(store.read({dead_letter_stream(record.id): 0}))
     run = record.run
     if run is not None:
         events += [
@@ -34,21 +34,21 @@ _DECISIONS = (StepRetried, StepDiscarded, StepRestored, *DeadLetterEvent.__args_
 def advice(record: DeadLetterRecord, context: DecisionContext) -> str:
     """Return the operator's options for this dead letter, each with its CLI command."""
     if record.run is None:
-        return (_ERASED if record.is_erased else _MESSAGE if record.is_whole else _TRUNCATED).format(id=record.id)
+        return (_ERASED if record.is_erased else _MESSAGE if record.has_full_body else _TRUNCATED).format(id=record.id)
     view = context.orders[record.run.order_id].view
     if view.order.placed is None:
         return _NO_ORDER.format(id=record.id)
-    if refused_refund(view, record.run):
+    if is_rejected_refund(view, record.run):
         return _REFUND.format(id=record.id)
     manual = DEFINITIONS[record.run.step].manual
-    if manual and steps.can_conclude(view, record.run):
+    if manual and steps.can_resolve(view, record.run):
         return _unknown_outcome_advice(record, record.run, view, manual)
-    return _RUN.format(id=record.id, order=in_a_shell(record.run.order_id))
+    return _RUN.format(id=record.id, order=shell_quote_id(record.run.order_id))
 
 
 def _unknown_outcome_advice(record: DeadLetterRecord, run: RunKey, view: OrderView, manual: ManualResolution) -> str:
     operation = view.payment.open
-    amount = f" of {money(operation.amount)}" if operation and operation.amount else ""
+    amount = f" of {format_money(operation.amount)}" if operation and operation.amount else ""
     key = f" The idempotency key was {operation.key}." if operation else ""
     return _UNKNOWN_OUTCOME.format(
         id=record.id,

@@ -32,12 +32,12 @@ class DecisionContext:
     versions: Mapping[str, int]
     unreadable: Mapping[str, str] = field(default_factory=dict)
 
-    def owner(self, record: DeadLetterRecord) -> str:
+    def key_owner(self, record: DeadLetterRecord) -> str:
         """Return the owner of the key that encrypts notes on this dead letter; empty for an unencrypted order."""
         order = self.orders.get(record.run.order_id) if record.run else None
         return order.view.order.placed.person.owner if order and order.view.order.placed else record.owner
 
-    def refusal(self, record: DeadLetterRecord) -> str:
+    def read_error(self, record: DeadLetterRecord) -> str:
         """Return the error that blocks all decisions on this dead letter, or "" if its order is readable."""
         error = self.unreadable.get(record.run.order_id) if record.run else None
         return f"its order cannot be read: {error}" if error else ""
@@ -50,12 +50,12 @@ class Plan:
     `refused` holds the reason if the decision is rejected. A rejected plan may still set a state.
     """
 
-    unit: AppendRequest | None = None
+    request: AppendRequest | None = None
     state: DeadLetterState | None = None
     message: Outbound | None = None
-    announce: Sequence[tuple[str, str]] = ()
-    words: str = ""
-    refused: str = ""
+    wakeups: Sequence[tuple[str, str]] = ()
+    summary: str = ""
+    rejection: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,10 +64,10 @@ class Outcome:
 
     letter: int
     done: bool
-    words: str
+    message: str
 
 
-def meta(record: DeadLetterRecord, action: str, operator: Operator) -> Meta:
+def decision_meta(record: DeadLetterRecord, action: str, operator: Operator) -> Meta:
     """Build the event metadata for a decision."""
     command_id = f"{action}:letter-{record.id}:{uuid4()}"
     order_id = record.run.order_id if record.run else ""

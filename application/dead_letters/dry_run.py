@@ -10,7 +10,7 @@ from typing import Any
 
 from msgspec import structs
 
-from orderwright.application.dead_letters.message_decisions import Messages
+from orderwright.application.dead_letters.message_decisions import MessageRetrier
 from orderwright.application.ports.dead_letters import DeadLetterRecord
 from orderwright.domain import process as processes
 from orderwright.domain.errors import CommandRefused, OrderwrightError
@@ -37,11 +37,11 @@ class DryRunResult:
     wants: tuple[str, ...] = ()
 
 
-def foresee_message(record: DeadLetterRecord, messages: Messages) -> DryRunResult:
+def dry_run_message(record: DeadLetterRecord, messages: MessageRetrier) -> DryRunResult:
     """Predict whether the message's consumer would accept it now."""
     subject = f"{record.origin} ({record.size} bytes)"
     try:
-        description = messages.judged(record)
+        description = messages.validate(record)
     except CommandRefused as error:
         return DryRunResult(
             letter=record.id, subject=subject, outlook=f"would be rejected again: {error}", would_run=False
@@ -49,7 +49,7 @@ def foresee_message(record: DeadLetterRecord, messages: Messages) -> DryRunResul
     return DryRunResult(letter=record.id, subject=subject, outlook=description, would_run=True)
 
 
-def foresee_run(record: DeadLetterRecord, run: RunKey, view: OrderView, context: Context) -> DryRunResult:
+def dry_run_step(record: DeadLetterRecord, run: RunKey, view: OrderView, context: Context) -> DryRunResult:
     """Apply the retry to the order in memory and predict what the step would do."""
     if view.order.placed is None:
         description = "there is no such order; the dead letter can only be discarded"
@@ -85,7 +85,7 @@ def _begin_step(
         request=_format_request(result.request) if result.request else "",
         key=getattr(result.request, "key", ""),
         inquires_first=result.inquire,
-        acts=result.act,
+        acts=result.may_resend,
         events=events,
         wants=desired_runs,
     )
@@ -95,7 +95,7 @@ def _describe_result(result: steps.StepResult, events: tuple[str, ...]) -> str:
     if result.request is None:
         return f"would run without calling an external service: {', '.join(events) or 'nothing to record yet'}"
     name = type(result.request).__name__
-    if not result.act:
+    if not result.may_resend:
         return f"would only look up the status of {name}: the idempotency key may have expired"
     if result.inquire:
         return (

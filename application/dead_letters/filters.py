@@ -18,7 +18,7 @@ from datetime import UTC, datetime, timedelta
 from difflib import get_close_matches
 from unicodedata import normalize
 
-from orderwright.application.ports.dead_letters import DeadLetterState, Filter, Term
+from orderwright.application.ports.dead_letters import DeadLetterState, Filter, FilterTerm
 from orderwright.domain import keys
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.runs import Step
@@ -42,7 +42,7 @@ def parse_filter(text: str, *, now: datetime, state: DeadLetterState | None = De
     has_state = any(term.field == "state" for term in terms)
     terms = [term for term in terms if not (term.field == "state" and ANY in term.values)]
     if not has_state and state is not None and not any(term.field == "id" for term in terms):
-        terms.append(Term("state", (state.value,)))
+        terms.append(FilterTerm("state", (state.value,)))
     return Filter(tuple(terms))
 
 
@@ -63,7 +63,7 @@ def _split_terms(text: str) -> list[str]:
     return words
 
 
-def _term(word: str, now: datetime) -> Term:
+def _term(word: str, now: datetime) -> FilterTerm:
     match = _TERM.fullmatch(word)
     if match is None:
         raise BadFilter(f"{word[:40]!a} is not a valid term; write field=value, as in step=capture", field="filter")
@@ -78,13 +78,13 @@ def _term(word: str, now: datetime) -> Term:
     if name in _TIME_FIELDS:
         if operator != "=":
             raise BadFilter("takes = only", field=name)
-        return Term(name, (_time(name, text, now),))
+        return FilterTerm(name, (_time(name, text, now),))
     is_substring = operator.endswith("~")
     if is_substring and name not in _SUBSTRING_FIELDS:
         raise BadFilter(f"takes = and != only; ~ works on {', '.join(_SUBSTRING_FIELDS)}", field=name)
     parse = (_order_substring if name == "order" else _verbatim) if is_substring else parse
     values = tuple(parse(name, part) for part in text.split(",") if part)
-    return Term(name, values or (text,), negated=operator.startswith("!"), within=is_substring)
+    return FilterTerm(name, values or (text,), negated=operator.startswith("!"), within=is_substring)
 
 
 def _time(name: str, text: str, now: datetime) -> datetime:
@@ -139,7 +139,7 @@ def _order(name: str, text: str) -> str:
 
 
 def _order_substring(_: str, text: str) -> str:
-    return keys.amid(normalize("NFC", text))
+    return keys.encode_fragment(normalize("NFC", text))
 
 
 def _verbatim(_: str, text: str) -> str:

@@ -18,29 +18,29 @@ from msgspec import structs
 from orderwright.application.dead_letters import message_decisions, run_decisions
 from orderwright.application.dead_letters.advice import advice, history_of
 from orderwright.application.dead_letters.decision import DecisionContext, Operator, Outcome, Plan
-from orderwright.application.dead_letters.dry_run import DryRunResult, foresee_message, foresee_run
-from orderwright.application.dead_letters.message_decisions import Messages
-from orderwright.application.engine.batch import Store
+from orderwright.application.dead_letters.dry_run import DryRunResult, dry_run_message, dry_run_step
+from orderwright.application.dead_letters.message_decisions import MessageRetrier
+from orderwright.application.engine.batch import TransactionalStore
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.order_runner import LoadedOrder
 from orderwright.application.engine.wakeups import SendWakeUps
 from orderwright.application.ports.dead_letters import (
+    DeadLetterGroup,
     DeadLetterRecord,
     DeadLetterState,
-    Decision,
+    DeadLetterStore,
+    DeadLetterTransaction,
     Filter,
-    Group,
-    Letters,
-    Note,
+    Resolution,
 )
 from orderwright.application.ports.messaging import Outbound, Publisher
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.submission import parse_note
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
-from orderwright.domain.dead_letters import letter_stream
+from orderwright.domain.dead_letters import dead_letter_stream
 from orderwright.domain.errors import CommandRefused, Poison
-from orderwright.domain.personal import Seal, as_typed
+from orderwright.domain.personal import NoteEncryptor, plaintext_note
 from orderwright.domain.process import Policy, steps
 from orderwright.domain.process.routing import Warehouse
 from orderwright.domain.process.runs import RunKey
@@ -59,14 +59,14 @@ class DeadLetterManager:
     Methods may raise `CommandRefused`, `StoreUnavailable` or `BrokerUnavailable`.
     """
 
-    store: Store
-    letters: Letters
+    store: TransactionalStore
+    dead_letters: DeadLetterStore
     publisher: Publisher
-    announce: SendWakeUps
+    send_wakeups: SendWakeUps
     policy: Policy
     warehouses: tuple[Warehouse, ...]
-    messages: Messages
-    seal: Seal = as_typed
+    messages: MessageRetrier
+    encrypt_note: NoteEncryptor = plaintext_note
 
     # --- queries ---
 
@@ -74,7 +74,7 @@ class DeadLetterManager:
         self, criteria: Filter, *, after: int = 0, limit: int = 100, newest: bool = False
     ) -> Sequence[DeadLetterRecord]:
         """Return a page of matching dead letters, without message bodies."""
-        return self.letters.page(criteria, after=after, limit=limit, newest=newest)
+        return self.dead_letters.page(criteria, after=after, limit=limit, newest=newest)
 
     def now(self) -> datetime:
         """Return the database's time, which dead letters are stamped with."""
@@ -82,15 +82,15 @@ class DeadLetterManager:
 
     def count(self, criteria: Filter) -> int:
         """Count the matching dead letters."""
-        return self.letters.count(criteria)
+        return self.dead_letters.count(criteria)
 
-    def groups(self, criteria: Filter, *, limit: int = 100) -> Sequence[Group]:
+    def groups(self, criteria: Filter, *, limit: int = 100) -> Sequence[DeadLetterGroup]:
         """Group the matching dead letters by cause, largest group first."""
-        return self.letters.groups(criteria, limit=limit)
+        return self.dead_letters.groups(criteria, limit=limit)
 
-    def letter(self, letter_id: int) -> DeadLetterRecord:
+    def get(self, letter_id: int) -> DeadLetterRecord:
         """Return a dead letter with its body. Raises `CommandRefused` if it does not exist."""
-        records = self.letters.get([letter_id])
+        records = self.dead_letters.get([letter_id])
         if not records:
             raise CommandRefused(f"there is no dead letter {letter_id}")
         return records[0]
@@ -102,11 +102,11 @@ class DeadLetterManager:
     def advice(self, record: DeadLetterRecord) -> str:
         """Return instructions for resolving a dead letter."""
         context = self._load_context([record])
-        return context.refusal(record) or advice(record, context)
+        return context.read_error(record) or advice(record, context)
 
-    def foresee(self, ids: Sequence[int]) -> list[DryRunResult]:
+    def dry_run(self, ids: Sequence[int]) -> list[DryRunResult]:
         """Predict the effect of retrying these dead letters, without changing anything."""
-        records = self.letters.get(ids)
+        records = self.dead_letters.get(ids)
         context = self._load_context(records)
         return [self._dry_run(record, context) for record in records]
 
@@ -117,10 +117,10 @@ class DeadLetterManager:
 
         def plan(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
             if record.state is not DeadLetterState.OPEN:
-                return Plan(refused=_not_open_message(record))
+                return Plan(rejection=_not_open_message(record))
             if record.run is None:
-                return self.messages.retried(record, context, operator)
-            return run_decisions.retried(record, record.run, context, self.policy, operator)
+                return self.messages.plan_retry(record, context, operator)
+            return run_decisions.plan_retry(record, record.run, context, self.policy, operator)
 
         return self._decide(ids, plan, operator)
 
@@ -129,10 +129,10 @@ class DeadLetterManager:
 
         def plan(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
             if record.state is not DeadLetterState.OPEN:
-                return Plan(refused=_not_open_message(record))
-            if record.run is None or not run_decisions.exists(record, context):
-                return message_decisions.discarded(record, context, operator)
-            return run_decisions.discarded(record, record.run, context, self.policy, operator)
+                return Plan(rejection=_not_open_message(record))
+            if record.run is None or not run_decisions.order_exists(record, context):
+                return message_decisions.plan_discard(record, context, operator)
+            return run_decisions.plan_discard(record, record.run, context, self.policy, operator)
 
         return self._decide(ids, plan, operator)
 
@@ -141,14 +141,14 @@ class DeadLetterManager:
 
         def plan(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
             if record.state is not DeadLetterState.DISCARDED:
-                return Plan(refused=f"it is {record.state.value}, not discarded")
-            if record.run is None or not run_decisions.exists(record, context):
-                return message_decisions.restored(record, context, operator)
-            return run_decisions.restored(record, record.run, context, self.policy, operator)
+                return Plan(rejection=f"it is {record.state.value}, not discarded")
+            if record.run is None or not run_decisions.order_exists(record, context):
+                return message_decisions.plan_restore(record, context, operator)
+            return run_decisions.plan_restore(record, record.run, context, self.policy, operator)
 
         return self._decide(ids, plan, operator)
 
-    def conclude(
+    def resolve(
         self,
         letter_id: int,
         happened: bool,  # noqa: FBT001 - the outcome being recorded
@@ -164,22 +164,23 @@ class DeadLetterManager:
 
         def plan(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
             if record.run is None:
-                return Plan(refused="a message cannot be resolved; retry, edit or discard it")
+                return Plan(rejection="a message cannot be resolved; retry, edit or discard it")
             if record.state not in (DeadLetterState.OPEN, DeadLetterState.DISCARDED):
-                return Plan(refused=_not_open_message(record))
+                return Plan(rejection=_not_open_message(record))
             view = context.orders[record.run.order_id].view
             book = self._load_stock(steps.stock_to_conclude(view, record.run))
             step_context = Context(now=context.now, policy=self.policy, warehouses=self.warehouses, stock=book)
             versions = {stream: version for stream, (_, version) in book.entries().items()}
             try:
-                result = steps.by_hand(view, record.run, happened, reference, step_context, taken=taken)
+                result = steps.resolve_manually(view, record.run, happened, reference, step_context, taken=taken)
             except CommandRefused as error:
-                return Plan(refused=str(error))
+                return Plan(rejection=str(error))
             changes = [(stream, event) for stream, events in result.changes for event in events]
-            resolution = run_decisions.concluded(record, record.run, context, self.policy, operator, changes)
-            assert resolution.unit is not None  # noqa: S101 - a resolution always writes events
+            resolution = run_decisions.plan_resolution(record, record.run, context, self.policy, operator, changes)
+            assert resolution.request is not None  # noqa: S101 - a resolution always writes events
             return replace(
-                resolution, unit=structs.replace(resolution.unit, expected={**resolution.unit.expected, **versions})
+                resolution,
+                request=structs.replace(resolution.request, expected={**resolution.request.expected, **versions}),
             )
 
         return self._decide([letter_id], plan, operator)[0]
@@ -187,25 +188,25 @@ class DeadLetterManager:
     def edit(self, letter_id: int, body: bytes, operator: Operator) -> int:
         """Copy a message with a new body and return the copy's ID. The consumer's validation must accept the body."""
         _validate_reason(operator)
-        record = self.letter(letter_id)
+        record = self.get(letter_id)
         if record.run is not None:
             raise CommandRefused("a run has no message to edit; correct the order, then retry the dead letter")
         if record.state is not DeadLetterState.OPEN:
             raise CommandRefused(_not_open_message(record))
-        self.messages.judged(replace(record, body=body, size=len(body), original_of=record.id))
+        self.messages.validate(replace(record, body=body, size=len(body), original_of=record.id))
         context = self._load_context([record])
         operator = self._encrypt_reason(operator, record, context)
         note = _note(record.id, DeadLetterState.EDITED, operator)
-        with self.letters.deciding() as decision:
-            current = decision.take([record.id])[record.id]
+        with self.dead_letters.transaction() as decision:
+            current = decision.get_for_update([record.id])[record.id]
             if current.state is not DeadLetterState.OPEN:
                 raise CommandRefused(_not_open_message(current))
             copy = decision.copy(record, body, hashlib.sha256(body).hexdigest(), note)
-            request = message_decisions.edited(record, copy, context, operator)
+            request = message_decisions.edit_request(record, copy, context, operator)
             result = decision.append([request])[0]
             if result.outcome != "appended":
                 raise CommandRefused("another operator has just changed this dead letter; check its state")
-            decision.note([note])
+            decision.resolve([note])
         return copy
 
     # --- shared write path ---
@@ -218,7 +219,7 @@ class DeadLetterManager:
         for _ in range(MAX_ATTEMPTS + len(unique_ids)):
             if not pending:
                 break
-            records = self.letters.get(pending)
+            records = self.dead_letters.get(pending)
             context = self._load_context(records)
             operators = {record.id: self._encrypt_reason(operator, record, context) for record in records}
             plans = {
@@ -229,7 +230,7 @@ class DeadLetterManager:
         for letter_id in unique_ids:
             busy = letter_id in pending
             message = "its order was modified concurrently; try again" if busy else "there is no such dead letter"
-            outcomes.setdefault(letter_id, Outcome(letter=letter_id, done=False, words=message))
+            outcomes.setdefault(letter_id, Outcome(letter=letter_id, done=False, message=message))
         return [outcomes[letter_id] for letter_id in unique_ids]
 
     def _write(
@@ -240,29 +241,29 @@ class DeadLetterManager:
     ) -> list[int]:
         """Apply the plans. Return the IDs that had a version conflict and must be planned again."""
         wake_ups: list[tuple[str, str]] = []
-        with self.letters.deciding() as decision:
+        with self.dead_letters.transaction() as decision:
             decision.lock(sorted({record.run.order_id for record, _ in plans.values() if record.run}))
-            current = decision.take(list(plans))
+            current = decision.get_for_update(list(plans))
             for letter_id, (record, _) in plans.items():
                 if (current[letter_id].state, current[letter_id].deaths) != (record.state, record.deaths):
                     outcomes[letter_id] = Outcome(
-                        letter=letter_id, done=False, words=_conflict_message(current[letter_id])
+                        letter=letter_id, done=False, message=_conflict_message(current[letter_id])
                     )
             applicable = {key: plan for key, (_, plan) in plans.items() if key not in outcomes}
             self._publish([plan.message for plan in applicable.values() if plan.message])
             conflicts = _append(decision, applicable)
             applied = {key: plan for key, plan in applicable.items() if key not in conflicts}
             notes = {key: plan.state for key, plan in applied.items() if plan.state}
-            decision.note([_note(key, state, operators[key]) for key, state in notes.items()])
+            decision.resolve([_note(key, state, operators[key]) for key, state in notes.items()])
         for key, plan in applied.items():
-            outcomes[key] = Outcome(letter=key, done=not plan.refused, words=plan.refused or plan.words)
-            wake_ups += plan.announce
+            outcomes[key] = Outcome(letter=key, done=not plan.rejection, message=plan.rejection or plan.summary)
+            wake_ups += plan.wakeups
         if wake_ups:
-            self.announce(wake_ups)
+            self.send_wakeups(wake_ups)
         return conflicts
 
     def _encrypt_reason(self, operator: Operator, record: DeadLetterRecord, context: DecisionContext) -> Operator:
-        return replace(operator, reason=self.seal(context.owner(record), _validate_reason(operator)))
+        return replace(operator, reason=self.encrypt_note(context.key_owner(record), _validate_reason(operator)))
 
     def _publish(self, messages: Sequence[Outbound]) -> None:
         if messages:
@@ -272,7 +273,7 @@ class DeadLetterManager:
         orders = sorted({record.run.order_id for record in records if record.run})
         views, unreadable = self._load_orders(orders)
         loaded = {view.order_id: LoadedOrder.of(view, self.policy) for view in views}
-        streams = {letter_stream(record.id): 0 for record in records}
+        streams = {dead_letter_stream(record.id): 0 for record in records}
         versions = {recorded.stream: recorded.version for recorded in self.store.read(streams)} if streams else {}
         return DecisionContext(now=self.store.now(), orders=loaded, versions=versions, unreadable=unreadable)
 
@@ -290,15 +291,15 @@ class DeadLetterManager:
 
     def _dry_run(self, record: DeadLetterRecord, context: DecisionContext) -> DryRunResult:
         if record.run is None:
-            return foresee_message(record, self.messages)
-        if reason := context.refusal(record):
+            return dry_run_message(record, self.messages)
+        if reason := context.read_error(record):
             return DryRunResult(letter=record.id, subject=str(record.run), outlook=reason, would_run=False)
         loaded = context.orders[record.run.order_id]
         needed = self._stock_streams(loaded.view, record.run)
         step_context = Context(
             now=context.now, policy=self.policy, warehouses=self.warehouses, stock=self._load_stock(needed)
         )
-        return foresee_run(record, record.run, loaded.view, step_context)
+        return dry_run_step(record, record.run, loaded.view, step_context)
 
     def _stock_streams(self, view: processes.OrderView, run: RunKey) -> set[str]:
         return steps.stock_to_begin(view, run, self.warehouses) if view.order.placed else set()
@@ -313,18 +314,18 @@ class DeadLetterManager:
         return StockBook(loaded)
 
 
-def _note(letter_id: int, state: DeadLetterState, operator: Operator) -> Note:
-    return Note(letter_id=letter_id, state=state, by=operator.by, reason=operator.reason)
+def _note(letter_id: int, state: DeadLetterState, operator: Operator) -> Resolution:
+    return Resolution(letter_id=letter_id, state=state, by=operator.by, reason=operator.reason)
 
 
 def _reject_unreadable(record: DeadLetterRecord, context: DecisionContext) -> Plan | None:
-    reason = context.refusal(record)
-    return Plan(refused=reason) if reason else None
+    reason = context.read_error(record)
+    return Plan(rejection=reason) if reason else None
 
 
-def _append(decision: Decision, applicable: Mapping[int, Plan]) -> list[int]:
+def _append(decision: DeadLetterTransaction, applicable: Mapping[int, Plan]) -> list[int]:
     """Append the planned events. Return the IDs of the dead letters that had a version conflict."""
-    requests = [(key, plan.unit) for key, plan in applicable.items() if plan.unit]
+    requests = [(key, plan.request) for key, plan in applicable.items() if plan.request]
     results = decision.append([request for _, request in requests]) if requests else []
     return [key for (key, _), result in zip(requests, results, strict=True) if result.outcome != "appended"]
 

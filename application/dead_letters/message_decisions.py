@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Any
 
-from orderwright.application.dead_letters.decision import DecisionContext, Operator, Plan, meta
+from orderwright.application.dead_letters.decision import DecisionContext, Operator, Plan, decision_meta
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState
 from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.application.ports.store import AppendRequest
@@ -18,7 +18,7 @@ from orderwright.domain.dead_letters import (
     MessageEdited,
     MessageRestored,
     MessageRetried,
-    letter_stream,
+    dead_letter_stream,
 )
 from orderwright.domain.errors import CommandRefused
 
@@ -27,27 +27,27 @@ Validator = Callable[[Inbound], str]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Messages:
+class MessageRetrier:
     """Validates and retries messages that came from one of `queues`."""
 
     queues: Collection[str]
-    judge: Validator
+    validator: Validator
 
-    def retried(self, record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
+    def plan_retry(self, record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
         """Plan to republish the message to its origin queue."""
         try:
-            message = self.again(record)
+            message = self.to_outbound(record)
         except CommandRefused as error:
-            return Plan(refused=error.reason)
+            return Plan(rejection=error.reason)
         event = MessageRetried(queue=record.origin, by=operator.by, note=operator.reason, at=context.now)
         request = _append_request(record, event, "retry", context, operator)
-        return Plan(unit=request, state=DeadLetterState.RETRIED, message=message, words=f"sent to {record.origin}")
+        return Plan(request=request, state=DeadLetterState.RETRIED, message=message, summary=f"sent to {record.origin}")
 
-    def again(self, record: DeadLetterRecord) -> Outbound:
+    def to_outbound(self, record: DeadLetterRecord) -> Outbound:
         """Build the message to republish. Raises `CommandRefused` if it cannot be resent."""
         if record.is_erased:
             raise CommandRefused("the message was erased with a customer's personal data: discard this dead letter")
-        if record.body is None or not record.is_whole:
+        if record.body is None or not record.has_full_body:
             stored = len(record.body or b"")
             raise CommandRefused(
                 f"only {stored} of its {record.size} bytes were kept: resubmit it and discard this dead letter"
@@ -63,29 +63,29 @@ class Messages:
             reply_to=_header(record, "reply-to"),
         )
 
-    def judged(self, record: DeadLetterRecord) -> str:
+    def validate(self, record: DeadLetterRecord) -> str:
         """Describe the effect of resending the message. Raises `CommandRefused` if its consumer would reject it."""
-        message = self.again(record)
-        return self.judge(Inbound(queue=message.queue, body=message.body, content_type=message.content_type))
+        message = self.to_outbound(record)
+        return self.validator(Inbound(queue=message.queue, body=message.body, content_type=message.content_type))
 
 
-def discarded(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
+def plan_discard(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
     """Plan to discard the dead letter."""
     request = _append_request(
         record, MessageDiscarded(by=operator.by, note=operator.reason, at=context.now), "discard", context, operator
     )
-    return Plan(unit=request, state=DeadLetterState.DISCARDED, words="discarded; undo with `dlq restore`")
+    return Plan(request=request, state=DeadLetterState.DISCARDED, summary="discarded; undo with `dlq restore`")
 
 
-def restored(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
+def plan_restore(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
     """Plan to reopen the discarded dead letter."""
     request = _append_request(
         record, MessageRestored(by=operator.by, note=operator.reason, at=context.now), "restore", context, operator
     )
-    return Plan(unit=request, state=DeadLetterState.OPEN, words="reopened")
+    return Plan(request=request, state=DeadLetterState.OPEN, summary="reopened")
 
 
-def edited(record: DeadLetterRecord, copy: int, context: DecisionContext, operator: Operator) -> AppendRequest:
+def edit_request(record: DeadLetterRecord, copy: int, context: DecisionContext, operator: Operator) -> AppendRequest:
     """Build the append request that marks the original as replaced by its edited copy."""
     event = MessageEdited(copy=copy, by=operator.by, note=operator.reason, at=context.now)
     return _append_request(record, event, "edit", context, operator)
@@ -99,12 +99,12 @@ def _append_request(
     operator: Operator,
 ) -> AppendRequest:
     """Build a request that appends one event to the dead letter's stream."""
-    stream = letter_stream(record.id)
+    stream = dead_letter_stream(record.id)
     return AppendRequest(
         lock=stream,
         expected={stream: context.versions.get(stream, 0)},
         events=[(stream, event)],
-        meta=meta(record, action, operator),
+        meta=decision_meta(record, action, operator),
     )
 
 

@@ -11,7 +11,7 @@ from time import monotonic
 from typing import Protocol
 
 from orderwright.application.dead_letters.decision import Outcome
-from orderwright.application.ports.dead_letters import DeadLetterRecord, Filter, Term
+from orderwright.application.ports.dead_letters import DeadLetterRecord, Filter, FilterTerm
 
 PAGE_SIZE = 200
 BATCH_INTERVAL_S = 0.25
@@ -31,7 +31,7 @@ class DeadLetterSource(Protocol):
 
 
 @dataclass(slots=True)
-class Tally:
+class RedriveProgress:
     """Progress of a bulk action. `refused` holds the first `MAX_REPORTED` rejections."""
 
     total: int
@@ -54,7 +54,7 @@ class Redrive:
     `rate` is in dead letters per second, or None for no limit. `wait` sleeps and returns whether a stop was requested.
     """
 
-    pages: DeadLetterSource
+    source: DeadLetterSource
     decide: Decide
     wait: Callable[[float], bool]
     rate: float | None = None
@@ -62,14 +62,14 @@ class Redrive:
     on_progress: Callable[[int, int], object] = lambda _done, _total: None
     clock: Callable[[], float] = monotonic
 
-    def run(self, criteria: Filter, now: datetime) -> Tally:
+    def run(self, criteria: Filter, now: datetime) -> RedriveProgress:
         """Apply the action to the matching dead letters that failed before `now`."""
-        matching = Filter((*criteria.terms, Term("until", (now,))))
-        total = self.pages.count(matching)
-        tally = Tally(total if self.limit is None else min(total, self.limit))
+        matching = Filter((*criteria.terms, FilterTerm("until", (now,))))
+        total = self.source.count(matching)
+        tally = RedriveProgress(total if self.limit is None else min(total, self.limit))
         after, started_at = 0, self.clock()
         while (remaining := tally.total - tally.done - tally.not_done) > 0:
-            page = self.pages.page(matching, after=after, limit=min(self._batch_size(), remaining))
+            page = self.source.page(matching, after=after, limit=min(self._batch_size(), remaining))
             if not page:
                 break
             if self._throttle(tally, started_at):
@@ -83,7 +83,7 @@ class Redrive:
     def _batch_size(self) -> int:
         return PAGE_SIZE if self.rate is None else max(1, min(PAGE_SIZE, int(self.rate * BATCH_INTERVAL_S)))
 
-    def _throttle(self, tally: Tally, started_at: float) -> bool:
+    def _throttle(self, tally: RedriveProgress, started_at: float) -> bool:
         """Wait until the rate allows the next batch. Return True if a stop was requested."""
         due = started_at + (tally.done + tally.not_done) / self.rate if self.rate else started_at
         return self.wait(max(0.0, due - self.clock()))

@@ -8,7 +8,7 @@ the run's row, the retry recreates it in the same append request.
 from collections.abc import Sequence
 from typing import Any
 
-from orderwright.application.dead_letters.decision import DecisionContext, Operator, Plan, meta
+from orderwright.application.dead_letters.decision import DecisionContext, Operator, Plan, decision_meta
 from orderwright.application.engine.order_runner import LoadedOrder
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState
 from orderwright.application.ports.store import AppendRequest
@@ -17,33 +17,33 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.keys import decode_id
 from orderwright.domain.process import Policy, StepDiscarded, StepRestored, StepRetried
 from orderwright.domain.process.runs import RunKey
-from orderwright.domain.process.steps.manual_resolution import refused_refund
+from orderwright.domain.process.steps.manual_resolution import is_rejected_refund
 
 Change = tuple[str, Any]
 
 
-def retried(
+def plan_retry(
     record: DeadLetterRecord, run: RunKey, context: DecisionContext, policy: Policy, operator: Operator
 ) -> Plan:
     """Plan to reschedule the run and reset its attempt and crash counts."""
     order = context.orders[run.order_id]
     if order.view.order.placed is None:
-        return Plan(refused=f"there is no order {decode_id(run.order_id)}; it can only be discarded")
+        return Plan(rejection=f"there is no order {decode_id(run.order_id)}; it can only be discarded")
     event = StepRetried(
         step=run.step, part=run.part, ordinal=run.ordinal, by=operator.by, note=operator.reason, at=context.now
     )
     request, after = _append_request(record, order, [_on_process(run, event)], "retry", policy, operator, revived=run)
-    if run not in after.wants and not refused_refund(after.view, run):  # a refund may be queued
+    if run not in after.desired_runs and not is_rejected_refund(after.view, run):  # a refund may be queued
         return Plan(
             state=DeadLetterState.OBSOLETE,
-            refused="the order no longer needs this step (it has advanced or is being cancelled); marked obsolete",
+            rejection="the order no longer needs this step (it has advanced or is being cancelled); marked obsolete",
         )
     return Plan(
-        unit=request, state=DeadLetterState.RETRIED, announce=_wake_ups(request, run), words=f"{run} is due again"
+        request=request, state=DeadLetterState.RETRIED, wakeups=_wake_ups(request, run), summary=f"{run} is due again"
     )
 
 
-def discarded(
+def plan_discard(
     record: DeadLetterRecord, run: RunKey, context: DecisionContext, policy: Policy, operator: Operator
 ) -> Plan:
     """Plan to discard the run. Its order stays blocked until an operator cancels it or restores the dead letter."""
@@ -54,13 +54,13 @@ def discarded(
         record, context.orders[run.order_id], [_on_process(run, event)], "discard", policy, operator
     )
     return Plan(
-        unit=request,
+        request=request,
         state=DeadLetterState.DISCARDED,
-        words=f"{run} will not be retried; cancel the order or restore the dead letter",
+        summary=f"{run} will not be retried; cancel the order or restore the dead letter",
     )
 
 
-def restored(
+def plan_restore(
     record: DeadLetterRecord, run: RunKey, context: DecisionContext, policy: Policy, operator: Operator
 ) -> Plan:
     """Plan to reopen the discarded dead letter."""
@@ -70,10 +70,10 @@ def restored(
     request, _ = _append_request(
         record, context.orders[run.order_id], [_on_process(run, event)], "restore", policy, operator
     )
-    return Plan(unit=request, state=DeadLetterState.OPEN, words=f"{run} is a dead letter again")
+    return Plan(request=request, state=DeadLetterState.OPEN, summary=f"{run} is a dead letter again")
 
 
-def concluded(
+def plan_resolution(
     record: DeadLetterRecord,
     run: RunKey,
     context: DecisionContext,
@@ -89,16 +89,16 @@ def concluded(
         step=run.step, part=run.part, ordinal=run.ordinal, by=operator.by, note=operator.reason, at=context.now
     )
     request, after = _append_request(record, order, [*changes, _on_process(run, event)], "conclude", policy, operator)
-    next_steps = ", ".join(sorted(key.step.value for key in after.wants)) or "none"
+    next_steps = ", ".join(sorted(key.step.value for key in after.desired_runs)) or "none"
     return Plan(
-        unit=request,
+        request=request,
         state=DeadLetterState.CONCLUDED,
-        announce=_wake_ups(request),
-        words=f"{run} is resolved; next steps: {next_steps}",
+        wakeups=_wake_ups(request),
+        summary=f"{run} is resolved; next steps: {next_steps}",
     )
 
 
-def exists(record: DeadLetterRecord, context: DecisionContext) -> bool:
+def order_exists(record: DeadLetterRecord, context: DecisionContext) -> bool:
     """Return whether the dead letter is a run of an existing order."""
     return record.run is not None and context.orders[record.run.order_id].view.order.placed is not None
 
@@ -123,10 +123,12 @@ def _append_request(  # noqa: PLR0913 - the parts of an append request
         lock=view.order_id,
         expected={stream: 0 for stream, _ in changes} | dict(order.view.versions),
         events=changes,
-        meta=meta(record, action, operator),
-        wanted=sorted(desired for key, desired in after.wants.items() if key not in order.wants or key == revived),
-        dropped=sorted(order.wants.keys() - after.wants.keys()),
-        revived=[revived] if revived and revived in after.wants else [],
+        meta=decision_meta(record, action, operator),
+        wanted=sorted(
+            desired for key, desired in after.desired_runs.items() if key not in order.desired_runs or key == revived
+        ),
+        dropped=sorted(order.desired_runs.keys() - after.desired_runs.keys()),
+        revived=[revived] if revived and revived in after.desired_runs else [],
     )
     return request, after
 

@@ -4,28 +4,28 @@ from collections import Counter
 from collections.abc import Iterator
 
 from orderwright.application.doctor.findings import Finding
-from orderwright.application.ports.etcd_status import Cluster, EpochStatus, Member
+from orderwright.application.ports.etcd_status import ClusterStatus, EpochStatus, MemberStatus
 
 CHECK = "etcd"
 DOCS = "docs/operations/etcd.md"
 MEGABYTE = 1024 * 1024
 
 
-def examine(cluster: Cluster | None) -> Iterator[Finding]:
+def examine(cluster: ClusterStatus | None) -> Iterator[Finding]:
     """Check the cluster. Yields nothing if leases and settings are stored in PostgreSQL."""
     if cluster is not None:
-        yield from judge(cluster)
+        yield from check_cluster(cluster)
 
 
-def judge(cluster: Cluster) -> Iterator[Finding]:
+def check_cluster(cluster: ClusterStatus) -> Iterator[Finding]:
     """Check the quorum first, then consistency between members, then alarms."""
-    unreachable = [member for member in cluster.members if member.trouble]
-    if cluster.disagrees:
-        why = f"{_reachability(cluster)}, no quorum: {cluster.disagrees}"
+    unreachable = [member for member in cluster.members if member.error]
+    if cluster.quorum_error:
+        why = f"{_reachability(cluster)}, no quorum: {cluster.quorum_error}"
         fix = "start the unreachable members; leases and settings stay unchanged until then"
         yield Finding(check=CHECK, state="fail", why=why, fix=fix)
     elif unreachable:
-        why = f"{_reachability(cluster)}; {'; '.join(f'{member.address}: {member.trouble}' for member in unreachable)}"
+        why = f"{_reachability(cluster)}; {'; '.join(f'{member.address}: {member.error}' for member in unreachable)}"
         yield Finding(
             check=CHECK, state="warn", why=why, fix="start the member or check its log: etcdctl endpoint status"
         )
@@ -35,13 +35,13 @@ def judge(cluster: Cluster) -> Iterator[Finding]:
     yield from _alarms(cluster)
 
 
-def _reachability(cluster: Cluster) -> str:
-    reachable = sum(not member.trouble for member in cluster.members)
+def _reachability(cluster: ClusterStatus) -> str:
+    reachable = sum(not member.error for member in cluster.members)
     return f"{reachable} of {len(cluster.members)} members reachable"
 
 
-def _describe(cluster: Cluster) -> str:
-    reporting = [member for member in cluster.members if member.tells]
+def _describe(cluster: ClusterStatus) -> str:
+    reporting = [member for member in cluster.members if member.status_visible]
     if not reporting:
         return "version and leader visible to root only"
     size = max(member.size for member in reporting) / MEGABYTE
@@ -50,9 +50,9 @@ def _describe(cluster: Cluster) -> str:
     return f"{leader}version {reporting[0].version}, {size:.1f} MB"
 
 
-def _inconsistencies(cluster: Cluster) -> Iterator[Finding]:
+def _inconsistencies(cluster: ClusterStatus) -> Iterator[Finding]:
     """Report differing leaders or versions, which indicate a network partition, mixed clusters or an upgrade."""
-    members = [member for member in cluster.members if member.tells and not member.trouble]
+    members = [member for member in cluster.members if member.status_visible and not member.error]
     if len({member.leader for member in members}) > 1:
         leaders = "; ".join(f"{member.address}: {_leader(member, members)}" for member in members)
         why = f"the members follow different leaders: {leaders}"
@@ -64,13 +64,13 @@ def _inconsistencies(cluster: Cluster) -> Iterator[Finding]:
         yield Finding(check="etcd version", state="warn", why=why, fix="finish the upgrade")
 
 
-def _leader(member: Member, members: list[Member]) -> str:
+def _leader(member: MemberStatus, members: list[MemberStatus]) -> str:
     if not member.leader:
         return "none"
     return next((peer.address for peer in members if peer.id == member.leader), f"id {int(member.leader):x}")
 
 
-def _alarms(cluster: Cluster) -> Iterator[Finding]:
+def _alarms(cluster: ClusterStatus) -> Iterator[Finding]:
     if cluster.alarms is None:
         why = "cannot read the cluster's alarms"
         yield Finding(check="etcd alarms", state="warn", why=why, fix="etcdctl alarm list, as root")
@@ -82,10 +82,10 @@ def _alarms(cluster: Cluster) -> Iterator[Finding]:
 def epochs(status: EpochStatus | None) -> Iterator[Finding]:
     """Check that this cluster issued the fencing tokens (epochs) recorded in PostgreSQL. Requires the schema."""
     if status is not None:
-        yield judge_epochs(status)
+        yield check_epochs(status)
 
 
-def judge_epochs(status: EpochStatus) -> Finding:
+def check_epochs(status: EpochStatus) -> Finding:
     """Detect a wiped or rolled-back cluster.
 
     Leases recover automatically, because a process whose token is rejected raises the epoch base. Settings changes are

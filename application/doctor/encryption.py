@@ -17,7 +17,7 @@ class MasterKey(Protocol):
 
 
 class WrappedKeys(Protocol):
-    def wrapped_otherwise(self, master: str, limit: int) -> Sequence[object]:
+    def needing_rewrap(self, master: str, limit: int) -> Sequence[object]:
         """Return customer keys that are wrapped by a different master key."""
 
 
@@ -25,7 +25,7 @@ def examine(master: MasterKey, keys: WrappedKeys, verify: Callable[[], None], *,
     """Check the master key and the customer keys that it wraps. `verify` raises `Misconfigured` for a wrong key."""
     try:
         verify()
-        outdated_keys = keys.wrapped_otherwise(master.current, limit=1)
+        outdated_keys = keys.needing_rewrap(master.current, limit=1)
     except Misconfigured as error:
         yield Finding(check="master key", state="fail", why=str(error), fix=f"see {DOCS}")
         return

@@ -5,18 +5,18 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from orderwright.application.doctor import snapshots
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.diagnosis import OrderDiagnosis
-from orderwright.application.ports.store import Reader
+from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.read_models import Difference
-from orderwright.application.reconcile.stock import compare_goods
+from orderwright.application.reconcile.stock import reconcile_stock
 from orderwright.domain.errors import OrderwrightError, Poison
-from orderwright.domain.keys import decode_id, in_a_shell
+from orderwright.domain.keys import decode_id, shell_quote_id
 
 PAGE_SIZE = 1000
 Progress = Callable[[int, int], object]
 
 
 def examine(
-    store: Reader,
+    store: EventReader,
     stock: snapshots.Snapshots,
     diagnosis: OrderDiagnosis,
     verify_read_models: Callable[[], Sequence[Difference]],
@@ -35,7 +35,7 @@ def examine(
     yield _read_models(verify_read_models())
 
 
-def _first_unreadable(store: Reader, on_progress: Progress) -> Finding | None:
+def _first_unreadable(store: EventReader, on_progress: Progress) -> Finding | None:
     position = 0
     mark = store.low_water_mark()
     while position < mark:
@@ -50,7 +50,7 @@ def _first_unreadable(store: Reader, on_progress: Progress) -> Finding | None:
     return None
 
 
-def _unreadable(store: Reader, position: int, error: OrderwrightError) -> Finding:
+def _unreadable(store: EventReader, position: int, error: OrderwrightError) -> Finding:
     """Locate the unreadable event within the page that starts after `position`."""
     try:
         while page := store.read_all(after=position, limit=1):
@@ -79,14 +79,14 @@ def _tracking(shared: Mapping[str, Sequence[str]]) -> Finding:
     if shared:
         number, parcels = next(iter(shared.items()))
         why = f"the carrier issued tracking number {number} for {' and '.join(map(decode_id, parcels))}"
-        order_id = in_a_shell(parcels[-1].partition("+")[0])
+        order_id = shell_quote_id(parcels[-1].partition("+")[0])
         fix = f"orderwright orders hold {order_id}, and ask the carrier which parcel has this number"
         return Finding(check="tracking numbers", state="warn", why=why, fix=fix)
     return Finding(check="tracking numbers", state="ok", why="no duplicates")
 
 
-def _stock(store: Reader, on_progress: Progress) -> Finding:
-    differences = compare_goods(store, on_progress=on_progress)
+def _stock(store: EventReader, on_progress: Progress) -> Finding:
+    differences = reconcile_stock(store, on_progress=on_progress)
     if first := next(differences, None):
         why = f"{1 + sum(1 for _ in differences)} differences, the first: {first.kind} {first.subject}"
         return Finding(check="stock", state="fail", why=why, fix="orderwright reconcile", promise="P11")

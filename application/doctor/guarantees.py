@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 
 from orderwright.application.doctor.findings import Finding
-from orderwright.application.ports.diagnosis import ServerDiagnosis, Strain
+from orderwright.application.ports.diagnosis import ServerDiagnosis, ServerLoad
 
 LONG_TRANSACTION_S = 60.0
 MAX_CONNECTION_USAGE = 0.9
@@ -14,8 +14,8 @@ def examine(diagnosis: ServerDiagnosis, *, embedded: bool) -> Iterator[Finding]:
     """Check that events are append-only, that no transaction blocks readers, and that resources are within limits."""
     yield _append_only(guarded=diagnosis.is_append_only())
     if not embedded:  # the embedded database has a single login and is not shared
-        yield _privileges(diagnosis.unbound())
-    load = diagnosis.strain()
+        yield _privileges(diagnosis.overprivileged_roles())
+    load = diagnosis.server_load()
     yield _prepared_transactions(load)
     yield _long_transactions(load)
     yield _connections(load)
@@ -49,7 +49,7 @@ def _privileges(unrestricted: Mapping[str, Sequence[str]]) -> Finding:
     return Finding(check="event rights", state="ok", why=why, promise="P41")
 
 
-def _prepared_transactions(load: Strain) -> Finding:
+def _prepared_transactions(load: ServerLoad) -> Finding:
     """Report prepared transactions. An abandoned one blocks all readers of the global event log."""
     if load.prepared:
         why = f"{load.prepared} prepared transactions are open and may block all projections"
@@ -58,7 +58,7 @@ def _prepared_transactions(load: Strain) -> Finding:
     return Finding(check="prepared transactions", state="ok", why="none", promise="P16")
 
 
-def _long_transactions(load: Strain) -> Finding:
+def _long_transactions(load: ServerLoad) -> Finding:
     if load.oldest_transaction_s > LONG_TRANSACTION_S:
         why = (
             f"a transaction has been open for {load.oldest_transaction_s:.0f} s ({load.oldest_application}); "
@@ -69,7 +69,7 @@ def _long_transactions(load: Strain) -> Finding:
     return Finding(check="long transactions", state="ok", why=f"the oldest is {load.oldest_transaction_s:.0f} s old")
 
 
-def _connections(load: Strain) -> Finding:
+def _connections(load: ServerLoad) -> Finding:
     why = f"{load.connections} of {load.max_connections}"
     if load.connections > MAX_CONNECTION_USAGE * load.max_connections:
         fix = "raise max_connections, or run fewer processes"

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Protocol
 
 from orderwright.application.doctor.findings import Finding, State
-from orderwright.application.ports.diagnosis import BrokerStatus, Checked, PoolerStatus, ServerDiagnosis
+from orderwright.application.ports.diagnosis import BrokerStatus, PoolerStatus, ServerDiagnosis, ServiceHealth
 from orderwright.application.ports.messaging import DEAD_QUEUE
 from orderwright.application.projections.read_models import ProjectionStatus
 from orderwright.application.support.migration_names import summarize_migrations
@@ -22,9 +22,9 @@ class ServiceProbe(Protocol):
     """Health checks of external services. `stands_for` lists those behind `gateway_url`; `trouble` is its error."""
 
     @property
-    def stands_for(self) -> Sequence[str]: ...
-    def trouble(self) -> str | None: ...
-    def checked(self) -> Iterable[Checked]: ...
+    def gateway_services(self) -> Sequence[str]: ...
+    def gateway_error(self) -> str | None: ...
+    def check_services(self) -> Iterable[ServiceHealth]: ...
 
 
 def python() -> Finding:
@@ -35,13 +35,13 @@ def python() -> Finding:
 
 def services(health: ServiceProbe, gateway_url: str | None) -> Iterator[Finding]:
     """Check that the external services are reachable and accept the configured credentials."""
-    if health.stands_for:
+    if health.gateway_services:
         yield _gateway(health, gateway_url)
-    for service in health.checked():
-        why = service.trouble or " ".join(filter(None, (_strip_credentials(service.choice), service.remark)))
+    for service in health.check_services():
+        why = service.error or " ".join(filter(None, (_strip_credentials(service.choice), service.remark)))
         remedy = f"start it or correct {service.name}_service (orderwright config show); orders resume automatically"
-        fix = remedy if service.trouble else ""
-        yield Finding(check=f"{service.name} service", state="fail" if service.trouble else "ok", why=why, fix=fix)
+        fix = remedy if service.error else ""
+        yield Finding(check=f"{service.name} service", state="fail" if service.error else "ok", why=why, fix=fix)
 
 
 def _strip_credentials(choice: str) -> str:
@@ -57,7 +57,7 @@ def _gateway(health: ServiceProbe, url: str | None) -> Finding:
             why="gateway_url is not set, so no worker can start here",
             fix="set ORDERWRIGHT_GATEWAY_URL; for testing, run `orderwright simulator`",
         )
-    error = health.trouble()
+    error = health.gateway_error()
     if error:
         return Finding(check="gateway", state="fail", why=error, fix=f"start the service at {url}")
     return Finding(check="gateway", state="ok", why=url)

@@ -3,11 +3,11 @@
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
 
-from orderwright.application.breakers.interfaces import steps_of
+from orderwright.application.breakers.interfaces import steps_calling
 from orderwright.application.breakers.model import State
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.diagnosis import JobDiagnosis
-from orderwright.application.settings.live import Effective
+from orderwright.application.settings.live import EffectiveSettings
 from orderwright.domain.process.runs import Step
 
 if TYPE_CHECKING:
@@ -18,13 +18,18 @@ MAX_LISTED = 10
 STEPS = frozenset(Step)
 
 
-def examine(diagnosis: JobDiagnosis, control: "BreakerControl", live: Callable[[], Effective]) -> Iterator[Finding]:
+def examine(
+    diagnosis: JobDiagnosis, control: "BreakerControl", live: Callable[[], EffectiveSettings]
+) -> Iterator[Finding]:
     """Run the checks. Jobs blocked by a breaker or a paused step are not overdue: more workers would not help."""
     yield _processes(diagnosis.processes())
     views = control.view()
     yield from _breakers(control, views)
     blocked_steps = [
-        step for breaker in views if breaker.state is not State.CLOSED for step in steps_of(breaker.dependency, STEPS)
+        step
+        for breaker in views
+        if breaker.state is not State.CLOSED
+        for step in steps_calling(breaker.dependency, STEPS)
     ]
     yield from _runs(diagnosis, {*blocked_steps, *live().paused})
 
@@ -59,7 +64,7 @@ def _describe(breaker: "BreakerView", operator: str) -> str:
 
 
 def _runs(diagnosis: JobDiagnosis, blocked_steps: Iterable[Step]) -> Iterator[Finding]:
-    jobs, dead_letters = diagnosis.work(resting=blocked_steps), diagnosis.dead_letters()
+    jobs, dead_letters = diagnosis.job_counts(resting=blocked_steps), diagnosis.dead_letters()
     why = f"{jobs.due} due, {jobs.later} scheduled, {jobs.running} running, {jobs.dead} dead"
     yield Finding(check="work list", state="ok", why=why)
     if jobs.oldest_due_s > MAX_OVERDUE_S:

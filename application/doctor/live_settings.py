@@ -7,7 +7,7 @@ from typing import Protocol
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.settings_store import Change, Revision
 from orderwright.application.settings.editor import SettingsEditor
-from orderwright.application.settings.live import Effective
+from orderwright.application.settings.live import EffectiveSettings
 from orderwright.domain.errors import CommandRefused
 
 
@@ -22,17 +22,17 @@ class CachedRevision(Protocol):
 class SettingsStatus(Protocol):
     """The live settings. `followers` counts the processes at each version."""
 
-    def changes(self) -> SettingsEditor: ...
-    def effective(self, revision: Revision) -> Effective: ...
-    def followers(self) -> Mapping[int, int]: ...
-    def kept(self) -> CachedRevision: ...
+    def editor(self) -> SettingsEditor: ...
+    def effective(self, revision: Revision) -> EffectiveSettings: ...
+    def process_versions(self) -> Mapping[int, int]: ...
+    def cache(self) -> CachedRevision: ...
 
 
 def examine(live: SettingsStatus, *, uses_etcd: bool) -> Iterator[Finding]:
     """Check that the current settings are valid and applied everywhere, and report anything they pause."""
-    editor = live.changes()
-    current = editor.now()
-    yield from _lost_changes(live.kept(), current, uses_etcd=uses_etcd)
+    editor = live.editor()
+    current = editor.current()
+    yield from _lost_changes(live.cache(), current, uses_etcd=uses_etcd)
     try:
         effective = live.effective(current)
     except CommandRefused as error:
@@ -42,7 +42,8 @@ def examine(live: SettingsStatus, *, uses_etcd: bool) -> Iterator[Finding]:
         return
     yield from _pauses(effective, editor.origins(current))
     yield _outdated_processes(
-        current.version, {version: count for version, count in live.followers().items() if version < current.version}
+        current.version,
+        {version: count for version, count in live.process_versions().items() if version < current.version},
     )
 
 
@@ -59,7 +60,7 @@ def _lost_changes(cached: CachedRevision, current: Revision, *, uses_etcd: bool)
         yield Finding(check="lost settings", state="fail", why=why, fix=fix)
 
 
-def _pauses(effective: Effective, origins: dict[str, Change]) -> Iterator[Finding]:
+def _pauses(effective: EffectiveSettings, origins: dict[str, Change]) -> Iterator[Finding]:
     if effective.paused:
         why = f"{', '.join(sorted(effective.paused))}: paused {_attribution(origins['paused'])}"
         fix = "orderwright settings unset paused --reason ..."

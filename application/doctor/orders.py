@@ -8,10 +8,10 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 
 from orderwright.application.doctor.findings import Finding
-from orderwright.application.engine.job_queue_repair import StuckOrder, audit, unmoved, way_out
+from orderwright.application.engine.job_queue_repair import StuckOrder, audit, find_stuck_orders, recovery_commands
 from orderwright.application.ports.diagnosis import OrderDiagnosis
-from orderwright.application.ports.store import Reader
-from orderwright.domain.keys import decode_id, in_a_shell
+from orderwright.application.ports.store import EventReader
+from orderwright.domain.keys import decode_id, shell_quote_id
 from orderwright.domain.process import Policy
 
 MAX_CANDIDATES = 1000
@@ -21,15 +21,15 @@ Progress = Callable[[int, int], object]
 
 
 def examine(
-    store: Reader, diagnosis: OrderDiagnosis, policy: Policy, *, silence_s: float, verify_all: bool = False
+    store: EventReader, diagnosis: OrderDiagnosis, policy: Policy, *, silence_s: float, verify_all: bool = False
 ) -> Iterator[Finding]:
     """Run the quick checks. Authorizations are checked only for recent orders unless `verify_all` is set."""
-    candidates = diagnosis.unaccounted(MAX_CANDIDATES)
-    stuck = list(unmoved(store, policy, diagnosis.missing, candidates)) if candidates else []
+    candidates = diagnosis.orders_without_jobs(MAX_CANDIDATES)
+    stuck = list(find_stuck_orders(store, policy, diagnosis.missing, candidates)) if candidates else []
     lost, discarded = ([order for order in stuck if order.discarded is kind] for kind in (False, True))
     if discarded:
         why = f"blocked by a discarded dead letter: {_format_orders([order.order_id for order in discarded])}"
-        yield Finding(check="discarded letters", state="warn", why=why, fix=way_out(discarded[0].order_id))
+        yield Finding(check="discarded letters", state="warn", why=why, fix=recovery_commands(discarded[0].order_id))
     if lost:
         yield _missing_jobs("orders", lost, promise="P26")
     else:
@@ -37,14 +37,16 @@ def examine(
         yield Finding(check="orders", state="ok", why=why, promise="P26")
     yield _open_authorizations(diagnosis, None if verify_all else RECENT_LIMIT)
     yield _unpaid(diagnosis.unpaid(MAX_LISTED + 1))
-    yield _stale_tracking(diagnosis.silent_parcels(MAX_LISTED + 1, silence_s))
+    yield _stale_tracking(diagnosis.stalled_parcels(MAX_LISTED + 1, silence_s))
     if late := diagnosis.late_picks(MAX_LISTED + 1):
         yield _late(late)
-    if sent := diagnosis.sent_anyway(MAX_LISTED + 1, newest=RECENT_LIMIT):
+    if sent := diagnosis.shipped_after_cancellation(MAX_LISTED + 1, newest=RECENT_LIMIT):
         yield _shipped_after_cancellation(sent)
 
 
-def audit_all(store: Reader, diagnosis: OrderDiagnosis, policy: Policy, on_progress: Progress) -> Iterator[Finding]:
+def audit_all(
+    store: EventReader, diagnosis: OrderDiagnosis, policy: Policy, on_progress: Progress
+) -> Iterator[Finding]:
     """Check that the job queue contains every job that the events require."""
     stuck = audit(store, policy, diagnosis.missing, on_progress=on_progress)
     lost = list(islice((order for order in stuck if not order.discarded), MAX_LISTED + 1))
@@ -73,7 +75,7 @@ def _format_orders(order_ids: Sequence[str]) -> str:
 def _unpaid(order_ids: Sequence[str]) -> Finding:
     if not order_ids:
         return Finding(check="sent, not paid", state="ok", why="all shipped parcels are paid or awaiting capture")
-    fix = f"orderwright orders collect {in_a_shell(order_ids[0])} --how again, elsewhere or written-off"
+    fix = f"orderwright orders collect {shell_quote_id(order_ids[0])} --how again, elsewhere or written-off"
     return Finding(check="sent, not paid", state="fail", why=_format_orders(order_ids), fix=fix)
 
 
@@ -85,7 +87,7 @@ def _stale_tracking(silent: Sequence[tuple[str, int, str]]) -> Finding:
         f"{decode_id(order)} parcel {parcel} ({tracking})" for order, parcel, tracking in silent[:MAX_LISTED]
     )
     why = f"no recent tracking update for {listed}" + (" and more" if len(silent) > MAX_LISTED else "")
-    fix = f"ask the carrier, then orderwright orders parcel {in_a_shell(order_id)} {number} lost, returned or delivered"
+    fix = f"ask the carrier, then orderwright orders parcel {shell_quote_id(order_id)} {number} lost, returned or delivered"
     return Finding(check="parcels under way", state="warn", why=why, fix=fix)
 
 
@@ -97,7 +99,7 @@ def _late(picks: Sequence[tuple[str, int, str]]) -> Finding:
 def _shipped_after_cancellation(sent: Sequence[tuple[str, int, str]]) -> Finding:
     order_id, number, _ = sent[0]
     why = f"shipped after cancellation and not paid: {_format_parcels(sent)}"
-    fix = f"recall it, then orderwright orders parcel {in_a_shell(order_id)} {number} returned, lost or delivered"
+    fix = f"recall it, then orderwright orders parcel {shell_quote_id(order_id)} {number} returned, lost or delivered"
     return Finding(check="sent anyway", state="fail", why=why, fix=fix)
 
 
@@ -108,11 +110,11 @@ def _format_parcels(parcels: Sequence[tuple[str, int, str]]) -> str:
 
 def _open_authorizations(diagnosis: OrderDiagnosis, newest: int | None) -> Finding:
     """Report closed orders that still hold funds. Expired authorizations hold none and are ignored."""
-    held = diagnosis.held_money(MAX_LISTED, newest=newest)
+    held = diagnosis.open_authorizations(MAX_LISTED, newest=newest)
     owed = [order for order in held if not order.refused]
     if owed:
         why = f"funds are still authorized for closed orders: {_format_orders([order.order_id for order in owed])}"
-        fix = f"orderwright orders show {in_a_shell(owed[0].order_id)}, then void it at the gateway"
+        fix = f"orderwright orders show {shell_quote_id(owed[0].order_id)}, then void it at the gateway"
         return Finding(check="held money", state="fail", why=why, fix=fix, promise="P12")
     if held:
         why = (

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.diagnosis import JobDiagnosis
-from orderwright.application.settings.live import Effective
+from orderwright.application.settings.live import EffectiveSettings
 from orderwright.domain.process.runs import Step
 
 STALL_AFTER_S = 60.0
@@ -24,15 +24,15 @@ class Stall:
     fix: str
 
 
-def examine(diagnosis: JobDiagnosis, live: Callable[[], Effective]) -> Iterator[Finding]:
+def examine(diagnosis: JobDiagnosis, live: Callable[[], EffectiveSettings]) -> Iterator[Finding]:
     """Report whether planning is making progress."""
-    if stalled := stall(diagnosis, live):
+    if stalled := find_stall(diagnosis, live):
         yield Finding(check="planning", state="warn", why=stalled.why, fix=stalled.fix)
     else:
         yield Finding(check="planning", state="ok", why="stock allocation is not stalled")
 
 
-def stall(diagnosis: JobDiagnosis, live: Callable[[], Effective]) -> Stall | None:
+def find_stall(diagnosis: JobDiagnosis, live: Callable[[], EffectiveSettings]) -> Stall | None:
     """Return the current stall, or None if an order was planned recently or none has waited long."""
     backlog = diagnosis.unplanned()
     if backlog.waited_s <= STALL_AFTER_S or (backlog.planned_s is not None and backlog.planned_s <= STALL_AFTER_S):

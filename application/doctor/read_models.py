@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from orderwright.application.doctor.findings import Finding
-from orderwright.application.ports.store import Reader
+from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.order_summary import fold_order
 from orderwright.application.projections.read_models import ProjectionStatus, ReadModels
 from orderwright.domain.keys import decode_id
@@ -14,7 +14,7 @@ SAMPLE_EVENTS = 500
 SAMPLE_ORDERS = 20
 
 
-def examine(store: Reader, models: ReadModels, statuses: Iterable[ProjectionStatus]) -> Finding:
+def examine(store: EventReader, models: ReadModels, statuses: Iterable[ProjectionStatus]) -> Finding:
     """Detect a corrupted or emptied table from a sample. `--verify-all` compares every row."""
     checkpoint = next(status.position for status in statuses if status.name == "order_summary")
     mismatched = sorted(
@@ -27,12 +27,12 @@ def examine(store: Reader, models: ReadModels, statuses: Iterable[ProjectionStat
     return Finding(check=CHECK, state="ok", why="recently changed orders match their events", promise="P19")
 
 
-def _recently_changed(store: Reader) -> list[str]:
+def _recently_changed(store: EventReader) -> list[str]:
     latest = store.read_all(after=max(0, store.head() - SAMPLE_EVENTS), limit=SAMPLE_EVENTS, category="order")
     return list(dict.fromkeys(event.stream.removeprefix("order-") for event in reversed(latest)))[:SAMPLE_ORDERS]
 
 
-def _differs(store: Reader, models: ReadModels, order_id: str, checkpoint: int) -> bool:
+def _differs(store: EventReader, models: ReadModels, order_id: str, checkpoint: int) -> bool:
     """Return whether the row differs from the events. Skips orders that have events after `checkpoint`."""
     events = store.read_orders([order_id])
     summary = fold_order(events)

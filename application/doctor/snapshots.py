@@ -11,7 +11,7 @@ PAGE_SIZE = 1000
 
 
 class Snapshots(StockStore, Protocol):
-    def known(self, after: str, limit: int) -> Sequence[str]:
+    def snapshot_streams(self, after: str, limit: int) -> Sequence[str]:
         """Return a page of the streams that have a snapshot."""
 
 
@@ -26,7 +26,7 @@ def examine(stock: Snapshots) -> Finding:
 
 def _mismatched_streams(stock: Snapshots) -> Iterator[str]:
     after = ""
-    while streams := stock.known(after, PAGE_SIZE):
+    while streams := stock.snapshot_streams(after, PAGE_SIZE):
         after = streams[-1]
         for stream, (state, version) in stock.snapshots(streams).items():
             ledger = Ledger()

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from typing import Protocol
 
 from orderwright.application.doctor.findings import Finding
-from orderwright.application.ports.webhooks import Tally
+from orderwright.application.ports.webhooks import WebhookCounts
 from orderwright.domain.keys import decode_id
 
 MAX_LISTED = 5
@@ -13,23 +13,23 @@ MAX_LISTED = 5
 class InboxStatus(Protocol):
     """Statistics of the webhook inbox."""
 
-    def tally(self) -> Tally: ...
+    def counts(self) -> WebhookCounts: ...
     def disputes(self, limit: int) -> Sequence[tuple[str, str]]: ...
 
 
 def examine(inbox: InboxStatus) -> Iterator[Finding]:
     """Check the inbox. Yields nothing if it holds no webhooks."""
-    stats = inbox.tally()
+    stats = inbox.counts()
     if stats.newest is None:
         return
     if stats.waiting:
-        why = f"{stats.waiting} webhooks are waiting to be processed{f': {stats.trouble}' if stats.trouble else ''}"
+        why = f"{stats.waiting} webhooks are waiting to be processed{f': {stats.error}' if stats.error else ''}"
         yield Finding(check="hints", state="warn", why=why, fix="orderwright web --serve webhooks, and check its log")
-    elif stats.given_up:
-        why = f"{stats.given_up} webhooks could not be processed: {stats.trouble}"
+    elif stats.abandoned:
+        why = f"{stats.abandoned} webhooks could not be processed: {stats.error}"
         yield Finding(check="hints", state="warn", why=why, fix="review these events at the service that sent them")
     else:
-        why = f"{stats.lately} in the last day, the newest at {stats.newest:%Y-%m-%d %H:%M} UTC"
+        why = f"{stats.received} in the last day, the newest at {stats.newest:%Y-%m-%d %H:%M} UTC"
         yield Finding(check="hints", state="ok", why=why)
     if disputes := inbox.disputes(MAX_LISTED + 1):
         yield _disputes(disputes)

@@ -12,11 +12,11 @@ from time import monotonic, sleep
 from typing import Protocol
 
 from orderwright.application.engine.order_runner import empty_view
-from orderwright.application.ports.store import Reader
+from orderwright.application.ports.store import EventReader
 from orderwright.application.support.failpoints import reach
 from orderwright.domain import process as processes
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.domain.keys import in_a_shell
+from orderwright.domain.keys import shell_quote_id
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.process.runs import DesiredRun, RunKey
@@ -28,14 +28,14 @@ POLL_INTERVAL_S = 0.02
 Progress = Callable[[int, int], object]
 
 
-class JobQueueStore(Reader, Protocol):
+class JobQueueStore(EventReader, Protocol):
     """The store operations needed to rebuild the job queue."""
 
-    def want(self, runs: Iterable[DesiredRun]) -> int: ...
+    def enqueue_missing(self, runs: Iterable[DesiredRun]) -> int: ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Derived:
+class RebuildResult:
     """Rebuild counts: orders scanned, runs that should exist (`wanted`) and runs that had to be inserted."""
 
     orders: int
@@ -52,37 +52,42 @@ class StuckOrder:
     discarded: bool = False
 
 
-def derive(store: JobQueueStore, policy: Policy, *, on_progress: Progress = lambda _done, _total: None) -> Derived:
+def rebuild_job_queue(
+    store: JobQueueStore, policy: Policy, *, on_progress: Progress = lambda _done, _total: None
+) -> RebuildResult:
     """Insert all missing job queue rows. Idempotent, and safe while workers are running."""
     orders = wanted = missing = 0
-    for views in every_order(store, on_progress):
+    for views in iter_orders(store, on_progress):
         runs = [run for view in views for run in _expected_runs(view, policy)]
-        orders, wanted, missing = orders + len(views), wanted + len(runs), missing + store.want(runs)
-    return Derived(orders=orders, wanted=wanted, missing=missing)
+        orders, wanted, missing = orders + len(views), wanted + len(runs), missing + store.enqueue_missing(runs)
+    return RebuildResult(orders=orders, wanted=wanted, missing=missing)
 
 
 def audit(
-    store: Reader,
+    store: EventReader,
     policy: Policy,
     missing: Callable[[Iterable[RunKey]], Sequence[RunKey]],
     *,
     on_progress: Progress = lambda _done, _total: None,
 ) -> Iterator[StuckOrder]:
     """Yield open orders that have no runs or lack a queue row. Check each twice, because it may have just advanced."""
-    for views in every_order(store, on_progress):
+    for views in iter_orders(store, on_progress):
         candidates = _find_stuck(views, policy, missing)
         if candidates:
-            yield from unmoved(store, policy, missing, list(candidates))
+            yield from find_stuck_orders(store, policy, missing, list(candidates))
 
 
-def unmoved(
-    store: Reader, policy: Policy, missing: Callable[[Iterable[RunKey]], Sequence[RunKey]], order_ids: Sequence[str]
+def find_stuck_orders(
+    store: EventReader,
+    policy: Policy,
+    missing: Callable[[Iterable[RunKey]], Sequence[RunKey]],
+    order_ids: Sequence[str],
 ) -> Iterable[StuckOrder]:
     """Reload these orders and return those that are stuck."""
     return _find_stuck(read_views(store, order_ids), policy, missing).values()
 
 
-def every_order(store: Reader, on_progress: Progress) -> Iterator[list[OrderView]]:
+def iter_orders(store: EventReader, on_progress: Progress) -> Iterator[list[OrderView]]:
     """Yield all orders in pages, oldest first."""
     total, position = _wait_for_head(store), 0
     while True:
@@ -98,7 +103,7 @@ def every_order(store: Reader, on_progress: Progress) -> Iterator[list[OrderView
         on_progress(position, total)
 
 
-def _wait_for_head(store: Reader) -> int:
+def _wait_for_head(store: EventReader) -> int:
     """Wait for the low-water mark to reach the current head and return it. Appends in progress hold the mark back."""
     head, deadline = store.head(), monotonic() + TIMEOUT_S
     while (mark := store.low_water_mark()) < head:
@@ -108,7 +113,7 @@ def _wait_for_head(store: Reader) -> int:
     return mark
 
 
-def read_views(store: Reader, order_ids: Sequence[str]) -> list[OrderView]:
+def read_views(store: EventReader, order_ids: Sequence[str]) -> list[OrderView]:
     """Load the current state of these orders."""
     views = {order_id: empty_view(order_id) for order_id in order_ids}
     for stream, stream_events in groupby(store.read_orders(order_ids), key=lambda recorded: recorded.stream):
@@ -139,11 +144,11 @@ def _explain_stuck(view: OrderView, policy: Policy) -> StuckOrder:
     discarded = sorted(str(run.key) for run in processes.react(view, policy))
     if not discarded:
         return StuckOrder(order_id=view.order_id, why="the order is open but has no next step")
-    reason = f"the dead letter of {', '.join(discarded)} was discarded: {way_out(view.order_id)}"
+    reason = f"the dead letter of {', '.join(discarded)} was discarded: {recovery_commands(view.order_id)}"
     return StuckOrder(order_id=view.order_id, why=reason, discarded=True)
 
 
-def way_out(order_id: str) -> str:
+def recovery_commands(order_id: str) -> str:
     """Return the commands that resume or cancel an order whose dead letter was discarded."""
     restore = f"orderwright dlq restore --all-matching order={order_id} --reason ..."
-    return f"{restore}, or orderwright orders cancel {in_a_shell(order_id)}"
+    return f"{restore}, or orderwright orders cancel {shell_quote_id(order_id)}"

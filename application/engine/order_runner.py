@@ -15,7 +15,7 @@ from typing import Any, Self
 from msgspec import Struct
 
 from orderwright.application.engine.retry import GiveUp, Retry, RetryDecider
-from orderwright.application.ports.store import AppendRequest, Holder, Meta, RecordedEvent, RunDisposition
+from orderwright.application.ports.store import AppendRequest, LeaseOwner, Meta, RecordedEvent, RunDisposition
 from orderwright.application.support.failpoints import reach
 from orderwright.domain import process as processes
 from orderwright.domain.errors import Poison
@@ -43,52 +43,52 @@ class Call:
 class Inputs:
     """The runs to start and the service responses to record for one order."""
 
-    begin: list[Run] = field(default_factory=list)
-    answers: list[tuple[Run, Answer | Exception]] = field(default_factory=list)
+    to_start: list[Run] = field(default_factory=list)
+    responses: list[tuple[Run, Answer | Exception]] = field(default_factory=list)
 
     def runs(self) -> list[Run]:
         """Return the runs of all inputs."""
-        return [*self.begin, *(run for run, _ in self.answers)]
+        return [*self.to_start, *(run for run, _ in self.responses)]
 
 
 class LoadedOrder(Struct, frozen=True, kw_only=True):
     """An order's state and the runs that the process manager requires for it."""
 
     view: OrderView
-    wants: Mapping[RunKey, DesiredRun]
+    desired_runs: Mapping[RunKey, DesiredRun]
 
     @classmethod
     def of(cls, view: OrderView, policy: Policy) -> Self:
         """Derive the required runs from the view."""
-        return cls(view=view, wants={desired.key: desired for desired in processes.react(view, policy)})
+        return cls(view=view, desired_runs={desired.key: desired for desired in processes.react(view, policy)})
 
-    def hastened(self, before: Mapping[RunKey, DesiredRun]) -> list[str]:
+    def expedited(self, before: Mapping[RunKey, DesiredRun]) -> list[str]:
         """Return this order's ID in a list if a previously delayed run is now due, otherwise an empty list."""
         expedited = any(
-            desired.due is None and key in before and before[key].due for key, desired in self.wants.items()
+            desired.due is None and key in before and before[key].due for key, desired in self.desired_runs.items()
         )
         return [self.view.order_id] if expedited else []
 
 
-class Result(Struct, frozen=True, kw_only=True):
+class AdvanceResult(Struct, frozen=True, kw_only=True):
     """An append request and the work that follows its commit: external calls, deferred runs and wake-ups."""
 
-    unit: AppendRequest
-    known: LoadedOrder
+    append_request: AppendRequest
+    order: LoadedOrder
     calls: tuple[Call, ...]
     deferred: tuple[Run, ...]
     finished: tuple[RunKey, ...]
-    announce: tuple[tuple[Step, str], ...]
+    wake_ups: tuple[tuple[Step, str], ...]
 
 
-def always(step: Step) -> bool:
+def unlimited_capacity(step: Step) -> bool:
     """Report free capacity for every step."""
     del step
     return True
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Rules:
+class RunnerOptions:
     """Worker options for advancing orders.
 
     The worker claims follow-up runs of `steps` while it has capacity and queues the rest for other workers.
@@ -96,14 +96,14 @@ class Rules:
     """
 
     steps: frozenset[Step]
-    holder: Holder
+    holder: LeaseOwner
     actor: str
-    judge: RetryDecider
+    retry_decider: RetryDecider
     carry: bool = True
-    room: Callable[[Step], bool] = always
+    has_capacity: Callable[[Step], bool] = unlimited_capacity
 
 
-def settled_by(decision: Retry | GiveUp, run: Run) -> RunDisposition:
+def failure_disposition(decision: Retry | GiveUp, run: Run) -> RunDisposition:
     """Convert a retry decision to the job queue update for the failed run."""
     if isinstance(decision, GiveUp):
         return RunDisposition(key=run.key, epoch=run.epoch, state="dead", error=decision.reason)
@@ -132,13 +132,13 @@ def view_of(order_id: str, events: Iterable[RecordedEvent]) -> OrderView:
     return view
 
 
-def take_turn(order: LoadedOrder, inputs: Inputs, context: Context, rules: Rules) -> Result:
+def advance_order(order: LoadedOrder, inputs: Inputs, context: Context, rules: RunnerOptions) -> AdvanceResult:
     """Apply the inputs to the order and run every follow-up step that can run now."""
     reach("before_turn", order.view.order_id)
     runner = _OrderRunner(order, context, rules)
-    for run, response in inputs.answers:
+    for run, response in inputs.responses:
         runner.conclude(run, response)
-    for run in inputs.begin:
+    for run in inputs.to_start:
         runner.begin(run)
     if rules.carry:
         runner.start_next_runs()
@@ -146,8 +146,8 @@ def take_turn(order: LoadedOrder, inputs: Inputs, context: Context, rules: Rules
 
 
 class _OrderRunner:
-    def __init__(self, order: LoadedOrder, context: Context, rules: Rules) -> None:
-        self._initial_runs = order.wants
+    def __init__(self, order: LoadedOrder, context: Context, rules: RunnerOptions) -> None:
+        self._initial_runs = order.desired_runs
         self._view = order.view
         self._loaded: LoadedOrder | None = order
         self._context = context
@@ -160,12 +160,12 @@ class _OrderRunner:
         self._carried: dict[RunKey, Run] = {}
         self._deferred: list[Run] = []
         self._left_for_others: set[RunKey] = set()
-        self._stock_before = context.stock.mark()
+        self._stock_before = context.stock.savepoint()
 
     def conclude(self, run: Run, response: Answer | Exception) -> None:
         if isinstance(response, Exception):
             # Ignore errors of obsolete runs. A run whose call may have taken effect never becomes obsolete.
-            if run.key in self._current().wants:
+            if run.key in self._current().desired_runs:
                 self._handle_error(run, response)
             return
         self._attempt(run, lambda: steps.conclude(self._view, run, response, self._context))
@@ -173,20 +173,20 @@ class _OrderRunner:
     def begin(self, run: Run) -> None:
         if self._view.order.placed is None:
             self._failures[run.key] = GiveUp(reason="there is no such order")  # no stream to record StepFailed in
-        elif run.key not in (wants := self._current().wants):
+        elif run.key not in (wants := self._current().desired_runs):
             return
-        elif (decision := self._rules.judge.crashed(run)) is not None:
+        elif (decision := self._rules.retry_decider.crashed(run)) is not None:
             self._give_up(run, decision)
         else:
             self._attempt(run, lambda: steps.begin(self._view, run, self._context))
             if run.key in self._calls and wants == {run.key: DesiredRun(run.key)}:
                 # Recording an intent does not change the required runs, so skip deriving them again.
-                self._loaded = LoadedOrder(view=self._view, wants=wants)
+                self._loaded = LoadedOrder(view=self._view, desired_runs=wants)
 
     def start_next_runs(self) -> None:
         """Start newly required runs until no more appear."""
         while True:
-            wants = self._current().wants
+            wants = self._current().desired_runs
             claimable = [
                 key
                 for key in sorted(wants.keys() - self._initial_runs)
@@ -205,17 +205,17 @@ class _OrderRunner:
 
     def _can_claim(self, key: RunKey) -> bool:
         claimable = key.step in self._rules.steps and key not in self._carried and key not in self._left_for_others
-        if claimable and not self._rules.room(key.step):
+        if claimable and not self._rules.has_capacity(key.step):
             self._left_for_others.add(key)
             return False
         return claimable
 
-    def result(self, inputs: Inputs) -> Result:
-        wanted, runs = self._current().wants, inputs.runs()
+    def result(self, inputs: Inputs) -> AdvanceResult:
+        wanted, runs = self._current().desired_runs, inputs.runs()
         touched = {run.key: run for run in runs}
         self._fail_runs_without_progress(touched, wanted)
         settled = [self._disposition(run, wanted) for run in touched.values()]
-        waiting = [*self._current().hastened(self._initial_runs), *self._waiting_for_freed_stock()]
+        waiting = [*self._current().expedited(self._initial_runs), *self._waiting_for_freed_stock()]
         before = self._initial_runs
         deferred = {run.key for run in self._deferred}
         carried = {key for key in self._carried if key in wanted and (key in self._calls or key in deferred)}
@@ -232,13 +232,13 @@ class _OrderRunner:
             dropped=sorted(key for key in before if key not in wanted and key not in touched),
             due_now=waiting,
         )
-        return Result(
-            unit=unit,
-            known=self._current(),
+        return AdvanceResult(
+            append_request=unit,
+            order=self._current(),
             calls=tuple(call for key, call in self._calls.items() if key in wanted and key in owned),
             deferred=tuple(run for run in self._deferred if run.key in carried),
             finished=tuple(run.key for run in settled if run.state != "running"),
-            announce=(
+            wake_ups=(
                 *(
                     (desired.key.step, desired.key.order_id)
                     for desired in new_runs
@@ -256,7 +256,7 @@ class _OrderRunner:
 
     def _waiting_for_freed_stock(self) -> list[str]:
         """Return other orders that can use the stock just released, longest waiting first for each SKU."""
-        waiting = self._context.stock.gainers(self._stock_before)
+        waiting = self._context.stock.newly_fillable_orders(self._stock_before)
         return [order_id for order_id in waiting if order_id != self._view.order_id]
 
     def _current(self) -> LoadedOrder:
@@ -266,12 +266,12 @@ class _OrderRunner:
         return self._loaded
 
     def _attempt(self, run: Run, step: Callable[[], StepResult]) -> None:
-        stock = self._context.stock.mark()
+        stock = self._context.stock.savepoint()
         try:
             reach("in_turn", run.key.order_id)
             step_result = step()
         except Exception as error:  # noqa: BLE001 - every step failure becomes a retry or a dead letter here
-            self._context.stock.go_back(stock)
+            self._context.stock.roll_back(stock)
             self._handle_error(run, error)
             return
         if step_result.failed and run.key in self._carried:
@@ -282,7 +282,9 @@ class _OrderRunner:
             return
         if step_result.request is not None:
             inquire = step_result.inquire or run.attempts > 1 or run.crashes > 0
-            self._calls[run.key] = Call(run, step_result.request, inquire, step_result.act, step_result.act_within)
+            self._calls[run.key] = Call(
+                run, step_result.request, inquire, step_result.may_resend, step_result.resend_within
+            )
         elif step_result.again_after is not None:
             self._rescheduled[run.key] = step_result
 
@@ -304,17 +306,17 @@ class _OrderRunner:
     def _handle_error(self, run: Run, error: Exception) -> None:
         if run.key in self._carried:
             return  # its row is inserted as ready; the failure counts once a worker claims it
-        decision = self._rules.judge.fate(error, run, self._context.now)
+        decision = self._rules.retry_decider.decide(error, run, self._context.now)
         if isinstance(decision, GiveUp):
             self._give_up(run, decision)
             return
         if decision.unknown:
-            self._apply(steps.unknown(self._view, run, decision.reason, self._context.now))
+            self._apply(steps.record_unknown_outcome(self._view, run, decision.reason, self._context.now))
         self._failures[run.key] = decision
 
     def _give_up(self, run: Run, decision: GiveUp) -> None:
         if decision.unknown:
-            self._apply(steps.unknown(self._view, run, decision.reason, self._context.now))
+            self._apply(steps.record_unknown_outcome(self._view, run, decision.reason, self._context.now))
         self._apply(self._step_failed(run, decision))
         self._failures[run.key] = decision
 
@@ -327,7 +329,7 @@ class _OrderRunner:
             attempts=run.attempts,
             reason=decision.reason,
             at=self._context.now,
-            unknown=decision.unknown or steps.doubtful(self._view, run),
+            unknown=decision.unknown or steps.may_have_taken_effect(self._view, run),
         )
         return StepResult(changes=((processes.process_stream(key.order_id), (failed,)),))
 
@@ -335,7 +337,7 @@ class _OrderRunner:
         key, epoch = run.key, run.epoch
         decision = self._failures.get(key)
         if decision is not None:
-            return settled_by(decision, run)
+            return failure_disposition(decision, run)
         if key not in wanted:
             return RunDisposition(key=key, epoch=epoch, state="done")
         if key in self._calls:

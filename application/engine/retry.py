@@ -26,8 +26,8 @@ from orderwright.domain.errors import (
 from orderwright.domain.process.runs import Run, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
-CRASHES = 5
-BEYOND_S = 20.0  # approximate delay of retries over the budget; long enough for a circuit breaker to open
+MAX_CRASHES = 5
+OVER_BUDGET_DELAY_S = 20.0  # approximate delay of retries over the budget; long enough for a circuit breaker to open
 REASON_LIMIT = 500
 MAX_RETRY_AFTER_S = 86_400.0
 MIN_DELAY_S = 0.05
@@ -72,7 +72,7 @@ class RetryPolicy:
         floor = min(max(at_least_s or 0.0, MIN_DELAY_S), MAX_RETRY_AFTER_S)
         return timedelta(seconds=floor + ceiling * random())
 
-    def is_over(self, run: Run, now: datetime) -> bool:
+    def is_exhausted(self, run: Run, now: datetime) -> bool:
         """Return whether the run has exhausted its attempts or passed its deadline."""
         age_s = (now - run.failing_since).total_seconds() if run.failing_since else 0.0
         return run.attempts >= self.attempts or age_s > self.deadline_s
@@ -88,12 +88,12 @@ class Retries(Protocol):
 class RetryTable:
     """A default retry policy with overrides by step or external service."""
 
-    common: RetryPolicy = field(default_factory=RetryPolicy)
-    special: Mapping[str, RetryPolicy] = field(default_factory=dict)
+    default: RetryPolicy = field(default_factory=RetryPolicy)
+    overrides: Mapping[str, RetryPolicy] = field(default_factory=dict)
 
     def of(self, step: Step) -> RetryPolicy:
         """Return the step's policy, falling back to its service's policy and then to the default."""
-        return self.special.get(step) or self.special.get(DEPENDENCY.get(step, ""), self.common)
+        return self.overrides.get(step) or self.overrides.get(DEPENDENCY.get(step, ""), self.default)
 
 
 def unlimited(dependency: str) -> bool:
@@ -112,11 +112,11 @@ class RetryDecider:
 
     retries: Retries
     random: Callable[[], float]
-    troubled: frozenset[str] = frozenset()
+    unhealthy: frozenset[str] = frozenset()
     outliers: frozenset[tuple[str, str]] = frozenset()
     may_retry: Callable[[str], bool] = unlimited
 
-    def fate(self, error: Exception, run: Run, now: datetime) -> Retry | GiveUp:
+    def decide(self, error: Exception, run: Run, now: datetime) -> Retry | GiveUp:
         """Return when to retry the run, or `GiveUp` if it needs an operator."""
         if isinstance(error, (Poison, CommandRefused)):
             return GiveUp(reason=_describe(error), unknown=isinstance(error, (KeyExpired, Incident)))
@@ -125,15 +125,15 @@ class RetryDecider:
         dependency = DEPENDENCY.get(run.key.step, "")
         is_outlier = (dependency, run.key.order_id) in self.outliers
         remembered = isinstance(error, OutcomeUnknown) and error.remembered
-        during_outage = dependency in self.troubled and not is_outlier and not remembered
+        during_outage = dependency in self.unhealthy and not is_outlier and not remembered
         exempt = isinstance(error, Unavailable) or during_outage
-        if not exempt and self.retries.of(run.key.step).is_over(run, now):
+        if not exempt and self.retries.of(run.key.step).is_exhausted(run, now):
             return GiveUp(reason=_describe(error), unknown=_may_have_happened(error))
         return self._retry(error, run, counts=not exempt)
 
     def crashed(self, run: Run) -> GiveUp | None:
         """Give up on a run that has crashed too many workers. Its external call may have taken effect."""
-        if run.crashes <= CRASHES:
+        if run.crashes <= MAX_CRASHES:
             return None
         reason = f"workers crashed while processing this run, {run.crashes} times in a row"
         return GiveUp(reason=reason, unknown=run.key.step in DEPENDENCY)
@@ -152,9 +152,9 @@ class RetryDecider:
         policy, dependency = self.retries.of(run.key.step), DEPENDENCY.get(run.key.step)
         attempts = min(run.attempts, 4) if isinstance(error, Unavailable) else run.attempts
         wait = policy.wait(attempts, self.random, getattr(error, "retry_after_s", None))
-        if dependency is not None and dependency not in self.troubled and not self.may_retry(dependency):
+        if dependency is not None and dependency not in self.unhealthy and not self.may_retry(dependency):
             counts = False
-            wait = max(wait, timedelta(seconds=min(policy.cap_s, BEYOND_S) * (0.5 + self.random() / 2)))
+            wait = max(wait, timedelta(seconds=min(policy.cap_s, OVER_BUDGET_DELAY_S) * (0.5 + self.random() / 2)))
         return Retry(due_in=wait, keep_attempt=counts, unknown=_may_have_happened(error), reason=_describe(error))
 
 

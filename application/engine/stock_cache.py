@@ -13,9 +13,9 @@ from orderwright.application.ports.store import StockStore, Transaction
 from orderwright.domain.process.steps import StockBook
 from orderwright.domain.stock import Ledger
 
-STOCKS = 10_000
-ENTRIES = 1_000_000  # limit on allocations and backorders across all cached streams
-EVENTS_AT_ONCE = 500
+MAX_STREAMS = 10_000
+MAX_ENTRIES = 1_000_000  # limit on allocations and backorders across all cached streams
+EVENTS_PER_READ = 500
 STREAMS_PER_READ = 100
 NEVER = datetime.min.replace(tzinfo=UTC)
 FRESH_FOR = timedelta(seconds=0.5)  # so few events arrive in this time that reading them under the lock is cheap
@@ -64,17 +64,17 @@ class StockCache:
         """Return the cached state of these streams."""
         return StockBook({stream: self._ledgers[stream] for stream in streams})
 
-    def locked_book(self, transaction: Transaction, streams: Collection[str], beside: Iterable[str]) -> StockBook:
+    def locked_book(self, transaction: Transaction, streams: Collection[str], extra_locks: Iterable[str]) -> StockBook:
         """Lock the streams and the additional keys until commit, and return the current stock.
 
         Afterwards, the caller must either mark the streams as committed or evict them.
         """
         versions = {stream: self._ledgers[stream].version for stream in streams}
-        for recorded in transaction.lock([*streams, *beside], versions):
+        for recorded in transaction.lock([*streams, *extra_locks], versions):
             self._ledgers[recorded.stream].apply(recorded.event)
         return self.book(streams)
 
-    def settle(self, streams: Iterable[str]) -> None:
+    def mark_committed(self, streams: Iterable[str]) -> None:
         """Mark the changes to these streams as committed, and evict old entries if the cache is full."""
         now = self._clock()
         for stream in streams:
@@ -82,10 +82,10 @@ class StockCache:
                 self._track_growth(stream, ledger, ledger.settle())
                 self._ledgers.move_to_end(stream)
                 self._refreshed_at[stream] = now
-        while len(self._ledgers) > STOCKS or (self._entries.total() > ENTRIES and len(self._ledgers) > 1):
-            self.forget([next(iter(self._ledgers))])
+        while len(self._ledgers) > MAX_STREAMS or (self._entries.total() > MAX_ENTRIES and len(self._ledgers) > 1):
+            self.evict([next(iter(self._ledgers))])
 
-    def forget(self, streams: Iterable[str]) -> None:
+    def evict(self, streams: Iterable[str]) -> None:
         """Evict these streams."""
         for stream in streams:
             self._ledgers.pop(stream, None)
@@ -95,19 +95,19 @@ class StockCache:
 
     def clear(self) -> None:
         """Evict all streams."""
-        self.forget(list(self._ledgers))
+        self.evict(list(self._ledgers))
 
     def _catch_up(self, streams: Sequence[str]) -> None:
         read, refreshed_at = Counter[str](), dict.fromkeys(streams, self._clock())
         while streams:
             new_events = self._store.events(
-                {stream: self._ledgers[stream].version for stream in streams}, EVENTS_AT_ONCE
+                {stream: self._ledgers[stream].version for stream in streams}, EVENTS_PER_READ
             )
             for stream, events in new_events.items():
                 for event in events:
                     self._ledgers[stream].apply(event)
                 read[stream] += len(events)
-            streams = [stream for stream, events in new_events.items() if len(events) == EVENTS_AT_ONCE]
+            streams = [stream for stream, events in new_events.items() if len(events) == EVENTS_PER_READ]
         self._refreshed_at |= refreshed_at
         self._snapshots_due |= {
             stream for stream, count in read.items() if count >= snapshot_interval(self._ledgers[stream])
@@ -122,5 +122,5 @@ class StockCache:
     def _renew_snapshots(self) -> None:
         if self._snapshots_due and self._save_snapshots:
             ledgers = {stream: self._ledgers[stream] for stream in self._snapshots_due}
-            self._store.keep({stream: (ledger.stock(), ledger.version) for stream, ledger in ledgers.items()})
+            self._store.save_snapshots({stream: (ledger.stock(), ledger.version) for stream, ledger in ledgers.items()})
             self._snapshots_due.clear()

@@ -21,7 +21,7 @@ COOLDOWN_S = 5.0
 BUFFER_SIZE = 10_000
 
 
-def patiently(send: SendWakeUps, clock: Callable[[], float] = monotonic) -> SendWakeUps:
+def best_effort(send: SendWakeUps, clock: Callable[[], float] = monotonic) -> SendWakeUps:
     """Wrap a sender of (step, order ID) pairs so that broker errors are logged instead of raised.
 
     After a failure, skip sending for `COOLDOWN_S` so that repeated timeouts do not delay processing.
@@ -48,9 +48,9 @@ class WakeUpSender:
     An error raised by `send` stops the thread and is passed to the `fail` callback.
     """
 
-    def __init__(self, send: SendWakeUps, *, room: int = BUFFER_SIZE) -> None:
+    def __init__(self, send: SendWakeUps, *, capacity: int = BUFFER_SIZE) -> None:
         self._send = send
-        self._capacity = room
+        self._capacity = capacity
         self._buffer: deque[tuple[str, str]] = deque()
         self._changed = threading.Condition()
         self._stopping = False

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.ports.store import NO_STREAM, AppendRequest, EventStore, Meta
-from orderwright.application.submission import FieldError, OrderSubmission, content_hash, to_placed, who
+from orderwright.application.submission import FieldError, OrderSubmission, content_hash, customer_identity, to_placed
 from orderwright.application.support.failpoints import reach
 from orderwright.domain import keys
 from orderwright.domain import order as orders
@@ -28,10 +28,10 @@ from orderwright.domain.values import Money
 
 log = structlog.get_logger()
 
-Announce = Callable[[Sequence[tuple[Step, str]]], None]
+SendWakeUps = Callable[[Sequence[tuple[Step, str]]], None]
 
-QUIET_S = 5.0
-KEY_TRUST_S = 5.0
+COOLDOWN_S = 5.0
+KEY_TTL_S = 5.0
 """How long a fetched encryption key may be used. Erasure waits this long before destroying a key."""
 
 
@@ -78,23 +78,23 @@ class Intake:
     def __init__(  # noqa: PLR0913 - most arguments are optional
         self,
         store: EventStore,
-        announce: Announce,
+        send_wakeups: SendWakeUps,
         policy: Policy | None = None,
         *,
-        safe: KeyStore | None = None,
+        key_store: KeyStore | None = None,
         actor: str = "intake",
         clock: Callable[[], float] = monotonic,
         is_open: Callable[[], bool] = lambda: True,
-        insist_on_payable: Callable[[Money, str], object] = lambda _amount, _token: None,
+        check_payable: Callable[[Money, str], object] = lambda _amount, _token: None,
         before_storing: Callable[[], object] = lambda: None,
     ) -> None:
         self._store = store
         self._is_open = is_open
-        self._check_payable = insist_on_payable
+        self._check_payable = check_payable
         self._before_storing = before_storing
-        self._send_wake_ups = announce
+        self._send_wakeups = send_wakeups
         self._policy = policy or Policy()
-        self._key_store = safe
+        self._key_store = key_store
         self._actor = actor
         self._clock = clock
         self._cooldown_until = float("-inf")
@@ -140,7 +140,9 @@ class Intake:
         """Build the `OrderPlaced` events, encrypting personal data with keys that are already committed."""
         now = self._store.now()
         customer_keys = (
-            [None] * len(batch) if self._key_store is None else self._key_store.keys_of([who(order) for order in batch])
+            [None] * len(batch)
+            if self._key_store is None
+            else self._key_store.get_or_create_keys([customer_identity(order) for order in batch])
         )
         optional_emails = self._policy.letters
         return [to_placed(order, now, key, optional_emails) for order, key in zip(batch, customer_keys, strict=True)]
@@ -149,7 +151,7 @@ class Intake:
         """Append the events and return the newly created orders by ID."""
         requests = [self._append_request(event) for event in placed]
         self._before_storing()
-        if self._clock() - keys_fetched_at > KEY_TRUST_S:
+        if self._clock() - keys_fetched_at > KEY_TTL_S:
             raise StoreUnavailable("the cached encryption keys expired before the orders were stored; try again")
         reach("before_accept")
         results = self._store.append(requests)
@@ -220,9 +222,9 @@ class Intake:
         if not steps or self._clock() < self._cooldown_until:
             return
         try:
-            self._send_wake_ups(steps)
+            self._send_wakeups(steps)
         except Exception as error:  # noqa: BLE001 - the orders are already committed
-            self._cooldown_until = self._clock() + QUIET_S
+            self._cooldown_until = self._clock() + COOLDOWN_S
             log.warning(
                 "orders accepted, but wake-ups failed; the relay will retry", orders=len(steps), reason=str(error)
             )

@@ -40,7 +40,7 @@ OpenIntake = Callable[[Callable[[], None]], AbstractContextManager[Acceptor]]
 """A factory for an intake that calls the given function before each append."""
 
 
-def how_many() -> int:
+def process_count() -> int:
     """Return the number of child processes to use, or 0 if forking is unsafe or there is only one CPU."""
     if sys.platform != "linux" or threading.active_count() > 1:
         return 0
@@ -151,7 +151,7 @@ class ProcessPool:
                 return future.result(timeout=POLL_INTERVAL_S)
 
 
-def submit_side_by_side(
+def submit_parallel(
     source: Source,
     pool: ProcessPool,
     *,

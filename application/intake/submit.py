@@ -14,7 +14,7 @@ from typing import Protocol, cast
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Outcome
 from orderwright.application.intake.prefetch import Prefetcher
 from orderwright.application.intake.sources import number_lines
-from orderwright.application.intake.submit_report import RefusedLine, SubmitReport, Tally, Writer
+from orderwright.application.intake.submit_report import RejectedLine, SubmitReport, Tally, Writer
 from orderwright.application.submission import MAX_BYTES, FieldError, OrderSubmission, Refusal, parse_order
 from orderwright.application.support.backoff import Backoff
 from orderwright.application.support.json_documents import EndlessLineError, NumberedLine, read_documents
@@ -50,7 +50,7 @@ class SubmitSettings:
 
     batch: int = 500
     rate: float | None = None
-    patience_s: float = 30.0
+    retry_timeout_s: float = 30.0
     encoding: str | None = None
 
 
@@ -59,7 +59,7 @@ class _Parsed:
     """The valid orders and rejected lines of one batch."""
 
     orders: list[tuple[int, OrderSubmission]]
-    refused: list[RefusedLine]
+    refused: list[RejectedLine]
     size: int
 
 
@@ -127,7 +127,7 @@ class _Submitter:
         tally.read += len(parsed.orders) + len(parsed.refused)
         tally.bytes_read += parsed.size
         for refused in parsed.refused:
-            tally.refuse(refused)
+            tally.reject(refused)
         if parsed.orders:
             self._throttle(len(parsed.orders))
             self._count(parsed.orders, self._accept([order for _, order in parsed.orders]))
@@ -135,7 +135,7 @@ class _Submitter:
     def _accept(self, orders: Sequence[OrderSubmission]) -> Sequence[Outcome]:
         """Store the orders. If the database stays unavailable, record the reason and return no outcomes."""
         self._tally.unknown += len(orders)
-        backoff = Backoff(within_s=self._settings.patience_s)
+        backoff = Backoff(within_s=self._settings.retry_timeout_s)
         while True:
             try:
                 outcomes = self._intake.accept(orders)
@@ -143,10 +143,10 @@ class _Submitter:
                 self._tally.stopped, self._tally.unreachable = error.reason, True
                 return ()
             except StoreUnavailable as error:
-                if backoff.is_over():
+                if backoff.is_expired():
                     self._tally.stopped, self._tally.unreachable = error.reason, True
                     return ()
-                if self._stop.wait(backoff.next_pause()):
+                if self._stop.wait(backoff.next_delay()):
                     return ()
             else:
                 self._tally.unknown -= len(orders)
@@ -160,8 +160,8 @@ class _Submitter:
                 case AlreadyKnown():
                     self._tally.already_known += 1
                 case _:
-                    refused = RefusedLine(line=number, order_id=outcome.order_id, errors=outcome.errors)
-                    self._tally.refuse(refused, is_known=outcome.is_known)
+                    refused = RejectedLine(line=number, order_id=outcome.order_id, errors=outcome.errors)
+                    self._tally.reject(refused, is_known=outcome.is_known)
 
     def _throttle(self, orders: int) -> None:
         if self._settings.rate is None:
@@ -194,7 +194,7 @@ def _parse_batch(lines: Sequence[NumberedLine]) -> _Parsed:
     parsed = _Parsed([], [], sum(len(line.raw or b"") + 1 for line in lines))
     for line in lines:
         if line.raw is None:
-            parsed.refused.append(RefusedLine(line=line.number, order_id=None, errors=_TOO_LONG))
+            parsed.refused.append(RejectedLine(line=line.number, order_id=None, errors=_TOO_LONG))
         elif not line.raw.isspace() and line.raw:
             _parse_line(parsed, line.number, line.raw)
     return parsed
@@ -204,4 +204,4 @@ def _parse_line(parsed: _Parsed, number: int, raw: bytes) -> None:
     try:
         parsed.orders.append((number, parse_order(raw)))
     except Refusal as refusal:
-        parsed.refused.append(RefusedLine(line=number, order_id=refusal.order_id, errors=refusal.errors))
+        parsed.refused.append(RejectedLine(line=number, order_id=refusal.order_id, errors=refusal.errors))

@@ -9,11 +9,11 @@ from orderwright.application.submission import FieldError
 
 OK, FAILED, PARTIAL, UNREACHABLE, INTERRUPTED = 0, 1, 4, 5, 130
 
-KEPT_REFUSALS = 10
+MAX_REPORTED_REJECTIONS = 10
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class RefusedLine:
+class RejectedLine:
     """A rejected input line. Contains none of the line's content except the order ID."""
 
     line: int
@@ -41,8 +41,8 @@ class SubmitReport:
     refused: int = 0
     unknown: int = 0
     bytes_read: int = 0
-    first_differing: tuple[RefusedLine, ...] = ()
-    first_refused: tuple[RefusedLine, ...] = ()
+    first_differing: tuple[RejectedLine, ...] = ()
+    first_refused: tuple[RejectedLine, ...] = ()
     stopped: str | None = None
     unreachable: bool = False
     interrupted: bool = False
@@ -66,19 +66,19 @@ class Tally:
     refused: int = 0
     unknown: int = 0
     bytes_read: int = 0
-    first_differing: list[RefusedLine] = field(default_factory=list)
-    first_refused: list[RefusedLine] = field(default_factory=list)
+    first_differing: list[RejectedLine] = field(default_factory=list)
+    first_refused: list[RejectedLine] = field(default_factory=list)
     stopped: str | None = None
     unreachable: bool = False
     interrupted: bool = False
 
-    def refuse(self, refused: RefusedLine, *, is_known: bool = False) -> None:
+    def reject(self, refused: RejectedLine, *, is_known: bool = False) -> None:
         if is_known:
             self.differing += 1
         else:
             self.refused += 1
         first = self.first_differing if is_known else self.first_refused
-        if len(first) < KEPT_REFUSALS:
+        if len(first) < MAX_REPORTED_REJECTIONS:
             first.append(refused)
         if self.rejects is not None:
             self.rejects.write(refused.to_json())
@@ -92,8 +92,8 @@ class Tally:
         self.refused += part.refused
         self.unknown += part.unknown
         self.bytes_read += part.bytes_read
-        self.first_differing = [*self.first_differing, *part.first_differing][:KEPT_REFUSALS]
-        self.first_refused = [*self.first_refused, *part.first_refused][:KEPT_REFUSALS]
+        self.first_differing = [*self.first_differing, *part.first_differing][:MAX_REPORTED_REJECTIONS]
+        self.first_refused = [*self.first_refused, *part.first_refused][:MAX_REPORTED_REJECTIONS]
         self.stopped, self.unreachable = part.stopped, part.unreachable
 
     def report(self) -> SubmitReport:

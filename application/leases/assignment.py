@@ -15,11 +15,11 @@ from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Move:
+class RebalancePlan:
     """The partitions that a member should release and acquire."""
 
-    give_up: list[str]
-    take: list[str]
+    release: list[str]
+    acquire: list[str]
 
 
 def quota(names: int, members: int, rank: int) -> int:
@@ -27,18 +27,24 @@ def quota(names: int, members: int, rank: int) -> int:
     return names // members + (rank < names % members)
 
 
-def deal(*, names: Collection[str], mine: AbstractSet[str], free: Collection[str], rank: int, members: int) -> Move:
+def plan_rebalance(
+    *, names: Collection[str], mine: AbstractSet[str], free: Collection[str], rank: int, members: int
+) -> RebalancePlan:
     """Compute one member's changes. It may still own partitions that no longer exist; those are released."""
     owned = mine & set(names)
     target = quota(len(names), members, rank)
-    count_by_number = Counter(map(number_of, owned))
-    kept = sorted(owned, key=lambda name: (-count_by_number[number_of(name)], number_of(name), name))[:target]
-    kept_numbers = {number_of(name) for name in kept}
-    candidates = sorted(free, key=lambda name: (number_of(name) not in kept_numbers, number_of(name), name))
-    return Move(give_up=sorted(mine - set(kept)), take=candidates[: target - len(kept)])
+    count_by_number = Counter(map(partition_number, owned))
+    kept = sorted(owned, key=lambda name: (-count_by_number[partition_number(name)], partition_number(name), name))[
+        :target
+    ]
+    kept_numbers = {partition_number(name) for name in kept}
+    candidates = sorted(
+        free, key=lambda name: (partition_number(name) not in kept_numbers, partition_number(name), name)
+    )
+    return RebalancePlan(release=sorted(mine - set(kept)), acquire=candidates[: target - len(kept)])
 
 
-def number_of(name: str) -> int:
+def partition_number(name: str) -> int:
     """Return the partition number in a name, or -1 if it has none."""
     number = name.rpartition("/")[2]
     return int(number) if number.isdecimal() else -1

@@ -15,10 +15,10 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 
 import structlog
 
-from orderwright.application.leases.assignment import deal
-from orderwright.application.leases.manager import Lease, Leases
+from orderwright.application.leases.assignment import plan_rebalance
+from orderwright.application.leases.manager import Lease, LeaseManager
 from orderwright.application.ports.leases import Grant
-from orderwright.application.support.randomness import chance
+from orderwright.application.support.randomness import default_rng
 from orderwright.domain.errors import StoreUnavailable
 
 log = structlog.get_logger()
@@ -34,18 +34,18 @@ class PartitionBalancer:
 
     def __init__(
         self,
-        leases: Leases,
+        leases: LeaseManager,
         role: str,
         names: Callable[[], Sequence[str]],
         *,
-        look_every_s: float = REBALANCE_INTERVAL_S,
-        patience_s: float = TAKEOVER_AFTER_S,
+        rebalance_interval_s: float = REBALANCE_INTERVAL_S,
+        takeover_after_s: float = TAKEOVER_AFTER_S,
     ) -> None:
         self._leases = leases
         self._role = role
         self._names = names
-        self._rebalance_interval_s = look_every_s
-        self._takeover_after_s = patience_s
+        self._rebalance_interval_s = rebalance_interval_s
+        self._takeover_after_s = takeover_after_s
         self._next_poll_at = float("-inf")
         self._member: tuple[int, Lease] | None = None
         self._members: Sequence[int] = ()
@@ -59,9 +59,9 @@ class PartitionBalancer:
 
         Raises `StoreUnavailable` if it owns none and the lease store is unavailable.
         """
-        self._held = {name: lease for name, lease in self._held.items() if not lease.is_over()}
+        self._held = {name: lease for name, lease in self._held.items() if not lease.has_ended()}
         if time.monotonic() >= self._next_poll_at:
-            self._next_poll_at = time.monotonic() + self._rebalance_interval_s * chance.uniform(0.5, 1.0)
+            self._next_poll_at = time.monotonic() + self._rebalance_interval_s * default_rng.uniform(0.5, 1.0)
             try:
                 self._rebalance()
             except StoreUnavailable:
@@ -75,7 +75,7 @@ class PartitionBalancer:
             if (lease := self._held.pop(name, None)) is not None:
                 self._leases.release(lease)
 
-    def look_soon(self) -> None:
+    def request_rebalance(self) -> None:
         """Rebalance on the next call to `held`, without waiting for the interval."""
         self._next_poll_at = float("-inf")
 
@@ -93,9 +93,9 @@ class PartitionBalancer:
             name: until for name, until in self._taken_over.items() if name in names and name in self._held
         }
         owned = self._held.keys() - self._taken_over.keys()
-        move = deal(names=names, mine=owned, free=free, rank=rank, members=len(self._members))
-        self.drop(move.give_up)
-        self._acquire_many(move.take)
+        move = plan_rebalance(names=names, mine=owned, free=free, rank=rank, members=len(self._members))
+        self.drop(move.release)
+        self._acquire_many(move.acquire)
         self._take_over_unowned([name for name in free if name not in self._held])
         self._log_standby()
 
@@ -103,7 +103,7 @@ class PartitionBalancer:
         """Return this process's rank among the members, joining first if necessary."""
         prefix = f"{self._role}-member:"
         numbers = {int(name.removeprefix(prefix)) for name in taken if name.startswith(prefix)}
-        if self._member is None or self._member[1].is_over():
+        if self._member is None or self._member[1].has_ended():
             self._member = self._join(prefix, numbers)
         members = sorted(numbers | {self._member[0]})
         if members != self._members:
@@ -122,7 +122,7 @@ class PartitionBalancer:
         for name in names:
             self._acquire(name)
             if time.monotonic() > until:
-                self.look_soon()
+                self.request_rebalance()
                 return
 
     def _acquire(self, name: str) -> bool:

@@ -28,9 +28,9 @@ from typing import Any
 
 import structlog
 
-from orderwright.application.ports.leases import Grant, LeaseLost, LeaseTable, LeaseTaken
-from orderwright.application.ports.store import Holder
-from orderwright.application.support.randomness import chance
+from orderwright.application.ports.leases import Grant, LeaseLost, LeaseStore, LeaseTaken
+from orderwright.application.ports.store import LeaseOwner
+from orderwright.application.support.randomness import default_rng
 from orderwright.domain.errors import StoreUnavailable
 
 log = structlog.get_logger()
@@ -40,7 +40,7 @@ TRUSTED_FRACTION = 0.9
 _CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 
 
-def steady() -> float:
+def boot_clock() -> float:
     """Return monotonic seconds, including time spent in system suspend where the platform supports it."""
     return time.clock_gettime(_CLOCK)
 
@@ -49,7 +49,7 @@ class Lease:
     """A lease that this process holds or used to hold."""
 
     def __init__(
-        self, grant: Grant, table: LeaseTable, clock: Callable[[], float], on_lost: Callable[[], object]
+        self, grant: Grant, table: LeaseStore, clock: Callable[[], float], on_lost: Callable[[], object]
     ) -> None:
         self.grant = grant
         self.name = grant.name
@@ -64,7 +64,7 @@ class Lease:
         """Return whether the lease is still valid according to the local clock."""
         return not self._ended and self._clock() < self._trusted_until
 
-    def is_over(self) -> bool:
+    def has_ended(self) -> bool:
         """Return whether the lease was released or lost. If not, a late renewal can make it trusted again."""
         return self._ended
 
@@ -85,7 +85,7 @@ class Lease:
         """Mark the lease as released."""
         self._ended = True
 
-    def lose(self) -> None:
+    def mark_lost(self) -> None:
         """Mark the lease as lost and call `on_lost` once."""
         if not self._ended:
             self._ended = True
@@ -93,23 +93,23 @@ class Lease:
             self._on_lost()
 
 
-class Leases:
+class LeaseManager:
     """Manager for the leases of one process. Thread-safe; `close` releases them all."""
 
     def __init__(
         self,
-        table: LeaseTable,
+        table: LeaseStore,
         name: str,
         time: timedelta = timedelta(seconds=10),
         *,
-        clock: Callable[[], float] = steady,
+        clock: Callable[[], float] = boot_clock,
     ) -> None:
         self.table = table
         self.time = time
         self._name = name
         self._clock = clock
         self._lock = threading.RLock()
-        self._holder: Holder | None = None
+        self._holder: LeaseOwner | None = None
         self._held: dict[int, Lease] = {}
         self._lost: list[tuple[float, Lease]] = []
         self._renewed_at = float("-inf")
@@ -140,7 +140,7 @@ class Leases:
         """Acquire a lease, or return None if it is taken. The caller must `release` it. Raises `StoreUnavailable`."""
         holder = self._ensure_registered()
         requested_at = self._clock()
-        grant = self.table.take(name, holder, self.time, outside=outside)
+        grant = self.table.acquire(name, holder, self.time, outside=outside)
         if grant is None:
             return None
         lease = Lease(grant, self.table, self._clock, on_lost)
@@ -174,7 +174,7 @@ class Leases:
             lease.end()
         if holder is not None:
             with suppress(StoreUnavailable):
-                self.table.leave(holder)
+                self.table.unregister(holder)
         if self._thread is not None and self._thread is not threading.current_thread():
             self._thread.join(1.0)
 
@@ -192,21 +192,21 @@ class Leases:
             except StoreUnavailable as error:
                 problem = error
             remaining_s = deadline - time.monotonic()
-            if remaining_s <= 0 or self._stop.wait(min(remaining_s, POLL_INTERVAL_S * chance.uniform(0.5, 1.0))):
+            if remaining_s <= 0 or self._stop.wait(min(remaining_s, POLL_INTERVAL_S * default_rng.uniform(0.5, 1.0))):
                 raise problem
 
-    def _ensure_registered(self) -> Holder:
+    def _ensure_registered(self) -> LeaseOwner:
         """Return this process's lease owner registration, registering again if it was lost."""
         if self._stop.is_set():
             raise StoreUnavailable("cannot acquire a lease: the lease manager is closed")
         with self._lock:
-            if self._holder is not None and not self.table.is_lit(self._holder):
+            if self._holder is not None and not self.table.is_connected(self._holder):
                 self._renew(self._holder)  # the server may have sent a notice without disconnecting
-            if self._holder is not None and not self.table.is_lit(self._holder):
+            if self._holder is not None and not self.table.is_connected(self._holder):
                 self._lose_all()
             if self._holder is None:
                 requested_at = self._clock()
-                self._holder = self.table.enter(self._name, self.time)
+                self._holder = self.table.register(self._name, self.time)
                 self._renewed_at = requested_at
             if self._thread is None:
                 self._thread = threading.Thread(target=self._renewal_loop, name="leases", daemon=True)
@@ -219,7 +219,7 @@ class Leases:
             holder = self._holder
             if holder is None:
                 continue
-            if self._clock() - self._renewed_at >= renew_interval_s or not self.table.is_lit(holder):
+            if self._clock() - self._renewed_at >= renew_interval_s or not self.table.is_connected(holder):
                 try:
                     self._renew(holder)
                 except Exception:  # the renewal thread must survive any error
@@ -227,7 +227,7 @@ class Leases:
             self._lose_untrusted()
             self._release_lost()
 
-    def _renew(self, holder: Holder) -> None:
+    def _renew(self, holder: LeaseOwner) -> None:
         """Renew all leases. A lease acquired during the request is not lost just because the response omits it."""
         before = list(self._held.values())
         requested_at = self._clock()
@@ -263,12 +263,12 @@ class Leases:
         for lease in list(self._held.values()):
             self._lose(lease)
         if holder is not None:
-            self.table.forget(holder)
+            self.table.abandon(holder)
 
     def _lose(self, lease: Lease) -> None:
         if self._held.pop(lease.epoch, None) is not None:
             self._lost.append((self._clock() + self.time.total_seconds(), lease))
-            lease.lose()
+            lease.mark_lost()
 
     def _release_lost(self) -> None:
         """Release leases lost at least one lease duration ago. If the store is unavailable, retry later."""

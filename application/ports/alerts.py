@@ -7,7 +7,7 @@ from typing import Any, Protocol
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Waiting:
+class StageBacklog:
     """Open orders in one stage. `since` is the last activity of the order that has waited longest."""
 
     stage: str
@@ -24,7 +24,7 @@ class DailyStats:
     cancelled: int
     captured: Mapping[str, int]
     refunded: Mapping[str, int]
-    waiting: Sequence[Waiting]
+    waiting: Sequence[StageBacklog]
 
 
 class AlertMailer(Protocol):
@@ -44,6 +44,6 @@ class AlertStateStore(Protocol):
 class AlertChannel(Protocol):
     """The alert worker's adapters. Each connects on use, because the worker must start while the database is down."""
 
-    def mail(self) -> AlertMailer: ...
-    def notes(self) -> AlertStateStore: ...
-    def day(self, since: datetime, until: datetime) -> DailyStats: ...
+    def mailer(self) -> AlertMailer: ...
+    def state_store(self) -> AlertStateStore: ...
+    def daily_stats(self, since: datetime, until: datetime) -> DailyStats: ...

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Protocol
 
-SLEEP_S = 5.0  # maximum sleep, because a notification can be lost
+MAX_SLEEP_S = 5.0  # maximum sleep, because a notification can be lost
 
 
 class AppendListener(Protocol):
@@ -13,7 +13,7 @@ class AppendListener(Protocol):
         """Call `on_append` from the listener's thread whenever an idle period ends."""
         ...
 
-    def is_quiet(self) -> bool:
+    def can_sleep(self) -> bool:
         """Return True if a caller that finds no work may sleep, because the next append will wake it."""
         ...
 
@@ -28,7 +28,7 @@ class NullAppendListener:
     def listen(self, on_append: Callable[[], None]) -> None:
         """Ignore the callback."""
 
-    def is_quiet(self) -> bool:
+    def can_sleep(self) -> bool:
         return False
 
     def close(self) -> None:

@@ -13,12 +13,12 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Protocol
 
-from orderwright.application.ports.messaging import LONGEST_BODY
+from orderwright.application.ports.messaging import MAX_BODY_BYTES
 from orderwright.application.ports.store import Transaction
 from orderwright.domain import personal
 from orderwright.domain.process.runs import DeadLetter, RunKey
 
-BODY_LIMIT = LONGEST_BODY
+BODY_LIMIT = MAX_BODY_BYTES
 """Maximum stored body size. Any message that a queue accepts is stored in full."""
 UNREADABLE_LIMIT = 64 * 1024
 """Undecodable messages are truncated to this many bytes."""
@@ -75,7 +75,7 @@ class DeadLetterRecord:
         return "message" if self.run is None else "run"
 
     @property
-    def place(self) -> str:
+    def location(self) -> str:
         """The step or queue where the failure occurred."""
         return self.origin if self.run is None else self.run.step.value
 
@@ -85,13 +85,13 @@ class DeadLetterRecord:
         return bool(self.owner) and self.body is None
 
     @property
-    def is_whole(self) -> bool:
+    def has_full_body(self) -> bool:
         """Whether the body was stored without truncation."""
         return self.body is not None and len(self.body) == self.size
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Message:
+class RejectedMessage:
     """A rejected message to store. `copy_id` identifies the broker's copy, so a redelivery is counted once."""
 
     reason: str
@@ -105,7 +105,7 @@ class Message:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Group:
+class DeadLetterGroup:
     """Dead letters with the same cause. `example` is the failure reason of the newest one."""
 
     group: str
@@ -118,7 +118,7 @@ class Group:
 
 
 @dataclass(frozen=True, slots=True)
-class Term:
+class FilterTerm:
     """A filter condition: `field` equals one of `values`, or contains one if `within` is set.
 
     `negated` inverts the result.
@@ -137,7 +137,7 @@ class Filter:
     Fields: id, kind, state, step, order, reason, cause, group, queue, since, until.
     """
 
-    terms: tuple[Term, ...] = ()
+    terms: tuple[FilterTerm, ...] = ()
 
 
 def dead_letter(letter: DeadLetterRecord) -> DeadLetter:
@@ -164,7 +164,7 @@ def matches(criteria: Filter, letter: DeadLetterRecord) -> bool:
     return all(_term_matches(term, letter) for term in criteria.terms)
 
 
-def _term_matches(term: Term, letter: DeadLetterRecord) -> bool:
+def _term_matches(term: FilterTerm, letter: DeadLetterRecord) -> bool:
     if term.field in {"since", "until"}:
         return (letter.died_at >= term.values[0]) is (term.field == "since")  # type: ignore[operator] # a time
     value = _FIELD_GETTERS[term.field](letter)
@@ -189,7 +189,7 @@ _FIELD_GETTERS: Mapping[str, Callable[[DeadLetterRecord], object]] = {
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Note:
+class Resolution:
     """An operator's action on a dead letter: the new state, the operator and the reason."""
 
     letter_id: int
@@ -198,10 +198,10 @@ class Note:
     reason: personal.Note
 
 
-class Letters(Protocol):
+class DeadLetterStore(Protocol):
     """Dead-letter storage, used by the dead-letter consumer and by operator commands."""
 
-    def keep(self, message: Message) -> int:
+    def add(self, message: RejectedMessage) -> int:
         """Store a message, or increment its failure count if it exists, and return the dead letter's ID.
 
         Raises `Poison` if the database cannot store the headers.
@@ -219,7 +219,7 @@ class Letters(Protocol):
 
     def count(self, criteria: Filter) -> int: ...
 
-    def groups(self, criteria: Filter, *, limit: int = 100) -> Sequence[Group]:
+    def groups(self, criteria: Filter, *, limit: int = 100) -> Sequence[DeadLetterGroup]:
         """Group the matching dead letters by cause, largest group first."""
         ...
 
@@ -227,23 +227,23 @@ class Letters(Protocol):
         """Return dead letters with bodies and headers. Unknown IDs are skipped."""
         ...
 
-    def deciding(self) -> AbstractContextManager["Decision"]:
+    def transaction(self) -> AbstractContextManager["DeadLetterTransaction"]:
         """Open a transaction that changes dead letters and events together. It rolls back if the block raises."""
         ...
 
 
-class Decision(Transaction, Protocol):
+class DeadLetterTransaction(Transaction, Protocol):
     """A transaction on dead letters and events.
 
     Lock consistency keys before dead letters. Workers lock in that order, and the opposite order could deadlock.
     """
 
-    def take(self, ids: Sequence[int]) -> Mapping[int, DeadLetterRecord]:
+    def get_for_update(self, ids: Sequence[int]) -> Mapping[int, DeadLetterRecord]:
         """Lock dead letters until the transaction ends and return them without bodies."""
         ...
 
-    def note(self, notes: Sequence[Note]) -> None: ...
+    def resolve(self, notes: Sequence[Resolution]) -> None: ...
 
-    def copy(self, original: DeadLetterRecord, body: bytes, sha256: str, note: Note) -> int:
+    def copy(self, original: DeadLetterRecord, body: bytes, sha256: str, note: Resolution) -> int:
         """Add an open dead letter with an edited body, linked to the original, and return its ID."""
         ...

@@ -9,7 +9,7 @@ from orderwright.domain.process.runs import RunKey, Step
 PoolerStatus = Literal["none", "passed by", "in the way"]
 
 
-class Server(NamedTuple):
+class ServerInfo(NamedTuple):
     """The server and the settings that decide whether a commit survives a crash."""
 
     version: str
@@ -25,7 +25,7 @@ class Server(NamedTuple):
         return {name: getattr(self, name) for name in ("fsync", "synchronous_commit", "full_page_writes")}
 
 
-class Work(NamedTuple):
+class JobCounts(NamedTuple):
     """Job queue counts. `orphans` are running jobs whose worker is gone."""
 
     due: int
@@ -36,7 +36,7 @@ class Work(NamedTuple):
     oldest_due_s: float
 
 
-class Unplanned(NamedTuple):
+class PlanningBacklog(NamedTuple):
     """Orders that are ready for fulfillment planning.
 
     `planned_s` is the age of the newest plan, or None if there is no recent one. `held` counts the orders claimed by
@@ -52,7 +52,7 @@ class Unplanned(NamedTuple):
     long: list[str]
 
 
-class Strain(NamedTuple):
+class ServerLoad(NamedTuple):
     """Server load: open transactions, connections and the fill level of the notification queue."""
 
     prepared: int
@@ -64,7 +64,7 @@ class Strain(NamedTuple):
     notify_queue: float
 
 
-class HeldMoney(NamedTuple):
+class OpenAuthorization(NamedTuple):
     """An unreleased payment authorization that expires at `until`. `refused` means the gateway rejected the void."""
 
     order_id: str
@@ -72,12 +72,12 @@ class HeldMoney(NamedTuple):
     refused: bool
 
 
-class Checked(NamedTuple):
+class ServiceHealth(NamedTuple):
     """The health of a separately configured service. `trouble` is the error, or empty if the service works."""
 
     name: str
     choice: str
-    trouble: str = ""
+    error: str = ""
     remark: str = ""
 
 
@@ -94,19 +94,19 @@ class BrokerStatus(Protocol):
 class ServerDiagnosis(Protocol):
     """The configuration and load of the database server."""
 
-    def server(self) -> Server: ...
-    def strain(self) -> Strain: ...
+    def server(self) -> ServerInfo: ...
+    def server_load(self) -> ServerLoad: ...
     def pgmq(self) -> str: ...
     def older_processes(self) -> list[str]: ...
     def is_append_only(self) -> bool: ...
-    def unbound(self) -> dict[str, list[str]]: ...
+    def overprivileged_roles(self) -> dict[str, list[str]]: ...
 
 
 class JobDiagnosis(Protocol):
     """The job queue and its workers."""
 
-    def work(self, *, resting: Iterable[Step] = ()) -> Work: ...
-    def unplanned(self) -> Unplanned: ...
+    def job_counts(self, *, resting: Iterable[Step] = ()) -> JobCounts: ...
+    def unplanned(self) -> PlanningBacklog: ...
     def blocker(self) -> tuple[int, str] | None: ...
     def holder(self, holder: int) -> str: ...
     def processes(self) -> list[str]: ...
@@ -117,11 +117,11 @@ class OrderDiagnosis(Protocol):
     """Searches for orders, parcels and streams that need attention."""
 
     def missing(self, keys: Iterable[RunKey]) -> list[RunKey]: ...
-    def unaccounted(self, limit: int) -> list[str]: ...
+    def orders_without_jobs(self, limit: int) -> list[str]: ...
     def unpaid(self, limit: int) -> list[str]: ...
-    def silent_parcels(self, limit: int, silence_s: float) -> list[tuple[str, int, str]]: ...
+    def stalled_parcels(self, limit: int, silence_s: float) -> list[tuple[str, int, str]]: ...
     def late_picks(self, limit: int) -> list[tuple[str, int, str]]: ...
-    def sent_anyway(self, limit: int, *, newest: int) -> list[tuple[str, int, str]]: ...
-    def held_money(self, limit: int, *, newest: int | None = None) -> list[HeldMoney]: ...
+    def shipped_after_cancellation(self, limit: int, *, newest: int) -> list[tuple[str, int, str]]: ...
+    def open_authorizations(self, limit: int, *, newest: int | None = None) -> list[OpenAuthorization]: ...
     def broken_streams(self) -> list[str]: ...
     def shared_tracking(self) -> dict[str, list[str]]: ...

@@ -16,10 +16,10 @@ class CustomerKey(Protocol):
 
     owner: str
 
-    def seal(self, text: str | bytes) -> Sealed:
+    def encrypt(self, text: str | bytes) -> Sealed:
         """Encrypt text."""
 
-    def seal_person(self, person: Person) -> Sealed:
+    def encrypt_person(self, person: Person) -> Sealed:
         """Encrypt an order's personal data."""
 
     def digest(self, text: str) -> str:
@@ -29,22 +29,22 @@ class CustomerKey(Protocol):
 class Decryptor(Protocol):
     """Decrypts personal data. `unread` is shown in place of unreadable data."""
 
-    unread: str
+    placeholder: str
 
-    def open(self, sealed: Sealed) -> bytes | None:
+    def decrypt(self, sealed: Sealed) -> bytes | None:
         """Decrypt a value. Return None if the customer was erased."""
 
-    def person(self, sealed: Sealed) -> Person | None:
+    def decrypt_person(self, sealed: Sealed) -> Person | None:
         """Decrypt an order's personal data. Return None if the customer was erased."""
 
-    def text(self, note: Note) -> str:
+    def decrypt_note(self, note: Note) -> str:
         """Decrypt a note."""
 
 
 class KeyStore(Decryptor, Protocol):
     """Finds and creates customer keys."""
 
-    def keys_of(self, people: Sequence[CustomerIdentity]) -> Sequence[CustomerKey]:
+    def get_or_create_keys(self, people: Sequence[CustomerIdentity]) -> Sequence[CustomerKey]:
         """Return one key per customer, creating and committing any that are missing."""
 
     def lookup(self, who: CustomerIdentity) -> bytes:
@@ -56,16 +56,16 @@ class KeyStore(Decryptor, Protocol):
     def key(self, owner: str) -> CustomerKey | None:
         """Return a key, or None if the customer was erased."""
 
-    def note(self, owner: str, text: str) -> Note:
+    def encrypt_note(self, owner: str, text: str) -> Note:
         """Encrypt a note. A note about an erased customer is discarded."""
 
-    def names(self, owners: Iterable[str]) -> dict[str, str]:
+    def customer_ids(self, owners: Iterable[str]) -> dict[str, str]:
         """Map pseudonyms to the shop's customer IDs."""
 
     def owners_by_email(self, email: str) -> list[str]:
         """Return the pseudonyms that have used this email address."""
 
 
-def unsealed(person: Person) -> Sealed:
+def wrap_unencrypted(person: Person) -> Sealed:
     """Wrap personal data without encrypting it. An empty owner marks it as plain text."""
     return Sealed(owner="", text=msgspec.json.encode(person).decode())

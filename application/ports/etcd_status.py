@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Member:
+class MemberStatus:
     """The status of one cluster member.
 
     `trouble` is the error if the member did not respond. `leader` is the leader's ID, or empty if unknown. `tells` is
@@ -17,19 +17,19 @@ class Member:
     id: str = ""
     leader: str = ""
     size: int = 0
-    trouble: str = ""
-    tells: bool = True
+    error: str = ""
+    status_visible: bool = True
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Cluster:
+class ClusterStatus:
     """The status of all members listed in the URL.
 
     `disagrees` is the error if no quorum responded. `alarms` is None if the user may not read alarms.
     """
 
-    members: Sequence[Member]
-    disagrees: str = ""
+    members: Sequence[MemberStatus]
+    quorum_error: str = ""
     alarms: Sequence[str] | None = ()
 
 

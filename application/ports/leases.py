@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Protocol
 
-from orderwright.application.ports.store import Holder
+from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import Transient
 
 
@@ -63,22 +63,22 @@ class LeaseRow:
     held: bool
 
 
-class LeaseTable(Protocol):
+class LeaseStore(Protocol):
     """Lease storage. Expiry uses only the store's clock. Any method may raise `StoreUnavailable`."""
 
-    def enter(self, name: str, time: timedelta) -> Holder:
+    def register(self, name: str, time: timedelta) -> LeaseOwner:
         """Register a lease owner, which must renew within `time`."""
         ...
 
-    def take(self, name: str, holder: Holder, time: timedelta, *, outside: bool = False) -> Grant | None:
+    def acquire(self, name: str, holder: LeaseOwner, time: timedelta, *, outside: bool = False) -> Grant | None:
         """Acquire the lease without waiting. Return None if it is not free."""
         ...
 
-    def renew(self, holder: Holder, time: timedelta) -> frozenset[int] | None:
+    def renew(self, holder: LeaseOwner, time: timedelta) -> frozenset[int] | None:
         """Renew the owner's leases and return their fencing tokens, or None if its registration has expired."""
         ...
 
-    def is_lit(self, holder: Holder) -> bool:
+    def is_connected(self, holder: LeaseOwner) -> bool:
         """Return False if the owner's liveness connection is known to be closed. Makes no request."""
         ...
 
@@ -90,11 +90,11 @@ class LeaseTable(Protocol):
         """Release the lease. Return False and change nothing if the grant is no longer valid."""
         ...
 
-    def leave(self, holder: Holder) -> None:
+    def unregister(self, holder: LeaseOwner) -> None:
         """Release all of the owner's leases and unregister it."""
         ...
 
-    def forget(self, holder: Holder) -> None:
+    def abandon(self, holder: LeaseOwner) -> None:
         """Drop the owner locally without updating the store. Other processes detect that it is gone."""
         ...
 

@@ -10,15 +10,15 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 QUEUE_NAME = r"[a-z0-9_]{1,40}"
-OURS = "ow_"
+QUEUE_PREFIX = "ow_"
 """Prefix of all pipeline queue names."""
-REPLIES = "ow_reply_"
+REPLY_QUEUE_PREFIX = "ow_reply_"
 """Prefix of reply queues. Each belongs to one client and is useless without it."""
 DEAD_QUEUE = "ow_dead"
 INTAKE_QUEUE = "ow_orders"
-LONGEST_BODY = 2_621_440
+MAX_BODY_BYTES = 2_621_440
 """Maximum size in bytes of a message, and therefore of an order on any transport: 10,000 lines of 262 bytes."""
-TEMPORARY_REPLIES = f"{REPLIES}tmp_"
+TEMPORARY_REPLY_PREFIX = f"{REPLY_QUEUE_PREFIX}tmp_"
 """Prefix of reply queues that may be deleted a few minutes after their consumer disconnects."""
 
 
@@ -69,7 +69,7 @@ class Inbound:
     correlation_id: str | None = None
     size: int = 0
     deliveries: int = 1
-    settle: Callable[[], None] = field(default=_noop, repr=False, compare=False)
+    ack: Callable[[], None] = field(default=_noop, repr=False, compare=False)
     release: Callable[[], None] = field(default=_noop, repr=False, compare=False)
 
 
@@ -82,7 +82,7 @@ class Publisher(Protocol):
         Missing queues are created, except reply queues, which their consumers create.
         """
 
-    def answer(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
+    def reply(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
         """Send replies to client-named queues without creating any, and return the undeliverable ones.
 
         Raises `BrokerUnavailable`.
@@ -94,7 +94,7 @@ class Publisher(Protocol):
     def drop(self, queue: str) -> None:
         """Delete the queue and its messages, if it exists."""
 
-    def tidy(self) -> int:
+    def delete_abandoned_queues(self) -> int:
         """Delete abandoned temporary reply queues, unless the broker does so itself. Return their number."""
 
     def close(self) -> None: ...
@@ -110,7 +110,7 @@ class Consumer(Protocol):
     def connected(self) -> bool: ...
 
     @property
-    def turned_at(self) -> float: ...
+    def last_loop_at(self) -> float: ...
 
     def start(self, on_message: Callable[[Inbound], None]) -> None:
         """Pass each readable message to `on_message`, one at a time.

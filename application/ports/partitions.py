@@ -10,7 +10,7 @@ from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 from datetime import timedelta
 
-MOST = 64
+MAX_PARTITIONS = 64
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -21,8 +21,8 @@ class PartitionSet:
     """
 
     partitions: int
-    mine: AbstractSet[int]
-    patience: timedelta
+    owned: AbstractSet[int]
+    takeover_after: timedelta
 
 
 def partition_of(key: str, partitions: int) -> int:

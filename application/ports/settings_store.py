@@ -18,7 +18,7 @@ from orderwright.domain.errors import CommandRefused, OrderwrightError
 Value: TypeAlias = "str | int | float | bool | list[Value] | dict[str, Value] | None"
 
 DOCUMENT_LIMIT = 64 * 1024  # bytes of JSON
-WORDS_LIMIT = 500  # characters of who, why or request
+MAX_TEXT_LENGTH = 500  # characters of who, why or request
 
 
 class StaleVersion(OrderwrightError):
@@ -77,11 +77,11 @@ class SettingsStore(Protocol):
         ...
 
 
-def document(values: Mapping[str, Value], *, who: str, why: str, request: str) -> str:
+def serialize_settings(values: Mapping[str, Value], *, who: str, why: str, request: str) -> str:
     """Validate a change and serialize its values. Raises `CommandRefused` unless they survive a JSON round trip."""
     for name, value in (("who", who), ("why", why), ("request", request)):
-        if not value.strip() or len(value) > WORDS_LIMIT or not value.isprintable():
-            raise CommandRefused(f"must be 1 to {WORDS_LIMIT} printable characters", field=name)
+        if not value.strip() or len(value) > MAX_TEXT_LENGTH or not value.isprintable():
+            raise CommandRefused(f"must be 1 to {MAX_TEXT_LENGTH} printable characters", field=name)
     try:
         text = json.dumps(values, allow_nan=False, sort_keys=True, separators=(",", ":"))
     except (TypeError, ValueError, RecursionError) as error:

@@ -12,7 +12,7 @@ from typing import Any, Literal, Protocol
 from msgspec import Struct
 
 from orderwright.application.ports.partitions import PartitionSet
-from orderwright.domain.process.runs import DesiredRun, Run, RunKey, RunRow, Step, StepWork
+from orderwright.domain.process.runs import DesiredRun, Run, RunKey, RunRow, Step, StepQueueStats
 from orderwright.domain.stock import Stock, StockEvent
 
 NO_STREAM = 0
@@ -84,13 +84,13 @@ class AppendRequest(Struct, frozen=True, kw_only=True):
     due_now: Sequence[str] = ()
     revived: Sequence[RunKey] = ()
 
-    def is_idle(self) -> bool:
+    def is_noop(self) -> bool:
         """Return True if the request would change nothing."""
         changes = self.events or self.wanted or self.dropped or self.due_now or self.revived
         return not changes and all(run.state == "running" for run in self.settled)
 
 
-def repeats_among(requests: Sequence[AppendRequest]) -> dict[int, int]:
+def find_duplicates(requests: Sequence[AppendRequest]) -> dict[int, int]:
     """Map the index of each request that duplicates a command in the batch to the index of the first occurrence."""
     first: dict[str, int] = {}
     return {
@@ -116,14 +116,14 @@ class AppendResult(Struct, frozen=True, kw_only=True):
     current: int = 0
 
 
-class Holder(Struct, frozen=True, kw_only=True):
+class LeaseOwner(Struct, frozen=True, kw_only=True):
     """A lease owner. `id` is unique per process start; `epoch` is the fencing token of runs it enqueues for itself."""
 
     id: int
     epoch: int
 
 
-class Reader(Protocol):
+class EventReader(Protocol):
     """Read access to the event store."""
 
     def read(self, streams: Mapping[str, int]) -> Sequence[RecordedEvent]:
@@ -149,7 +149,7 @@ class Reader(Protocol):
         ...
 
 
-class QueryStore(Reader, Protocol):
+class QueryStore(EventReader, Protocol):
     """Read-only access to the events, the job queue and the database clock."""
 
     def now(self) -> datetime: ...
@@ -157,14 +157,14 @@ class QueryStore(Reader, Protocol):
     def runs(self, order_id: str | None = None) -> Sequence[RunRow]:
         """Return the jobs of one order, or of all orders."""
 
-    def by_step(self) -> Sequence[StepWork]:
+    def by_step(self) -> Sequence[StepQueueStats]:
         """Return job counts per step."""
 
 
-class EventStore(Reader, Protocol):
+class EventStore(EventReader, Protocol):
     """Appends events together with the resulting job queue changes."""
 
-    def append(self, requests: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
+    def append(self, requests: Sequence[AppendRequest], *, holder: LeaseOwner | None = None) -> Sequence[AppendResult]:
         """Apply each request atomically and return one result per request, in order.
 
         Raises `StoreUnavailable` if the call failed or its outcome is unknown, and `Poison` if an event cannot be
@@ -184,11 +184,11 @@ class StockStore(Protocol):
         """Return the existing snapshots with their versions, omitting any that do not match the stream's events."""
         ...
 
-    def keep(self, stocks: Mapping[str, tuple[Stock, int]]) -> None:
+    def save_snapshots(self, stocks: Mapping[str, tuple[Stock, int]]) -> None:
         """Save snapshots. Each must be computed from committed events only."""
         ...
 
-    def events(self, after: Mapping[str, int], most: int) -> Mapping[str, Sequence[StockEvent]]:
+    def events(self, after: Mapping[str, int], limit: int) -> Mapping[str, Sequence[StockEvent]]:
         """Return a limited number of events per stream after the given versions. Streams with none are omitted."""
         ...
 
@@ -202,41 +202,43 @@ class Transaction(Protocol):
 
     def read(self, streams: Mapping[str, int]) -> Sequence[RecordedEvent]: ...
 
-    def append(self, requests: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]: ...
+    def append(
+        self, requests: Sequence[AppendRequest], *, holder: LeaseOwner | None = None
+    ) -> Sequence[AppendResult]: ...
 
 
-class WorkList(Protocol):
+class JobQueue(Protocol):
     """The job queue: step runs that are scheduled, due, running or dead-lettered."""
 
-    def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: Holder) -> Sequence[Run]:
+    def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
         """Claim the due runs of these orders. The attempt is counted at claim time."""
         ...
 
-    def claim_due(self, limit: int, steps: Sequence[Step], holder: Holder) -> Sequence[Run]:
+    def claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
         """Claim overdue runs of any order that no worker has picked up."""
         ...
 
-    def claim_oldest(self, limit: int, steps: Sequence[Step], holder: Holder) -> Sequence[Run]:
+    def claim_oldest(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
         """Claim due runs, oldest first, even if a wake-up was recently sent for them."""
         ...
 
-    def claim_suspect(self, steps: Sequence[Step], holder: Holder) -> Run | None:
+    def claim_suspect(self, steps: Sequence[Step], holder: LeaseOwner) -> Run | None:
         """Claim one suspected poison run, whose last two owners both crashed. Other claim methods skip such runs."""
         ...
 
-    def suspects_wait(self, steps: Sequence[Step], patience: timedelta) -> bool:
+    def has_overdue_suspects(self, steps: Sequence[Step], patience: timedelta) -> bool:
         """Return whether a suspected poison run of these steps has been due for the given time."""
         ...
 
-    def forgive(self, steps: Sequence[Step], since: datetime) -> int:
+    def restore_attempts(self, steps: Sequence[Step], since: datetime) -> int:
         """Restore the attempts that these steps lost to an outage since `since`. Return the number of runs."""
         ...
 
-    def overlook(self, steps: Sequence[Step], began: datetime, ended: datetime) -> int:
+    def exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime) -> int:
         """Exclude an outage's duration from the age of failures that preceded it. Return the number of runs."""
         ...
 
-    def wake(
+    def take_due_wakeups(
         self, limit: int, steps: Sequence[Step], *, portion: PartitionSet | None = None
     ) -> Sequence[tuple[Step, str]]:
         """Return (step, order ID) pairs for due, unclaimed runs that need a wake-up, optionally by partition.
@@ -245,7 +247,7 @@ class WorkList(Protocol):
         """
         ...
 
-    def orphans(self, *, thorough: bool = False) -> int:
+    def requeue_orphans(self, *, thorough: bool = False) -> int:
         """Requeue the runs of dead lease owners and return their number.
 
         Each run has its attempt restored and its crash count incremented, and becomes due after a short random delay.
@@ -254,18 +256,18 @@ class WorkList(Protocol):
         """
         ...
 
-    def register(self, name: str, lease: timedelta) -> Holder:
+    def register(self, name: str, lease: timedelta) -> LeaseOwner:
         """Register a lease owner for the duration `lease`."""
         ...
 
-    def renew(self, holder: Holder, lease: timedelta) -> bool:
+    def renew(self, holder: LeaseOwner, lease: timedelta) -> bool:
         """Renew the lease. Return False if it has expired, in which case other workers may own its runs."""
         ...
 
-    def excuse(self, former: Holder) -> int:
+    def clear_false_crashes(self, former: LeaseOwner) -> int:
         """Report that an owner presumed dead is alive: release its runs and undo the crashes counted against them."""
         ...
 
-    def release(self, holder: Holder) -> int:
+    def release(self, holder: LeaseOwner) -> int:
         """Release the owner's runs, restore their attempts and unregister it. Return the number of runs."""
         ...

@@ -12,7 +12,7 @@ from orderwright.domain.values import Money
 
 SERVICES = "services"
 """The `service` of webhooks that use Orderwright's own service protocol."""
-KEY_OF_A_REQUEST = r"^[A-Za-z0-9._%-]+(\+[0-9]{1,9})?:[!-~]+$"
+IDEMPOTENCY_KEY_PATTERN = r"^[A-Za-z0-9._%-]+(\+[0-9]{1,9})?:[!-~]+$"
 """The format of an idempotency key: order ID, optional parcel number, and operation."""
 
 
@@ -52,11 +52,11 @@ class PaymentStatus(Struct, frozen=True, kw_only=True):
     dispute: DisputeStatus | None = None
 
 
-class Tally(NamedTuple):
+class WebhookCounts(NamedTuple):
     """Webhook counts: received (`lately`) and abandoned (`given_up`) in the last day, and overdue (`waiting`)."""
 
-    lately: int
+    received: int
     waiting: int
-    given_up: int
-    trouble: str
+    abandoned: int
+    error: str
     newest: datetime | None

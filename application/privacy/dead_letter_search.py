@@ -3,16 +3,16 @@
 import re
 from collections.abc import Iterator, Sequence
 
-from orderwright.application.ports.dead_letters import DeadLetterRecord, Filter, Letters, Term
+from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterStore, Filter, FilterTerm
 
 BATCH_SIZE = 10
 """Small, because a message can be 2.5 MiB."""
-_MESSAGES = Filter((Term("kind", ("message",)),))
+_MESSAGES = Filter((FilterTerm("kind", ("message",)),))
 _ESCAPED = re.compile(r"\\u([0-9a-fA-F]{4})")
 _MIN_DISTINCTIVE_LENGTH = 4
 
 
-def letters_about(dead_letters: Letters, identifiers: Sequence[str]) -> Iterator[DeadLetterRecord]:
+def dead_letters_mentioning(dead_letters: DeadLetterStore, identifiers: Sequence[str]) -> Iterator[DeadLetterRecord]:
     """Yield the messages whose body or headers contain one of the identifiers as a whole word."""
     if not identifiers:
         return

@@ -44,25 +44,25 @@ class PlaintextEvents(Protocol):
 
     def events(self, noted: Sequence[str], programs: Sequence[str], *, after: int, limit: int) -> Sequence[Any]: ...
     def customers(self, order_ids: Sequence[str]) -> Mapping[str, str]: ...
-    def letters(self, ids: Sequence[int]) -> Mapping[int, str]: ...
-    def seal(self, events: Sequence[Any], customers: Mapping[str, str]) -> None: ...
+    def dead_letter_owners(self, ids: Sequence[int]) -> Mapping[int, str]: ...
+    def replace(self, events: Sequence[Any], customers: Mapping[str, str]) -> None: ...
 
 
 class PlaintextDeadLetters(Protocol):
     """Finds and encrypts unencrypted dead letters."""
 
-    def seal_messages(self, limit: int) -> int: ...
+    def encrypt_messages(self, limit: int) -> int: ...
     def plain_notes(self, *, after: int, limit: int) -> Sequence[Any]: ...
-    def seal_notes(self, notes: Mapping[int, Sealed]) -> None: ...
+    def store_encrypted_notes(self, notes: Mapping[int, Sealed]) -> None: ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LegacyDataEncryptor:
     """Encrypts legacy data in batches. `run` returns the number of dead letters, events and notes encrypted."""
 
-    plain: PlaintextEvents
-    letters: PlaintextDeadLetters
-    safe: KeyStore
+    plaintext: PlaintextEvents
+    dead_letters: PlaintextDeadLetters
+    key_store: KeyStore
     codec: EventCodec
     on_progress: Callable[[int, int], object]
     stopping: Callable[[], bool]
@@ -78,47 +78,53 @@ class LegacyDataEncryptor:
 
     def _encrypt_batches(self) -> Iterator[int]:
         """Yield the size of each batch. Messages come first, because their notes are encrypted with their keys."""
-        while count := self.letters.seal_messages(MESSAGE_BATCH_SIZE):
+        while count := self.dead_letters.encrypt_messages(MESSAGE_BATCH_SIZE):
             yield count
         after = 0
-        while page := self.plain.events(EVENTS_WITH_NOTES, SYSTEM_ACTORS, after=after, limit=BATCH_SIZE):
+        while page := self.plaintext.events(EVENTS_WITH_NOTES, SYSTEM_ACTORS, after=after, limit=BATCH_SIZE):
             after = page[-1].position
             yield self._encrypt_events(page)
         after = 0
-        while notes := self.letters.plain_notes(after=after, limit=BATCH_SIZE):
+        while notes := self.dead_letters.plain_notes(after=after, limit=BATCH_SIZE):
             after = notes[-1].letter_id
             yield self._encrypt_notes(notes)
 
     def _encrypt_notes(self, notes: Sequence[Any]) -> int:
-        customers = self.plain.customers([note.order_id for note in notes if note.order_id])
+        customers = self.plaintext.customers([note.order_id for note in notes if note.order_id])
         owners = {note.letter_id: note.owner or customers.get(note.order_id, "") for note in notes}
-        results = {note.letter_id: self.safe.note(owners[note.letter_id], note.reason) for note in notes}
+        results = {note.letter_id: self.key_store.encrypt_note(owners[note.letter_id], note.reason) for note in notes}
         encrypted = {letter_id: note for letter_id, note in results.items() if isinstance(note, Sealed)}
-        self.letters.seal_notes(encrypted)
+        self.dead_letters.store_encrypted_notes(encrypted)
         return len(encrypted)
 
     def _encrypt_events(self, page: Sequence[Any]) -> int:
         events = {stored.position: self.codec.decode(stored.type, stored.schema, stored.data) for stored in page}
         placed = {event.order_id: event for event in events.values() if isinstance(event, OrderPlaced)}
-        keys = dict(zip(placed, self.safe.keys_of([self._identity(event) for event in placed.values()]), strict=True))
+        keys = dict(
+            zip(
+                placed,
+                self.key_store.get_or_create_keys([self._identity(event) for event in placed.values()]),
+                strict=True,
+            )
+        )
         owners = self._owners(page) | {order_id: key.owner for order_id, key in keys.items()}
         changed = []
         for stored in page:
             event = events[stored.position]
             if isinstance(event, OrderPlaced):
-                event = sealed(event, keys[event.order_id])
+                event = encrypt_order(event, keys[event.order_id])
             elif owner := owners.get(_subject(stored.stream)):
-                event = replace(event, note=self.safe.note(owner, event.note))
+                event = replace(event, note=self.key_store.encrypt_note(owner, event.note))
             else:
                 continue  # the order was never placed
             _, schema, data = self.codec.encode(event)
             changed.append(stored._replace(schema=schema, data=data.decode()))
         if changed:
-            self.plain.seal(changed, {order_id: key.owner for order_id, key in keys.items()})
+            self.plaintext.replace(changed, {order_id: key.owner for order_id, key in keys.items()})
         return len(changed)
 
     def _identity(self, placed: OrderPlaced) -> CustomerIdentity:
-        person = self.safe.person(placed.person)
+        person = self.key_store.decrypt_person(placed.person)
         assert person is not None  # noqa: S101 - plaintext cannot have been erased
         if person.customer_id:
             return CustomerIdentity(customer_id=person.customer_id, email=person.email)
@@ -132,9 +138,10 @@ class LegacyDataEncryptor:
             for name in subjects
             if name.startswith(_DEAD_LETTER_PREFIX)
         }
-        owners = dict(self.plain.customers([name for name in subjects if not name.startswith(_DEAD_LETTER_PREFIX)]))
+        owners = dict(self.plaintext.customers([name for name in subjects if not name.startswith(_DEAD_LETTER_PREFIX)]))
         return owners | {
-            dead_letters[number]: owner for number, owner in self.plain.letters(list(dead_letters)).items()
+            dead_letters[number]: owner
+            for number, owner in self.plaintext.dead_letter_owners(list(dead_letters)).items()
         }
 
 
@@ -146,11 +153,11 @@ def _subject(stream: str) -> str:
     return stream if stream.startswith(_DEAD_LETTER_PREFIX) else stream.partition("-")[2]
 
 
-def sealed(placed: OrderPlaced, key: CustomerKey) -> OrderPlaced:
+def encrypt_order(placed: OrderPlaced, key: CustomerKey) -> OrderPlaced:
     """Return the event with its personal data encrypted."""
     return replace(
         placed,
         customer=key.owner,
-        person=key.seal(placed.person.text),
+        person=key.encrypt(placed.person.text),
         content_hash=key.digest(placed.content_hash),
     )

@@ -21,10 +21,10 @@ from datetime import datetime
 from typing import Protocol
 
 from orderwright.application.dead_letters.decision import Operator
-from orderwright.application.ports.dead_letters import Letters
-from orderwright.application.privacy.dead_letter_search import letters_about
+from orderwright.application.ports.dead_letters import DeadLetterStore
+from orderwright.application.privacy.dead_letter_search import dead_letters_mentioning
 from orderwright.application.privacy.erasure_log import ErasureLog
-from orderwright.application.privacy.key_lookup import Found, Keys
+from orderwright.application.privacy.key_lookup import CustomerMatch, Keys
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.keys import decode_id
 
@@ -52,7 +52,7 @@ class Orders(Protocol):
         ...
 
 
-class ErasableDeadLetters(Letters, Protocol):
+class ErasableDeadLetters(DeadLetterStore, Protocol):
     """A dead-letter store that supports erasure."""
 
     def erase(self, ids: Sequence[int]) -> None:
@@ -78,11 +78,11 @@ class Eraser:
 
     keys: Keys
     orders: Orders
-    letters: ErasableDeadLetters
-    forgotten: ErasureLog
-    person: Operator
+    dead_letters: ErasableDeadLetters
+    erasure_log: ErasureLog
+    operator: Operator
     discard: Callable[[Sequence[int], Operator], object]
-    pause: Callable[[], object]
+    wait_for_key_expiry: Callable[[], object]
 
     def check(self, owners: Sequence[str]) -> int:
         """Return the number of orders of these owners. Raises `CommandRefused` if any is open."""
@@ -92,10 +92,10 @@ class Eraser:
             raise CommandRefused(f"cannot be erased yet: {', '.join(blockers[:MAX_LISTED])}{more}")
         return len(orders)
 
-    def __call__(self, customer: Found) -> ErasureResult:
+    def __call__(self, customer: CustomerMatch) -> ErasureResult:
         """Erase the customer. If this raises `CommandRefused` for an open order, nothing has changed."""
         owners = customer.owners
-        if any(identifier.casefold() in str(self.person.reason).casefold() for identifier in customer.words):
+        if any(identifier.casefold() in str(self.operator.reason).casefold() for identifier in customer.identifiers):
             raise CommandRefused(
                 "must not identify the customer, because it is stored in the erasure log", field="reason"
             )
@@ -103,18 +103,18 @@ class Eraser:
             self.check(owners)
             self.keys.withdraw(owners)
             try:
-                self.pause()
+                self.wait_for_key_expiry()
                 self.check(owners)
             except BaseException:
                 self.keys.reinstate(owners)
                 raise
-        self.forgotten.add(customer, by=self.person.by, reason=str(self.person.reason))
-        records = list(letters_about(self.letters, customer.words))
+        self.erasure_log.add(customer, by=self.operator.by, reason=str(self.operator.reason))
+        records = list(dead_letters_mentioning(self.dead_letters, customer.identifiers))
         open_ids = [record.id for record in records if record.state == "open"]
         if open_ids:
-            self.discard(open_ids, self.person)
+            self.discard(open_ids, self.operator)
         self.keys.destroy([record.owner for record in records])
-        self.letters.erase([record.id for record in records])
+        self.dead_letters.erase([record.id for record in records])
         return ErasureResult(keys=self.keys.destroy(owners), letters=len(records), open_letters=len(open_ids))
 
 

@@ -15,7 +15,7 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import Any, Protocol
 
-from orderwright.application.privacy.key_lookup import Found
+from orderwright.application.privacy.key_lookup import CustomerMatch
 from orderwright.domain.errors import Misconfigured
 
 _OWNER = "forgotten"
@@ -50,7 +50,7 @@ class ErasureLog:
         self._masters = masters
         self._now = now
 
-    def add(self, customer: Found, *, by: str, reason: str) -> None:
+    def add(self, customer: CustomerMatch, *, by: str, reason: str) -> None:
         """Append an erasure and sync it to disk."""
         key = self._key
         line = {
@@ -58,7 +58,7 @@ class ErasureLog:
             "by": by,
             "reason": reason,
             "owners": list(customer.owners),
-            "hashes": [_hash(key, identifier) for identifier in customer.words],
+            "hashes": [_hash(key, identifier) for identifier in customer.identifiers],
         }
         _write(self.path, [line], "a")
 
@@ -74,7 +74,7 @@ class ErasureLog:
             if "at" in line
         ]
 
-    def named(self, identifiers: Sequence[str]) -> frozenset[str]:
+    def hashes_of(self, identifiers: Sequence[str]) -> frozenset[str]:
         """Return the keyed hashes of a customer's identifiers."""
         key = self._key
         return frozenset(_hash(key, identifier) for identifier in identifiers)

@@ -3,13 +3,13 @@
 from dataclasses import dataclass
 from typing import Any
 
-from orderwright.application.ports.dead_letters import Letters
+from orderwright.application.ports.dead_letters import DeadLetterStore
 from orderwright.application.ports.encryption import KeyStore
-from orderwright.application.ports.store import Reader
-from orderwright.application.privacy.dead_letter_search import letters_about
+from orderwright.application.ports.store import EventReader
+from orderwright.application.privacy.dead_letter_search import dead_letters_mentioning
 from orderwright.application.privacy.erasure import Orders
-from orderwright.application.privacy.key_lookup import Found
-from orderwright.application.queries.event_view import shown
+from orderwright.application.privacy.key_lookup import CustomerMatch
+from orderwright.application.queries.event_view import display_data
 from orderwright.domain.keys import decode_id
 
 _INTERNAL_FIELDS = ("content_hash", "payment_token", "token", "customer")
@@ -20,20 +20,20 @@ _INTERNAL_FIELDS = ("content_hash", "payment_token", "token", "customer")
 class Export:
     """Builds a customer's data export."""
 
-    safe: KeyStore
-    store: Reader
+    key_store: KeyStore
+    store: EventReader
     orders: Orders
-    letters: Letters
+    dead_letters: DeadLetterStore
 
-    def document(self, customer: Found) -> dict[str, Any]:
+    def document(self, customer: CustomerMatch) -> dict[str, Any]:
         """Return the decrypted data, ready for JSON serialization. Erased values are marked as such."""
         orders = self.orders.of(customer.owners) if customer.owners else ()
         return {
-            "known_as": list(customer.words),
+            "known_as": list(customer.identifiers),
             "orders": [self._order(order.order_id) for order in orders],
             "messages_that_were_never_orders": [
                 {"at": record.first_died_at, "text": (record.body or b"").decode("utf-8", "backslashreplace")}
-                for record in letters_about(self.letters, customer.words)
+                for record in dead_letters_mentioning(self.dead_letters, customer.identifiers)
             ],
         }
 
@@ -44,7 +44,7 @@ class Export:
                 {
                     "at": recorded.recorded_at,
                     "type": type(recorded.event).__name__,
-                    **_without_internal_fields(shown(recorded.event, self.safe)),
+                    **_without_internal_fields(display_data(recorded.event, self.key_store)),
                 }
                 for recorded in self.store.read_orders([order_id])
             ],

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from orderwright.application.ports.encryption import KeyStore
-from orderwright.application.ports.store import Reader
+from orderwright.application.ports.store import EventReader
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.keys import decode_id
 from orderwright.domain.personal import CustomerIdentity, KeyRow
@@ -36,41 +36,43 @@ class Keys(Protocol):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Found:
+class CustomerMatch:
     """A customer's key owners (pseudonyms) and identifiers: customer IDs, email addresses and guest order IDs."""
 
     owners: tuple[str, ...]
-    words: tuple[str, ...]
+    identifiers: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Finder:
+class CustomerFinder:
     """Looks up a customer's keys. Raises `CommandRefused` if the lookup is ambiguous."""
 
     keys: Keys
-    safe: KeyStore
-    store: Reader
+    key_store: KeyStore
+    store: EventReader
 
-    def customer(self, customer_id: str) -> Found:
+    def customer(self, customer_id: str) -> CustomerMatch:
         """Look up by the shop's customer ID. A customer who appears only in dead letters has no key."""
-        rows = self.keys.of_person(self.safe.lookup(CustomerIdentity(customer_id=customer_id)))
-        return Found(owners=tuple(row.owner for row in rows), words=(customer_id,))
+        rows = self.keys.of_person(self.key_store.lookup(CustomerIdentity(customer_id=customer_id)))
+        return CustomerMatch(owners=tuple(row.owner for row in rows), identifiers=(customer_id,))
 
-    def email(self, address: str) -> Found:
+    def email(self, address: str) -> CustomerMatch:
         """Look up all customers and guests who ordered with this email address."""
-        owners = self.safe.owners_by_email(address)
-        names = self.safe.names(owners)
+        owners = self.key_store.owners_by_email(address)
+        names = self.key_store.customer_ids(owners)
         customer_ids = tuple(name for owner, name in names.items() if name != owner)
         customers = [self.customer(name).owners for name in customer_ids]
-        return Found(owners=tuple(dict.fromkeys([*owners, *sum(customers, ())])), words=(address, *customer_ids))
+        return CustomerMatch(
+            owners=tuple(dict.fromkeys([*owners, *sum(customers, ())])), identifiers=(address, *customer_ids)
+        )
 
-    def guest(self, order_id: str) -> Found:
+    def guest(self, order_id: str) -> CustomerMatch:
         """Look up the guest who placed this order."""
         events = self.store.read({f"order-{order_id}": 0})
         if not events:
             raise CommandRefused(f"there is no order {decode_id(order_id)}")
         owner = events[0].event.customer
-        name = self.safe.names([owner]).get(owner, owner)
+        name = self.key_store.customer_ids([owner]).get(owner, owner)
         if name != owner:
             raise CommandRefused(f"order {decode_id(order_id)} is not a guest order: use the customer ID {name!r}")
-        return Found(owners=(owner,), words=(decode_id(order_id),))
+        return CustomerMatch(owners=(owner,), identifiers=(decode_id(order_id),))

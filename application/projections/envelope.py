@@ -38,7 +38,7 @@ class Undecodable(Poison):
     """Placeholder for an undecodable event. Raised only when a projection needs that event."""
 
 
-class Streams(dict[str, tuple[str, str, int]]):
+class StreamNameCache(dict[str, tuple[str, str, int]]):
     """Cache of stream names parsed into (category, subject, part). Names repeat within a page of events."""
 
     def __missing__(self, stream: str) -> tuple[str, str, int]:
@@ -51,14 +51,14 @@ class Streams(dict[str, tuple[str, str, int]]):
         return parsed
 
 
-def fact(position: int, stream: str, version: int, event: object, at: datetime) -> EventEnvelope:
+def make_envelope(position: int, stream: str, version: int, event: object, at: datetime) -> EventEnvelope:
     """Build an envelope, parsing the stream name."""
-    return EventEnvelope(position, stream, version, type(event), event, at, *Streams()[stream])
+    return EventEnvelope(position, stream, version, type(event), event, at, *StreamNameCache()[stream])
 
 
-def of(recorded: RecordedEvent) -> EventEnvelope:
+def from_recorded(recorded: RecordedEvent) -> EventEnvelope:
     """Build an envelope from a recorded event."""
-    envelope = fact(recorded.position, recorded.stream, recorded.version, recorded.event, recorded.recorded_at)
+    envelope = make_envelope(recorded.position, recorded.stream, recorded.version, recorded.event, recorded.recorded_at)
     if not recorded.meta.audit:
         return envelope
     actor = (recorded.meta.actor or "unknown") if recorded.meta.audit == envelope.kind.__name__ else ""

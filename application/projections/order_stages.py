@@ -60,7 +60,7 @@ class OrderProgress(Protocol):
     parcel_details: list[dict[str, Any]]
 
 
-def fulfillment_axis(row: OrderProgress) -> str:
+def fulfillment_status(row: OrderProgress) -> str:
     """Return the fulfillment status, one of `FULFILLMENTS`."""
     remaining = row.units - row.units_cancelled
     if not remaining:

@@ -10,8 +10,8 @@ from datetime import datetime
 from typing import Any, get_args
 
 from orderwright.application.ports.store import RecordedEvent
-from orderwright.application.projections.envelope import EventEnvelope, of
-from orderwright.application.projections.order_stages import fulfillment_axis, stage_of
+from orderwright.application.projections.envelope import EventEnvelope, from_recorded
+from orderwright.application.projections.order_stages import fulfillment_status, stage_of
 from orderwright.domain import fulfillment as parcels
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
@@ -86,14 +86,14 @@ def project(rows: MutableMapping[str, OrderSummary], envelopes: Iterable[EventEn
     for subject, envelope in last.items():
         row = changed[subject] = rows[subject]
         row.position, row.updated_at, row.last_event = envelope.position, envelope.at, envelope.kind.__name__
-        row.fulfillment = fulfillment_axis(row)
+        row.fulfillment = fulfillment_status(row)
         row.stage = stage_of(row)
     return changed
 
 
 def fold_order(events: Iterable[RecordedEvent]) -> OrderSummary:
     """Build one order's row from all its events."""
-    (row,) = project({}, map(of, events)).values()
+    (row,) = project({}, map(from_recorded, events)).values()
     return row
 
 
@@ -355,5 +355,5 @@ _PARCEL_CHANGES: Mapping[type[Any], Callable[[OrderSummary, int, Any], None]] = 
     **dict.fromkeys(get_args(ParcelMove), _parcel_moved),
     **dict.fromkeys([parcels.UnitsTakenOut, parcels.ShortPicked, parcels.UnitsSplitOff], _units_moved),
 }
-LOOKS_INTO = frozenset[type[Any]]({orders.OrderPlaced, *_CHANGES, *_PARCEL_CHANGES})
-_ONLY_THE_LAST_EVENT = frozenset(get_args(processes.OrderStreamEvent)) - LOOKS_INTO
+DECODED_EVENT_TYPES = frozenset[type[Any]]({orders.OrderPlaced, *_CHANGES, *_PARCEL_CHANGES})
+_ONLY_THE_LAST_EVENT = frozenset(get_args(processes.OrderStreamEvent)) - DECODED_EVENT_TYPES

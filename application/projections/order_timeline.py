@@ -20,13 +20,13 @@ def project(envelopes: Iterable[EventEnvelope]) -> list[TimelineRow]:
             envelope.stream,
             envelope.version,
             type(envelope.event).__name__,
-            words(envelope.event),
+            summarize(envelope.event),
         )
         for envelope in envelopes
     ]
 
 
-def words(event: object) -> str:
+def summarize(event: object) -> str:
     """Return the event's one-line summary."""
     if not isinstance(event, TimelineEvent):
         raise Poison(f"{type(event).__name__} is not an order event")

@@ -25,7 +25,7 @@ class OrderFilter:
     prefix: str | None = None
     stuck: bool = False
     customers: Sequence[str] | None = None
-    article: str | None = None
+    sku: str | None = None
 
 
 class ListedOrder(NamedTuple):
@@ -147,5 +147,5 @@ class ReadModelRouter(Protocol):
 
     def on_primary(self) -> ReadModels: ...
 
-    def ask(self, question: Callable[[ReadModels], T], *, models: Sequence[str], at_least: int = 0) -> T:
+    def query(self, question: Callable[[ReadModels], T], *, models: Sequence[str], at_least: int = 0) -> T:
         """Run a query, on the replica if it is current, once `models` have reached position `at_least`."""

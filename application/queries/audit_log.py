@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from orderwright.application.breakers.control import BreakerControl
 from orderwright.application.projections.read_models import Decision, ReadModels
-from orderwright.application.settings.editor import SettingsEditor, told
+from orderwright.application.settings.editor import SettingsEditor, format_differences
 from orderwright.domain.keys import decode_id
 
 SETTINGS_LIMIT = 50
@@ -48,7 +48,7 @@ class AuditLogQuery:
             if change.who
         ]
         settings = [
-            ConfigChange(change.at, change.who, told(differences), change.why)
+            ConfigChange(change.at, change.who, format_differences(differences), change.why)
             for change, differences in self.settings.history(min(limit, SETTINGS_LIMIT))
         ]
         return sorted([*breakers, *settings], reverse=True)

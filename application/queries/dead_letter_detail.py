@@ -12,8 +12,8 @@ from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLet
 from orderwright.application.ports.encryption import Decryptor
 from orderwright.application.queries.event_view import REDACTED
 from orderwright.domain.errors import Poison
-from orderwright.domain.process.steps import can_conclude
-from orderwright.domain.process.steps.manual_resolution import refused_refund
+from orderwright.domain.process.steps import can_resolve
+from orderwright.domain.process.steps.manual_resolution import is_rejected_refund
 
 Resolution = Literal["unknown_outcome", "refused_refund"]
 
@@ -46,13 +46,16 @@ class DeadLetterQuery:
 
         `personal_data` applies to the history. `record` is complete, so the caller decides whether to show its body.
         """
-        record = self.manager.letter(letter_id)
-        [retry] = self.manager.foresee([letter_id])
+        record = self.manager.get(letter_id)
+        [retry] = self.manager.dry_run([letter_id])
         events = self.manager.history(record)
         keys = self.keys() if personal_data and events else REDACTED
         history = [
             HistoryEntry(
-                recorded.recorded_at, type(recorded.event).__name__, recorded.event.by, keys.text(recorded.event.note)
+                recorded.recorded_at,
+                type(recorded.event).__name__,
+                recorded.event.by,
+                keys.decrypt_note(recorded.event.note),
             )
             for recorded in events
         ]
@@ -74,6 +77,6 @@ class DeadLetterQuery:
             return None
         if view.order.placed is None:
             return None
-        if refused_refund(view, run):
+        if is_rejected_refund(view, run):
             return "refused_refund"
-        return "unknown_outcome" if can_conclude(view, run) else None
+        return "unknown_outcome" if can_resolve(view, run) else None

@@ -20,15 +20,15 @@ _ENCRYPTED_VALUE_FIELDS = {"owner", "text"}
 class _Redactor:
     """A `Decryptor` that reveals nothing, not even data that was stored unencrypted."""
 
-    unread = SEALED
+    placeholder = SEALED
 
-    def open(self, sealed: Sealed) -> None:
+    def decrypt(self, sealed: Sealed) -> None:
         return None
 
-    def person(self, sealed: Sealed) -> None:
+    def decrypt_person(self, sealed: Sealed) -> None:
         return None
 
-    def text(self, note: Note) -> str:
+    def decrypt_note(self, note: Note) -> str:
         return SEALED
 
 
@@ -37,10 +37,12 @@ REDACTED: Decryptor = _Redactor()
 
 def redacted(event: object) -> dict[str, Any]:
     """Return an event's data without personal data. Notes are hidden too, because they may name a customer."""
-    return {name: SEALED if name == "note" and value else value for name, value in shown(event, REDACTED).items()}
+    return {
+        name: SEALED if name == "note" and value else value for name, value in display_data(event, REDACTED).items()
+    }
 
 
-def shown(event: object, decryptor: Decryptor) -> dict[str, Any]:
+def display_data(event: object, decryptor: Decryptor) -> dict[str, Any]:
     """Return an event's data with personal data decrypted. Erased values become a placeholder."""
     data = to_builtins(event, builtin_types=(datetime,))
     return {name: _display_value(value, name, decryptor) for name, value in data.items()}
@@ -49,9 +51,9 @@ def shown(event: object, decryptor: Decryptor) -> dict[str, Any]:
 def _display_value(data: Any, name: str, decryptor: Decryptor) -> Any:  # noqa: ANN401 - any field value
     match data:
         case dict() if data.keys() == _ENCRYPTED_VALUE_FIELDS:
-            text = decryptor.open(Sealed(**data))
+            text = decryptor.decrypt(Sealed(**data))
             if text is None:
-                return decryptor.unread
+                return decryptor.placeholder
             return orjson.loads(text) if name == "person" else text.decode()
         case dict():
             return {name: _display_value(value, name, decryptor) for name, value in data.items()}

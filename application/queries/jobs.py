@@ -4,7 +4,7 @@ from dataclasses import dataclass, replace
 from typing import Protocol
 
 from orderwright.application.engine.job_queue_repair import Progress, StuckOrder, audit
-from orderwright.application.ports.diagnosis import JobDiagnosis, OrderDiagnosis, Work
+from orderwright.application.ports.diagnosis import JobCounts, JobDiagnosis, OrderDiagnosis
 from orderwright.application.ports.store import QueryStore
 from orderwright.domain.keys import decode_id
 from orderwright.domain.process import Policy
@@ -23,8 +23,8 @@ class JobQuery:
     def find(self, *, order_id: str | None = None, state: str | None = None) -> list[RunRow]:
         return [run for run in self.store.runs(order_id) if state in (None, run.state)]
 
-    def counts(self) -> Work:
-        return self.diagnosis.work()
+    def counts(self) -> JobCounts:
+        return self.diagnosis.job_counts()
 
     def stuck_orders(self, on_progress: Progress) -> list[StuckOrder]:
         """Return the open orders that no job will advance. Reads every event."""

@@ -9,17 +9,17 @@ from orderwright.application.doctor.planning import Stall
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.diagnosis import JobDiagnosis
 from orderwright.application.ports.encryption import Decryptor, KeyStore
-from orderwright.application.ports.store import QueryStore, Reader, RecordedEvent
+from orderwright.application.ports.store import EventReader, QueryStore, RecordedEvent
 from orderwright.application.projections.order_summary import OrderSummary, fold_order
-from orderwright.application.projections.order_timeline import words
-from orderwright.application.queries.event_view import redacted, shown
-from orderwright.application.queries.order_status import BlockingReason, why
+from orderwright.application.projections.order_timeline import summarize
+from orderwright.application.queries.event_view import display_data, redacted
+from orderwright.application.queries.order_status import BlockingReason, describe_status
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.keys import decode_id
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.runs import RunRow, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
-from orderwright.domain.process.steps.unpaid_parcels import unpaid
+from orderwright.domain.process.steps.unpaid_parcels import unpaid_parcel_numbers
 from orderwright.domain.values import OrderLine
 
 
@@ -61,7 +61,7 @@ class OrderDetail:
         return [event for event in self.events[1:] if event.data.get("note")]
 
 
-def order_events(store: Reader, order_id: str) -> Sequence[RecordedEvent]:
+def order_events(store: EventReader, order_id: str) -> Sequence[RecordedEvent]:
     """Return all events of an order. Raises `CommandRefused` if it does not exist."""
     events = store.read_orders([order_id])
     if not events:
@@ -82,8 +82,8 @@ class OrderDetailQuery:
         events, keys = order_events(self.store, order_id), self.keys()
         summary, view, runs = fold_order(events), view_of(order_id, events), self.store.runs(order_id)
         summary.order_id = decode_id(summary.order_id)
-        summary.customer_id = keys.names([summary.customer_id]).get(summary.customer_id, summary.customer_id)
-        owed = unpaid(view) if summary.outcome is None else []
+        summary.customer_id = keys.customer_ids([summary.customer_id]).get(summary.customer_id, summary.customer_id)
+        owed = unpaid_parcel_numbers(view) if summary.outcome is None else []
         stall = self.stall() if any(run.key.step is Step.ALLOCATE for run in runs) else None
         if stall and order_id not in stall.orders:
             stall = None
@@ -106,7 +106,9 @@ class OrderDetailQuery:
         holder = next((run.holder for run in runs if run.state == "running" and run.holder), None)
         worker = self.diagnosis.holder(holder) if holder else ""
         stalled = stall.why if stall else ""
-        return why(summary, runs, breakers, now=self.store.now(), holder=worker, stalled=stalled, unpaid=is_unpaid)
+        return describe_status(
+            summary, runs, breakers, now=self.store.now(), holder=worker, stalled=stalled, unpaid=is_unpaid
+        )
 
 
 def _event(recorded: RecordedEvent, keys: Decryptor | None) -> OrderEvent:
@@ -115,6 +117,6 @@ def _event(recorded: RecordedEvent, keys: Decryptor | None) -> OrderEvent:
         recorded=recorded,
         stream=decode_id(recorded.stream),
         type=type(event).__name__,
-        summary=words(event),
-        data=redacted(event) if keys is None else shown(event, keys),
+        summary=summarize(event),
+        data=redacted(event) if keys is None else display_data(event, keys),
     )

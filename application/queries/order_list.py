@@ -41,10 +41,14 @@ class OrderListQuery:
         def next_page(models: ReadModels) -> list[ListedOrder]:
             return models.page(criteria, limit=min(limit, PAGE), before=before, stalled=stalled)
 
-        needed = ["order_summary", "overview"] if criteria.article else ["order_summary"]
+        needed = ["order_summary", "overview"] if criteria.sku else ["order_summary"]
         while limit:
-            page = self.models.ask(next_page, models=needed, at_least=at_least)
-            names = self.keys().names([order.summary.customer_id for order in page]) if personal_data and page else {}
+            page = self.models.query(next_page, models=needed, at_least=at_least)
+            names = (
+                self.keys().customer_ids([order.summary.customer_id for order in page])
+                if personal_data and page
+                else {}
+            )
             for order in page:
                 row = order.summary
                 row.order_id, row.customer_id = decode_id(row.order_id), names.get(row.customer_id, row.customer_id)

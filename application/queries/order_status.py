@@ -36,12 +36,12 @@ class BlockingReason:
     """
 
     tone: str
-    words: str
-    more: str = ""
+    message: str
+    detail: str = ""
     at: datetime | None = None
 
 
-def why(  # noqa: PLR0913 - the extra arguments are optional
+def describe_status(  # noqa: PLR0913 - the extra arguments are optional
     order: OrderState,
     runs: Sequence[RunRow],
     breakers: Mapping[str, "BreakerView"],

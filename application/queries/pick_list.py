@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from orderwright.application.engine.job_queue_repair import read_views
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.encryption import Decryptor
-from orderwright.application.ports.store import Reader
+from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.read_models import ReadModels
 from orderwright.application.queries.event_view import REDACTED
 from orderwright.application.queries.order_detail import order_events
@@ -39,7 +39,7 @@ class PickListEntry(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PickListQuery:
-    store: Reader
+    store: EventReader
     models: ReadModels
     keys: Callable[[], Decryptor]
 
@@ -70,7 +70,7 @@ def _entry(view: OrderView, number: int, keys: Decryptor) -> PickListEntry:
     parcel, placed = view.fulfillments[number], view.order.placed
     assert placed is not None  # noqa: S101 - it has a parcel
     assert parcel.created is not None  # noqa: S101 - as above
-    person: Person | None = keys.person(placed.person)
+    person: Person | None = keys.decrypt_person(placed.person)
     texts: dict[int, Any] = dict(person.line_texts) if person else {}
     names = {line.number: " ".join(filter(None, (line.name, texts.get(line.number)))) for line in placed.lines}
     return PickListEntry(

@@ -6,15 +6,15 @@ from datetime import datetime
 
 from orderwright.application.breakers.control import BreakerView
 from orderwright.application.doctor.planning import Stall
-from orderwright.application.ports.dead_letters import DeadLetterState, Filter, Letters, Term
+from orderwright.application.ports.dead_letters import DeadLetterState, DeadLetterStore, Filter, FilterTerm
 from orderwright.application.ports.store import QueryStore
 from orderwright.application.projections.read_models import ProjectionStatus, Rate, ReadModels
 from orderwright.application.support.ttl_cache import TtlCache
-from orderwright.domain.process.runs import StepWork
+from orderwright.domain.process.runs import StepQueueStats
 
 LONG_TTL_S, SHORT_TTL_S = 10.0, 2.0
 NORMAL_LAG_S = 10.0
-OPEN = Filter((Term("state", (DeadLetterState.OPEN.value,)),))
+OPEN = Filter((FilterTerm("state", (DeadLetterState.OPEN.value,)),))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -22,7 +22,7 @@ class PipelineOverview:
     now: datetime
     counts: Mapping[str, int]
     rates: Sequence[Rate]
-    steps: Sequence[StepWork]
+    steps: Sequence[StepQueueStats]
     oldest_due_s: float
     behind_s: float
     dead_letters: int
@@ -38,7 +38,7 @@ class PipelineQuery:
         *,
         store: QueryStore,
         models: ReadModels,
-        dead_letters: Letters,
+        dead_letters: DeadLetterStore,
         breakers: Callable[[], Sequence[BreakerView]],
         projections: Callable[[], Sequence[ProjectionStatus]],
         stall: Callable[[], Stall | None],

@@ -6,11 +6,11 @@ from datetime import timedelta
 
 from orderwright.application.ports.store import QueryStore
 from orderwright.application.reconcile.event_pages import Progress
-from orderwright.application.reconcile.payment_export import Export
-from orderwright.application.reconcile.payments import Money
-from orderwright.application.reconcile.stock import compare_goods
+from orderwright.application.reconcile.payment_export import ExportReconciler
+from orderwright.application.reconcile.payments import PaymentReconciler
+from orderwright.application.reconcile.stock import reconcile_stock
 from orderwright.domain.reconciliation.exported_payments import ExportedPayment
-from orderwright.domain.reconciliation.ledgers import Difference, Movement
+from orderwright.domain.reconciliation.ledgers import Difference, LedgerEntry
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -19,11 +19,13 @@ class ReconciliationQuery:
 
     store: QueryStore
 
-    def statement(self, pages: Iterator[Sequence[Movement]], grace: timedelta, on_progress: Progress) -> Money:
-        return Money(self.store, pages, patience=grace, on_progress=on_progress)
+    def statement(
+        self, pages: Iterator[Sequence[LedgerEntry]], grace: timedelta, on_progress: Progress
+    ) -> PaymentReconciler:
+        return PaymentReconciler(self.store, pages, grace_period=grace, on_progress=on_progress)
 
-    def export(self, payments: Iterator[ExportedPayment], on_progress: Progress) -> Export:
-        return Export(self.store, payments, on_progress=on_progress)
+    def export(self, payments: Iterator[ExportedPayment], on_progress: Progress) -> ExportReconciler:
+        return ExportReconciler(self.store, payments, on_progress=on_progress)
 
     def stock(self, counted: Mapping[str, int] | None, on_progress: Progress) -> Iterator[Difference]:
-        return compare_goods(self.store, counted, on_progress=on_progress)
+        return reconcile_stock(self.store, counted, on_progress=on_progress)

@@ -30,5 +30,5 @@ class StockQuery:
         if at_least is None:
             rows = read(self.models.on_primary())
         else:
-            rows = self.models.ask(read, models=["stock_levels"], at_least=at_least)
+            rows = self.models.query(read, models=["stock_levels"], at_least=at_least)
         return [replace(row, sku=decode_id(row.sku)) for row in rows]

@@ -3,15 +3,15 @@
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from orderwright.application.ports.store import Reader
+from orderwright.application.ports.store import EventReader
 
 PAGE = 1000
 
 Progress = Callable[[int, int], object]
 
 
-def walk(
-    store: Reader, up_to: int, category: str | None, on_progress: Progress, *, after: int = 0
+def iter_events(
+    store: EventReader, up_to: int, category: str | None, on_progress: Progress, *, after: int = 0
 ) -> Iterator[tuple[str, Any]]:
     """Yield (stream, event) for each position greater than `after` and at most `up_to`."""
     while page := store.read_all(after=after, up_to=up_to, limit=PAGE, category=category):

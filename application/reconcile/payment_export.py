@@ -10,20 +10,20 @@ from datetime import datetime
 from itertools import groupby
 from typing import Any
 
-from orderwright.application.ports.store import Reader
-from orderwright.application.reconcile.event_pages import PAGE, Progress, walk
+from orderwright.application.ports.store import EventReader
+from orderwright.application.reconcile.event_pages import PAGE, Progress, iter_events
 from orderwright.domain.payment import Authorized
 from orderwright.domain.process import payment_stream
 from orderwright.domain.reconciliation import exported_payments
-from orderwright.domain.reconciliation.exported_payments import ExportedPayment, Held
+from orderwright.domain.reconciliation.exported_payments import ExportedPayment, RecordedAuthorization
 from orderwright.domain.reconciliation.ledgers import Difference, order_of
 
 
 @dataclass(slots=True)
-class Export:
+class ExportReconciler:
     """One reconciliation against an export. After `compare` finishes, `compared` is the number of exported payments."""
 
-    store: Reader
+    store: EventReader
     export: Iterable[ExportedPayment]
     on_progress: Progress = lambda _done, _total: None
     compared: int = 0
@@ -42,32 +42,36 @@ class Export:
         payments = dict.fromkeys(by_reference.values())
         self.compared = len(payments)
         yield from (
-            exported_payments.unknown(payment)
+            exported_payments.missing_from_events(payment)
             for payment in payments
             if payment.has_money() and payment not in self._matched
         )
 
     def _compare_payment(
-        self, authorization: Held, by_reference: Mapping[str, ExportedPayment], oldest: datetime, newest: datetime
+        self,
+        authorization: RecordedAuthorization,
+        by_reference: Mapping[str, ExportedPayment],
+        oldest: datetime,
+        newest: datetime,
     ) -> Iterator[Difference]:
         exported = next(
             (by_reference[reference] for reference in authorization.references() if reference in by_reference), None
         )
         if exported is None:
             if oldest <= authorization.authorized.at <= newest:
-                yield exported_payments.unheard(authorization)
+                yield exported_payments.missing_from_export(authorization)
             return
         self._matched.add(exported)
-        if difference := exported_payments.judge(exported, authorization, newest=newest):
+        if difference := exported_payments.compare_payment(exported, authorization, newest=newest):
             yield difference
 
     def _authorization_keys(self, mark: int) -> Iterator[Sequence[str]]:
         """Yield the idempotency keys of recorded authorizations in pages."""
-        events = enumerate(walk(self.store, mark, "payment", self.on_progress))
+        events = enumerate(iter_events(self.store, mark, "payment", self.on_progress))
         for _, page in groupby(events, lambda numbered: numbered[0] // PAGE):
             yield [event.key for _, (_, event) in page if isinstance(event, Authorized)]
 
-    def _load_authorizations(self, keys: Sequence[str]) -> Iterator[Held]:
+    def _load_authorizations(self, keys: Sequence[str]) -> Iterator[RecordedAuthorization]:
         streams = {payment_stream(order_of(key)): 0 for key in keys}
         by_stream: dict[str, list[Any]] = {}
         for recorded in self.store.read(streams) if streams else ():
@@ -76,6 +80,6 @@ class Export:
         for events in by_stream.values():
             yield from (
                 authorization
-                for authorization in exported_payments.held_by(events)
+                for authorization in exported_payments.recorded_authorizations(events)
                 if authorization.authorized.key in requested
             )

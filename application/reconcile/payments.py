@@ -11,32 +11,32 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, Protocol
 
-from orderwright.application.ports.store import Reader
-from orderwright.application.reconcile.event_pages import Progress, walk
+from orderwright.application.ports.store import EventReader
+from orderwright.application.reconcile.event_pages import Progress, iter_events
 from orderwright.domain.payment import Authorized
 from orderwright.domain.process import payment_stream
 from orderwright.domain.reconciliation import ledgers
-from orderwright.domain.reconciliation.ledgers import Difference, Fact, Movement
+from orderwright.domain.reconciliation.ledgers import Difference, LedgerEntry, RecordedOperation
 
-PATIENCE = timedelta(minutes=5)
+GRACE_PERIOD = timedelta(minutes=5)
 
 
-class ReconciliationStore(Reader, Protocol):
+class ReconciliationStore(EventReader, Protocol):
     """An event reader with access to the database clock."""
 
     def now(self) -> datetime: ...
 
 
 @dataclass(slots=True)
-class Money:
+class PaymentReconciler:
     """One reconciliation against the ledger. Also totals both sides in minor units by (operation, currency)."""
 
     store: ReconciliationStore
-    statement: Iterable[Sequence[Movement]]
-    patience: timedelta = PATIENCE
+    statement: Iterable[Sequence[LedgerEntry]]
+    grace_period: timedelta = GRACE_PERIOD
     on_progress: Progress = lambda _done, _total: None
-    here: Counter[tuple[str, str]] = field(default_factory=Counter)
-    there: Counter[tuple[str, str]] = field(default_factory=Counter)
+    recorded_totals: Counter[tuple[str, str]] = field(default_factory=Counter)
+    gateway_totals: Counter[tuple[str, str]] = field(default_factory=Counter)
     _ledger_key_hashes: set[int] = field(default_factory=set)
 
     def compare(self) -> Iterator[Difference]:
@@ -46,32 +46,34 @@ class Money:
             yield from self._compare_page(page)
         yield from self._missing_from_ledger(started, mark)
 
-    def _compare_page(self, page: Sequence[Movement]) -> Iterator[Difference]:
+    def _compare_page(self, page: Sequence[LedgerEntry]) -> Iterator[Difference]:
         operations = self._load_operations({ledgers.order_of(movement.key) for movement in page})
         now = self.store.now()
         for movement in page:
-            self.there[movement.operation, movement.amount.currency] += movement.amount.amount
+            self.gateway_totals[movement.operation, movement.amount.currency] += movement.amount.amount
             if hash(movement.key) in self._ledger_key_hashes:
-                yield ledgers.doubled(movement)
+                yield ledgers.duplicate_entry(movement)
                 continue
             self._ledger_key_hashes.add(hash(movement.key))
-            difference = ledgers.judge(movement, operations.get(movement.key), now=now, patience=self.patience)
+            difference = ledgers.compare_entry(
+                movement, operations.get(movement.key), now=now, grace_period=self.grace_period
+            )
             if difference:
                 yield difference
 
-    def _load_operations(self, order_ids: set[str]) -> dict[str, Fact]:
+    def _load_operations(self, order_ids: set[str]) -> dict[str, RecordedOperation]:
         streams = {payment_stream(order_id): 0 for order_id in sorted(order_ids)}
         by_stream: dict[str, list[Any]] = {}
         for recorded in self.store.read(streams):
             by_stream.setdefault(recorded.stream, []).append(recorded.event)
-        operations: dict[str, Fact] = {}
+        operations: dict[str, RecordedOperation] = {}
         for events in by_stream.values():
-            operations |= ledgers.facts_of(events)
+            operations |= ledgers.recorded_operations(events)
         return operations
 
     def _missing_from_ledger(self, started: datetime, mark: int) -> Iterator[Difference]:
         """Yield recorded operations that the ledger lacks, except those completed after `started`."""
-        for stream, event in walk(self.store, mark, "payment", self.on_progress):
+        for stream, event in iter_events(self.store, mark, "payment", self.on_progress):
             if type(event) not in ledgers.COMPLETED or not event.reference:
                 continue
             in_ledger = hash(event.key) in self._ledger_key_hashes
@@ -80,6 +82,6 @@ class Money:
                 continue  # covered by a payment that was captured at authorization
             captured_immediately = isinstance(event, Authorized) and event.taken
             operation = "capture" if captured_immediately else ledgers.COMPLETED[type(event)]
-            self.here[operation, event.amount.currency] += event.amount.amount
+            self.recorded_totals[operation, event.amount.currency] += event.amount.amount
             if recorded is not None and event.at <= started:
-                yield ledgers.unheard(event.key, recorded)
+                yield ledgers.missing_from_ledger(event.key, recorded)

@@ -2,19 +2,19 @@
 
 from collections.abc import Iterator, Mapping
 
-from orderwright.application.ports.store import Reader
-from orderwright.application.reconcile.event_pages import PAGE, Progress, walk
-from orderwright.domain.reconciliation.ledgers import Difference, GoodsBook
+from orderwright.application.ports.store import EventReader
+from orderwright.application.reconcile.event_pages import PAGE, Progress, iter_events
+from orderwright.domain.reconciliation.ledgers import Difference, StockReconciler
 
 
-def compare_goods(
-    store: Reader, counted: Mapping[str, int] | None = None, *, on_progress: Progress = lambda _done, _total: None
+def reconcile_stock(
+    store: EventReader, counted: Mapping[str, int] | None = None, *, on_progress: Progress = lambda _done, _total: None
 ) -> Iterator[Difference]:
     """Yield all stock differences. `counted` maps stock streams to counted units on hand.
 
     A read can end in the middle of a transaction's events, so only differences that survive a second read are reported.
     """
-    ledger, first = GoodsBook(), store.low_water_mark()
+    ledger, first = StockReconciler(), store.low_water_mark()
     _read_into(ledger, store, 0, first, on_progress)
     candidates = {hash(difference) for difference in ledger.differences(counted)}
     if candidates:
@@ -22,9 +22,9 @@ def compare_goods(
         yield from (difference for difference in ledger.differences(counted) if hash(difference) in candidates)
 
 
-def _read_into(ledger: GoodsBook, store: Reader, after: int, up_to: int, on_progress: Progress) -> None:
-    for number, (stream, event) in enumerate(walk(store, up_to, None, on_progress, after=after), 1):
+def _read_into(ledger: StockReconciler, store: EventReader, after: int, up_to: int, on_progress: Progress) -> None:
+    for number, (stream, event) in enumerate(iter_events(store, up_to, None, on_progress, after=after), 1):
         ledger.read(stream, event)
         if number % PAGE == 0:
-            ledger.turn_page()
-    ledger.turn_page()
+            ledger.flush()
+    ledger.flush()

@@ -12,17 +12,17 @@ from orderwright.domain.process import stock_stream
 
 
 @dataclass(slots=True)
-class Count:
+class StockCount:
     """Units on hand by stock stream, with warnings about skipped rows or a guessed encoding."""
 
     units: Counter[str] = field(default_factory=Counter)
-    remarks: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
 
 
-def read_count(path: Path) -> Count:
+def read_count(path: Path) -> StockCount:
     """Read the file. Raise `CommandRefused` with the line number for an invalid row."""
     table = StockTable(path, "on_hand")
-    count = Count(remarks=table.remarks)
+    count = StockCount(warnings=table.warnings)
     for row in table:
         count.units[stock_stream(row.warehouse, row.sku)] += row.units
     return count

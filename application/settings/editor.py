@@ -79,7 +79,7 @@ class SettingsEditor:
         self._store = store
         self._validate = validate
 
-    def now(self) -> Revision:
+    def current(self) -> Revision:
         """Return the current revision."""
         return self._store.read()
 
@@ -92,7 +92,7 @@ class SettingsEditor:
             raise CommandRefused(f"there is no version {version} of the settings")
         return Revision(version=version, values=changes[0].values)
 
-    def foresee(self, edit: Edit) -> tuple[Revision, Values]:
+    def dry_run(self, edit: Edit) -> tuple[Revision, Values]:
         """Return the current revision and the values that the edit would store."""
         current = self._store.read()
         return current, self._validate(edit(current.values))
@@ -103,7 +103,7 @@ class SettingsEditor:
         Raise `StaleVersion` if `expect` is not the current version.
         """
         for _ in range(MAX_ATTEMPTS):
-            before, values = self.foresee(edit)
+            before, values = self.dry_run(edit)
             if expect is not None and before.version != expect:
                 raise StaleVersion(expect, before.version)
             if values == before.values:
@@ -166,7 +166,7 @@ def _flatten(values: Values, prefix: str = "") -> Iterator[tuple[str, Value]]:
             yield f"{prefix}{name}", value
 
 
-def told(diffs: Sequence[Difference]) -> str:
+def format_differences(diffs: Sequence[Difference]) -> str:
     """Format differences as one line."""
     return (
         "; ".join(f"{diff.name}: {_format_value(diff.before)} -> {_format_value(diff.after)}" for diff in diffs)

@@ -20,7 +20,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.runs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
-SHARED = (
+OVERRIDABLE = (
     "attempts",
     "backoff_s",
     "backoff_cap_s",
@@ -73,11 +73,13 @@ def _optional(name: str) -> tuple[Any, Any]:
     return bounded | None, Field(None, description=field.description)
 
 
-LiveSettings = create_model("LiveSettings", __base__=_LiveOnlySettings, **{name: _optional(name) for name in SHARED})  # type: ignore[call-overload]
+LiveSettings = create_model(
+    "LiveSettings", __base__=_LiveOnlySettings, **{name: _optional(name) for name in OVERRIDABLE}
+)  # type: ignore[call-overload]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Effective:
+class EffectiveSettings:
     """The settings in effect: startup settings overridden by one revision of the live settings."""
 
     version: int = 0
@@ -86,19 +88,19 @@ class Effective:
     rates: Mapping[str, float]
     intake_open: bool = True
 
-    def shown(self) -> dict[str, Any]:
+    def live_values(self) -> dict[str, Any]:
         """Return the effective value of every live setting as JSON-compatible data."""
         live_only = {"paused": sorted(self.paused), "rates": dict(self.rates), "intake_open": self.intake_open}
-        return {**self.settings.model_dump(mode="json", include=set(SHARED), exclude_none=True), **live_only}
+        return {**self.settings.model_dump(mode="json", include=set(OVERRIDABLE), exclude_none=True), **live_only}
 
 
-def effective(startup: Settings, revision: Revision) -> Effective:
+def effective(startup: Settings, revision: Revision) -> EffectiveSettings:
     """Apply a revision to the startup settings. Raise `CommandRefused` if it is invalid for this release."""
     live = _parse(revision.values)
-    shared = {name: value for name in SHARED if (value := getattr(live, name)) is not None}
+    shared = {name: value for name in OVERRIDABLE if (value := getattr(live, name)) is not None}
     if "retries" in shared:
         shared["retries"] = _merged(startup.retries, shared["retries"])
-    return Effective(
+    return EffectiveSettings(
         version=revision.version,
         settings=startup.model_copy(update=shared),
         paused=frozenset(live.paused or ()),
@@ -116,7 +118,7 @@ def _merged(startup: Mapping[str, RetrySettings], live: Mapping[str, RetrySettin
     return {**startup, **changed}
 
 
-def accepted(startup: Settings, values: Mapping[str, Value]) -> dict[str, Value]:
+def validate_overrides(startup: Settings, values: Mapping[str, Value]) -> dict[str, Value]:
     """Validate live settings and return the document to store. Raise `CommandRefused` listing every invalid field.
 
     The values must also be consistent with the startup settings of the process that makes the change.
@@ -135,7 +137,7 @@ def _pruned(values: dict[str, Value]) -> dict[str, Value]:
     return {name: value for name, value in pruned.items() if value != {}}
 
 
-def known_names() -> dict[str, str]:
+def setting_descriptions() -> dict[str, str]:
     """Return the description of each live setting, by name."""
     return {name: field.description or "" for name, field in sorted(LiveSettings.model_fields.items())}
 

@@ -16,7 +16,7 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field, SecretStr, Va
 from orderwright.application.support.secret_files import FileText
 from orderwright.application.support.text_files import UnreadableTextError, read_text
 from orderwright.domain.errors import Misconfigured
-from orderwright.domain.order.events import MoreLetters
+from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.process.runs import Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 
@@ -188,7 +188,7 @@ class Settings(BaseModel):
     mail_language: Annotated[str, Field(pattern=r"^[a-z]{2,3}([_-][A-Za-z0-9]+)*$")] = Field(
         "en", description="language of customer emails if the order specifies none"
     )
-    optional_emails: tuple[MoreLetters, ...] = Field(
+    optional_emails: tuple[OptionalEmail, ...] = Field(
         (), description="optional customer emails to send in addition to the standard ones: placed, delayed"
     )
     mail_templates: Path | None = Field(None, description="directory of custom email templates")
@@ -419,7 +419,7 @@ def _from_environment(environment: Mapping[str, str]) -> dict[str, Any]:
     return layer
 
 
-def misspelt(environment: Mapping[str, str] | None = None) -> dict[str, str]:
+def misspelled_variables(environment: Mapping[str, str] | None = None) -> dict[str, str]:
     """Map environment variables that look like misspelled settings to the closest valid name.
 
     Other unknown variables are ignored, because Kubernetes sets some with the same prefix for each service.

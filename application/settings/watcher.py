@@ -14,7 +14,7 @@ from typing import Protocol
 import structlog
 
 from orderwright.application.ports.settings_store import Revision, SettingsStore
-from orderwright.application.settings.live import Effective
+from orderwright.application.settings.live import EffectiveSettings
 from orderwright.application.support.backoff import Backoff
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 
@@ -37,7 +37,9 @@ class SettingsWatcher:
     `resolve` converts a revision to effective settings and raises `CommandRefused` if it is invalid.
     """
 
-    def __init__(self, store: SettingsStore, resolve: Callable[[Revision], Effective], cache: SettingsCache) -> None:
+    def __init__(
+        self, store: SettingsStore, resolve: Callable[[Revision], EffectiveSettings], cache: SettingsCache
+    ) -> None:
         self._store = store
         self._resolve = resolve
         self._cache = cache
@@ -45,16 +47,16 @@ class SettingsWatcher:
         self._latest_version = 0
         self._store_unavailable = False
         self._store_behind = False
-        self._listeners: list[Callable[[Effective], object]] = []
+        self._listeners: list[Callable[[EffectiveSettings], object]] = []
         self._listeners_lock = threading.Lock()
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._watch, name="settings", daemon=True)
 
-    def now(self) -> Effective:
+    def current(self) -> EffectiveSettings:
         """Return the settings in effect."""
         return self._current
 
-    def on_change(self, listener: Callable[[Effective], object]) -> None:
+    def on_change(self, listener: Callable[[EffectiveSettings], object]) -> None:
         """Call the listener now with the current settings, and from the watcher thread after each change."""
         with self._listeners_lock:
             self._listeners.append(listener)
@@ -80,17 +82,17 @@ class SettingsWatcher:
             self._thread.join(WAIT_S)
 
     def _watch(self) -> None:
-        backoff = Backoff(longest_s=0.8)
+        backoff = Backoff(max_s=0.8)
         while not self._stop.is_set():
             try:
                 self._await_change()
                 backoff.reset()
             except StoreUnavailable as error:
                 self._log_outage(error)
-                self._stop.wait(backoff.next_pause())
+                self._stop.wait(backoff.next_delay())
             except Exception:  # keep the last valid settings and continue watching
                 log.exception("could not watch the live settings; retrying")
-                self._stop.wait(backoff.next_pause())
+                self._stop.wait(backoff.next_delay())
 
     def _await_change(self) -> None:
         revision = self._store.wait(self._latest_version, WAIT_S)
@@ -141,7 +143,7 @@ class SettingsWatcher:
                     return
             before = page[-1].version
 
-    def _apply(self, revision: Revision, settings: Effective) -> None:
+    def _apply(self, revision: Revision, settings: EffectiveSettings) -> None:
         self._cache.save(revision)
         with self._listeners_lock:
             self._current = settings

@@ -1,13 +1,13 @@
 """Parse and validate order submissions, and convert them to `OrderPlaced` events."""
 
-from orderwright.application.submission.card_detection import holds_card_data, holds_card_number, without_digits
+from orderwright.application.submission.card_detection import contains_card_data, contains_card_number, mask_digits
 from orderwright.application.submission.changes import parse_amount, parse_ship_to, parse_token
 from orderwright.application.submission.errors import CARD_DATA, FieldError, Refusal, unreadable
 from orderwright.application.submission.json_schema import export_order_schema, order_schema
 from orderwright.application.submission.note import parse_note
 from orderwright.application.submission.parse import MAX_BYTES, NOT_UTF8, encode_order, parse_order
 from orderwright.application.submission.schema import OrderSubmission
-from orderwright.application.submission.to_event import content_hash, to_placed, who
+from orderwright.application.submission.to_event import content_hash, customer_identity, to_placed
 
 __all__ = [
     "CARD_DATA",
@@ -16,11 +16,13 @@ __all__ = [
     "FieldError",
     "OrderSubmission",
     "Refusal",
+    "contains_card_data",
+    "contains_card_number",
     "content_hash",
+    "customer_identity",
     "encode_order",
     "export_order_schema",
-    "holds_card_data",
-    "holds_card_number",
+    "mask_digits",
     "order_schema",
     "parse_amount",
     "parse_note",
@@ -29,6 +31,4 @@ __all__ = [
     "parse_token",
     "to_placed",
     "unreadable",
-    "who",
-    "without_digits",
 ]

@@ -57,10 +57,10 @@ def find_card(order: OrderSubmission) -> FieldPath | None:
     texts = dict(_free_text(order))
     if not _may_contain_card(_FIELD_SEPARATOR.join(texts.values())):
         return None
-    return next((field for field, text in texts.items() if holds_card_data(text)), None)
+    return next((field for field, text in texts.items() if contains_card_data(text)), None)
 
 
-def holds_card_data(text: str) -> bool:
+def contains_card_data(text: str) -> bool:
     """Return whether the text contains a card number or security code."""
     if not _may_contain_card(text):
         return False
@@ -68,12 +68,12 @@ def holds_card_data(text: str) -> bool:
     return _SECURITY_CODE.search(normalized) is not None or _has_number(normalized)
 
 
-def holds_card_number(text: str) -> bool:
+def contains_card_number(text: str) -> bool:
     """Return whether the text contains a card number."""
     return _has_number(_normalize(text))
 
 
-def without_digits(body: bytes) -> bytes:
+def mask_digits(body: bytes) -> bytes:
     """Mask all digits, in any script, so that a document rejected for card data can be stored."""
     text = body.decode(errors="replace")
     return "".join(["*" if char.isnumeric() else char for char in text]).encode()

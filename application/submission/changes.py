@@ -5,7 +5,7 @@ import re
 import orjson
 from pydantic import ValidationError
 
-from orderwright.application.submission.card_detection import holds_card_data
+from orderwright.application.submission.card_detection import contains_card_data
 from orderwright.application.submission.errors import CARD_DATA, FieldError, Refusal, refusal_of, unreadable
 from orderwright.application.submission.normalization import as_utf8, normalize_order
 from orderwright.application.submission.schema import Part, Payment, ShipTo
@@ -32,7 +32,7 @@ def parse_ship_to(raw: bytes) -> Address:
     if address is None:
         raise Refusal([FieldError(field="ship_to", reason="is missing")])
     for name, text in address.model_dump(exclude_none=True).items():
-        if holds_card_data(text):
+        if contains_card_data(text):
             raise Refusal([FieldError(field=f"ship_to.{name}", reason=CARD_DATA)])
     return to_address(address)
 
@@ -40,7 +40,7 @@ def parse_ship_to(raw: bytes) -> Address:
 def parse_token(text: str) -> str:
     """Validate a replacement payment token. Raise `Refusal` if it is malformed or contains card data."""
     payment = _validate({"payment": {"token": text.strip()}}).payment
-    if payment is None or holds_card_data(payment.token):
+    if payment is None or contains_card_data(payment.token):
         raise Refusal([FieldError(field="payment.token", reason=CARD_DATA)])
     return payment.token
 

@@ -91,7 +91,7 @@ _PATTERN_MESSAGES = {
     LANGUAGE_PATTERN: "must be a language tag, such as de or pt-BR",
 }
 _MESSAGES = {
-    "key": keys.RULE,
+    "key": keys.ID_RULE,
     "missing": "is missing",
     "string_type": "must be text",
     "int_type": "must be an integer, without quotes, decimal point or exponent",

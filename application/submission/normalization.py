@@ -10,7 +10,7 @@ from typing import Any
 from pydantic import BaseModel
 
 from orderwright.application.submission.schema import Fee, Line, OrderSubmission, Payment, Settled, ShipTo
-from orderwright.application.support.text_files import encoding_of
+from orderwright.application.support.text_files import detect_encoding
 
 _BREAKS = re.compile(r"[\t\n\v\f\r\x85\u2028\u2029]+")
 _NESTED_MODELS: Mapping[str, type[BaseModel]] = {
@@ -26,7 +26,7 @@ _VERBATIM_FIELDS = frozenset({"order_id", "customer_id", "sku", "currency", "cou
 
 def as_utf8(raw: bytes) -> bytes:
     """Convert to UTF-8 without a byte order mark. Return the input unchanged if it cannot be decoded."""
-    encoding = encoding_of(raw)
+    encoding = detect_encoding(raw)
     if encoding == "utf-8":
         return raw
     try:

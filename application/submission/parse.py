@@ -12,7 +12,7 @@ from unicodedata import normalize
 import orjson
 from pydantic import ValidationError
 
-from orderwright.application.ports.messaging import LONGEST_BODY
+from orderwright.application.ports.messaging import MAX_BODY_BYTES
 from orderwright.application.submission.card_detection import find_card
 from orderwright.application.submission.duplicate_keys import has_duplicate_keys
 from orderwright.application.submission.errors import (
@@ -28,7 +28,7 @@ from orderwright.application.submission.normalization import as_utf8, normalize_
 from orderwright.application.submission.schema import MAX_LINES, OrderSubmission
 from orderwright.application.submission.totals import amount_errors
 
-MAX_BYTES = LONGEST_BODY
+MAX_BYTES = MAX_BODY_BYTES
 MAX_VALUES = 100_000  # 10,000 lines of 9 fields, plus the order's other fields
 _STRUCTURE_LIMITS = ((b",", MAX_VALUES, "values"), (b"{", MAX_LINES + 100, "objects"))
 """Limits that bound the cost of rejecting a malicious document."""

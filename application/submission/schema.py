@@ -48,7 +48,7 @@ def _validate_currency(code: str) -> str:
 
 def _validate_id(text: str) -> str:
     try:
-        return keys.checked(text)
+        return keys.validate_id(text)
     except CommandRefused as error:
         raise PydanticCustomError("key", error.reason) from None
 
@@ -63,7 +63,7 @@ def _validate_country(code: str) -> str:
 
 Key = Annotated[
     str,
-    Field(json_schema_extra={"minLength": 1, "maxLength": keys.LONGEST, "pattern": r"^\S(.*\S)?$"}),
+    Field(json_schema_extra={"minLength": 1, "maxLength": keys.MAX_ID_LENGTH, "pattern": r"^\S(.*\S)?$"}),
     AfterValidator(_validate_id),
 ]
 CustomerId = Annotated[str, Field(pattern=TEXT_PATTERN, max_length=254)]

@@ -12,13 +12,13 @@ from itertools import count
 
 import orjson
 
-from orderwright.application.ports.encryption import CustomerKey, unsealed
+from orderwright.application.ports.encryption import CustomerKey, wrap_unencrypted
 from orderwright.application.submission.schema import Line, OrderSubmission, ShipTo
 from orderwright.application.submission.totals import prorate_tax_and_discount
 from orderwright.domain import keys
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import Fee, OrderPlaced, SettledElsewhere
-from orderwright.domain.order.events import MoreLetters
+from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.personal import CustomerIdentity, Person
 from orderwright.domain.values import Address, Money, OrderLine
 
@@ -31,7 +31,7 @@ def content_hash(order: OrderSubmission) -> str:
     return sha256(orjson.dumps(content, option=orjson.OPT_SORT_KEYS)).hexdigest()
 
 
-def who(order: OrderSubmission) -> CustomerIdentity:
+def customer_identity(order: OrderSubmission) -> CustomerIdentity:
     """Return the identity that selects the order's encryption key."""
     return CustomerIdentity(
         customer_id=order.customer_id or "", order_id=keys.encode_id(order.order_id), email=order.email or ""
@@ -39,14 +39,17 @@ def who(order: OrderSubmission) -> CustomerIdentity:
 
 
 def to_placed(
-    order: OrderSubmission, now: datetime, key: CustomerKey | None = None, optional_emails: tuple[MoreLetters, ...] = ()
+    order: OrderSubmission,
+    now: datetime,
+    key: CustomerKey | None = None,
+    optional_emails: tuple[OptionalEmail, ...] = (),
 ) -> OrderPlaced:
     """Build the event with encoded IDs. Encrypt personal data if a `key` is given."""
     person, digest, shares = _person(order), content_hash(order), prorate_tax_and_discount(order)
     return OrderPlaced(
         order_id=keys.encode_id(order.order_id),
         customer=key.owner if key else person.customer_id,
-        person=key.seal_person(person) if key else unsealed(person),
+        person=key.encrypt_person(person) if key else wrap_unencrypted(person),
         country=person.ship_to.country,
         lines=tuple([_line(*line) for line in zip(count(1), order.lines, shares.lines, strict=False)]),
         shipping=Money(amount=order.shipping + shares.shipping, currency=order.currency),

@@ -16,7 +16,7 @@ database or broker. Retries of step runs are scheduled in the database instead; 
 from collections.abc import Callable
 from time import monotonic
 
-from orderwright.application.support.randomness import chance
+from orderwright.application.support.randomness import default_rng
 
 
 class Backoff:
@@ -28,35 +28,35 @@ class Backoff:
     def __init__(
         self,
         first_s: float = 0.1,
-        longest_s: float = 2.0,
+        max_s: float = 2.0,
         *,
         within_s: float = float("inf"),
-        random: Callable[[], float] = chance.random,
+        random: Callable[[], float] = default_rng.random,
         clock: Callable[[], float] = monotonic,
     ) -> None:
         self._first_s = self._ceiling_s = first_s
-        self._longest_s = longest_s
+        self._longest_s = max_s
         self._random = random
         self._clock = clock
         self._deadline = clock() + within_s
         self.failures = 0
 
-    def next_pause(self) -> float:
+    def next_delay(self) -> float:
         """Record a failure and return the seconds to wait before the next attempt, capped at the deadline."""
         pause_s = self._ceiling_s * self._random()
         self._ceiling_s = min(2 * self._ceiling_s, self._longest_s)
         self.failures += 1
-        return min(pause_s, self.left_s())
+        return min(pause_s, self.remaining_s())
 
     def reset(self) -> None:
         """Restore the initial delay after a successful attempt."""
         self._ceiling_s = self._first_s
         self.failures = 0
 
-    def left_s(self) -> float:
+    def remaining_s(self) -> float:
         """Return the seconds remaining until the deadline."""
         return max(0.0, self._deadline - self._clock())
 
-    def is_over(self) -> bool:
+    def is_expired(self) -> bool:
         """Return whether the deadline has passed and the caller should stop retrying."""
-        return not self.left_s()
+        return not self.remaining_s()

@@ -24,7 +24,7 @@ from itertools import count
 _MIN_COMPACTION_SIZE = 1024
 
 
-class Limit:
+class Deadline:
     """A deadline for one operation. Call `watch` to attach a socket that is created or replaced later."""
 
     __slots__ = ("_lock", "_socket", "deadline", "done", "expired")
@@ -65,15 +65,15 @@ class Watchdog:
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._changed = threading.Condition(self._lock)
-        self._heap: list[tuple[float, int, Limit]] = []
+        self._heap: list[tuple[float, int, Deadline]] = []
         self._sequence = count()
         self._compact_above = _MIN_COMPACTION_SIZE
         self._thread: threading.Thread | None = None
 
     @contextmanager
-    def limit(self, sock_or_fd: socket.socket | int | None, seconds: float) -> Iterator[Limit]:
+    def limit(self, sock_or_fd: socket.socket | int | None, seconds: float) -> Iterator[Deadline]:
         """Shut the socket down unless the block exits within `seconds`. Pass None to attach it later with `watch`."""
-        limit = Limit(time.monotonic() + seconds, self._lock)
+        limit = Deadline(time.monotonic() + seconds, self._lock)
         duplicate = socket.socket(fileno=os.dup(sock_or_fd)) if isinstance(sock_or_fd, int) else None
         sock = duplicate or sock_or_fd
         try:
@@ -86,7 +86,7 @@ class Watchdog:
             if duplicate is not None:
                 duplicate.close()
 
-    def _add(self, limit: Limit) -> None:
+    def _add(self, limit: Deadline) -> None:
         with self._changed:
             if self._thread is None:
                 self._thread = threading.Thread(target=self._run, name="deadline-watchdog", daemon=True)

@@ -33,7 +33,7 @@ from dataclasses import dataclass
 from random import Random
 from typing import Any, TypeVar
 
-from orderwright.application.support.greenlets import aside
+from orderwright.application.support.greenlets import run_blocking
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown
 
 T = TypeVar("T")
@@ -251,13 +251,13 @@ def _run_action(rule: Rule) -> None:
         case "kill":
             os.kill(os.getpid(), signal.SIGKILL)
         case "sleep":
-            aside(lambda: time.sleep(rule.argument))
+            run_blocking(lambda: time.sleep(rule.argument))
         case "spin":
             until = time.monotonic() + rule.argument
             while time.monotonic() < until:
                 pass
         case "hang":
-            aside(threading.Event().wait)
+            run_blocking(threading.Event().wait)
         case "drop-response":
             raise OutcomeUnknown(f"the response was lost at {rule.point}")
         case _:

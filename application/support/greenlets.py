@@ -34,7 +34,7 @@ class Waitable(Protocol):
     def fileno(self) -> int: ...
 
 
-def until_ready(sock: Waitable, event: int, until: float) -> bool:
+def wait_until_ready(sock: Waitable, event: int, until: float) -> bool:
     """Wait for a socket event. Return False if the monotonic deadline `until` passes first."""
     task = getcurrent()
     if isinstance(task, _Task) and task.wait(sock.fileno(), event, until):
@@ -44,10 +44,10 @@ def until_ready(sock: Waitable, event: int, until: float) -> bool:
     return bool(poller.poll(max(0.0, until - time.monotonic()) * 1000))
 
 
-def aside(work: Callable[[], T]) -> T:
+def run_blocking(work: Callable[[], T]) -> T:
     """Run a blocking function in a helper thread and return its result. Outside a greenlet, call it directly."""
     task = getcurrent()
-    return task.aside(work) if isinstance(task, _Task) else work()
+    return task.run_blocking(work) if isinstance(task, _Task) else work()
 
 
 class GreenletScheduler:
@@ -67,9 +67,9 @@ class GreenletScheduler:
 
     def start(self, work: Callable[[], None]) -> None:
         """Schedule `work` in a new greenlet. It must handle its own exceptions. Thread-safe."""
-        self.soon(lambda: _Task(lambda: self._run_task(work), self).switch())
+        self.call_soon(lambda: _Task(lambda: self._run_task(work), self).switch())
 
-    def soon(self, action: Callable[[], object]) -> None:
+    def call_soon(self, action: Callable[[], object]) -> None:
         """Schedule a callback on the scheduler thread. Thread-safe."""
         self._callbacks.append(action)
         if self._asleep:
@@ -84,7 +84,7 @@ class GreenletScheduler:
     def close(self) -> None:
         """Stop the thread after the last greenlet finishes."""
         self._closed = True
-        self.soon(lambda: None)
+        self.call_soon(lambda: None)
 
     def _run_task(self, work: Callable[[], None]) -> None:
         self._unfinished += 1
@@ -154,7 +154,7 @@ class _Task(greenlet):
         sockets.unregister(fd)
         return is_ready
 
-    def aside(self, work: Callable[[], T]) -> T:
+    def run_blocking(self, work: Callable[[], T]) -> T:
         result: Future[T] = Future()
 
         def run() -> None:
@@ -162,7 +162,7 @@ class _Task(greenlet):
                 result.set_result(work())
             except BaseException as error:  # noqa: BLE001 - re-raised in the greenlet
                 result.set_exception(error)
-            self._scheduler.soon(self.switch)
+            self._scheduler.call_soon(self.switch)
 
         threading.Thread(target=run, name="blocking-call", daemon=True).start()
         self._main_greenlet.switch()

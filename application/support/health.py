@@ -18,9 +18,11 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Protocol
 
-VARIABLE = "ORDERWRIGHT_RUNTIME_DIR"
+RUNTIME_DIR_VARIABLE = "ORDERWRIGHT_RUNTIME_DIR"
 SUFFIX = ".heartbeat"
-USAGE = f"health: specify `live` or `ready`, and set the heartbeat directory with {VARIABLE} or --runtime-dir"
+USAGE = (
+    f"health: specify `live` or `ready`, and set the heartbeat directory with {RUNTIME_DIR_VARIABLE} or --runtime-dir"
+)
 WRITE_EVERY_S = 1.0
 READY_S = 15.0
 
@@ -98,7 +100,7 @@ def main(arguments: Sequence[str], environment: Mapping[str, str] = os.environ) 
     if not probe or not directory:
         sys.stderr.write(f"orderwright: {USAGE}\n")
         return 2
-    results = [judge(path, probe, time.monotonic()) for path in sorted(Path(directory).glob(f"*{SUFFIX}"))]
+    results = [evaluate_probe(path, probe, time.monotonic()) for path in sorted(Path(directory).glob(f"*{SUFFIX}"))]
     results = results or [(False, f"no heartbeat in {directory}: the process has not started or has exited")]
     healthy = all(passed for passed, _ in results)
     (sys.stdout if healthy else sys.stderr).write("\n".join(message for _, message in results) + "\n")
@@ -106,13 +108,13 @@ def main(arguments: Sequence[str], environment: Mapping[str, str] = os.environ) 
 
 
 def _parse_arguments(arguments: list[str], environment: Mapping[str, str]) -> tuple[str, str]:
-    directory = environment.get(VARIABLE, "")
+    directory = environment.get(RUNTIME_DIR_VARIABLE, "")
     if len(arguments) == 3 and arguments[1] == "--runtime-dir":
         directory, arguments = arguments[2], arguments[:1]
     return (arguments[0], directory) if arguments in (["live"], ["ready"]) else ("", "")
 
 
-def judge(path: Path, probe: str, now: float) -> tuple[bool, str]:
+def evaluate_probe(path: Path, probe: str, now: float) -> tuple[bool, str]:
     """Evaluate the `live` or `ready` probe for one heartbeat file. Return the result and a message."""
     role = path.name.removesuffix(SUFFIX)
     try:

@@ -2,4 +2,4 @@
 
 from random import Random
 
-chance = Random()
+default_rng = Random()

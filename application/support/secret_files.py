@@ -8,10 +8,10 @@ last valid value is used.
 from pathlib import Path
 from typing import Self
 
-from orderwright.application.support.text_files import UnreadableTextError, decoded
+from orderwright.application.support.text_files import UnreadableTextError, decode_text
 from orderwright.domain.errors import Misconfigured
 
-LARGEST = 65_536
+MAX_SECRET_BYTES = 65_536
 
 _latest: dict[Path, "FileText"] = {}
 
@@ -28,19 +28,19 @@ class FileText(str):
         """Read a one-line file, without its trailing newline. Raises `Misconfigured`, never quoting the content."""
         try:
             with path.open("rb") as file:
-                text = decoded(file.read(LARGEST + 1))
+                text = decode_text(file.read(MAX_SECRET_BYTES + 1))
         except UnreadableTextError:
             raise Misconfigured(f"{path}: not a text file; save it as UTF-8") from None
         except OSError as error:
             raise Misconfigured(f"{path}: {error.strerror}") from None
         secret = cls(text.removesuffix("\n"))
         secret.path = path
-        if not secret or len(text) > LARGEST or not secret.isprintable():
+        if not secret or len(text) > MAX_SECRET_BYTES or not secret.isprintable():
             raise Misconfigured(f"{path}: must contain exactly one line of printable text")
         return secret
 
 
-def current(text: str) -> str:
+def reload_secret(text: str) -> str:
     """Re-read a file-backed secret, falling back to its last valid value. Return an ordinary string unchanged."""
     if not isinstance(text, FileText):
         return text

@@ -15,7 +15,7 @@ from pathlib import Path
 from orderwright.domain.errors import OrderwrightError
 
 CHUNK = 262_144
-LONGEST_LINE = 1_048_576
+MAX_LINE_LENGTH = 1_048_576
 
 _UTF8_BOM = codecs.BOM_UTF8
 _BOMS = (_UTF8_BOM, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
@@ -27,7 +27,7 @@ class UnreadableTextError(OrderwrightError):
     """The input cannot be read as text. The message gives the likely cause."""
 
 
-def encoding_of(start: bytes) -> str:
+def detect_encoding(start: bytes) -> str:
     """Detect the encoding from a BOM or the NULs in the first four bytes (RFC 4627). Defaults to `utf-8`."""
     is_detectable = start.startswith(_BOMS) or (len(start) >= 4 and start[:4].strip(b"\0"))
     return json.detect_encoding(start) if is_detectable else "utf-8"
@@ -46,7 +46,7 @@ def as_utf8(chunks: Iterable[bytes], encoding: str | None = None) -> Iterator[by
         raise UnreadableTextError(
             "the file is compressed or is an .xlsx or .ods spreadsheet: unpack it, or save it as text"
         )
-    source_encoding = encoding or encoding_of(start)
+    source_encoding = encoding or detect_encoding(start)
     if codecs.lookup(source_encoding).name in {"utf-8", "utf-8-sig"}:
         yield start.removeprefix(_UTF8_BOM)
         yield from rest
@@ -59,10 +59,10 @@ def as_utf8(chunks: Iterable[bytes], encoding: str | None = None) -> Iterator[by
 
 def read_text(path: Path) -> str:
     """Read a small file and normalize its line endings. Raises `OSError` or `UnreadableTextError`."""
-    return decoded(path.read_bytes())
+    return decode_text(path.read_bytes())
 
 
-def decoded(data: bytes) -> str:
+def decode_text(data: bytes) -> str:
     """Decode file content and normalize its line endings. Raises `UnreadableTextError`."""
     try:
         text = b"".join(as_utf8([data])).decode()
@@ -91,8 +91,8 @@ class TextLines:
                 *lines, rest = (rest + decoder.decode(chunk or b"", final=chunk is None)).split("\n")
                 yield from map(self._decode_legacy, lines)
                 number += len(lines)
-                if len(rest) > LONGEST_LINE:
-                    raise UnreadableTextError(f"line {number} does not end within {LONGEST_LINE} characters")
+                if len(rest) > MAX_LINE_LENGTH:
+                    raise UnreadableTextError(f"line {number} does not end within {MAX_LINE_LENGTH} characters")
             if rest:
                 yield self._decode_legacy(rest)
 

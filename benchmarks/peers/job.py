@@ -24,7 +24,7 @@ from orderwright.domain.outside import (
 )
 from orderwright.domain.personal import Person
 from orderwright.domain.values import Address, Money
-from orderwright.infrastructure.gateways.inprocess import StatelessWorld
+from orderwright.infrastructure.gateways.inprocess import StatelessServices
 
 SKUS = 50
 SCHEMA = """
@@ -69,7 +69,7 @@ class Job:
 
     def __init__(self, dsn: str) -> None:
         self._connection = psycopg.connect(dsn, autocommit=True)
-        self._services = StatelessWorld()
+        self._services = StatelessServices()
 
     def close_connection(self) -> None:
         self._connection.close()

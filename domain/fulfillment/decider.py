@@ -58,7 +58,7 @@ from orderwright.domain.fulfillment.events import (
     UnitsTakenOut,
 )
 from orderwright.domain.fulfillment.state import Fulfillment, evolve
-from orderwright.domain.values import without
+from orderwright.domain.values import subtract_units
 
 
 def decide(command: FulfillmentCommand, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:  # noqa: C901, PLR0911, PLR0912 - one case per command
@@ -193,7 +193,7 @@ def _remove_units(command: TakeOut | ReportShortPick, fulfillment: Fulfillment) 
     if isinstance(command, TakeOut):
         return [UnitsTakenOut(units=command.units, at=command.at)]
     missing = ShortPicked(units=command.units, cause=command.cause, by=command.by, at=command.at)
-    if without(fulfillment.units, command.units):
+    if subtract_units(fulfillment.units, command.units):
         return [missing]
     return [missing, StoodDown(reason="short", at=command.at)]
 

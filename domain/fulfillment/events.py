@@ -3,7 +3,7 @@
 from datetime import datetime
 from typing import Literal
 
-from orderwright.domain.amounts import money
+from orderwright.domain.amounts import format_money
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.formatting import format_origin, format_time, format_units
 from orderwright.domain.values import Money, Units
@@ -62,7 +62,7 @@ class LabelPurchased(TimelineEvent, frozen=True, kw_only=True, omit_defaults=Tru
     followed: bool = True
 
     def summary(self) -> str:
-        return f"{self.carrier} {self.tracking}, costs {money(self.cost)}" if self.followed else "manual label"
+        return f"{self.carrier} {self.tracking}, costs {format_money(self.cost)}" if self.followed else "manual label"
 
 
 class LabelFailed(TimelineEvent, frozen=True, kw_only=True):

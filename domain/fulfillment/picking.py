@@ -31,7 +31,7 @@ from orderwright.domain.fulfillment.events import (
     UnitsSplitOff,
 )
 from orderwright.domain.fulfillment.state import Fulfillment
-from orderwright.domain.values import without
+from orderwright.domain.values import subtract_units
 
 
 def decide(command: PickCommand, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:  # noqa: PLR0911 - one case per command
@@ -94,7 +94,7 @@ def _record_stand_down(command: RecordStandDown, fulfillment: Fulfillment) -> Se
 def _split_off(command: SplitOff, fulfillment: Fulfillment) -> Sequence[FulfillmentEvent]:
     if fulfillment.stood_down or fulfillment.handed_over:
         raise CommandRefused("the parcel was already shipped or cancelled")
-    if not without(fulfillment.units, command.units):
+    if not subtract_units(fulfillment.units, command.units):
         raise CommandRefused("a parcel needs at least one unit", field="units")
     return [UnitsSplitOff(units=command.units, at=command.at)]
 

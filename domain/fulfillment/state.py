@@ -35,7 +35,7 @@ from orderwright.domain.fulfillment.events import (
     UnitsSplitOff,
     UnitsTakenOut,
 )
-from orderwright.domain.values import Units, without
+from orderwright.domain.values import Units, subtract_units
 
 Call = Literal["label", "pick", "stand_down", "hand_over", "refund_label"]
 
@@ -121,7 +121,7 @@ def evolve(fulfillment: Fulfillment, event: FulfillmentEvent) -> Fulfillment:  #
         case FulfillmentCreated():
             return replace(fulfillment, created=event, units=event.units)
         case UnitsTakenOut(units=units) | ShortPicked(units=units) | UnitsSplitOff(units=units):
-            return replace(fulfillment, units=without(fulfillment.units, units))
+            return replace(fulfillment, units=subtract_units(fulfillment.units, units))
         case LabelStarted(key=key, ordinal=ordinal, at=at, address=address):
             return replace(fulfillment, open="label", open_key=key, open_since=at, labels=ordinal, address=address)
         case LabelPurchased(tracking=tracking, carrier=carrier, followed=followed):

@@ -22,8 +22,8 @@ from orderwright.domain.order.events import (
     LinesCancelled,
     OrderEvent,
 )
-from orderwright.domain.order.state import Order, assigned
-from orderwright.domain.values import Units, without
+from orderwright.domain.order.state import Order, assigned_units
+from orderwright.domain.values import Units, subtract_units
 
 TOO_LATE = "everything was handed over to the carrier"
 
@@ -55,7 +55,7 @@ def _select_units(
             reduced.append(replace(assignment, units=kept))
     limits = _by_line(still_to_plan)
     return _Selection(
-        units=without(requested, remaining),
+        units=subtract_units(requested, remaining),
         stood_down=tuple(stood_down),
         reduced=tuple(reduced),
         backorders=tuple(
@@ -71,8 +71,8 @@ def _select_units(
 
 def _subtract(units: Sequence[Units], requested: Sequence[Units]) -> tuple[tuple[Units, ...], tuple[Units, ...]]:
     """Return the units that are kept, and the requested units that must be cancelled elsewhere."""
-    kept = without(units, requested)
-    return kept, without(requested, without(units, kept))
+    kept = subtract_units(units, requested)
+    return kept, subtract_units(requested, subtract_units(units, kept))
 
 
 def request(command: RequestCancellation, order: Order) -> Sequence[OrderEvent]:
@@ -129,7 +129,7 @@ def _too_late_event(reason: CancelReason, by: str, at: datetime) -> Cancellation
     return CancellationRefused(reason=reason, why=TOO_LATE, offered="return", by=by, at=at)
 
 
-def carry_out(command: CancelOpenLines, order: Order) -> Sequence[OrderEvent]:
+def complete(command: CancelOpenLines, order: Order) -> Sequence[OrderEvent]:
     """Complete a requested cancellation. The order must have no pending external calls."""
     if order.cancelling is None:
         return []
@@ -146,4 +146,6 @@ def carry_out(command: CancelOpenLines, order: Order) -> Sequence[OrderEvent]:
 
 def open_units(order: Order, handed_over: frozenset[str]) -> tuple[Units, ...]:
     """Return the units that are neither cancelled nor handed over."""
-    return order.to_plan() + tuple(assigned([a for a in order.assignments if a.fulfillment_id not in handed_over]))
+    return order.to_plan() + tuple(
+        assigned_units([a for a in order.assignments if a.fulfillment_id not in handed_over])
+    )

@@ -43,7 +43,7 @@ from orderwright.domain.order.events import (
     RiskAssessed,
     ShippingAddressChanged,
 )
-from orderwright.domain.order.state import Order, assigned, evolve, waits_for_goods
+from orderwright.domain.order.state import Order, assigned_units, evolve, has_backordered_units
 from orderwright.domain.values import Money
 
 
@@ -68,7 +68,7 @@ def decide(command: OrderCommand, order: Order) -> Sequence[OrderEvent]:  # noqa
         case RequestCancellation():
             return cancellation.request(command, order)
         case CancelOpenLines():
-            return cancellation.carry_out(command, order)
+            return cancellation.complete(command, order)
         case ChangePaymentToken():
             return _change_token(command, order)
         case ChangeShippingAddress():
@@ -163,7 +163,7 @@ def _release_if_held(reason: HoldReason, by: str, at: datetime, order: Order) ->
 
 
 def _plan(command: PlanFulfillment, order: Order) -> Sequence[OrderEvent]:
-    if order.holds and (command.assignments or command.missing or waits_for_goods(command.backorders)):
+    if order.holds and (command.assignments or command.missing or has_backordered_units(command.backorders)):
         raise CommandRefused(f"the order is on hold ({', '.join(order.holds)})")
     if order.cancelling or order.closed:
         raise CommandRefused("the order is being cancelled or closed")
@@ -174,7 +174,7 @@ def _plan(command: PlanFulfillment, order: Order) -> Sequence[OrderEvent]:
     if any(assignment.fulfillment_id in assigned_ids for assignment in command.assignments):
         raise CommandRefused("a fulfillment can be assigned only once", field="assignments")
     covered: Counter[int] = Counter()
-    for units in [*assigned(command.assignments), *(b.units for b in command.backorders), *command.missing]:
+    for units in [*assigned_units(command.assignments), *(b.units for b in command.backorders), *command.missing]:
         covered[units.line] += units.quantity
     open_units = {units.line: units.quantity for units in order.to_plan()}
     if any(quantity > open_units.get(line, 0) for line, quantity in covered.items()):

@@ -6,14 +6,14 @@ from typing import Literal
 
 from msgspec import Struct
 
-from orderwright.domain.amounts import money
+from orderwright.domain.amounts import format_money
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.formatting import format_count, format_origin, format_time, format_units
 from orderwright.domain.keys import decode_id
 from orderwright.domain.personal import Note, Sealed
 from orderwright.domain.values import Money, OrderLine, Units
 
-MoreLetters = Literal["placed", "delayed"]
+OptionalEmail = Literal["placed", "delayed"]
 
 
 class HoldReason(StrEnum):
@@ -123,7 +123,7 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     channel: str = ""
     language: str = ""
     tags: tuple[str, ...] = ()
-    letters: tuple[MoreLetters, ...] = ()
+    letters: tuple[OptionalEmail, ...] = ()
 
     def settled_elsewhere(self) -> int:
         """Return the amount, in minor units, that is paid outside the payment gateway."""
@@ -132,7 +132,7 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     def summary(self) -> str:
         units = sum(line.quantity for line in self.lines)
         size = f"{format_count(len(self.lines), 'line')}, {format_count(units, 'unit')}"
-        return f"{size}, {money(self.total)} to {self.country}, {self.policy}"
+        return f"{size}, {format_money(self.total)} to {self.country}, {self.policy}"
 
 
 class RiskAssessed(TimelineEvent, frozen=True, kw_only=True):

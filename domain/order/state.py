@@ -32,7 +32,7 @@ from orderwright.domain.order.events import (
     ShippingAddressChanged,
 )
 from orderwright.domain.personal import Sealed
-from orderwright.domain.values import Units, without
+from orderwright.domain.values import Units, subtract_units
 
 
 class Hold(Struct, frozen=True, kw_only=True):
@@ -95,14 +95,14 @@ class Order(Struct, frozen=True, kw_only=True):
 
     def waits(self) -> bool:
         """Return whether any units are backordered."""
-        return waits_for_goods(self.backorders)
+        return has_backordered_units(self.backorders)
 
     def to_plan(self) -> tuple[Units, ...]:
         """Return the unplanned and backordered units, which the next plan must cover."""
         return self.open_units
 
 
-def waits_for_goods(backorders: Sequence[Backorder]) -> bool:
+def has_backordered_units(backorders: Sequence[Backorder]) -> bool:
     """Return whether any backorder needs stock, as opposed to only keeping a queue position."""
     return any(backorder.units.quantity for backorder in backorders)
 
@@ -120,7 +120,7 @@ def _recount(order: Order) -> Order:
 def _remaining_units(order: Order, backorders: Sequence[Backorder]) -> tuple[Units, ...]:
     if order.placed is None:
         return ()
-    excluded = [*assigned(order.assignments), *order.cancelled, *[backorder.units for backorder in backorders]]
+    excluded = [*assigned_units(order.assignments), *order.cancelled, *[backorder.units for backorder in backorders]]
     if not excluded:
         return tuple([Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in order.placed.lines])
     excluded_by_line: Counter[int] = Counter()
@@ -151,7 +151,7 @@ def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PL
                 order,
                 plans=order.plans + 1,
                 planned_at=event.at,
-                short_since=(order.short_since or event.at) if waits_for_goods(event.backorders) else None,
+                short_since=(order.short_since or event.at) if has_backordered_units(event.backorders) else None,
                 assignments=order.assignments + event.assignments,
                 backorders=event.backorders,
             )
@@ -189,14 +189,16 @@ def _apply_cancellation(order: Order, event: LinesCancelled) -> Order:
         cancelled_lines=lines,
         assignments=tuple([reduced.get(a.fulfillment_id, a) for a in kept]),
         backorders=event.backorders,
-        short_since=order.short_since if waits_for_goods(event.backorders) else None,
+        short_since=order.short_since if has_backordered_units(event.backorders) else None,
     )
 
 
 def _reduce_assignments(assignments: Sequence[Assignment], event: AssignmentReduced) -> tuple[Assignment, ...]:
     """Remove the event's units from their assignment, and drop the assignment if it becomes empty."""
     reduced = [
-        replace(item, units=without(item.units, event.units)) if item.fulfillment_id == event.fulfillment_id else item
+        replace(item, units=subtract_units(item.units, event.units))
+        if item.fulfillment_id == event.fulfillment_id
+        else item
         for item in assignments
     ]
     return tuple([item for item in reduced if item.units])
@@ -214,6 +216,6 @@ def _apply_address_change(order: Order, event: ShippingAddressChanged) -> Order:
     )
 
 
-def assigned(assignments: Sequence[Assignment]) -> list[Units]:
+def assigned_units(assignments: Sequence[Assignment]) -> list[Units]:
     """Return the units of all the assignments."""
     return [units for assignment in assignments for units in assignment.units]

@@ -6,7 +6,7 @@ from typing import ClassVar, Literal, NamedTuple
 
 from msgspec import Struct
 
-from orderwright.domain.amounts import money
+from orderwright.domain.amounts import format_money
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.formatting import format_time, format_units
 from orderwright.domain.keys import decode_id
@@ -59,7 +59,7 @@ class AuthorizationStarted(BasePaymentEvent, frozen=True, kw_only=True, omit_def
     token: str = ""
 
     def summary(self) -> str:
-        return f"authorization of {money(self.amount)} requested, key {self.key}"
+        return f"authorization of {format_money(self.amount)} requested, key {self.key}"
 
 
 class Authorized(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
@@ -82,7 +82,7 @@ class Authorized(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True
     taken: str = ""
 
     def summary(self) -> str:
-        return f"{money(self.amount)} authorized until {format_time(self.expires_at)}"
+        return f"{format_money(self.amount)} authorized until {format_time(self.expires_at)}"
 
 
 class AuthorizationExpiring(BasePaymentEvent, frozen=True, kw_only=True):
@@ -136,7 +136,7 @@ class CaptureStarted(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=
     along: tuple[ParcelShare, ...] = ()
 
     def summary(self) -> str:
-        return f"capture of {money(self.amount)} requested for {decode_id(self.fulfillment_id)}, key {self.key}"
+        return f"capture of {format_money(self.amount)} requested for {decode_id(self.fulfillment_id)}, key {self.key}"
 
 
 class Captured(BasePaymentEvent, frozen=True, kw_only=True):
@@ -151,7 +151,7 @@ class Captured(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"{money(self.amount)} captured for {decode_id(self.fulfillment_id)}"
+        return f"{format_money(self.amount)} captured for {decode_id(self.fulfillment_id)}"
 
 
 class CaptureFailed(BasePaymentEvent, frozen=True, kw_only=True):
@@ -182,7 +182,7 @@ class ParcelSettled(BasePaymentEvent, frozen=True, kw_only=True):
 
     def summary(self) -> str:
         how = "written off" if self.how == "written_off" else "paid outside the gateway"
-        return f"{money(self.amount)} for {decode_id(self.fulfillment_id)} {how}"
+        return f"{format_money(self.amount)} for {decode_id(self.fulfillment_id)} {how}"
 
 
 class VoidStarted(BasePaymentEvent, frozen=True, kw_only=True):
@@ -209,7 +209,7 @@ class Voided(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"{money(self.amount)} voided"
+        return f"{format_money(self.amount)} voided"
 
 
 class VoidFailed(BasePaymentEvent, frozen=True, kw_only=True):
@@ -248,7 +248,7 @@ class RefundPromised(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=
             amount=sum(share.amount.amount for share in self.shares), currency=self.shares[0].amount.currency
         )
         goods = f" for {format_units(self.units)}" if self.units else ""
-        return f"{money(amount)}{goods} to be refunded, reason {self.reason}"
+        return f"{format_money(amount)}{goods} to be refunded, reason {self.reason}"
 
 
 class RefundStarted(BasePaymentEvent, frozen=True, kw_only=True):
@@ -263,7 +263,7 @@ class RefundStarted(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"refund of {money(self.amount)} requested, key {self.key}"
+        return f"refund of {format_money(self.amount)} requested, key {self.key}"
 
 
 class Refunded(BasePaymentEvent, frozen=True, kw_only=True):
@@ -279,7 +279,7 @@ class Refunded(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"{money(self.amount)} refunded ({self.reference})"
+        return f"{format_money(self.amount)} refunded ({self.reference})"
 
 
 class RefundRefused(BasePaymentEvent, frozen=True, kw_only=True):
@@ -313,7 +313,7 @@ class RefundBounced(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"refund of {money(self.amount)} failed after it was issued ({self.code})"
+        return f"refund of {format_money(self.amount)} failed after it was issued ({self.code})"
 
 
 class RefundSettled(BasePaymentEvent, frozen=True, kw_only=True):
@@ -330,9 +330,7 @@ class RefundSettled(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return (
-            f"refund of {money(self.amount)} {'paid outside the gateway' if self.how == 'elsewhere' else 'withdrawn'}"
-        )
+        return f"refund of {format_money(self.amount)} {'paid outside the gateway' if self.how == 'elsewhere' else 'withdrawn'}"
 
 
 class Disputed(BasePaymentEvent, frozen=True, kw_only=True):
@@ -349,7 +347,7 @@ class Disputed(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"{money(self.amount)} disputed ({self.reason}), {self.reference}"
+        return f"{format_money(self.amount)} disputed ({self.reason}), {self.reference}"
 
 
 class DisputeDecided(BasePaymentEvent, frozen=True, kw_only=True):

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from orderwright.domain.amounts import money
+from orderwright.domain.amounts import format_money
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment.commands import (
     PromiseRefund,
@@ -76,7 +76,7 @@ def _approve(command: PromiseRefund, payment: Payment) -> Sequence[PaymentEvent]
     limit = payment.most_refundable()
     if remaining > limit:
         raise CommandRefused(
-            f"cannot refund {money(command.amount)}: only {money(replace(command.amount, amount=limit))} is captured "
+            f"cannot refund {format_money(command.amount)}: only {format_money(replace(command.amount, amount=limit))} is captured "
             "and not yet refunded; refund amounts paid outside the gateway where they were paid",
             field="amount",
         )

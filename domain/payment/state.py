@@ -7,7 +7,7 @@ from typing import Literal, assert_never
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from orderwright.domain.amounts import money
+from orderwright.domain.amounts import format_money
 from orderwright.domain.errors import Incident
 from orderwright.domain.payment.events import (
     AuthorizationDeclined,
@@ -64,10 +64,10 @@ class OpenOperation(Struct, frozen=True, kw_only=True):
         """Raise `Incident` if the gateway's `amount` differs from the requested one. `done` is the message's verb."""
         if amount == self.amount:
             return
-        requested = money(self.amount) if self.amount else "nothing"
+        requested = format_money(self.amount) if self.amount else "nothing"
         raise Incident(
             f"the gateway {done} a different amount than requested: "
-            f"{money(amount)} instead of {requested} (key {self.key})"
+            f"{format_money(amount)} instead of {requested} (key {self.key})"
         )
 
 

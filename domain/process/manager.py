@@ -14,8 +14,8 @@ from msgspec.structs import replace
 
 from orderwright.domain.process.open_operations import is_open
 from orderwright.domain.process.order_view import (
+    LocalRunKey,
     OrderView,
-    Place,
 )
 from orderwright.domain.process.policy import Policy
 from orderwright.domain.process.runs import DesiredRun, RunKey
@@ -58,5 +58,5 @@ def _runs_while_blocked(view: OrderView, key: RunKey) -> bool:
     return DEFINITIONS[key.step].runs_while_blocked or is_open(view, key)
 
 
-def _local_key(key: RunKey) -> Place:
+def _local_key(key: RunKey) -> LocalRunKey:
     return key.step, key.part, key.ordinal

@@ -23,15 +23,15 @@ from orderwright.domain.process.events import (
 from orderwright.domain.process.runs import Step
 
 OrderStreamEvent = orders.OrderEvent | payments.PaymentEvent | fulfillments.FulfillmentEvent | ProcessEvent
-Place = tuple[Step, int, int]
+LocalRunKey = tuple[Step, int, int]
 
 
 class Process(Struct, frozen=True, kw_only=True):
     """Step results by (step, part, ordinal). `failed` holds error messages; `discarded` is a subset of its keys."""
 
-    done: frozenset[Place] = frozenset()
-    failed: Mapping[Place, str] = field(default_factory=dict)
-    discarded: frozenset[Place] = frozenset()
+    done: frozenset[LocalRunKey] = frozenset()
+    failed: Mapping[LocalRunKey, str] = field(default_factory=dict)
+    discarded: frozenset[LocalRunKey] = frozenset()
 
 
 class OrderView(Struct, frozen=True, kw_only=True):

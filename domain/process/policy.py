@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 from msgspec import Struct
 
 from orderwright.domain.fulfillment import Sender
-from orderwright.domain.order.events import MoreLetters
+from orderwright.domain.order.events import OptionalEmail
 
 
 class Policy(Struct, frozen=True, kw_only=True):
@@ -34,7 +34,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     one_capture: bool = False
     cancel_unpaid: bool = False
     sender: Sender = "carrier"
-    letters: tuple[MoreLetters, ...] = ()
+    letters: tuple[OptionalEmail, ...] = ()
     pick_within: timedelta = timedelta(days=2)
     unheard_of: timedelta = timedelta(days=14)
     paid_before: tuple[str, ...] = ()

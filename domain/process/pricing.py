@@ -21,19 +21,19 @@ def parcel_value(view: OrderView, number: int, *, after: Collection[int] = ()) -
     paid: Counter[int] = Counter()
     for other, parcel in view.fulfillments.items():
         if other in after or view.payment.is_paid(fulfillment_id(view.order_id, other)):
-            paid += units_of(parcel)
-    return _incremental_value(view, paid, units_of(view.fulfillments[number]))
+            paid += units_by_line(parcel)
+    return _incremental_value(view, paid, units_by_line(view.fulfillments[number]))
 
 
-def value_to_come(view: OrderView) -> Money:
+def outstanding_value(view: OrderView) -> Money:
     """Return the value of all units that are neither paid nor cancelled."""
     paid: Counter[int] = Counter()
     outstanding: Counter[int] = Counter({units.line: units.quantity for units in view.order.to_plan()})
     for number, parcel in view.fulfillments.items():
         if view.payment.is_paid(fulfillment_id(view.order_id, number)):
-            paid += units_of(parcel)
+            paid += units_by_line(parcel)
         elif not parcel.stood_down:
-            outstanding += units_of(parcel)
+            outstanding += units_by_line(parcel)
     return _incremental_value(view, paid, outstanding)
 
 
@@ -48,7 +48,7 @@ def value_handed_over(view: OrderView) -> Money:
     units: Counter[int] = Counter()
     for parcel in view.fulfillments.values():
         if parcel.handed_over:
-            units += units_of(parcel)
+            units += units_by_line(parcel)
     return _incremental_value(view, Counter(), units)
 
 
@@ -70,7 +70,7 @@ def _incremental_value(view: OrderView, captured: Counter[int], units: Counter[i
     return Money(amount=amount, currency=placed.total.currency)
 
 
-def units_of(parcel: Fulfillment) -> Counter[int]:
+def units_by_line(parcel: Fulfillment) -> Counter[int]:
     units: Counter[int] = Counter()
     for item in parcel.units:
         units[item.line] += item.quantity

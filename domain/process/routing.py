@@ -36,7 +36,7 @@ class Plan(Struct, frozen=True, kw_only=True):
     missing: tuple[Units, ...] = ()
 
 
-def ranked(warehouses: Sequence[Warehouse], country: str) -> list[Warehouse]:
+def rank_warehouses(warehouses: Sequence[Warehouse], country: str) -> list[Warehouse]:
     """Sort warehouses by preference for a destination country. The sort is stable."""
     return sorted(warehouses, key=lambda warehouse: country not in warehouse.countries)
 

@@ -93,7 +93,7 @@ class RunRow(NamedTuple):
     parked_on: str | None = None
 
 
-class StepWork(NamedTuple):
+class StepQueueStats(NamedTuple):
     """Job queue counts for one step. `oldest_due_s` is how long the oldest due run has waited, in seconds."""
 
     step: Step

@@ -16,7 +16,7 @@ from datetime import datetime, timedelta
 
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.order import HoldReason
-from orderwright.domain.order.events import MoreLetters
+from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.process.order_view import (
     OrderView,
     fulfillment_id,
@@ -303,7 +303,7 @@ def _notification_runs(view: OrderView) -> Iterator[DesiredRun]:
             yield _run(view, Step.NOTIFY, part, template)
 
 
-def _optional_emails(view: OrderView, enabled: Sequence[MoreLetters]) -> Iterator[tuple[int, int]]:
+def _optional_emails(view: OrderView, enabled: Sequence[OptionalEmail]) -> Iterator[tuple[int, int]]:
     if "placed" in enabled:
         yield 0, Template.PLACED
     if "delayed" in enabled and view.order.backorders and not view.order.closed:

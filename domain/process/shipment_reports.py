@@ -15,10 +15,10 @@ from orderwright.domain.process.steps.context import (
 )
 from orderwright.domain.process.steps.picking import record_shipped, require_parcel, units_in
 from orderwright.domain.process.steps.planning import create_parcel
-from orderwright.domain.values import Units, without
+from orderwright.domain.values import Units, subtract_units
 
 
-def shipped(  # noqa: PLR0913 - one argument per report field
+def report_shipment(  # noqa: PLR0913 - one argument per report field
     view: OrderView,
     number: int,
     context: Context,
@@ -35,7 +35,7 @@ def shipped(  # noqa: PLR0913 - one argument per report field
     parcel = require_parcel(view, number)
     changes: Changes = ()
     units = units_in(parcel, units) if units and not parcel.handed_over else ()
-    if units and (remaining := without(parcel.units, units)):
+    if units and (remaining := subtract_units(parcel.units, units)):
         changes = _split(view, number, remaining, context)
         for stream, events in changes:
             if not stream.startswith("stock-"):

@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from orderwright.domain import payment as payments
-from orderwright.domain.amounts import money
-from orderwright.domain.reconciliation.ledgers import Difference, difference, in_utc
+from orderwright.domain.amounts import format_money
+from orderwright.domain.reconciliation.ledgers import Difference, difference, format_utc
 from orderwright.domain.values import Money
 
 
@@ -21,27 +21,29 @@ class ExportedPayment:
     references: tuple[str, ...]
     amount: Money
     returned: int
-    took: bool
-    holds: bool
+    is_captured: bool
+    is_authorized: bool
     at: datetime
-    words: str = ""
+    description: str = ""
 
     def has_money(self) -> bool:
         """Return whether any money is still captured or authorized."""
-        return (self.took or self.holds) and self.returned < self.amount.amount
+        return (self.is_captured or self.is_authorized) and self.returned < self.amount.amount
 
-    def told(self) -> str:
+    def describe(self) -> str:
         """Describe the payment as the export reports it."""
-        state = "captured" if self.took else "authorized" if self.holds else "not paid"
+        state = "captured" if self.is_captured else "authorized" if self.is_authorized else "not paid"
         returned = (
-            f", {money(Money(amount=self.returned, currency=self.amount.currency))} returned" if self.returned else ""
+            f", {format_money(Money(amount=self.returned, currency=self.amount.currency))} returned"
+            if self.returned
+            else ""
         )
-        description = f", {self.words}" if self.words else ""
-        return f"{money(self.amount)} {state}{returned}, dated {in_utc(self.at)} ({self.references[0]}{description})"
+        description = f", {self.description}" if self.description else ""
+        return f"{format_money(self.amount)} {state}{returned}, dated {format_utc(self.at)} ({self.references[0]}{description})"
 
 
 @dataclass(slots=True)
-class Held:
+class RecordedAuthorization:
     """A recorded authorization and its captures."""
 
     authorized: payments.Authorized
@@ -54,45 +56,51 @@ class Held:
     def captured(self, until: datetime | None = None) -> int:
         return sum(capture.amount.amount for capture in self.captures if until is None or capture.at <= until)
 
-    def told(self) -> str:
+    def describe(self) -> str:
         """Describe the payment as the events record it."""
         captured = Money(amount=self.captured(), currency=self.authorized.amount.currency)
         return (
-            f"{money(captured)} of {money(self.authorized.amount)} captured, "
-            f"authorized {in_utc(self.authorized.at)} ({self.authorized.reference})"
+            f"{format_money(captured)} of {format_money(self.authorized.amount)} captured, "
+            f"authorized {format_utc(self.authorized.at)} ({self.authorized.reference})"
         )
 
 
-def held_by(events: Iterable[payments.PaymentEvent]) -> list[Held]:
+def recorded_authorizations(events: Iterable[payments.PaymentEvent]) -> list[RecordedAuthorization]:
     """Return a payment's authorizations that have a gateway reference."""
-    authorizations: list[Held] = []
+    authorizations: list[RecordedAuthorization] = []
     for event in events:
         if isinstance(event, payments.Authorized):
-            authorizations.append(Held(event))
+            authorizations.append(RecordedAuthorization(event))
         elif isinstance(event, payments.Captured) and authorizations:
             authorizations[-1].captures.append(event)
     return [recorded for recorded in authorizations if recorded.authorized.reference]
 
 
-def judge(exported: ExportedPayment, recorded: Held, *, newest: datetime) -> Difference | None:
+def compare_payment(
+    exported: ExportedPayment, recorded: RecordedAuthorization, *, newest: datetime
+) -> Difference | None:
     """Compare amounts, allowing for captures made after the export's `newest` row. Return None if they match."""
     matches = exported.amount.currency == recorded.authorized.amount.currency and any(
         exported.amount.amount - exported.returned <= captured <= exported.amount.amount
-        if exported.took
+        if exported.is_captured
         else captured == 0
         for captured in (recorded.captured(), recorded.captured(newest))
     )
-    return None if matches else difference("another amount", recorded.authorized.key, recorded.told(), exported.told())
+    return (
+        None
+        if matches
+        else difference("another amount", recorded.authorized.key, recorded.describe(), exported.describe())
+    )
 
 
-def unheard(recorded: Held) -> Difference:
+def missing_from_export(recorded: RecordedAuthorization) -> Difference:
     """Report a payment that falls in the export's period but is missing from it."""
-    return difference("unknown there", recorded.authorized.key, recorded.told(), "no record with this reference")
+    return difference("unknown there", recorded.authorized.key, recorded.describe(), "no record with this reference")
 
 
-def unknown(exported: ExportedPayment) -> Difference:
+def missing_from_events(exported: ExportedPayment) -> Difference:
     """Report an exported payment that has no matching events."""
     here = "no payment has this reference"
     return Difference(
-        kind="unknown here", order_id="", subject=exported.references[0], here=here, there=exported.told()
+        kind="unknown here", order_id="", subject=exported.references[0], here=here, there=exported.describe()
     )

@@ -14,16 +14,16 @@ from msgspec import structs
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
-from orderwright.domain.amounts import money
+from orderwright.domain.amounts import format_money
 from orderwright.domain.keys import decode_id
 from orderwright.domain.order import FulfillmentPlanned, LinesCancelled, OrderClosed
 from orderwright.domain.payment import Operation
 from orderwright.domain.process import stock_stream
-from orderwright.domain.values import Money, without
+from orderwright.domain.values import Money, subtract_units
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Movement:
+class LedgerEntry:
     """An entry in the gateway's ledger: an authorization, capture, void or refund under the idempotency `key`."""
 
     key: str
@@ -49,7 +49,7 @@ class Difference:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Fact:
+class RecordedOperation:
     """The recorded state of one gateway operation. `amount` is None for a void that has not completed."""
 
     operation: Operation
@@ -71,20 +71,22 @@ COMPLETED = {event: effect.operation for event, effect in _EFFECTS.items() if ef
 """The operation that each event type reports as done."""
 
 
-def facts_of(events: Iterable[payments.PaymentEvent]) -> dict[str, Fact]:
+def recorded_operations(events: Iterable[payments.PaymentEvent]) -> dict[str, RecordedOperation]:
     """Return a payment's gateway operations by idempotency key.
 
     Zero-amount operations have no reference, and several parcels may share one capture. A payment captured at checkout
     appears as a capture under its authorization key; its per-parcel captures are internal and are omitted.
     """
-    operations: dict[str, Fact] = {}
+    operations: dict[str, RecordedOperation] = {}
     prepaid: set[str] = set()
     event: Any  # its fields depend on its `LEDGER`
     for event in events:
         kind: type[Any] = type(event)
         if kind in _STARTED:
             amount = getattr(event, "amount", None)
-            operations[event.key] = Fact(operation=_STARTED[kind], state="open", amount=amount, since=event.at)
+            operations[event.key] = RecordedOperation(
+                operation=_STARTED[kind], state="open", amount=amount, since=event.at
+            )
         elif isinstance(event, payments.Authorized) and event.taken:
             prepaid.add(event.taken)
             done = replace(operations[event.key], operation="capture", state="done", since=event.at)
@@ -102,9 +104,11 @@ def facts_of(events: Iterable[payments.PaymentEvent]) -> dict[str, Fact]:
     return operations
 
 
-def judge(movement: Movement, recorded: Fact | None, *, now: datetime, patience: timedelta) -> Difference | None:
+def compare_entry(
+    movement: LedgerEntry, recorded: RecordedOperation | None, *, now: datetime, grace_period: timedelta
+) -> Difference | None:
     """Compare a ledger entry with the recorded operation. A recently started operation may still be pending."""
-    there = f"{movement.operation} of {money(movement.amount)} done at {in_utc(movement.at)} ({movement.reference})"
+    there = f"{movement.operation} of {format_money(movement.amount)} done at {format_utc(movement.at)} ({movement.reference})"
     if recorded is None:
         return difference("unknown here", movement.key, "no record of this operation", there)
     here = _describe(recorded)
@@ -116,20 +120,20 @@ def judge(movement: Movement, recorded: Fact | None, *, now: datetime, patience:
         case "concluded as not done":
             return difference("concluded here as not done", movement.key, here, there)
         case "open":
-            late = now - recorded.since > patience
+            late = now - recorded.since > grace_period
             return difference("unanswered here", movement.key, here, there) if late else None
         case _:
             same = recorded.amount == movement.amount and recorded.reference == movement.reference
             return None if same else difference("another amount or reference", movement.key, here, there)
 
 
-def doubled(movement: Movement) -> Difference:
+def duplicate_entry(movement: LedgerEntry) -> Difference:
     """Report an operation that the gateway executed twice, which means that it had dropped the idempotency key."""
-    there = f"{movement.operation} of {money(movement.amount)} repeated at {in_utc(movement.at)} ({movement.reference})"
+    there = f"{movement.operation} of {format_money(movement.amount)} repeated at {format_utc(movement.at)} ({movement.reference})"
     return difference("done twice", movement.key, "requested once", there)
 
 
-def unheard(key: str, recorded: Fact) -> Difference:
+def missing_from_ledger(key: str, recorded: RecordedOperation) -> Difference:
     """Report a recorded result that is missing from the gateway's ledger."""
     return difference("unknown there", key, _describe(recorded), "no record with this key")
 
@@ -139,13 +143,13 @@ def difference(kind: str, key: str, here: str, there: str) -> Difference:
     return Difference(kind=kind, order_id=decode_id(order_of(key)), subject=key, here=here, there=there)
 
 
-def _describe(recorded: Fact) -> str:
-    amount = f" of {money(recorded.amount)}" if recorded.amount else ""
+def _describe(recorded: RecordedOperation) -> str:
+    amount = f" of {format_money(recorded.amount)}" if recorded.amount else ""
     reference = f" ({recorded.reference})" if recorded.reference else ""
-    return f"{recorded.operation}{amount} {recorded.state} since {in_utc(recorded.since)}{reference}"
+    return f"{recorded.operation}{amount} {recorded.state} since {format_utc(recorded.since)}{reference}"
 
 
-def in_utc(at: datetime) -> str:
+def format_utc(at: datetime) -> str:
     """Format a time in UTC, so that records from different time zones can be compared."""
     return f"{at.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
 
@@ -156,7 +160,7 @@ Quantities = dict[tuple[str, str], int]
 
 
 @dataclass(slots=True)
-class GoodsBook:
+class StockReconciler:
     """Replays all events to check that stock allocations and backorders match the orders.
 
     They must match at every position, because one transaction writes both. `queued` holds each order's backordered
@@ -185,7 +189,7 @@ class GoodsBook:
                 | fulfillments.UnitsSplitOff(units=units)
             ):
                 parcel = self.parcels[entity_id]
-                self.parcels[entity_id] = structs.replace(parcel, units=without(parcel.units, units))
+                self.parcels[entity_id] = structs.replace(parcel, units=subtract_units(parcel.units, units))
             case FulfillmentPlanned() | LinesCancelled():
                 self._set_backorders(entity_id, event)
             case OrderClosed():
@@ -193,7 +197,7 @@ class GoodsBook:
             case _:
                 pass
 
-    def turn_page(self) -> None:
+    def flush(self) -> None:
         """Apply the buffered stock events. Buffering copies each stock once per page instead of once per event."""
         for stream, events in self.stock.items():
             self.states[stream] = stocks.fold(events, self.states.get(stream))
@@ -208,7 +212,7 @@ class GoodsBook:
 
     def differences(self, counted: Mapping[str, int] | None = None) -> Iterator[Difference]:
         """Yield all mismatches. `counted` holds physical inventory counts by stock stream."""
-        self.turn_page()
+        self.flush()
         allocated = {
             (stream, parcel): units for stream, s in self.states.items() for parcel, units in s.allocations.items()
         }

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from orderwright.infrastructure.embedded.shared import stop_left_behind
     from orderwright.infrastructure.gateways.openapi import document as service_protocol
     from orderwright.infrastructure.serialization.json_schemas import export_schemas
-    from orderwright.infrastructure.tls_warning import is_this_machine
+    from orderwright.infrastructure.tls_warning import is_local_host
 
 __all__ = [
     "DEAD_QUEUE",
@@ -30,7 +30,7 @@ __all__ = [
     "Runtime",
     "broker_definitions",
     "export_schemas",
-    "is_this_machine",
+    "is_local_host",
     "migration_sql",
     "roles",
     "service_protocol",
@@ -42,7 +42,7 @@ __getattr__ = loader(
     __name__,
     {
         "infrastructure.embedded.shared": ("stop_left_behind",),
-        "infrastructure.tls_warning": ("is_this_machine",),
+        "infrastructure.tls_warning": ("is_local_host",),
         "infrastructure.serialization.json_schemas": ("export_schemas",),
         "entrypoints.bootstrap.broker_admin": ("broker_definitions",),
         "entrypoints.bootstrap.queues": ("DEAD_QUEUE", "INTAKE_QUEUE", "QUEUES"),

@@ -17,18 +17,18 @@ def health_scanner(settings: Settings) -> HealthScanner:
     @contextmanager
     def connect() -> Iterator[ScanTarget]:
         with Runtime(settings) as runtime:
-            yield ScanTarget(health_checks(runtime), runtime.staff.server_folder)
+            yield ScanTarget(health_checks(runtime), runtime.alerts.database_directory)
 
     return HealthScanner(connect, settings.data_dir)
 
 
-def alert_worker(runtime: Runtime, pulse: HeartbeatPort | None = None) -> AlertWorker:
+def alert_worker(runtime: Runtime, heartbeat: HeartbeatPort | None = None) -> AlertWorker:
     """Raises `Misconfigured` if no recipient or mail server is set."""
     settings = runtime.settings
     return AlertWorker(
-        runtime.staff,
+        runtime.alerts,
         runtime.coordination.leases,
         hour=settings.alert_hour,
-        look=health_scanner(settings).look,
-        pulse=pulse,
+        run_scan=health_scanner(settings).scan,
+        heartbeat=heartbeat,
     )

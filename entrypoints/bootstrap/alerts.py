@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from orderwright.application.ports.alerts import DailyStats
-    from orderwright.infrastructure.gateways.mail.alerts import StaffMail
+    from orderwright.infrastructure.gateways.mail.alerts import AlertMailer
     from orderwright.infrastructure.postgres.alert_state import PostgresAlertState
 
 
@@ -24,7 +24,7 @@ class Alerts:
         self._storage = storage
         self._exit_stack = exit_stack
 
-    def mail(self) -> "StaffMail":
+    def mailer(self) -> "AlertMailer":
         """Create the sender for `alert_mail`, using the SMTP server for customer emails. Raises `Misconfigured`."""
         settings = self._settings
         if not settings.alert_mail:
@@ -35,10 +35,10 @@ class Alerts:
             raise Misconfigured(
                 "alert_mail needs a mail server: set mail_service to smtps://user@host (docs/how-to/email.md)"
             )
-        from orderwright.infrastructure.gateways.mail.alerts import staff_mail
+        from orderwright.infrastructure.gateways.mail.alerts import create_alert_mailer
 
         password = settings.mail_password
-        mail = staff_mail(
+        mail = create_alert_mailer(
             settings.mail_service,
             password=password.get_secret_value() if password else "",
             sender=settings.mail_from,
@@ -48,20 +48,20 @@ class Alerts:
         self._exit_stack.callback(mail.close)
         return mail
 
-    def notes(self) -> "PostgresAlertState":
+    def state_store(self) -> "PostgresAlertState":
         """Return the store that records which alerts were sent."""
         from orderwright.infrastructure.postgres.alert_state import PostgresAlertState
 
         return PostgresAlertState(self._storage.dsn())
 
-    def day(self, since: datetime, until: datetime) -> "DailyStats":
+    def daily_stats(self, since: datetime, until: datetime) -> "DailyStats":
         """Return order and payment statistics for the period."""
-        from orderwright.infrastructure.postgres.daily_stats import day
+        from orderwright.infrastructure.postgres.daily_stats import read_daily_stats
 
-        return day(self._storage.dsn(), since, until)
+        return read_daily_stats(self._storage.dsn(), since, until)
 
-    def server_folder(self) -> "Path | None":
+    def database_directory(self) -> "Path | None":
         """Return PostgreSQL's data directory if it is on this host."""
-        from orderwright.infrastructure.postgres.data_directory import server_folder
+        from orderwright.infrastructure.postgres.data_directory import find_data_directory
 
-        return server_folder(self._storage.dsn())
+        return find_data_directory(self._storage.dsn())

@@ -34,15 +34,15 @@ class BreakerFactory:
             self._breaker_store(),
             process=default_name(role),
             limits=breaker_limits(self._settings),
-            forgive=self._storage.store().forgive,
-            overlook=self._storage.store().overlook,
+            restore_attempts=self._storage.store().restore_attempts,
+            exclude_outage_time=self._storage.store().exclude_outage_time,
         )
 
     def control(self) -> BreakerControl:
         """Create the operator interface to the breakers, using the current live thresholds."""
-        limits = breaker_limits(self._live.in_force().settings)
+        limits = breaker_limits(self._live.current().settings)
         return BreakerControl(
-            self._breaker_store(), limits, process=default_name("cli"), overlook=self._exclude_outage_time
+            self._breaker_store(), limits, process=default_name("cli"), exclude_outage_time=self._exclude_outage_time
         )
 
     def call_rates(self) -> CallRates:
@@ -51,7 +51,7 @@ class BreakerFactory:
 
     def _exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime, /) -> int:
         """Delegate to the event store, which is opened lazily because this is rarely needed."""
-        return self._storage.store().overlook(steps, began, ended)
+        return self._storage.store().exclude_outage_time(steps, began, ended)
 
     def _breaker_store(self) -> BreakerStore:
         return PostgresBreakers(self._database())
@@ -59,6 +59,6 @@ class BreakerFactory:
     def _database(self) -> Database:
         """Return a dedicated connection pool, so that recording a call never waits for an append."""
         if self._pool is None:
-            self._pool = Database(self._storage.migrated(), application="orderwright breakers", size=2)
+            self._pool = Database(self._storage.migrated_dsn(), application="orderwright breakers", size=2)
             self._exit_stack.callback(self._pool.close)
         return self._pool

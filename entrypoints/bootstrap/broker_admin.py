@@ -12,13 +12,13 @@ from orderwright.domain.process.runs import Step
 from orderwright.entrypoints.bootstrap.messaging import Messaging
 from orderwright.entrypoints.bootstrap.queues import DEAD_QUEUE, INTAKE_QUEUE, QUEUES
 from orderwright.infrastructure.messaging.settings import BrokerSettings
-from orderwright.infrastructure.messaging.topology import Definitions, definitions, rights
+from orderwright.infrastructure.messaging.topology import Definitions, definitions, role_permissions
 from orderwright.infrastructure.messaging.wakeups import queue_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from orderwright.infrastructure.messaging.inspection import Checked
+    from orderwright.infrastructure.messaging.inspection import CheckResult
 
 STEP_QUEUES = [queue_of(step) for step in Step]
 MIN_PASSWORD_LENGTH = 16
@@ -32,14 +32,14 @@ class BrokerAdmin:
 
     def setup(self, wait_s: float = 0.0) -> list[tuple[str, bool]]:
         """Create missing queues and return (name, was created) pairs. Waits up to `wait_s` for the broker."""
-        backoff = Backoff(longest_s=0.5, within_s=wait_s)
+        backoff = Backoff(max_s=0.5, within_s=wait_s)
         while True:
             try:
                 return self._make_queues()
             except BrokerUnavailable:
-                if backoff.is_over():
+                if backoff.is_expired():
                     raise
-            time.sleep(backoff.next_pause())
+            time.sleep(backoff.next_delay())
 
     def _make_queues(self) -> list[tuple[str, bool]]:
         names = [*QUEUES, DEAD_QUEUE]
@@ -54,14 +54,14 @@ class BrokerAdmin:
             return {queue: publisher.depth(queue) for queue in (*QUEUES, DEAD_QUEUE)}
 
     def unencrypted_hosts(self) -> tuple[str, ...]:
-        return self._messaging.broker().settings.exposed
+        return self._messaging.broker().settings.unencrypted_hosts
 
     def guest_hosts(self) -> tuple[str, ...]:
-        return self._messaging.broker().settings.guests
+        return self._messaging.broker().settings.guest_hosts
 
-    def check(self) -> "Iterator[Checked]":
+    def check(self) -> "Iterator[CheckResult]":
         """Check that the queues exist and are configured correctly."""
-        from orderwright.infrastructure.messaging.inspection import Checked, inspect_amqp
+        from orderwright.infrastructure.messaging.inspection import CheckResult, inspect_amqp
 
         broker = self._messaging.broker()
         names = [*QUEUES, DEAD_QUEUE]
@@ -72,17 +72,17 @@ class BrokerAdmin:
             for queue in names:
                 waiting = publisher.depth(queue)
                 if waiting is None:
-                    yield Checked(
+                    yield CheckResult(
                         what=queue, state="fail", why="there is no such queue", fix="orderwright broker setup"
                     )
                 else:
-                    yield Checked(what=queue, state="ok", why=f"{waiting} messages")
+                    yield CheckResult(what=queue, state="ok", why=f"{waiting} messages")
 
 
 def broker_definitions(*, vhost: str, nodes: int, max_length: int, passwords: Path | None) -> Definitions:
     """Build the definitions that `rabbitmqctl import_definitions` loads into an empty broker."""
     settings = BrokerSettings(url="amqp://localhost", dead_queue=DEAD_QUEUE, group_size=nodes, max_length=max_length)
-    roles = rights(settings, STEP_QUEUES, INTAKE_QUEUE)
+    roles = role_permissions(settings, STEP_QUEUES, INTAKE_QUEUE)
     by_role = {} if passwords is None else read_passwords(passwords, set(roles))
     return definitions(settings, STEP_QUEUES, INTAKE_QUEUE, vhost=vhost, passwords=by_role)
 

@@ -5,9 +5,9 @@ from contextlib import closing
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
-from orderwright.application.leases.manager import Leases
-from orderwright.application.ports.etcd_status import Cluster, EpochStatus
-from orderwright.application.ports.leases import LeaseRow, LeaseTable
+from orderwright.application.leases.manager import LeaseManager
+from orderwright.application.ports.etcd_status import ClusterStatus, EpochStatus
+from orderwright.application.ports.leases import LeaseRow, LeaseStore
 from orderwright.application.ports.settings_store import SettingsStore
 from orderwright.application.settings.model import Settings
 from orderwright.entrypoints.bootstrap.role_config import default_name
@@ -18,7 +18,7 @@ from orderwright.infrastructure.postgres.settings_store import PostgresSettings
 if TYPE_CHECKING:
     from contextlib import ExitStack
 
-    from orderwright.infrastructure.etcd.address import Access
+    from orderwright.infrastructure.etcd.address import EtcdConfig
     from orderwright.infrastructure.etcd.client import Etcd
     from orderwright.infrastructure.etcd.settings_store import EtcdSettings
 
@@ -31,10 +31,10 @@ class Coordination:
         self._storage = storage
         self._exit_stack = exit_stack
 
-    def leases(self, role: str) -> Leases:
+    def leases(self, role: str) -> LeaseManager:
         """Create a lease manager that releases its leases on shutdown."""
         duration = timedelta(seconds=self._settings.lease_s)
-        leases = Leases(self._table(), default_name(role), duration)
+        leases = LeaseManager(self._table(), default_name(role), duration)
         self._exit_stack.callback(leases.close)
         return leases
 
@@ -42,20 +42,20 @@ class Coordination:
         """Return all leases that have not been released."""
         return self._table().rows()
 
-    def cluster(self) -> Cluster | None:
+    def cluster(self) -> ClusterStatus | None:
         """Return the status of each etcd member, or None without etcd."""
         return etcd_cluster(self._settings)
 
-    def epochs_going(self) -> EpochStatus | None:
+    def epoch_status(self) -> EpochStatus | None:
         """Return the highest fencing tokens in etcd and PostgreSQL, or None without etcd."""
-        return epochs_going(self._settings, self._storage.direct())
+        return epoch_status(self._settings, self._storage.direct_dsn())
 
-    def _table(self) -> LeaseTable:
-        self._storage.migrated()
-        return lease_table(self._settings, self._storage.direct(), self._exit_stack)
+    def _table(self) -> LeaseStore:
+        self._storage.migrated_dsn()
+        return lease_table(self._settings, self._storage.direct_dsn(), self._exit_stack)
 
 
-def lease_table(settings: Settings, direct: str, exit_stack: "ExitStack") -> LeaseTable:
+def lease_table(settings: Settings, direct: str, exit_stack: "ExitStack") -> LeaseStore:
     """Open the configured lease store. It closes with `exit_stack`."""
     if settings.coordination_url is None:
         return PostgresLeases(direct)
@@ -82,34 +82,36 @@ def etcd_settings(settings: Settings) -> "EtcdSettings":
     return EtcdSettings(client)
 
 
-def etcd_place(settings: Settings) -> str:
+def etcd_identity(settings: Settings) -> str:
     """Identify the cluster and key prefix, independently of endpoint order and TLS."""
-    from orderwright.infrastructure.etcd.address import read_url
+    from orderwright.infrastructure.etcd.address import parse_url
 
-    endpoints, _ = read_url(settings.coordination_url or "")
+    endpoints, _ = parse_url(settings.coordination_url or "")
     return f"{','.join(sorted(map(str, endpoints)))}/{settings.etcd_prefix}"
 
 
-def etcd_cluster(settings: Settings) -> Cluster | None:
+def etcd_cluster(settings: Settings) -> ClusterStatus | None:
     """Return the cluster's status, or None without etcd. Raises `Misconfigured`."""
     if settings.coordination_url is None:
         return None
     etcd(settings).close()  # reports missing or insecure configuration
-    from orderwright.infrastructure.etcd.health import examine
+    from orderwright.infrastructure.etcd.health import check_cluster
 
-    return examine(_access(settings))
+    return check_cluster(_access(settings))
 
 
-def epochs_going(settings: Settings, direct: str) -> EpochStatus | None:
+def epoch_status(settings: Settings, direct: str) -> EpochStatus | None:
     """Read the highest fencing tokens in etcd and PostgreSQL. Returns None without etcd."""
     if settings.coordination_url is None:
         return None
     with closing(etcd(settings)) as client:
-        from orderwright.infrastructure.etcd.health import reached
+        from orderwright.infrastructure.etcd.health import min_next_epoch
         from orderwright.infrastructure.postgres.fences import Fences
 
-        fenced = Fences(direct).highest()  # read first, so that a lease issued meanwhile causes no false alarm
-        return EpochStatus(reached=reached(client), fenced=fenced)
+        fenced = Fences(
+            direct
+        ).highest_external_token()  # read first, so that a lease issued meanwhile causes no false alarm
+        return EpochStatus(reached=min_next_epoch(client), fenced=fenced)
 
 
 def etcd(settings: Settings) -> "Etcd":
@@ -119,7 +121,7 @@ def etcd(settings: Settings) -> "Etcd":
     return connect(_access(settings))
 
 
-def _access(settings: Settings) -> "Access":
+def _access(settings: Settings) -> "EtcdConfig":
     from orderwright.infrastructure.etcd.address import access
 
     password = settings.etcd_password

@@ -19,30 +19,32 @@ if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager
 
 
-def review(settings: Settings, storage: Storage, messaging: Messaging, exit_stack: ExitStack) -> "DeadLetterManager":
+def dead_letter_manager(
+    settings: Settings, storage: Storage, messaging: Messaging, exit_stack: ExitStack
+) -> "DeadLetterManager":
     """Create the manager. It connects to the broker only when it publishes."""
     from orderwright.application.dead_letters import DeadLetterManager
-    from orderwright.application.dead_letters.message_decisions import Messages
+    from orderwright.application.dead_letters.message_decisions import MessageRetrier
 
     def send_wakeups(pairs: Iterable[tuple[str, str]]) -> None:
         """Connect lazily, so that read-only use needs no broker."""
-        messaging.announce()(pairs)
+        messaging.wakeup_sender()(pairs)
 
     publisher = messaging.broker().publisher()
     exit_stack.callback(publisher.close)
     return DeadLetterManager(
         store=storage.store(),
-        letters=storage.letters(),
+        dead_letters=storage.dead_letters(),
         publisher=publisher,
-        announce=send_wakeups,
+        send_wakeups=send_wakeups,
         policy=policy(settings),
         warehouses=warehouses(settings),
-        messages=Messages(queues=frozenset(QUEUES), judge=judge),
-        seal=storage.unchecked_safe().note,
+        messages=MessageRetrier(queues=frozenset(QUEUES), validator=validate_message),
+        encrypt_note=storage.unchecked_key_store().encrypt_note,
     )
 
 
-def judge(inbound: Inbound) -> str:
+def validate_message(inbound: Inbound) -> str:
     """Describe what the consumer would do with the message. Raises `CommandRefused` if it is invalid."""
     from orderwright.infrastructure.messaging.hardening import json_only
 
@@ -54,9 +56,9 @@ def judge(inbound: Inbound) -> str:
 
 def _validate_orders(inbound: Inbound) -> str:
     from orderwright.application.submission import Refusal
-    from orderwright.workers.intake.consumer import open_message
+    from orderwright.workers.intake.consumer import parse_message
 
-    message = open_message(inbound)
+    message = parse_message(inbound)
     refusals = [part for part in message.parts if isinstance(part, Refusal)]
     if refusals:
         problems = "; ".join(f"{error.field}: {error.reason}" for refusal in refusals for error in refusal.errors)

@@ -39,18 +39,20 @@ def health_checks(
         broker=lambda: installation.broker(
             runtime.broker_admin, settings.broker_url.get_secret_value().partition(":")[0]
         ),
-        etcd_epochs=lambda: coordination.epochs(runtime.coordination.epochs_going()),
-        settings=lambda: live_settings.examine(runtime.live, uses_etcd=settings.coordination_url is not None),
+        etcd_epochs=lambda: coordination.epochs(runtime.coordination.epoch_status()),
+        settings=lambda: live_settings.examine(runtime.live_settings, uses_etcd=settings.coordination_url is not None),
         replica=lambda: installation.replica(lambda: storage.read_models().lag(), settings.replica_lag_s),
         projections=lambda: installation.projections(storage.projections().status()),
         order_rows=lambda: [
             read_models.examine(storage.store(), storage.read_models().on_primary(), storage.projections().status())
         ],
-        job_queue=lambda: job_queue.examine(storage.diagnosis(), runtime.breaking.control(), runtime.live.in_force),
-        planning=lambda: planning.examine(storage.diagnosis(), runtime.live.in_force),
+        job_queue=lambda: job_queue.examine(
+            storage.diagnosis(), runtime.breakers.control(), runtime.live_settings.current
+        ),
+        planning=lambda: planning.examine(storage.diagnosis(), runtime.live_settings.current),
         encryption=lambda: _encryption(storage, embedded=embedded),
         guarantees=lambda: guarantees.examine(storage.diagnosis(), embedded=embedded),
-        webhooks=lambda: webhooks.examine(runtime.hints.kept()),
+        webhooks=lambda: webhooks.examine(runtime.webhooks.inbox()),
         orders=lambda: orders.examine(
             storage.store(),
             storage.diagnosis(),
@@ -71,5 +73,5 @@ def health_checks(
 
 def _encryption(storage: Storage, *, embedded: bool) -> Iterator[Finding]:
     yield from encryption.plain_text(found=storage.diagnosis().has_plain_text())
-    keys = storage.unchecked_safe()
+    keys = storage.unchecked_key_store()
     yield from encryption.examine(keys.masters, storage.person_keys(), keys.check, embedded=embedded)

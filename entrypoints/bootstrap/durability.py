@@ -5,7 +5,7 @@ from collections.abc import Mapping
 import structlog
 
 from orderwright.domain.errors import Misconfigured
-from orderwright.infrastructure.postgres.diagnosis import server_of
+from orderwright.infrastructure.postgres.diagnosis import read_server_info
 from orderwright.infrastructure.postgres.store import PostgresStore
 
 log = structlog.get_logger()
@@ -17,7 +17,7 @@ def require_durability(store: PostgresStore, *, accept_data_loss: bool) -> Mappi
     Raises `Misconfigured` if one is off, unless `accept_data_loss` is set.
     """
     with store.transaction() as transaction:
-        settings = server_of(transaction.connection).durability
+        settings = read_server_info(transaction.connection).durability
     disabled = " and ".join(f"{name} = off" for name, value in settings.items() if value == "off")
     if disabled and not accept_data_loss:
         raise Misconfigured(
@@ -28,7 +28,7 @@ def require_durability(store: PostgresStore, *, accept_data_loss: bool) -> Mappi
     return settings
 
 
-def tell(durability: Mapping[str, str]) -> None:
+def log_durability(durability: Mapping[str, str]) -> None:
     """Log the durability settings when a long-running process starts."""
     settings = ", ".join(f"{name}={value}" for name, value in durability.items())
     if "off" in durability.values():

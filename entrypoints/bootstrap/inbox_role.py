@@ -7,6 +7,6 @@ from orderwright.workers.webhooks.inbox import InboxProcessor
 
 def inbox_processor(runtime: Runtime) -> InboxProcessor:
     """Build the processor. Its command handler needs no access to customer keys."""
-    send_wakeups = runtime.messaging.announce()
-    handler = CommandHandler(store=runtime.storage.store(), announce=send_wakeups, policy=runtime.policy())
-    return InboxProcessor(runtime.hints.kept(), runtime.hints.look_again(), handler, send_wakeups)
+    send_wakeups = runtime.messaging.wakeup_sender()
+    handler = CommandHandler(store=runtime.storage.store(), send_wakeups=send_wakeups, policy=runtime.policy())
+    return InboxProcessor(runtime.webhooks.inbox(), runtime.webhooks.status_fetcher(), handler, send_wakeups)

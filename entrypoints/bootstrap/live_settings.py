@@ -9,13 +9,13 @@ from uuid import uuid4
 
 from orderwright.application.ports.settings_store import Revision, SettingsStore
 from orderwright.application.settings.editor import SettingsEditor
-from orderwright.application.settings.live import Effective, accepted, effective
+from orderwright.application.settings.live import EffectiveSettings, effective, validate_overrides
 from orderwright.application.settings.model import Settings
 from orderwright.application.settings.watcher import SettingsWatcher
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
-from orderwright.entrypoints.bootstrap.coordination import etcd_place, etcd_settings, settings_store
+from orderwright.entrypoints.bootstrap.coordination import etcd_identity, etcd_settings, settings_store
 from orderwright.entrypoints.bootstrap.storage import Storage
-from orderwright.infrastructure.postgres.settings_store import PostgresSettings, place
+from orderwright.infrastructure.postgres.settings_store import PostgresSettings, database_identity
 from orderwright.infrastructure.settings_cache import FileSettingsCache
 
 
@@ -35,20 +35,20 @@ class LiveSettings:
         return store
 
     def _open_store(self) -> SettingsStore:
-        self._storage.migrated()
-        return settings_store(self._settings, self._storage.direct())
+        self._storage.migrated_dsn()
+        return settings_store(self._settings, self._storage.direct_dsn())
 
-    def followed(self) -> SettingsWatcher:
+    def watcher(self) -> SettingsWatcher:
         """Return the shared watcher, which tracks changes until shutdown."""
         if self._watcher is None:
-            self._watcher = SettingsWatcher(self.store(), self.effective, self.kept())
+            self._watcher = SettingsWatcher(self.store(), self.effective, self.cache())
             self._exit_stack.callback(self._watcher.stop)
             self._watcher.start()
         return self._watcher
 
-    def in_force(self) -> Effective:
+    def current(self) -> EffectiveSettings:
         """Read the current settings once, without watching or caching them. Intended for short-lived commands."""
-        revisions = [Revision(), self.kept().load() or Revision()]
+        revisions = [Revision(), self.cache().load() or Revision()]
         with suppress(StoreUnavailable), closing(self._open_store()) as store:
             revisions.append(store.read())
         for revision in sorted(revisions, key=attrgetter("version"), reverse=True):
@@ -56,9 +56,9 @@ class LiveSettings:
                 return self.effective(revision)
         raise AssertionError("the startup settings must always be valid")
 
-    def changes(self) -> SettingsEditor:
+    def editor(self) -> SettingsEditor:
         """Create the editor that operators use to change settings."""
-        return SettingsEditor(self.store(), partial(accepted, self._settings))
+        return SettingsEditor(self.store(), partial(validate_overrides, self._settings))
 
     def subscribe(self) -> Callable[[int, float], Revision | None]:
         """Return a function of (version, timeout in seconds) that waits for a newer revision."""
@@ -68,24 +68,24 @@ class LiveSettings:
         """Restore settings that etcd has lost from this host's cache. Raises `CommandRefused`."""
         if self._settings.coordination_url is None:
             raise CommandRefused("settings restore applies only to etcd; PostgreSQL detects a rollback automatically")
-        cached = self.kept().load()
+        cached = self.cache().load()
         if cached is None:
             raise CommandRefused("no settings are cached on this host (data_dir)")
         with closing(etcd_settings(self._settings)) as store:
             return store.restore(cached, who=who, why=why, request=uuid4().hex)
 
-    def followers(self) -> Mapping[int, int]:
+    def process_versions(self) -> Mapping[int, int]:
         """Count the processes at each settings version. Empty with etcd, which does not track this."""
         if self._settings.coordination_url is not None:
             return {}
-        with closing(PostgresSettings(self._storage.direct())) as store:
+        with closing(PostgresSettings(self._storage.direct_dsn())) as store:
             return store.followers()
 
-    def effective(self, revision: Revision) -> Effective:
+    def effective(self, revision: Revision) -> EffectiveSettings:
         """Apply a revision to this process's startup settings. Raises `CommandRefused` if it is invalid."""
         return effective(self._settings, revision)
 
-    def kept(self) -> FileSettingsCache:
+    def cache(self) -> FileSettingsCache:
         """Return this host's cache of the last valid settings. Each store has its own cache file."""
         name = sha256(self._store_name().encode()).hexdigest()[:12]
         return FileSettingsCache(self._settings.data_dir / f"settings-{name}.json")
@@ -93,7 +93,7 @@ class LiveSettings:
     def _store_name(self) -> str:
         """Return an identifier for the store that is stable across password and TLS changes."""
         if self._settings.coordination_url is not None:
-            return etcd_place(self._settings)
+            return etcd_identity(self._settings)
         if self._settings.database_url is None:
             return "embedded"
-        return place(self._storage.direct())
+        return database_identity(self._storage.direct_dsn())

@@ -4,7 +4,7 @@ from contextlib import ExitStack, suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from orderwright.application.engine.wakeups import SendWakeUps, patiently
+from orderwright.application.engine.wakeups import SendWakeUps, best_effort
 from orderwright.application.settings.model import Settings
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.entrypoints.bootstrap.queues import DEAD_QUEUE, QUEUES
@@ -42,10 +42,10 @@ class Messaging:
 
     def _queue_dsn(self) -> str:
         """Return a DSN that bypasses the pooler if possible, so that consumers can LISTEN instead of polling."""
-        self._storage.migrated()
-        return self._storage.direct()
+        self._storage.migrated_dsn()
+        return self._storage.direct_dsn()
 
-    def declared(self) -> "Broker":
+    def broker_with_queues(self) -> "Broker":
         """Return the broker after declaring its queues.
 
         An unavailable broker does not prevent startup, because consumers declare the queues on every connect.
@@ -66,6 +66,6 @@ class Messaging:
             self._wake_ups = WakeUps(publisher)
         return self._wake_ups
 
-    def announce(self) -> SendWakeUps:
+    def wakeup_sender(self) -> SendWakeUps:
         """Return a function that sends wake-ups after a commit. It logs broker outages instead of raising."""
-        return patiently(self.wake_ups().announce)
+        return best_effort(self.wake_ups().send)

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from orderwright.application.privacy.erasure import Eraser
     from orderwright.application.privacy.erasure_log import ErasureLog
     from orderwright.application.privacy.export import Export
-    from orderwright.application.privacy.key_lookup import Finder, Found
+    from orderwright.application.privacy.key_lookup import CustomerFinder, CustomerMatch
 
 ERASURE_LOG_FILE = "forgotten.jsonl"
 CATCH_UP_S = 30.0
@@ -29,33 +29,33 @@ class Customers:
         self._settings = settings
         self._storage = storage
 
-    def finder(self) -> "Finder":
+    def finder(self) -> "CustomerFinder":
         """Create the lookup for customer keys."""
-        from orderwright.application.privacy.key_lookup import Finder
+        from orderwright.application.privacy.key_lookup import CustomerFinder
 
         storage = self._storage
-        return Finder(keys=storage.person_keys(), safe=storage.safe(), store=storage.store())
+        return CustomerFinder(keys=storage.person_keys(), key_store=storage.key_store(), store=storage.store())
 
-    def forgotten(self) -> "ErasureLog":
+    def erasure_log(self) -> "ErasureLog":
         """Open the erasure log, which is stored outside the database."""
         from orderwright.application.privacy.erasure_log import ErasureLog
 
         path = self._settings.erasure_log_file or self._settings.data_dir / ERASURE_LOG_FILE
-        return ErasureLog(path, self._storage.safe().masters, self._storage.store().now)
+        return ErasureLog(path, self._storage.key_store().masters, self._storage.store().now)
 
-    def forget(self, dead_letters: "DeadLetterManager", operator: "Operator") -> "Eraser":
+    def eraser(self, dead_letters: "DeadLetterManager", operator: "Operator") -> "Eraser":
         """Create an eraser that acts on behalf of `operator`."""
-        from orderwright.application.intake.accept import KEY_TRUST_S
+        from orderwright.application.intake.accept import KEY_TTL_S
         from orderwright.application.privacy.erasure import Eraser
 
         return Eraser(
             keys=self._storage.person_keys(),
             orders=self.orders(),
-            letters=self._storage.letters(),
-            forgotten=self.forgotten(),
-            person=operator,
+            dead_letters=self._storage.dead_letters(),
+            erasure_log=self.erasure_log(),
+            operator=operator,
             discard=dead_letters.discard,
-            pause=lambda: time.sleep(KEY_TRUST_S),
+            wait_for_key_expiry=lambda: time.sleep(KEY_TTL_S),
         )
 
     def export(self) -> "Export":
@@ -63,40 +63,49 @@ class Customers:
         from orderwright.application.privacy.export import Export
 
         storage = self._storage
-        return Export(safe=storage.safe(), store=storage.store(), orders=self.orders(), letters=storage.letters())
+        return Export(
+            key_store=storage.key_store(),
+            store=storage.store(),
+            orders=self.orders(),
+            dead_letters=storage.dead_letters(),
+        )
 
     def orders(self) -> CustomerOrders:
         """Create the lookup for a customer's orders."""
-        return CustomerOrders(self._storage.store(), self._storage.migrated(), wait_s=CATCH_UP_S)
+        return CustomerOrders(self._storage.store(), self._storage.migrated_dsn(), wait_s=CATCH_UP_S)
 
-    def seal(self, *, on_progress: Callable[[int, int], object], stopping: Callable[[], bool]) -> tuple[int, bool]:
+    def encrypt_legacy_data(
+        self, *, on_progress: Callable[[int, int], object], stopping: Callable[[], bool]
+    ) -> tuple[int, bool]:
         """Encrypt legacy plaintext. Return the count and whether any remains. Requires the database owner."""
         from orderwright.application.privacy.encrypt_legacy_data import LegacyDataEncryptor
-        from orderwright.infrastructure.postgres.unencrypted_events import PlainText
+        from orderwright.infrastructure.postgres.unencrypted_events import UnencryptedEvents
 
-        with PlainText(self._storage.direct()) as plaintext:
+        with UnencryptedEvents(self._storage.direct_dsn()) as plaintext:
             encryptor = LegacyDataEncryptor(
                 codec=codec,
-                plain=plaintext,
-                letters=self._storage.letters(),
-                safe=self._storage.safe(),
+                plaintext=plaintext,
+                dead_letters=self._storage.dead_letters(),
+                key_store=self._storage.key_store(),
                 on_progress=on_progress,
                 stopping=stopping,
             )
             return encryptor.run(), self._storage.diagnosis().has_plain_text()
 
-    def returned(self) -> "Iterator[Found]":
+    def restored_after_erasure(self) -> "Iterator[CustomerMatch]":
         """Yield the erased customers that a backup restore has brought back."""
-        from orderwright.application.privacy.restored_after_erasure import returned
+        from orderwright.application.privacy.restored_after_erasure import find_restored_customers
 
-        return returned(self._storage.person_keys(), self._storage.safe(), self.forgotten(), self.orders())
+        return find_restored_customers(
+            self._storage.person_keys(), self._storage.key_store(), self.erasure_log(), self.orders()
+        )
 
     def rewrap(self, *, on_progress: Callable[[int, int], object], stopping: Callable[[], bool]) -> int:
         """Rewrap all keys with the current master key and return the number changed."""
-        key_store, keys = self._storage.safe(), self._storage.person_keys()
+        key_store, keys = self._storage.key_store(), self._storage.person_keys()
         done = 0
-        while not stopping() and (rows := keys.wrapped_otherwise(key_store.masters.current, REWRAP_BATCH_SIZE)):
-            done += keys.rewrap(rows, [key_store.rewrapped(row) for row in rows])
+        while not stopping() and (rows := keys.needing_rewrap(key_store.masters.current, REWRAP_BATCH_SIZE)):
+            done += keys.rewrap(rows, [key_store.rewrap(row) for row in rows])
             on_progress(done, done)
-        self.forgotten().rewrap()
+        self.erasure_log().rewrap()
         return done

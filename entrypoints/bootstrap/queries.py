@@ -5,7 +5,7 @@ from datetime import datetime
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from orderwright.application.ports.store import Reader
+from orderwright.application.ports.store import EventReader
 from orderwright.application.settings.model import Settings
 from orderwright.application.support.ttl_cache import TtlCache
 from orderwright.entrypoints.bootstrap.breakers import BreakerFactory
@@ -55,7 +55,7 @@ class Queries:
         return OrderDetailQuery(
             store=self._storage.store(),
             diagnosis=self._storage.diagnosis(),
-            keys=self._storage.readers_safe,
+            keys=self._storage.display_key_store,
             breakers=self._breakers.control,
             stall=self._stall,
         )
@@ -67,8 +67,8 @@ class Queries:
         return OrderListQuery(
             models=self._storage.read_models(),
             diagnosis=self._storage.diagnosis(),
-            keys=self._storage.readers_safe,
-            search_keys=self._storage.safe,
+            keys=self._storage.display_key_store,
+            search_keys=self._storage.key_store,
             stall=self._stall,
         )
 
@@ -85,7 +85,7 @@ class Queries:
         return PickListQuery(
             store=self._storage.store(),
             models=self._storage.read_models().on_primary(),
-            keys=self._storage.readers_safe,
+            keys=self._storage.display_key_store,
         )
 
     @cached_property
@@ -101,7 +101,7 @@ class Queries:
         return PipelineQuery(
             store=self._storage.store(),
             models=self._storage.read_models().on_primary(),
-            dead_letters=self._storage.letters(),
+            dead_letters=self._storage.dead_letters(),
             breakers=self._breakers.control().view,
             projections=self.projection_status,
             stall=self._stall,
@@ -114,14 +114,14 @@ class Queries:
         return AuditLogQuery(
             models=self._storage.read_models().on_primary(),
             breakers=self._breakers.control(),
-            settings=self._live.changes(),
+            settings=self._live.editor(),
         )
 
     @cached_property
     def dead_letter(self) -> "DeadLetterQuery":
         from orderwright.application.queries.dead_letter_detail import DeadLetterQuery
 
-        return DeadLetterQuery(manager=self._dead_letters(), keys=self._storage.readers_safe)
+        return DeadLetterQuery(manager=self._dead_letters(), keys=self._storage.display_key_store)
 
     @cached_property
     def reconciliation(self) -> "ReconciliationQuery":
@@ -130,7 +130,7 @@ class Queries:
         return ReconciliationQuery(store=self._storage.store())
 
     @property
-    def event_log(self) -> Reader:
+    def event_log(self) -> EventReader:
         """Read-only access to the events."""
         return self._storage.store()
 
@@ -145,6 +145,6 @@ class Queries:
         return self._storage.projections().status(names)
 
     def _find_stall(self) -> "Stall | None":
-        from orderwright.application.doctor.planning import stall
+        from orderwright.application.doctor.planning import find_stall
 
-        return stall(self._storage.diagnosis(), self._live.in_force)
+        return find_stall(self._storage.diagnosis(), self._live.current)

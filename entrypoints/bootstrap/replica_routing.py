@@ -7,7 +7,7 @@ import structlog
 
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres import replica
-from orderwright.infrastructure.postgres.database import Database, readable
+from orderwright.infrastructure.postgres.database import Database, validate_dsn
 from orderwright.infrastructure.postgres.projections.queries import ReadModelQueries
 
 if TYPE_CHECKING:
@@ -29,9 +29,9 @@ class ReplicaRouter:
         self._warned = False
         self._queries: dict[str, ReadModelQueries] = {}
         url = settings.replica_url
-        self.replica = readable(url.get_secret_value(), "replica_url") if url else None
+        self.replica = validate_dsn(url.get_secret_value(), "replica_url") if url else None
 
-    def ask(self, query: Callable[[ReadModelQueries], T], *, models: Sequence[str], at_least: int = 0) -> T:
+    def query(self, query: Callable[[ReadModelQueries], T], *, models: Sequence[str], at_least: int = 0) -> T:
         """Run `query` on the replica once `models` have reached position `at_least`, falling back to the primary.
 
         Raises `replica.Behind` if they do not reach it in time on the primary either.

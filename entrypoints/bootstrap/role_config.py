@@ -9,7 +9,7 @@ from typing import Literal
 
 from orderwright.application.breakers.model import Limits
 from orderwright.application.engine.retry import RetryPolicy, RetryTable
-from orderwright.application.settings.live import Effective
+from orderwright.application.settings.live import EffectiveSettings
 from orderwright.application.settings.model import Settings, load
 from orderwright.domain.process import Policy
 from orderwright.domain.process.routing import Warehouse
@@ -19,7 +19,9 @@ from orderwright.workers.step_worker.settings import WorkerSettings
 CALL_GRACE_S = 5.0  # margin added to the timeouts of an operation's calls
 
 
-def worker_settings(effective: Effective, name: str, steps: frozenset[Step] = frozenset(Step)) -> WorkerSettings:
+def worker_settings(
+    effective: EffectiveSettings, name: str, steps: frozenset[Step] = frozenset(Step)
+) -> WorkerSettings:
     """Build a step worker's configuration."""
     settings = effective.settings
     return WorkerSettings(
@@ -81,7 +83,7 @@ def retries(settings: Settings) -> RetryTable:
         )
         for name, rule in settings.retries.items()
     }
-    return RetryTable(common=common, special=overrides)
+    return RetryTable(default=common, overrides=overrides)
 
 
 def settings_of(file: Path) -> Settings:

@@ -13,7 +13,7 @@ from orderwright.entrypoints.bootstrap.alerts import Alerts
 from orderwright.entrypoints.bootstrap.breakers import BreakerFactory
 from orderwright.entrypoints.bootstrap.broker_admin import BrokerAdmin
 from orderwright.entrypoints.bootstrap.coordination import Coordination
-from orderwright.entrypoints.bootstrap.dead_letters import review
+from orderwright.entrypoints.bootstrap.dead_letters import dead_letter_manager
 from orderwright.entrypoints.bootstrap.gateway import Gateway
 from orderwright.entrypoints.bootstrap.live_settings import LiveSettings
 from orderwright.entrypoints.bootstrap.maintenance import Maintenance
@@ -37,14 +37,14 @@ class Runtime:
         self.messaging = Messaging(settings, self.storage, exit_stack)
         self.broker_admin = BrokerAdmin(self.messaging)
         self.coordination = Coordination(settings, self.storage, exit_stack)
-        self.live = LiveSettings(settings, self.storage, exit_stack)
-        self.breaking = BreakerFactory(settings, self.storage, self.live, exit_stack)
+        self.live_settings = LiveSettings(settings, self.storage, exit_stack)
+        self.breakers = BreakerFactory(settings, self.storage, self.live_settings, exit_stack)
         self.gateway = Gateway(settings, exit_stack)
-        self.hints = Webhooks(settings, self.storage, exit_stack)
-        self.queries = Queries(settings, self.storage, self.live, self.breaking, self.review)
+        self.webhooks = Webhooks(settings, self.storage, exit_stack)
+        self.queries = Queries(settings, self.storage, self.live_settings, self.breakers, self.dead_letter_manager)
         self.maintenance = Maintenance(settings, self.storage)
         self.customers = Customers(settings, self.storage)
-        self.staff = Alerts(settings, self.storage, exit_stack)
+        self.alerts = Alerts(settings, self.storage, exit_stack)
 
     def __enter__(self) -> Self:
         return self
@@ -56,17 +56,17 @@ class Runtime:
         """Close all open resources."""
         self._exit_stack.close()
 
-    def closing(self, close: Callable[[], object]) -> None:
+    def on_close(self, close: Callable[[], object]) -> None:
         """Register a callback to run on close."""
         self._exit_stack.callback(close)
 
-    def pulse(self, role: str) -> Heartbeat | NullHeartbeat:
+    def heartbeat(self, role: str) -> Heartbeat | NullHeartbeat:
         """Create a role's heartbeat file for liveness checks. It is removed on close."""
         directory = self.settings.runtime_dir
         if directory is None:
             return NullHeartbeat()
         heartbeat = Heartbeat(directory, role, live_s=self.settings.stuck_s)
-        self.closing(heartbeat.close)
+        self.on_close(heartbeat.close)
         return heartbeat
 
     def policy(self) -> Policy:
@@ -77,12 +77,12 @@ class Runtime:
         """Create the command handler. `dry_run` skips the master key check, which stores a key on first use."""
         return CommandHandler(
             store=self.storage.store(),
-            announce=self.messaging.announce(),
+            send_wakeups=self.messaging.wakeup_sender(),
             policy=self.policy(),
             warehouses=[warehouse.id for warehouse in self.settings.warehouses],
-            key_store=self.storage.unchecked_safe() if dry_run else self.storage.safe(),
+            key_store=self.storage.unchecked_key_store() if dry_run else self.storage.key_store(),
         )
 
-    def review(self) -> "DeadLetterManager":
+    def dead_letter_manager(self) -> "DeadLetterManager":
         """Create the dead-letter manager."""
-        return review(self.settings, self.storage, self.messaging, self._exit_stack)
+        return dead_letter_manager(self.settings, self.storage, self.messaging, self._exit_stack)

@@ -5,7 +5,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from orderwright.application.leases.balancer import PartitionBalancer
-from orderwright.application.leases.manager import Leases
+from orderwright.application.leases.manager import LeaseManager
 from orderwright.application.ports.append_listener import AppendListener
 from orderwright.application.support.health import HeartbeatPort
 from orderwright.infrastructure.postgres import grants, migrate
@@ -43,11 +43,11 @@ class Projections:
         self.partition = partial(projections.partition, dsn)
 
     def projector(
-        self, leases: Leases, pulse: HeartbeatPort | None = None, bell: AppendListener | None = None
+        self, leases: LeaseManager, heartbeat: HeartbeatPort | None = None, listener: AppendListener | None = None
     ) -> Projector:
         """Build a projector that updates the partitions for which it holds leases."""
         projections = self._module.PostgresProjector(self._dsn, guard=leases.table.guard)
-        return Projector(projections, PartitionBalancer(leases, "projector", projections.names), pulse, bell)
+        return Projector(projections, PartitionBalancer(leases, "projector", projections.names), heartbeat, listener)
 
     def replay(
         self,

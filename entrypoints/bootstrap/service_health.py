@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 from contextlib import ExitStack
 
-from orderwright.application.ports.diagnosis import Checked
+from orderwright.application.ports.diagnosis import ServiceHealth
 from orderwright.application.settings.model import Settings
 from orderwright.domain.errors import OrderwrightError
-from orderwright.entrypoints.bootstrap.services import Services, made_by, proof
+from orderwright.entrypoints.bootstrap.services import Services, auth_headers, load_custom_adapter
 from orderwright.infrastructure.gateways.health import health
 
 
@@ -15,7 +15,7 @@ def served_by_gateway(settings: Settings) -> list[str]:
     return [name for name in ("payment", "carrier", "mail", "risk") if not getattr(settings, f"{name}_service")]
 
 
-def checked(settings: Settings) -> Iterator[Checked]:
+def check_services(settings: Settings) -> Iterator[ServiceHealth]:
     """Check that each individually configured service is reachable and accepts the credentials. Read-only."""
     for name in ("payment", "carrier", "mail", "risk", "warehouse"):
         choice = str(getattr(settings, f"{name}_service"))
@@ -29,23 +29,23 @@ def mode(name: str, settings: Settings) -> str:
     if choice.startswith("smtp"):
         return ""
     if "://" in choice:
-        return health(choice, headers=proof(settings)).mode or ""
+        return health(choice, headers=auth_headers(settings)).mode or ""
     if ":" in choice:
-        get_mode = getattr(made_by(f"{name}_service", choice), "mode", None)
+        get_mode = getattr(load_custom_adapter(f"{name}_service", choice), "mode", None)
         return str(get_mode()) if get_mode else ""
     with ExitStack() as exit_stack:
         return Services(settings, exit_stack).stripe().check() if choice == "stripe" else ""
 
 
-def _check(name: str, choice: str, settings: Settings) -> Checked:
+def _check(name: str, choice: str, settings: Settings) -> ServiceHealth:
     try:
         if choice.startswith("smtp"):
             with ExitStack() as exit_stack:
-                return Checked(name, choice, trouble=Services(settings, exit_stack).mail().check() or "")
+                return ServiceHealth(name, choice, error=Services(settings, exit_stack).mail().check() or "")
         service_mode = mode(name, settings)
         if choice == "stripe":
             with ExitStack() as exit_stack:
                 Services(settings, exit_stack).stripe().check_permissions()
     except OrderwrightError as error:
-        return Checked(name, choice, trouble=str(error))
-    return Checked(name, choice, remark=f"{service_mode} mode" if service_mode else "")
+        return ServiceHealth(name, choice, error=str(error))
+    return ServiceHealth(name, choice, remark=f"{service_mode} mode" if service_mode else "")

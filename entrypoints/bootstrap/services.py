@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 MAX_CONNECTIONS = 1000  # connections open on demand; the worker limits concurrency
 
 
-def world(settings: Settings, exit_stack: ExitStack) -> GatewayRouter:
+def build_router(settings: Settings, exit_stack: ExitStack) -> GatewayRouter:
     """Build a router for all configured services. Raises `Misconfigured`."""
     services = Services(settings, exit_stack)
     ports = GatewayRouter(
@@ -33,10 +33,10 @@ def world(settings: Settings, exit_stack: ExitStack) -> GatewayRouter:
         risk=services.risk(),
         warehouse=None if settings.warehouse_service in {"", "manual"} else services.warehouse(),
     )
-    return replace(ports, by_channel=frozenset(services.by_channel))
+    return replace(ports, cooperative_services=frozenset(services.cooperative_services))
 
 
-def alone(name: str, settings: Settings, exit_stack: ExitStack) -> GatewayRouter:
+def single_service_router(name: str, settings: Settings, exit_stack: ExitStack) -> GatewayRouter:
     """Build a router that sends every call to one service. Raises `Misconfigured` if that is not external."""
     choice = str(getattr(settings, f"{name}_service"))
     if choice in {"manual", "none", "rules"}:
@@ -55,12 +55,14 @@ def alone(name: str, settings: Settings, exit_stack: ExitStack) -> GatewayRouter
     return GatewayRouter(payments=port, carrier=port, mail=port, risk=port, warehouse=port)
 
 
-def stranger(name: str, settings: Settings, exit_stack: ExitStack) -> GatewayRouter | None:
+def invalid_token_router(name: str, settings: Settings, exit_stack: ExitStack) -> GatewayRouter | None:
     """Build a router for one service with an invalid token, or return None if it uses no token."""
     choice = str(getattr(settings, f"{name}_service")) or settings.gateway_url or ""
     if settings.service_token is None or not choice.startswith("http"):
         return None
-    return alone(name, settings.model_copy(update={"service_token": SecretStr("somebody-else")}), exit_stack)
+    return single_service_router(
+        name, settings.model_copy(update={"service_token": SecretStr("somebody-else")}), exit_stack
+    )
 
 
 def stripe_of(settings: Settings, exit_stack: ExitStack) -> "StripeGateway":
@@ -68,13 +70,13 @@ def stripe_of(settings: Settings, exit_stack: ExitStack) -> "StripeGateway":
     return Services(settings, exit_stack).stripe()
 
 
-def limits_of_payments(settings: Settings) -> Callable[[Money, str], object]:
+def payment_validator(settings: Settings) -> Callable[[Money, str], object]:
     """Return a validator for an order's amount and payment token. Only Stripe has known limits."""
     if settings.payment_service != "stripe":
         return lambda _amount, _token: None
-    from orderwright.infrastructure.gateways.stripe.limits import insist_on_payable
+    from orderwright.infrastructure.gateways.stripe.limits import validate_payable
 
-    return insist_on_payable
+    return validate_payable
 
 
 class Services:
@@ -87,7 +89,7 @@ class Services:
     def __init__(self, settings: Settings, exit_stack: ExitStack) -> None:
         self._settings = settings
         self._exit_stack = exit_stack
-        self.by_channel: set[str] = set()
+        self.cooperative_services: set[str] = set()
 
     def payments(self) -> outside.PaymentGateway:
         """Build the payment gateway adapter."""
@@ -99,7 +101,7 @@ class Services:
     def carrier(self) -> outside.Carrier:
         """Build the carrier adapter."""
         carrier: outside.Carrier = self._adapter(
-            "carrier_service", http.HttpCarrier, {"manual": builtin.ManualWarehouseWithLabels}
+            "carrier_service", http.HttpCarrier, {"manual": builtin.ManualLabelCarrier}
         )
         return carrier
 
@@ -123,7 +125,7 @@ class Services:
             return factories[value]()
         if "://" in value or not value:
             return http_adapter(self._connection_pool(name, value or self._settings.gateway_url))
-        return made_by(name, value)
+        return load_custom_adapter(name, value)
 
     def stripe(self) -> "StripeGateway":
         """Build the Stripe adapter. Raises `Misconfigured` without a secret key."""
@@ -139,7 +141,7 @@ class Services:
             deadline_s=self._settings.call_deadline_s,
         )
         self._exit_stack.callback(gateway.close)
-        self.by_channel.add("payment")
+        self.cooperative_services.add("payment")
         return gateway
 
     def notifier(self) -> outside.Notifier:
@@ -180,20 +182,23 @@ class Services:
         if not url:
             raise Misconfigured(f"gateway_url is not set, nor is {name}: set one of them to the service's URL")
         pool = ConnectionPool(
-            url, threads=MAX_CONNECTIONS, deadline_s=self._settings.call_deadline_s, headers=proof(self._settings)
+            url,
+            threads=MAX_CONNECTIONS,
+            deadline_s=self._settings.call_deadline_s,
+            headers=auth_headers(self._settings),
         )
         self._exit_stack.callback(pool.close)
-        self.by_channel.add(name.removesuffix("_service"))
+        self.cooperative_services.add(name.removesuffix("_service"))
         return pool
 
 
-def proof(settings: Settings) -> dict[str, str] | None:
+def auth_headers(settings: Settings) -> dict[str, str] | None:
     """Return the Authorization header for services that implement the Orderwright HTTP protocol."""
     token = settings.service_token
     return {"authorization": f"Bearer {token.get_secret_value()}"} if token else None
 
 
-def made_by(name: str, path: str) -> Any:  # noqa: ANN401 - a port
+def load_custom_adapter(name: str, path: str) -> Any:  # noqa: ANN401 - a port
     """Load a custom Python adapter from a `package.module:factory` path."""
     module, _, factory = path.partition(":")
     try:

@@ -1,6 +1,6 @@
 """The service simulator, for the CLI. Requires the `simulator` extra."""
 
-from orderwright.infrastructure.simulator import Behaviour, SimulatorConfig, serve
+from orderwright.infrastructure.simulator import Behavior, SimulatorConfig, serve
 from orderwright.infrastructure.simulator.ledger import LedgerInUse
 
-__all__ = ["Behaviour", "LedgerInUse", "SimulatorConfig", "serve"]
+__all__ = ["Behavior", "LedgerInUse", "SimulatorConfig", "serve"]

@@ -21,10 +21,10 @@ from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.encryption.null_key_table import NullKeyTable
 from orderwright.infrastructure.postgres import migrate
 from orderwright.infrastructure.postgres.append_notifier import PostgresAppendListener
-from orderwright.infrastructure.postgres.database import Database, readable, same_database
+from orderwright.infrastructure.postgres.database import Database, same_database, validate_dsn
 from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
 from orderwright.infrastructure.postgres.diagnosis import Diagnosis
-from orderwright.infrastructure.postgres.person_keys import NotAllowed, PostgresPersonKeys
+from orderwright.infrastructure.postgres.person_keys import KeyAccessDenied, PostgresPersonKeys
 from orderwright.infrastructure.postgres.store import PostgresStore
 
 if TYPE_CHECKING:
@@ -50,14 +50,14 @@ class Storage:
         """Return the database's DSN, starting the embedded server if no database is configured."""
         if self._dsn is None:
             url = self._settings.database_url
-            self._dsn = readable(url.get_secret_value()) if url else self._embedded()
+            self._dsn = validate_dsn(url.get_secret_value()) if url else self._embedded()
         return self._dsn
 
-    def direct(self) -> str:
+    def direct_dsn(self) -> str:
         """Return a DSN that bypasses the connection pooler, for session-level operations."""
         if self._direct is None:
             url = self._settings.direct_url
-            self._direct = readable(url.get_secret_value(), "direct_url") if url else self.dsn()
+            self._direct = validate_dsn(url.get_secret_value(), "direct_url") if url else self.dsn()
             if url and same_database(self.dsn(), self._direct) is False:
                 raise Misconfigured("direct_url and database_url must point to the same database")
         return self._direct
@@ -66,14 +66,14 @@ class Storage:
         self._server = self._exit_stack.enter_context(embedded_server(self._settings.data_dir))
         return self._server.start().dsn
 
-    def revive(self) -> bool:
+    def restart_embedded(self) -> bool:
         """Restart the embedded server if it has died. Return whether it was restarted."""
         if self._server is None or self._server.status().running:
             return False
         self._server.start()
         return True
 
-    def migrated(self) -> str:
+    def migrated_dsn(self) -> str:
         """Return the DSN after ensuring that the schema is current.
 
         The embedded database is migrated automatically. Raises `Misconfigured` if an external one has pending
@@ -89,13 +89,13 @@ class Storage:
     def store(self) -> PostgresStore:
         """Return the event store and job queue."""
         if self._store is None:
-            self._store = PostgresStore(self.migrated(), direct=self.direct())
+            self._store = PostgresStore(self.migrated_dsn(), direct=self.direct_dsn())
             self._exit_stack.callback(self._store.close)
         return self._store
 
-    def bell(self) -> PostgresAppendListener:
+    def append_listener(self) -> PostgresAppendListener:
         """Create a listener for append notifications. The caller must close it."""
-        return PostgresAppendListener(self.direct())
+        return PostgresAppendListener(self.direct_dsn())
 
     def person_keys(self) -> PostgresPersonKeys:
         """Return the table of customer keys, using the `keys_url` login if set."""
@@ -103,7 +103,7 @@ class Storage:
         if url is None:
             return self.store().person_keys
         if self._keys is None:
-            dsn = readable(url.get_secret_value(), "keys_url")
+            dsn = validate_dsn(url.get_secret_value(), "keys_url")
             if same_database(self.dsn(), dsn) is False:
                 raise Misconfigured("keys_url and database_url must point to the same database")
             database = Database(dsn, application="orderwright keys", size=2)
@@ -111,20 +111,20 @@ class Storage:
             self._keys = PostgresPersonKeys(database.connection)
         return self._keys
 
-    def safe(self) -> EnvelopeKeyStore:
+    def key_store(self) -> EnvelopeKeyStore:
         """Return the key store. Raises `Misconfigured` if the master key does not match the database."""
-        key_store = self.unchecked_safe()
+        key_store = self.unchecked_key_store()
         key_store.check()
         return key_store
 
-    def readers_safe(self) -> EnvelopeKeyStore:
+    def display_key_store(self) -> EnvelopeKeyStore:
         """Return a key store for display. A login without access to the keys gets placeholders."""
         try:
-            return self.safe()
-        except NotAllowed:
-            return EnvelopeKeyStore(NullKeyTable(), MasterKeys([]), unread=SEALED)
+            return self.key_store()
+        except KeyAccessDenied:
+            return EnvelopeKeyStore(NullKeyTable(), MasterKeys([]), placeholder=SEALED)
 
-    def unchecked_safe(self) -> EnvelopeKeyStore:
+    def unchecked_key_store(self) -> EnvelopeKeyStore:
         """Return the key store without verifying the master key, for callers that may not need or have key access."""
         if self._key_store is None:
             secrets = (self._settings.master_key, self._settings.previous_master_key)
@@ -132,9 +132,9 @@ class Storage:
             self._key_store = EnvelopeKeyStore(self.person_keys(), masters)
         return self._key_store
 
-    def letters(self) -> PostgresDeadLetters:
+    def dead_letters(self) -> PostgresDeadLetters:
         """Return the dead-letter store."""
-        return PostgresDeadLetters(self.store(), self.unchecked_safe())
+        return PostgresDeadLetters(self.store(), self.unchecked_key_store())
 
     def durability(self) -> Mapping[str, str]:
         """Verify durability before writing orders. Raises `Misconfigured` if it is off without `accept_data_loss`."""
@@ -142,18 +142,18 @@ class Storage:
 
     def migrations(self) -> Migrations:
         """Return the migration runner."""
-        return Migrations(self.direct())
+        return Migrations(self.direct_dsn())
 
     def projections(self) -> Projections:
         """Return the interface that updates, rebuilds and verifies read models."""
-        return Projections(self.migrated(), direct=self.direct())
+        return Projections(self.migrated_dsn(), direct=self.direct_dsn())
 
     def read_models(self) -> "ReplicaRouter":
         """Return the router for read model queries."""
         from orderwright.entrypoints.bootstrap.replica_routing import ReplicaRouter
 
         if self._read_models is None:
-            self._read_models = ReplicaRouter(self._settings, self.migrated(), self._exit_stack)
+            self._read_models = ReplicaRouter(self._settings, self.migrated_dsn(), self._exit_stack)
         return self._read_models
 
     def diagnosis(self) -> Diagnosis:
@@ -164,4 +164,4 @@ class Storage:
         """Detect a connection pooler and whether `direct_url` bypasses it."""
         if not self.diagnosis().is_pooled():
             return "none"
-        return "in the way" if Diagnosis(self.direct()).is_pooled() else "passed by"
+        return "in the way" if Diagnosis(self.direct_dsn()).is_pooled() else "passed by"

@@ -9,6 +9,6 @@ __all__ = ["WebUsers", "web_users"]
 
 def web_users(runtime: Runtime) -> WebUsers:
     """Open the store on a dedicated connection pool that closes with the runtime."""
-    database = Database(runtime.storage.migrated(), application="orderwright pages", size=2)
-    runtime.closing(database.close)
+    database = Database(runtime.storage.migrated_dsn(), application="orderwright pages", size=2)
+    runtime.on_close(database.close)
     return WebUsers(database)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from orderwright.application.ports.webhooks import PaymentStatus, WebhookEvent
 from orderwright.application.settings.model import Settings
-from orderwright.application.support.secret_files import current
+from orderwright.application.support.secret_files import reload_secret
 from orderwright.domain.errors import Misconfigured
 from orderwright.entrypoints.bootstrap.storage import Storage
 
@@ -28,11 +28,11 @@ class Webhooks:
         self._storage = storage
         self._exit_stack = exit_stack
 
-    def kept(self) -> "PostgresWebhookInbox":
+    def inbox(self) -> "PostgresWebhookInbox":
         """Return the inbox of received webhooks."""
-        return self._storage.store().hints
+        return self._storage.store().webhooks
 
-    def of_stripe(self) -> tuple[Secrets, Callable[[bytes], WebhookEvent | None]] | None:
+    def stripe_source(self) -> tuple[Secrets, Callable[[bytes], WebhookEvent | None]] | None:
         """Return Stripe's signing secrets and event parser, or None if no secret is set. Raises `Misconfigured`."""
         secret = self._settings.stripe_webhook_secret
         if secret is None:
@@ -42,16 +42,16 @@ class Webhooks:
         secrets = _split_secrets(secret)
         if not secrets() or not all(re.fullmatch(r"whsec_\S+", value) for value in secrets()):
             raise Misconfigured("stripe_webhook_secret: each secret must start with whsec_")
-        from orderwright.infrastructure.gateways.stripe.webhook_events import hint_of
+        from orderwright.infrastructure.gateways.stripe.webhook_events import parse_webhook
 
-        return secrets, hint_of
+        return secrets, parse_webhook
 
-    def of_services(self) -> Secrets | None:
+    def service_secrets(self) -> Secrets | None:
         """Return the signing secrets for services that implement the Orderwright protocol, or None if unset."""
         token = self._settings.service_token
-        return (lambda: [current(token.get_secret_value())]) if token else None
+        return (lambda: [reload_secret(token.get_secret_value())]) if token else None
 
-    def look_again(self) -> Callable[[WebhookEvent], PaymentStatus]:
+    def status_fetcher(self) -> Callable[[WebhookEvent], PaymentStatus]:
         """Return a function that fetches a payment's current status from the gateway. Raises `Misconfigured`."""
         if self._settings.payment_service != "stripe":
             return lambda webhook: PaymentStatus(order_id=webhook.order_id)
@@ -61,4 +61,4 @@ class Webhooks:
 
 
 def _split_secrets(secret: "SecretStr") -> Secrets:
-    return lambda: current(secret.get_secret_value()).split()
+    return lambda: reload_secret(secret.get_secret_value()).split()

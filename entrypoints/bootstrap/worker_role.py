@@ -7,7 +7,7 @@ from orderwright.application.breakers.fleet import FleetBreakers
 from orderwright.application.breakers.rate_limiter import CallRates, RateLimiter
 from orderwright.application.engine.wakeups import SendWakeUps, WakeUpSender
 from orderwright.application.ports.messaging import Consumer, Inbound, Publisher
-from orderwright.application.settings.live import Effective
+from orderwright.application.settings.live import EffectiveSettings
 from orderwright.application.settings.watcher import SettingsWatcher
 from orderwright.application.support.gc_tuning import tune_gc
 from orderwright.application.support.health import HeartbeatPort
@@ -36,40 +36,40 @@ def worker_role(  # noqa: PLR0913 - the worker's dependencies
     *,
     live: SettingsWatcher,
     store: PostgresStore,
-    world: DecryptingGateway,
-    together: frozenset[str],
+    gateways: DecryptingGateway,
+    cooperative_services: frozenset[str],
     broker: Broker,
-    announce: SendWakeUps,
+    send_wakeups: SendWakeUps,
     breakers: FleetBreakers,
     rates: CallRates,
-    pulse: HeartbeatPort | None,
+    heartbeat: HeartbeatPort | None,
 ) -> "WorkerRole":
     """Build a worker for these steps that applies live settings changes."""
-    settings = worker_settings(live.now(), name, frozenset(steps))
+    settings = worker_settings(live.current(), name, frozenset(steps))
     dlq_publisher = broker.publisher()
     dead_letter = DeadLetterSender(publisher=dlq_publisher, queue=DEAD_QUEUE)
     queues = [queue_of(step) for step in sorted(settings.steps)]
     slow_polling_broker = replace(broker, settings=replace(broker.settings, poll_interval_s=POLL_INTERVAL_S))
     consumer = slow_polling_broker.consumer(queues, on_unreadable=dead_letter, prefetch=20)
-    wake_up_sender = WakeUpSender(announce)
+    wake_up_sender = WakeUpSender(send_wakeups)
     rate_limiter = RateLimiter(breakers, rates)
     worker = StepWorker(
         store,
-        world,
+        gateways,
         wake_up_sender,
         settings,
         breakers=breakers,
         grants=rate_limiter,
-        frames=WakeUpQueues(consumer, settings.steps, queue_of),
-        pulse=pulse,
-        prepare=world.prepare,
-        together=together,
+        wakeups=WakeUpQueues(consumer, settings.steps, queue_of),
+        heartbeat=heartbeat,
+        prepare=gateways.prepare,
+        cooperative_services=cooperative_services,
     )
 
-    def apply_settings(effective: Effective) -> None:
-        breakers.change(breaker_limits(effective.settings))
-        rate_limiter.adopt(effective.rates)
-        worker.adopt(worker_settings(effective, name, settings.steps))
+    def apply_settings(effective: EffectiveSettings) -> None:
+        breakers.set_limits(breaker_limits(effective.settings))
+        rate_limiter.set_rates(effective.rates)
+        worker.apply_settings(worker_settings(effective, name, settings.steps))
 
     live.on_change(apply_settings)
     unknown_orders = UnknownOrderHandler(PostgresDeadLetters(store).unknown_orders, dead_letter)
@@ -115,5 +115,5 @@ class WorkerRole:
         batch = decode_wakeups(inbound.body)
         if batch.step not in set(Step):
             raise UndecodableMessage(f"step {batch.step!r} is unknown to this version")
-        on_no_jobs = lambda: self._unknown_orders.came(inbound, batch.orders)  # noqa: E731 - a small callback
-        self._worker.mailbox.put(WakeUp(batch.orders, inbound.settle, on_no_jobs))
+        on_no_jobs = lambda: self._unknown_orders.submit(inbound, batch.orders)  # noqa: E731 - a small callback
+        self._worker.mailbox.put(WakeUp(batch.orders, inbound.ack, on_no_jobs))

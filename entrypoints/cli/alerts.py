@@ -30,9 +30,9 @@ def alerts(
 
 def _print_summary(cli: Cli) -> int:
     from orderwright.entrypoints.bootstrap.alert_role import health_scanner
-    from orderwright.workers.alerts.daily_summary import daily_letter
+    from orderwright.workers.alerts.daily_summary import render_daily_summary
 
     with cli.runtime() as runtime:
-        summary, needs_attention = daily_letter(runtime.staff, health_scanner(runtime.settings).look())
+        summary, needs_attention = render_daily_summary(runtime.alerts, health_scanner(runtime.settings).scan())
     typer.echo(summary)
     return FAILED if needs_attention else 0

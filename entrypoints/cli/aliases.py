@@ -23,6 +23,6 @@ ALIASES = {
 def canonical_name(name: str) -> str:
     """Return the current name for an alias, and any other name unchanged.
 
-    The parser applies this to command names, option names and choices, not to free-output_format values such as IDs.
+    The parser applies this to command names, option names and choices, not to free-form values such as IDs.
     """
     return ALIASES.get(name, name)

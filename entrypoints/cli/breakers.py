@@ -44,7 +44,7 @@ Duration = Annotated[
 def list_breakers(cli: Cli) -> None:
     """List each circuit breaker with its state, its last change and the number of waiting jobs."""
     with cli.runtime() as runtime:
-        breakers = runtime.breaking.control().view()
+        breakers = runtime.breakers.control().view()
     cli.rows(
         [_table_row(breaker) if cli.output_format == "table" else asdict(breaker) for breaker in breakers], LIST_COLUMNS
     )
@@ -58,7 +58,7 @@ def history(
 ) -> None:
     """List circuit breaker state changes with their time, reason and actor, newest first."""
     with cli.runtime() as runtime:
-        rows = [asdict(change) for change in runtime.breaking.control().history(name, limit)]
+        rows = [asdict(change) for change in runtime.breakers.control().history(name, limit)]
     cli.rows(rows, HISTORY_COLUMNS, empty="no circuit breaker changes recorded")
 
 
@@ -88,7 +88,7 @@ def _force(cli: Cli, name: str, state: "State | None", reason: str, period: str 
     explanation = required_reason(reason)
     duration = _parse_duration(period) if period else None
     with cli.runtime() as runtime:
-        changes = runtime.breaking.control().force(name, state, lasting=duration, who=current_actor(), why=explanation)
+        changes = runtime.breakers.control().force(name, state, duration=duration, who=current_actor(), why=explanation)
     if not changes:
         cli.echo(f"{name}: already in automatic mode")
     elif state is None:

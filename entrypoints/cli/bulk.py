@@ -19,7 +19,7 @@ class Row(Protocol):
     """A parsed row. `place` is its file name and line number."""
 
     @property
-    def place(self) -> str: ...
+    def location(self) -> str: ...
 
 
 R = TypeVar("R", bound=Row)
@@ -47,7 +47,7 @@ def execute_rows(
                 notable = dry_run or not result.applied or result.effect.other_orders
                 message = describe(result, duplicate) if notable else ""
             if message and (dry_run or (messages := messages + 1) <= MAX_MESSAGES):
-                cli.echo(f"{row.place}: {message}")
+                cli.echo(f"{row.location}: {message}")
             show(number, len(rows))
     if messages > MAX_MESSAGES:
         cli.echo(f"... and {messages - MAX_MESSAGES} more lines")

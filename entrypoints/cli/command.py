@@ -96,10 +96,10 @@ class Cli:
 
         On a terminal, commands that print data default to the warning level.
         """
-        from orderwright.application.settings.model import misspelt
+        from orderwright.application.settings.model import misspelled_variables
         from orderwright.application.support import logs
 
-        for name, suggestion in misspelt().items():
+        for name, suggestion in misspelled_variables().items():
             self.echo(f"orderwright: unknown environment variable {name}; did you mean {suggestion}?")
         settings, origins = self.loaded
         is_terminal = sys.stderr.isatty()

@@ -15,7 +15,7 @@ from orderwright.entrypoints.cli.signals import stopping
 
 if TYPE_CHECKING:
     from orderwright.application.privacy.erasure import Eraser
-    from orderwright.application.privacy.key_lookup import Found
+    from orderwright.application.privacy.key_lookup import CustomerMatch
     from orderwright.entrypoints.bootstrap import Runtime
 
 app = group("customers", "Export or erase personal data (GDPR), and manage its encryption.")
@@ -48,12 +48,12 @@ def erase(  # noqa: PLR0913 - one parameter per option
     """
     operator = current_operator("forgotten before" if again and not reason else reason)
     with cli.runtime() as runtime:
-        eraser = runtime.customers.forget(runtime.review(), operator)
+        eraser = runtime.customers.eraser(runtime.dead_letter_manager(), operator)
         if again:
             return _erase_again(cli, runtime, eraser, yes=yes)
         customer = _find_customer(runtime, customer_id, email, order)
         orders = eraser.check(customer.owners) if customer.owners else 0
-        _confirm(f"this customer's personal data in {orders} orders", customer.words[0], yes=yes)
+        _confirm(f"this customer's personal data in {orders} orders", customer.identifiers[0], yes=yes)
         result = eraser(customer)
     if not (result.keys or result.letters):
         cli.echo("no personal data found for this customer; it may already be erased")
@@ -68,7 +68,7 @@ def erase(  # noqa: PLR0913 - one parameter per option
 def _erase_again(cli: Cli, runtime: "Runtime", eraser: "Eraser", *, yes: bool) -> int:
     from orderwright.domain.errors import CommandRefused
 
-    customers = list(runtime.customers.returned())
+    customers = list(runtime.customers.restored_after_erasure())
     if not customers:
         cli.echo("no previously erased customers found in this database")
         return 0
@@ -126,7 +126,7 @@ def encrypt(cli: Cli) -> int:
     Run this as the database owner. No downtime is needed.
     """
     with cli.runtime() as runtime, stopping() as stopper, progress("encrypted") as show:
-        count, incomplete = runtime.customers.seal(on_progress=show, stopping=stopper.is_set)
+        count, incomplete = runtime.customers.encrypt_legacy_data(on_progress=show, stopping=stopper.is_set)
     cli.echo(f"{count} events, notes and dead letters encrypted")
     if stopper.is_set():
         cli.echo("interrupted; rerun the command to continue")
@@ -138,7 +138,9 @@ def encrypt(cli: Cli) -> int:
     return 0
 
 
-def _find_customer(runtime: "Runtime", customer_id: str | None, email: str | None, order: str | None) -> "Found":
+def _find_customer(
+    runtime: "Runtime", customer_id: str | None, email: str | None, order: str | None
+) -> "CustomerMatch":
     finder = runtime.customers.finder()
     match customer_id, email, order:
         case str(name), None, None:

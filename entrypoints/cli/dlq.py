@@ -47,7 +47,7 @@ def list_dead_letters(
 ) -> None:
     """List dead letters, newest first. Shows only open ones unless the filter specifies a state."""
     with cli.runtime() as runtime:
-        manager, criteria = runtime.review(), build_filter(terms)
+        manager, criteria = runtime.dead_letter_manager(), build_filter(terms)
         if cli.output_format == "jsonl":
             cli.rows(
                 (dead_letter_row(record) for record in iter_dead_letters(manager, criteria, limit, before)),
@@ -72,7 +72,7 @@ def groups(
 ) -> None:
     """Count dead letters by error class, error message (ignoring IDs and numbers), and step or queue."""
     with cli.runtime() as runtime:
-        records = runtime.review().groups(build_filter(terms), limit=limit)
+        records = runtime.dead_letter_manager().groups(build_filter(terms), limit=limit)
     rows = [{**asdict(entry), "where": entry.place} for entry in records]
     cli.rows(rows, GROUP_COLUMNS, empty="no dead letters")
     if records and cli.output_format == "table":
@@ -118,9 +118,9 @@ def export(
     cli.echo("note: bodies and headers may contain personal data; store the export securely")
     count = 0
     with cli.runtime() as runtime:
-        manager = runtime.review()
+        manager = runtime.dead_letter_manager()
         for record in iter_dead_letters(manager, build_filter(terms), limit, 0, oldest=True):
-            [full_record] = manager.letters.get([record.id])
+            [full_record] = manager.dead_letters.get([record.id])
             print(to_json({**dead_letter_row(full_record), **_message_fields(full_record, encoded=True)}))
             count += 1
     cli.echo(f"{count} dead letters")
@@ -158,7 +158,7 @@ def dead_letter_row(record: "DeadLetterRecord") -> dict[str, Any]:
         "id": record.id,
         "state": record.state.value,
         "kind": record.kind,
-        "where": record.place,
+        "where": record.location,
         "order_id": decode_id(run.order_id) if run else None,
         "step": run.step.value if run else None,
         "part": run.part if run else None,
@@ -186,5 +186,5 @@ def _message_fields(record: "DeadLetterRecord", *, encoded: bool = False) -> dic
     body = record.body or b""
     metadata = {"message_id": record.message_id, "sha256": record.sha256, "headers": dict(record.headers)}
     if encoded:
-        return {**metadata, "body_base64": base64.b64encode(body).decode(), "body_is_whole": record.is_whole}
+        return {**metadata, "body_base64": base64.b64encode(body).decode(), "body_is_whole": record.has_full_body}
     return {**metadata, "body": body[:BODY_PREVIEW_BYTES].decode("utf-8", "backslashreplace")}

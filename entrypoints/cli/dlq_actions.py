@@ -84,8 +84,8 @@ def resolve(
         raise Usage("specify either --happened with --reference, or --did-not-happen")
     operator = current_operator(reason)
     with cli.runtime() as runtime:
-        outcome = runtime.review().conclude(letter_id, happened, reference, operator, taken=captured)
-    cli.echo(f"dead letter {letter_id}: {cell(outcome.words)}")
+        outcome = runtime.dead_letter_manager().resolve(letter_id, happened, reference, operator, taken=captured)
+    cli.echo(f"dead letter {letter_id}: {cell(outcome.message)}")
     return OK if outcome.done else REFUSED
 
 
@@ -106,8 +106,8 @@ def edit(
     """
     operator = current_operator(reason)
     with cli.runtime() as runtime:
-        manager = runtime.review()
-        body = _new_body(manager.letter(letter_id).body or b"", file)
+        manager = runtime.dead_letter_manager()
+        body = _new_body(manager.get(letter_id).body or b"", file)
         if body is None:
             cli.echo("nothing was changed")
             return OK
@@ -121,7 +121,7 @@ def edit(
 
 def _preview_retry(cli: Cli, options: BulkOptions) -> int:
     with cli.runtime() as runtime:
-        manager = runtime.review()
+        manager = runtime.dead_letter_manager()
         if options.all_matching:
             ids = [
                 record.id
@@ -133,7 +133,7 @@ def _preview_retry(cli: Cli, options: BulkOptions) -> int:
         else:
             ids = options.ids()
             total = len(ids)
-        previews = manager.foresee(ids)
+        previews = manager.dry_run(ids)
     cli.rows([asdict(preview) for preview in previews], PREVIEW_COLUMNS, empty="no dead letters match")
     cli.echo(f"dry run: showing {len(previews)} of {total} dead letters")
     return OK

@@ -22,7 +22,7 @@ from orderwright.entrypoints.cli.progress import progress
 from orderwright.entrypoints.cli.signals import stopping
 
 if TYPE_CHECKING:
-    from orderwright.application.dead_letters import DeadLetterManager, Outcome, Tally
+    from orderwright.application.dead_letters import DeadLetterManager, Outcome, RedriveProgress
     from orderwright.application.dead_letters.decision import Operator
     from orderwright.application.ports.dead_letters import DeadLetterState
 
@@ -151,10 +151,10 @@ def apply_action(
             raise Usage("--limit and --rate require --all-matching")
         ids = options.ids()
         with cli.runtime() as runtime:
-            return report_outcomes(cli, action(runtime.review(), ids, operator))
+            return report_outcomes(cli, action(runtime.dead_letter_manager(), ids, operator))
     criteria = build_filter(options.selection, state)
     with cli.runtime() as runtime:
-        manager = runtime.review()
+        manager = runtime.dead_letter_manager()
         total = manager.count(criteria)
         if not total:
             cli.echo("no dead letters match")
@@ -170,12 +170,12 @@ def _run_redrive(
     manager: "DeadLetterManager",
     options: BulkOptions,
     state: "DeadLetterState | None",
-) -> "Tally":
+) -> "RedriveProgress":
     from orderwright.application.dead_letters import Redrive
 
     with stopping() as stopper, progress(f"{verb}") as show:
         redrive = Redrive(
-            pages=manager,
+            source=manager,
             decide=action,
             wait=stopper.wait,
             rate=options.rate,
@@ -185,9 +185,9 @@ def _run_redrive(
         return redrive.run(build_filter(options.selection, state), manager.now())
 
 
-def _report(cli: Cli, verb: str, options: BulkOptions, tally: "Tally") -> int:
+def _report(cli: Cli, verb: str, options: BulkOptions, tally: "RedriveProgress") -> int:
     for outcome in tally.refused[:MAX_SHOWN]:
-        cli.echo(f"dead letter {outcome.letter}: {cell(outcome.words)}")
+        cli.echo(f"dead letter {outcome.letter}: {cell(outcome.message)}")
     if tally.not_done > MAX_SHOWN:
         cli.echo(f"... and {tally.not_done - MAX_SHOWN} more skipped")
     cli.echo(f"{verb}: {tally.done} of {tally.total} dead letters processed, {tally.not_done} skipped")
@@ -202,7 +202,7 @@ def _report(cli: Cli, verb: str, options: BulkOptions, tally: "Tally") -> int:
 def report_outcomes(cli: Cli, outcomes: "Sequence[Outcome]") -> int:
     """Print the outcome for each dead letter and return the exit code."""
     for outcome in outcomes:
-        cli.echo(f"dead letter {outcome.letter}: {cell(outcome.words)}")
+        cli.echo(f"dead letter {outcome.letter}: {cell(outcome.message)}")
     done = sum(outcome.done for outcome in outcomes)
     return OK if done == len(outcomes) else (PARTIAL if done else REFUSED)
 
@@ -218,9 +218,9 @@ def _confirm(verb: str, count: int, *, yes: bool) -> None:
 
 def _preview(cli: Cli, verb: str, options: BulkOptions, state: "DeadLetterState | None") -> int:
     with cli.runtime() as runtime:
-        manager = runtime.review()
+        manager = runtime.dead_letter_manager()
         if not options.all_matching:
-            records = manager.letters.get(options.ids())
+            records = manager.dead_letters.get(options.ids())
             total = len(records)
         else:
             criteria = build_filter(options.selection, state)

@@ -15,7 +15,7 @@ app = group("health", "Liveness and readiness probes. They read a heartbeat file
 
 RuntimeDir = Annotated[
     Path | None,
-    typer.Option("--runtime-dir", help=f"heartbeat directory (env {health.VARIABLE})", show_default=False),
+    typer.Option("--runtime-dir", help=f"heartbeat directory (env {health.RUNTIME_DIR_VARIABLE})", show_default=False),
 ]
 
 

@@ -10,11 +10,11 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 def parse_id(text: str, name: str) -> str:
     """Validate and encode an ID. Raises `Usage`, naming the argument `name`."""
     try:
-        return keys.encode_id(keys.checked(text, name))
+        return keys.encode_id(keys.validate_id(text, name))
     except CommandRefused as error:
         raise Usage(str(error)) from None
 
 
 def encode_prefix(text: str) -> str:
     """Encode the start of an ID for a prefix search."""
-    return keys.encode_id(normalize("NFC", text[: keys.LONGEST]))
+    return keys.encode_id(normalize("NFC", text[: keys.MAX_ID_LENGTH]))

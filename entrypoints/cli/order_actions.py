@@ -80,7 +80,7 @@ def cancel(  # noqa: PLR0913 - one parameter per option
         return execute(cli, request, key=key, dry_run=dry_run)
     with cli.runtime() as runtime:
         handler, encoded = runtime.handler(), encode_id(request.order_id)
-        before = handler.known(encoded).view.order.cancellations
+        before = handler.load_order(encoded).view.order.cancellations
         result = handler.execute(request, actor=current_actor(), key=key)
         if result.applied:
             return _wait_for_cancellation(cli, handler, encoded, before)
@@ -109,7 +109,7 @@ def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str, *, key: 
 def _wait_for_cancellation(cli: Cli, handler: "CommandHandler", order_id: str, before: int) -> int:
     """Poll until the cancellation completes. `before` is the number of cancellations completed earlier."""
     next_at = time.monotonic() + REPORT_INTERVAL_S
-    while (order := (loaded := handler.known(order_id)).view.order).cancelling:
+    while (order := (loaded := handler.load_order(order_id)).view.order).cancelling:
         if time.monotonic() > next_at:
             cli.echo(f"{decode_id(order_id)}: waiting for {_describe_wait(order_id, loaded.view)}")
             next_at = time.monotonic() + REPORT_INTERVAL_S
@@ -196,7 +196,7 @@ def change(  # noqa: PLR0913 - one parameter per option
     from orderwright.application.commands.orders import ChangeAddress
     from orderwright.application.commands.payments import ChangePaymentToken
     from orderwright.application.submission import parse_ship_to
-    from orderwright.application.support.text_files import decoded
+    from orderwright.application.support.text_files import decode_text
 
     if (ship_to is None) == (payment_token_file is None):
         raise Usage("specify either --ship-to or --payment-token-file")
@@ -205,7 +205,7 @@ def change(  # noqa: PLR0913 - one parameter per option
         return execute(cli, request, key=key, dry_run=dry_run)
     if note:
         raise Usage("--note requires --ship-to")
-    token = decoded(_read(payment_token_file))
+    token = decode_text(_read(payment_token_file))
     return execute(cli, ChangePaymentToken(checked_id(order_id), token=token), key=key, dry_run=dry_run)
 
 

@@ -8,7 +8,7 @@ import typer
 from msgspec import structs
 
 from orderwright.application.queries.labels import format_money
-from orderwright.domain.keys import decode_id, in_a_shell
+from orderwright.domain.keys import decode_id, shell_quote_id
 from orderwright.domain.order.events import HoldReason
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, MinPosition, command
@@ -57,7 +57,7 @@ def list_orders(  # noqa: PLR0913 - one parameter per option
             payment=payment,
             fulfillment=fulfillment,
             hold=hold,
-            article=encoded_sku,
+            sku=encoded_sku,
             prefix=encoded_prefix,
             stuck=stuck,
             customers=customers,
@@ -92,7 +92,7 @@ def show(cli: Cli, order_id: OrderId) -> None:
             cli.rows(formatted[key], columns)
     cli.echo(order["why"])
     if order["unpaid"]:
-        cli.echo(f"shipped but unpaid; run orderwright orders collect {in_a_shell(order['order_id'])}")
+        cli.echo(f"shipped but unpaid; run orderwright orders collect {shell_quote_id(order['order_id'])}")
     if order["stalled"]:
         cli.echo(f"stalled: {order['stalled']}")
 
@@ -122,7 +122,7 @@ def _load_order(runtime: "Runtime", order_id: str) -> dict[str, Any]:
         "events": [_event_row(event) for event in order.events],
         "runs": [run_row(run) for run in order.runs],
         "stalled": f"{order.stall.why}; {order.stall.fix}" if order.stall else "",
-        "why": f"{order.status.words}{when}",
+        "why": f"{order.status.message}{when}",
     }
 
 

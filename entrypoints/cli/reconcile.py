@@ -43,7 +43,7 @@ def reconcile(
     with cli.runtime() as runtime:
         counted = _read_stock_count(cli, count) if count else None
         summary_lines: list[str] = []
-        if count and not statement and not runtime.gateway.books_url:
+        if count and not statement and not runtime.gateway.statement_url:
             cli.echo("no payment ledger available: comparing stock only; pass --statement to compare payments")
             money: Iterator[Difference] = iter(())
         elif statement and (export := runtime.gateway.export(statement)):
@@ -78,10 +78,10 @@ def _compare_payments(
 ) -> "Iterator[Difference]":
     """Yield payment differences, then append the totals to `summary_lines`."""
     with progress("reading payments") as show:
-        money = runtime.queries.reconciliation.statement(runtime.gateway.books(statement), timeout, show)
+        money = runtime.queries.reconciliation.statement(runtime.gateway.statement(statement), timeout, show)
         yield from money.compare()
-    for operation, currency in sorted({*money.here, *money.there}):
-        recorded, external = money.here[operation, currency], money.there[operation, currency]
+    for operation, currency in sorted({*money.recorded_totals, *money.gateway_totals}):
+        recorded, external = money.recorded_totals[operation, currency], money.gateway_totals[operation, currency]
         summary_lines.append(
             f"{operation}: recorded {format_money(recorded, currency)}, "
             f"at the gateway {format_money(external, currency)}"
@@ -103,7 +103,7 @@ def _read_stock_count(cli: Cli, path: Path) -> "Mapping[str, int]":
     from orderwright.application.reconcile.stock_count import read_count
 
     count = read_count(path)
-    for remark in count.remarks:
+    for remark in count.warnings:
         cli.echo(remark)
     return count.units
 

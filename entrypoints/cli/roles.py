@@ -47,7 +47,7 @@ def serve(cli: Cli, name: str, create_role: "Callable[[Runtime, HeartbeatPort], 
         if with_parent:
             stop_with_parent()
         with cli.runtime() as runtime:
-            heartbeat = runtime.pulse(name)
+            heartbeat = runtime.heartbeat(name)
             role = create_role(runtime, heartbeat)
             stopper.on_stop(heartbeat.drain)
             stopper.on_stop(role.stop)
@@ -71,7 +71,7 @@ def worker(
     return serve(
         cli,
         "worker",
-        lambda runtime, heartbeat: roles.step_worker(runtime, selected_steps, name=name, pulse=heartbeat),
+        lambda runtime, heartbeat: roles.step_worker(runtime, selected_steps, name=name, heartbeat=heartbeat),
         with_parent=with_parent,
     )
 
@@ -84,7 +84,7 @@ def relay(cli: Cli, partitions: Partitions = None, *, with_parent: WithParent = 
     return serve(
         cli,
         "relay",
-        lambda runtime, heartbeat: roles.relay(runtime, partitions=partitions, pulse=heartbeat),
+        lambda runtime, heartbeat: roles.relay(runtime, partitions=partitions, heartbeat=heartbeat),
         with_parent=with_parent,
     )
 
@@ -97,7 +97,7 @@ def projector(cli: Cli, partitions: Partitions = None, *, with_parent: WithParen
     return serve(
         cli,
         "projector",
-        lambda runtime, heartbeat: roles.projector(runtime, partitions=partitions, pulse=heartbeat),
+        lambda runtime, heartbeat: roles.projector(runtime, partitions=partitions, heartbeat=heartbeat),
         with_parent=with_parent,
     )
 
@@ -110,7 +110,7 @@ def intake(cli: Cli, *, with_parent: WithParent = False) -> int:
     return serve(
         cli,
         "intake",
-        lambda runtime, heartbeat: roles.intake_consumer(runtime, pulse=heartbeat),
+        lambda runtime, heartbeat: roles.intake_consumer(runtime, heartbeat=heartbeat),
         with_parent=with_parent,
     )
 
@@ -121,7 +121,10 @@ def dlq_consumer(cli: Cli, *, with_parent: WithParent = False) -> int:
     from orderwright.entrypoints.bootstrap import roles
 
     return serve(
-        cli, "keeper", lambda runtime, heartbeat: roles.keeper(runtime, pulse=heartbeat), with_parent=with_parent
+        cli,
+        "keeper",
+        lambda runtime, heartbeat: roles.dead_letter_consumer(runtime, heartbeat=heartbeat),
+        with_parent=with_parent,
     )
 
 

@@ -44,16 +44,16 @@ def check(  # noqa: PLR0913 - one parameter per option
 
     The service must report test mode, unless you pass --sandbox. Exits with code 1 if a check fails.
     """
-    from orderwright.application.conformance import PROMISES, CheckRunner, examine
+    from orderwright.application.conformance import CHECKS, CheckRunner, run_checks
 
     if service:
         cli.flags[f"{name}_service"] = service
     with cli.runtime() as runtime:
-        gateway = runtime.gateway.alone(name)
+        gateway = runtime.gateway.single_service(name)
         _require_test_mode(runtime.gateway.mode(name), is_test=sandbox)
         runner = CheckRunner(
-            outside=gateway,
-            stranger=runtime.gateway.stranger(name),
+            service=gateway,
+            unauthorized_service=runtime.gateway.with_invalid_token(name),
             token=token,
             declined=declined,
             currency=currency,
@@ -61,10 +61,10 @@ def check(  # noqa: PLR0913 - one parameter per option
             email=email,
             one_capture=cli.settings.one_capture,
             hands_over=not cli.settings.warehouse_service,
-            patience_s=timeout,
+            timeout_s=timeout,
         )
         states: set[str] = set()
-        results = _collect_states(examine(PROMISES[name], runner), states)
+        results = _collect_states(run_checks(CHECKS[name], runner), states)
         if cli.output_format == "table":
             _print_results(results)
         else:

@@ -38,15 +38,15 @@ def get(
     cli: Cli, name: Annotated[str | None, typer.Argument(metavar="[NAME]", help="setting name (default: all)")] = None
 ) -> None:
     """Show each live setting with its value, source and last change."""
-    from orderwright.application.settings.live import known_names
+    from orderwright.application.settings.live import setting_descriptions
 
-    names = known_names()
+    names = setting_descriptions()
     if name is not None and name not in names:
         raise Usage(f"unknown live setting {name!r}; choose from {', '.join(names)}")
     with cli.runtime() as runtime:
-        editor = runtime.live.changes()
-        current = editor.now()
-        values, origins = runtime.live.effective(current).shown(), editor.origins(current)
+        editor = runtime.live_settings.editor()
+        current = editor.current()
+        values, origins = runtime.live_settings.effective(current).live_values(), editor.origins(current)
     rows = [
         _setting_row(cli, setting, values[setting], origins.get(setting))
         for setting in names
@@ -111,7 +111,7 @@ def unset(
 def rollback(cli: Cli, version: Version, reason: Reason, expect: Expect = None, *, dry_run: DryRun = False) -> None:
     """Restore the values of an earlier version, as a new version."""
     with cli.runtime() as runtime:
-        old = runtime.live.changes().at(version)
+        old = runtime.live_settings.editor().at(version)
     _change(cli, lambda _: old.values, reason, expect, dry_run=dry_run)
 
 
@@ -123,7 +123,7 @@ def restore(cli: Cli, reason: Reason) -> None:
     """
     explanation = required_reason(reason)
     with cli.runtime() as runtime:
-        revision = runtime.live.restore(who=current_actor(), why=explanation)
+        revision = runtime.live_settings.restore(who=current_actor(), why=explanation)
     cli.object({"version": revision.version, "values": revision.values})
 
 
@@ -135,7 +135,7 @@ def history(
 ) -> None:
     """List settings changes with their author, time and reason, newest first."""
     with cli.runtime() as runtime:
-        rows = [_history_row(cli, *entry) for entry in runtime.live.changes().history(limit, before)]
+        rows = [_history_row(cli, *entry) for entry in runtime.live_settings.editor().history(limit, before)]
     cli.rows(rows, HISTORY_COLUMNS, empty="no settings changes recorded")
 
 
@@ -153,9 +153,9 @@ def diff(
     from orderwright.application.settings.editor import differences
 
     with cli.runtime() as runtime:
-        editor = runtime.live.changes()
+        editor = runtime.live_settings.editor()
         before = editor.at(first or 0)
-        after = editor.now() if second is None else editor.at(second)
+        after = editor.current() if second is None else editor.at(second)
     cli.rows(_diff_rows(differences(before.values, after.values)), DIFF_COLUMNS, empty="no difference")
 
 
@@ -168,8 +168,8 @@ def watch(
     from orderwright.entrypoints.cli.output import to_json
 
     with cli.runtime() as runtime:
-        editor, next_revision = runtime.live.changes(), runtime.live.subscribe()
-        last_version = max(0, editor.now().version - 1)
+        editor, next_revision = runtime.live_settings.editor(), runtime.live_settings.subscribe()
+        last_version = max(0, editor.current().version - 1)
         while until is None or last_version < until:
             revision = next_revision(last_version, 5.0)
             if revision is None:
@@ -188,9 +188,9 @@ def _change(cli: Cli, edit: "Edit", reason: str, expect: int | None, *, dry_run:
 
     explanation = required_reason(reason)
     with cli.runtime() as runtime:
-        editor = runtime.live.changes()
+        editor = runtime.live_settings.editor()
         if dry_run:
-            before, values = editor.foresee(edit)
+            before, values = editor.dry_run(edit)
             changed, version = differences(before.values, values), before.version
         else:
             before, after = editor.change(edit, who=current_actor(), why=explanation, expect=expect)
@@ -220,9 +220,9 @@ def _setting_row(cli: Cli, name: str, value: object, change: "Change | None") ->
 
 
 def _history_row(cli: Cli, change: "Change", changed: "Sequence[Difference]") -> dict[str, Any]:
-    from orderwright.application.settings.editor import told
+    from orderwright.application.settings.editor import format_differences
 
-    description: object = told(changed) if cli.output_format == "table" else _diff_rows(changed)
+    description: object = format_differences(changed) if cli.output_format == "table" else _diff_rows(changed)
     row = {"version": change.version, "at": change.at, "who": change.who, "why": change.why, "changed": description}
     return row if cli.output_format == "table" else {**row, "values": change.values}
 

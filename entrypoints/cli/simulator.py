@@ -14,7 +14,7 @@ from orderwright.entrypoints.cli.signals import stop_with_parent
 
 if TYPE_CHECKING:
     from orderwright.application.support.health import Heartbeat, NullHeartbeat
-    from orderwright.entrypoints.bootstrap.simulator import Behaviour
+    from orderwright.entrypoints.bootstrap.simulator import Behavior
 
 
 @command(app, "simulator")
@@ -53,8 +53,8 @@ def simulator(  # noqa: PLR0913, PLR0917 - one parameter per option
                 port=port,
                 port_file=port_file,
                 seed=seed,
-                behaviour=configuration,
-                pulse=heartbeat,
+                behavior=configuration,
+                heartbeat=heartbeat,
             )
         )
     except LedgerInUse as error:
@@ -64,9 +64,9 @@ def simulator(  # noqa: PLR0913, PLR0917 - one parameter per option
 
 
 def _check_host(host: str, *, exposed: bool) -> None:
-    from orderwright.entrypoints.bootstrap import is_this_machine
+    from orderwright.entrypoints.bootstrap import is_local_host
 
-    if not exposed and not is_this_machine(host):
+    if not exposed and not is_local_host(host):
         raise Usage(
             f"--host {host} lets other machines reach the simulator without authentication; pass --exposed to allow it"
         )
@@ -79,18 +79,18 @@ def _heartbeat(cli: Cli) -> "Heartbeat | NullHeartbeat":
     return NullHeartbeat() if directory is None else Heartbeat(directory, "simulator", live_s=cli.settings.stuck_s)
 
 
-def _parse_behavior(text: str, latency_ms: int | None) -> "Behaviour":
+def _parse_behavior(text: str, latency_ms: int | None) -> "Behavior":
     import json
 
     from pydantic import ValidationError
 
-    from orderwright.entrypoints.bootstrap.simulator import Behaviour
+    from orderwright.entrypoints.bootstrap.simulator import Behavior
 
     try:
         configuration = json.loads(text)
         if latency_ms is not None:
             configuration["latency"] = {"fixed_ms": latency_ms}
-        return Behaviour.model_validate_json(json.dumps(configuration))
+        return Behavior.model_validate_json(json.dumps(configuration))
     except ValidationError as error:
         first = error.errors(include_input=False, include_url=False)[0]
         raise Usage(f"--behaviour: {'.'.join(map(str, first['loc'])) or 'JSON'}: {first['msg']}") from None

@@ -93,7 +93,7 @@ def adjust(  # noqa: PLR0913 - one parameter per option
         handler = runtime.handler(dry_run=dry_run)
 
         def adjust_row(row: StockRow) -> "CommandResult":
-            explanation = required_reason(row.said.get("reason") or reason)
+            explanation = required_reason(row.extra.get("reason") or reason)
             request = AdjustStock(row.warehouse, decode_id(row.sku), row.units, reason=explanation)
             return handler.execute(request, actor=current_actor(), key=key, dry_run=dry_run)
 
@@ -102,7 +102,7 @@ def adjust(  # noqa: PLR0913 - one parameter per option
         _reject_arguments(warehouse, sku, quantity)
         rows = _merge_rows(_read(cli, StockTable(file, "quantity", ("reason",), signed=True)))
         for row in rows:  # before anything is booked
-            required_reason(row.said["reason"] or reason)
+            required_reason(row.extra["reason"] or reason)
         return execute_rows(cli, rows, adjust_row, summary="SKUs adjusted", dry_run=dry_run)
 
 
@@ -120,10 +120,10 @@ def _reject_arguments(*arguments: object) -> None:
 def _read(cli: Cli, table: StockTable) -> list[StockRow]:
     """Read and check the whole file before any row is booked."""
     rows = list(table)
-    for remark in table.remarks:
+    for remark in table.warnings:
         cli.echo(remark)
     for row in rows:
-        _checked_warehouse(row.warehouse, f"{row.place}: warehouse")
+        _checked_warehouse(row.warehouse, f"{row.location}: warehouse")
     return rows
 
 

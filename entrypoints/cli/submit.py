@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from orderwright.application.intake.accept import Intake
     from orderwright.application.intake.parallel import ProcessPool
     from orderwright.application.intake.submit import SubmitSettings
-    from orderwright.application.intake.submit_report import RefusedLine, SubmitReport
+    from orderwright.application.intake.submit_report import RejectedLine, SubmitReport
 
 REPORT_INTERVAL_S = 5.0
 PARALLEL_MIN_BYTES = 1_000_000
@@ -52,7 +52,7 @@ def submit(
 
     Exit codes: 0 all accepted, 4 some accepted, 1 none accepted, 5 database unreachable, 130 interrupted.
     """
-    from orderwright.application.intake.parallel import submit_side_by_side
+    from orderwright.application.intake.parallel import submit_parallel
     from orderwright.application.intake.submit import SubmitSettings, submit_lines
     from orderwright.application.intake.submit_report import exit_code
     from orderwright.entrypoints.bootstrap import roles
@@ -74,7 +74,7 @@ def submit(
             if pool is None:
                 report = submit_lines(source, intake, settings, rejects=rejects_file, on_progress=show, stop=stop)
             else:
-                report = submit_side_by_side(source, pool, rejects=rejects_file, on_progress=show, stop=stop)
+                report = submit_parallel(source, pool, rejects=rejects_file, on_progress=show, stop=stop)
         if report.accepted and runtime.settings.replica_url:
             cli.echo(f"to list these orders from the replica, pass --min-position {runtime.queries.event_log.head()}")
     _print_report(cli, report, rejects)
@@ -87,7 +87,7 @@ def _is_large(source: "FileIO") -> bool:
 
 
 def _process_pool(cli: Cli, settings: "SubmitSettings") -> "AbstractContextManager[ProcessPool | None]":
-    from orderwright.application.intake.parallel import ProcessPool, how_many
+    from orderwright.application.intake.parallel import ProcessPool, process_count
     from orderwright.entrypoints.bootstrap import Runtime, roles
 
     @contextmanager
@@ -95,7 +95,7 @@ def _process_pool(cli: Cli, settings: "SubmitSettings") -> "AbstractContextManag
         with Runtime(cli.settings) as runtime:
             yield roles.intake(runtime, actor="cli", before_storing=before_storing)
 
-    if count := how_many():
+    if count := process_count():
         with suppress(OSError):
             return ProcessPool(count, intake, settings)
     return nullcontext()
@@ -155,7 +155,7 @@ def _print_report(cli: Cli, report: "SubmitReport", rejects: Path | None) -> Non
     cli.object({name: getattr(report, name) for name in names})
 
 
-def _format_rejection(line: "RefusedLine") -> str:
+def _format_rejection(line: "RejectedLine") -> str:
     order = f" ({line.order_id})" if line.order_id else ""
     return f"line {line.line}{order}: " + "; ".join(f"{error.field} {error.reason}" for error in line.errors)
 

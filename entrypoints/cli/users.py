@@ -98,7 +98,7 @@ def _users(runtime: "Runtime") -> "WebUsers":
 
 def _audit(runtime: "Runtime", name: str, change: str) -> None:
     """Record an account change in the data access log, because it affects who can read personal data."""
-    _users(runtime).note_openings(current_actor(), [f"user {name}: {change}"])
+    _users(runtime).log_data_access(current_actor(), [f"user {name}: {change}"])
 
 
 def _require_user(name: str, *, found: bool) -> None:
@@ -109,11 +109,11 @@ def _require_user(name: str, *, found: bool) -> None:
 def _read_password_hash(name: str) -> str:
     """Read a password from the terminal or standard input, and return its hash."""
     try:
-        from orderwright.entrypoints.web.dashboard.passwords import hashed
+        from orderwright.entrypoints.web.dashboard.passwords import hash_password
     except ModuleNotFoundError as missing:
         raise Usage(f"passwords need {missing.name}: pip install 'orderwright[web]'") from None
     if sys.stdin.isatty():
         plaintext = typer.prompt("Password", hide_input=True, confirmation_prompt=True, err=True)
     else:
         plaintext = sys.stdin.readline().rstrip("\r\n")
-    return hashed(plaintext, name)
+    return hash_password(plaintext, name)

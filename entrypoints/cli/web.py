@@ -38,10 +38,10 @@ def web(
     """Serve the endpoints for incoming webhooks, the admin dashboard, or both."""
     _require_packages()
     from orderwright.entrypoints.web.dashboard.auth import is_loopback
-    from orderwright.entrypoints.web.role import OFFERS, web_role
+    from orderwright.entrypoints.web.role import MOUNT_FACTORIES, web_role
     from orderwright.entrypoints.web.server import Address
 
-    available = {canonical_name(name): name for name in OFFERS}
+    available = {canonical_name(name): name for name in MOUNT_FACTORIES}
     requested = dict.fromkeys(canonical_name(name.strip()) for name in components.split(",") if name.strip())
     if not requested or requested.keys() - available.keys():
         raise Usage(f"--serve {components!r}: expected a comma-separated list of {' and '.join(available)}")
@@ -49,8 +49,8 @@ def web(
     address = Address(host=host, port=port, port_file=port_file)
 
     def create_role(runtime: "Runtime", heartbeat: "HeartbeatPort") -> Role:
-        role = web_role(runtime, names, address, pulse=heartbeat)
-        for url in role.first_pages():
+        role = web_role(runtime, names, address, heartbeat=heartbeat)
+        for url in role.startup_links():
             cli.echo(f"dashboard URL: {url}")
             if not is_loopback(host):
                 cli.echo(EXPOSURE_WARNING)

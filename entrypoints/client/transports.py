@@ -15,7 +15,7 @@ from orderwright.application.intake.accept import Outcome
 from orderwright.application.intake.outcomes import decode_outcome
 from orderwright.application.ports.messaging import (
     INTAKE_QUEUE,
-    TEMPORARY_REPLIES,
+    TEMPORARY_REPLY_PREFIX,
     Consumer,
     Inbound,
     Outbound,
@@ -63,20 +63,20 @@ def open_transport(url: str | None = None) -> Transport:
 
 def _open_broker_transport(runtime: "bootstrap.Runtime") -> Transport:
     broker = runtime.messaging.broker()
-    reply_to = f"{TEMPORARY_REPLIES}{uuid4().hex[:24]}"
+    reply_to = f"{TEMPORARY_REPLY_PREFIX}{uuid4().hex[:24]}"
     publisher = broker.publisher()
     with suppress(BrokerUnavailable):  # the queues are redeclared on every connection
         publisher.declare([INTAKE_QUEUE, reply_to])
-    replies = broker.consumer([reply_to], on_unreadable=lambda inbound, _: inbound.settle())
+    replies = broker.consumer([reply_to], on_unreadable=lambda inbound, _: inbound.ack())
     return BrokerTransport(publisher, replies, reply_to, on_close=runtime.close)
 
 
 class DatabaseTransport:
     """Writes orders to the database through an in-process intake."""
 
-    def __init__(self, intake: Acceptor, close: Callable[[], None], *, patience_s: float = 10.0) -> None:
+    def __init__(self, intake: Acceptor, close: Callable[[], None], *, timeout_s: float = 10.0) -> None:
         self._intake = intake
-        self._timeout_s = patience_s
+        self._timeout_s = timeout_s
         self.close = close
 
     def submit(self, documents: Sequence[bytes]) -> Sequence[Outcome]:
@@ -86,9 +86,9 @@ class DatabaseTransport:
             try:
                 return self._intake.accept(orders)
             except StoreUnavailable:
-                if backoff.is_over():
+                if backoff.is_expired():
                     raise
-            time.sleep(backoff.next_pause())
+            time.sleep(backoff.next_delay())
 
 
 class BrokerTransport:
@@ -139,7 +139,7 @@ class BrokerTransport:
         pending = self._pending.get(inbound.correlation_id or "")
         if pending is not None:
             pending.set_reply(inbound.body)
-        inbound.settle()
+        inbound.ack()
 
 
 class _PendingRequest:

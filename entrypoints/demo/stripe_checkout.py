@@ -43,13 +43,13 @@ class Checkout:
     def sums(self) -> dict[str, dict[str, int]]:
         """Return the authorized, captured, voided and refunded totals per currency, in minor units."""
         sums = {kind: Counter[str]() for kind in ("authorized", "captured", "voided", "refunded")}
-        for intent in self._server.site.all("payment_intent"):
+        for intent in self._server.handler.all("payment_intent"):
             currency = intent["currency"].upper()
             if intent["status"] in {"requires_capture", "succeeded", "canceled"}:
                 sums["authorized"][currency] += intent["amount"]
                 sums["captured"][currency] += intent["amount_received"]
                 sums["voided"][currency] += intent["amount"] if intent["status"] == "canceled" else 0
-        for refund in self._server.site.all("refund"):
+        for refund in self._server.handler.all("refund"):
             sums["refunded"][refund["currency"].upper()] += refund["amount"] if refund["status"] == "succeeded" else 0
         return {
             kind: {currency: amount for currency, amount in totals.items() if amount} for kind, totals in sums.items()
@@ -58,5 +58,5 @@ class Checkout:
     def _post(self, path: str, fields: Mapping[str, str]) -> dict[str, Any]:
         headers = {"authorization": f"Bearer {SECRET_KEY}"}
         request = Request(method="POST", path=f"/v1/{path}", form=urlencode(fields), headers=headers)
-        response: dict[str, Any] = json.loads(self._server.site.answer(request).body)
+        response: dict[str, Any] = json.loads(self._server.handler.handle(request).body)
         return response

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from orderwright.application.ports.store import Reader, RecordedEvent
+from orderwright.application.ports.store import EventReader, RecordedEvent
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain import payment as payments
 from orderwright.domain import stock as stocks
@@ -70,7 +70,7 @@ class Summary:
         }
 
 
-def payment_totals(store: Reader) -> dict[str, Totals]:
+def payment_totals(store: EventReader) -> dict[str, Totals]:
     """Sum the authorized, captured, voided and refunded amounts per currency from payment events."""
     sums: dict[str, Counter[str]] = {kind: Counter() for kind in ("authorized", "captured", "voided", "refunded")}
     for recorded in _read_category(store, "payment"):
@@ -88,7 +88,7 @@ def payment_totals(store: Reader) -> dict[str, Totals]:
     return {kind: {currency: amount for currency, amount in totals.items() if amount} for kind, totals in sums.items()}
 
 
-def stock(store: Reader) -> Totals:
+def stock(store: EventReader) -> Totals:
     """Count received, shipped, missing, on-hand, allocated and backordered units from stock events."""
     streams: dict[str, list[Any]] = {}
     moved: Counter[str] = Counter({"received": 0, "shipped": 0, "missed": 0})
@@ -112,7 +112,7 @@ def stock(store: Reader) -> Totals:
     }
 
 
-def parcel_totals(store: Reader) -> Totals:
+def parcel_totals(store: EventReader) -> Totals:
     """Count shipped parcels, short picks and split orders from fulfillment events."""
     sent: Counter[str] = Counter()
     short = 0
@@ -123,7 +123,7 @@ def parcel_totals(store: Reader) -> Totals:
     return {"sent": sent.total(), "short picks": short, "split orders": sum(count > 1 for count in sent.values())}
 
 
-def _read_category(store: Reader, category: str) -> Iterator[RecordedEvent]:
+def _read_category(store: EventReader, category: str) -> Iterator[RecordedEvent]:
     position = 0
     while page := store.read_all(after=position, limit=5000, category=category):
         yield from page

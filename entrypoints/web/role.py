@@ -55,22 +55,22 @@ def _dashboard(runtime: Runtime) -> Mount:
     return Mount("", dashboard, startup_path=dashboard.startup_path)
 
 
-OFFERS: Mapping[str, Callable[[Runtime], Mount]] = {"webhooks": _webhooks, "dashboard": _dashboard}
+MOUNT_FACTORIES: Mapping[str, Callable[[Runtime], Mount]] = {"webhooks": _webhooks, "dashboard": _dashboard}
 
 
 class WebRole:
     """The server and its background tasks. `run` serves until `stop` and returns whether all requests finished."""
 
-    def __init__(self, mounts: Sequence[Mount], address: Address, *, grace_s: float, pulse: HeartbeatPort) -> None:
+    def __init__(self, mounts: Sequence[Mount], address: Address, *, grace_s: float, heartbeat: HeartbeatPort) -> None:
         self._tasks = [mount.task for mount in mounts if mount.task is not None]
         self._server = Server(
-            _dispatcher(mounts, self._is_ready), address, grace_s=grace_s, pulse=pulse, is_ready=self._is_ready
+            _dispatcher(mounts, self._is_ready), address, grace_s=grace_s, heartbeat=heartbeat, is_ready=self._is_ready
         )
         self.port = self._server.port
         self._host = address.host if address.host not in WILDCARD_HOSTS else "127.0.0.1"
         self._startup_paths = [mount.startup_path for mount in mounts if mount.startup_path is not None]
 
-    def first_pages(self) -> list[str]:
+    def startup_links(self) -> list[str]:
         """Return the startup links for a browser on this machine."""
         host = f"[{self._host}]" if ":" in self._host else self._host
         return [f"http://{host}:{self.port}{startup_path()}" for startup_path in self._startup_paths]
@@ -91,10 +91,10 @@ class WebRole:
         return all(task.is_ready() for task in self._tasks)
 
 
-def web_role(runtime: Runtime, names: Sequence[str], address: Address, *, pulse: HeartbeatPort) -> WebRole:
+def web_role(runtime: Runtime, names: Sequence[str], address: Address, *, heartbeat: HeartbeatPort) -> WebRole:
     """Create the role for the named applications. Raise `Misconfigured` if one cannot be served."""
-    mounts = [OFFERS[name](runtime) for name in names]
-    return WebRole(mounts, address, grace_s=runtime.settings.grace_s, pulse=pulse)
+    mounts = [MOUNT_FACTORIES[name](runtime) for name in names]
+    return WebRole(mounts, address, grace_s=runtime.settings.grace_s, heartbeat=heartbeat)
 
 
 def _dispatcher(mounts: Sequence[Mount], is_ready: Callable[[], bool]) -> "WSGIApplication":

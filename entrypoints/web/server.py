@@ -100,12 +100,12 @@ class Server:
         address: Address,
         *,
         grace_s: float,
-        pulse: HeartbeatPort,
+        heartbeat: HeartbeatPort,
         is_ready: Callable[[], bool],
     ) -> None:
         self._address = address
         self._grace_s = grace_s
-        self._heartbeat = pulse
+        self._heartbeat = heartbeat
         self._is_ready = is_ready
         self._stopping = Event()
         self._sockets: dict[int, Any] = {}

@@ -43,7 +43,7 @@ class Account:
     def extra_groups(self) -> list[int] | None:
         return None if self.owner is None else []
 
-    def hand_over(self, path: Path) -> None:
+    def chown(self, path: Path) -> None:
         """Change the owner of `path` to the server account."""
         if self.owner is not None:
             os.chown(path, *self.owner)

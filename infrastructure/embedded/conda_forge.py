@@ -17,14 +17,14 @@ log = structlog.get_logger()
 
 CHANNEL = "conda-forge"
 MAJOR = 18  # a data directory is tied to one major version
-OLDEST = f"{MAJOR}.6"  # raising this makes every installation download a newer release
-PACKAGE = f"postgresql >={OLDEST},<{MAJOR + 1}"
-FOLDER = f"share/orderwright/postgresql-{OLDEST}"
-LONGEST_S = 300.0
-WHOLE = "whole"  # marker file, written when the installation is complete
+MIN_VERSION = f"{MAJOR}.6"  # raising this makes every installation download a newer release
+PACKAGE = f"postgresql >={MIN_VERSION},<{MAJOR + 1}"
+INSTALL_PATH = f"share/orderwright/postgresql-{MIN_VERSION}"
+DOWNLOAD_TIMEOUT_S = 300.0
+COMPLETE_MARKER = "whole"  # marker file, written when the installation is complete
 
 
-class NotFetched(Exception):
+class DownloadFailed(Exception):
     """PostgreSQL could not be downloaded from conda-forge."""
 
 
@@ -36,12 +36,14 @@ def is_available() -> bool:
 def install_directories() -> Iterator[Path]:
     """Yield the possible installation directories in order of preference."""
     for scheme in (sysconfig.get_default_scheme(), sysconfig.get_preferred_scheme("user")):
-        yield Path(sysconfig.get_path("data", scheme)) / FOLDER
+        yield Path(sysconfig.get_path("data", scheme)) / INSTALL_PATH
 
 
 def installed() -> Path | None:
     """Return the `bin` directory of a completed download, or None."""
-    return next((directory / "bin" for directory in install_directories() if (directory / WHOLE).exists()), None)
+    return next(
+        (directory / "bin" for directory in install_directories() if (directory / COMPLETE_MARKER).exists()), None
+    )
 
 
 def fetch() -> Path:
@@ -54,12 +56,12 @@ def fetch() -> Path:
         log.info("fetching PostgreSQL from conda-forge", path=str(directory))
         shutil.rmtree(directory, ignore_errors=True)  # left by an attempt that was killed
         try:
-            asyncio.run(asyncio.wait_for(_install(directory), LONGEST_S))
+            asyncio.run(asyncio.wait_for(_install(directory), DOWNLOAD_TIMEOUT_S))
         except TimeoutError:
-            raise NotFetched(f"the download timed out after {LONGEST_S:.0f} s") from None
+            raise DownloadFailed(f"the download timed out after {DOWNLOAD_TIMEOUT_S:.0f} s") from None
         except Exception as error:  # rattler's exceptions have no common base class
-            raise NotFetched(" ".join(str(error).split())) from error
-        (directory / WHOLE).touch()
+            raise DownloadFailed(" ".join(str(error).split())) from error
+        (directory / COMPLETE_MARKER).touch()
     return directory / "bin"
 
 
@@ -74,7 +76,7 @@ def _writable_directory() -> Path:
             errors.append(f"{directory.parent}: {error.strerror}")
         else:
             return directory
-    raise NotFetched(f"no writable installation directory ({'; '.join(errors)})")
+    raise DownloadFailed(f"no writable installation directory ({'; '.join(errors)})")
 
 
 def _lock_path(directory: Path) -> Path:

@@ -19,8 +19,8 @@ from pathlib import Path
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.embedded.account import Account
 from orderwright.infrastructure.embedded.binaries import Binaries
-from orderwright.infrastructure.embedded.layout import Layout, private
-from orderwright.infrastructure.embedded.postmaster import Postmaster, find_postmaster, stranger_pid
+from orderwright.infrastructure.embedded.layout import Layout, make_private
+from orderwright.infrastructure.embedded.postmaster import Postmaster, find_postmaster, find_stale_pid
 from orderwright.infrastructure.embedded.waiting import wait_until
 
 SUPERUSER = "postgres"
@@ -86,20 +86,20 @@ def make_cluster(layout: Layout, binaries: Binaries, account: Account, *, sync: 
     unfinished = layout.directory / "data.unfinished"
     shutil.rmtree(unfinished, ignore_errors=True)
     unfinished.mkdir(mode=0o700)
-    account.hand_over(unfinished)
+    account.chown(unfinished)
     if account.owner is not None:
         # The user `nobody` must be able to traverse this directory.
         layout.directory.chmod(layout.directory.stat().st_mode | stat.S_IXOTH)
-    password = layout.socket_folder(account) / "initdb.password"
+    password = layout.socket_directory(account) / "initdb.password"
     command = account.command(binaries.initdb, "-D", unfinished, f"--pwfile={password}", *INITDB_FLAGS)
     try:
         password.write_text(layout.password(), encoding="ascii")
         password.chmod(0o600)
-        account.hand_over(password)
+        account.chown(password)
         _run_initdb(account, [*command, *([] if sync else ["--no-sync"])], layout.directory)
     finally:
         password.unlink(missing_ok=True)
-    private(unfinished)
+    make_private(unfinished)
     try:
         unfinished.replace(layout.data)
     except OSError as error:
@@ -145,10 +145,10 @@ def start_server(launch: Launch, *, timeout_s: float) -> subprocess.Popen[bytes]
 
 def _spawn(launch: Launch) -> subprocess.Popen[bytes]:
     account = launch.account
-    sockets = launch.layout.socket_folder(account)
+    sockets = launch.layout.socket_directory(account)
     (sockets / f".s.PGSQL.{launch.port}.lock").unlink(missing_ok=True)  # stale: no other server uses this directory
     command = launch.arguments(sockets)
-    stale_pid = stranger_pid(launch.layout)
+    stale_pid = find_stale_pid(launch.layout)
     try:
         with os.fdopen(os.open(launch.layout.log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600), "ab") as log:
             return subprocess.Popen(
@@ -204,7 +204,7 @@ def stop_server(server: Postmaster, *, timeout_s: float) -> bool:
     """Try a fast, then an immediate shutdown, and return whether the server exited. SIGKILL would leave orphans."""
     for number in (signal.SIGINT, signal.SIGQUIT):
         server.signal(number)
-        if wait_until(server.is_gone, timeout_s=timeout_s):
+        if wait_until(server.has_exited, timeout_s=timeout_s):
             return True
     return False
 

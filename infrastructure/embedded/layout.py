@@ -26,7 +26,7 @@ from orderwright.infrastructure.embedded.waiting import wait_until
 
 LONGEST_SOCKET_PATH = 107
 LONGEST_SOCKET_NAME = ".s.PGSQL.65535"
-LARGEST_LOG = 10_000_000
+MAX_LOG_BYTES = 10_000_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,7 +60,7 @@ class Layout:
             _write_private(path, secrets.token_urlsafe(24))
         return path.read_text(encoding="ascii")
 
-    def socket_folder(self, account: Account) -> Path:
+    def socket_directory(self, account: Account) -> Path:
         """Create and return a private directory whose path is short enough for a Unix socket."""
         directory = self._socket_directory_path()
         directory.mkdir(mode=0o700, exist_ok=True)
@@ -70,11 +70,11 @@ class Layout:
             raise Misconfigured(
                 f"{directory} belongs to another user: remove it, or choose a data directory with a shorter path."
             )
-        account.hand_over(directory)
-        private(directory)
+        account.chown(directory)
+        make_private(directory)
         return directory
 
-    def remove_runtime_folder(self) -> None:
+    def remove_runtime_directory(self) -> None:
         """Remove the socket directory if it is outside the server's directory."""
         if (directory := self._socket_directory_path()).parent != self.directory:
             with suppress(OSError):
@@ -109,15 +109,15 @@ class Layout:
             return None
         return process if process is not None and process.started == recorded["started"] else None
 
-    def note_owner(self, process: Process) -> None:
+    def record_owner(self, process: Process) -> None:
         _write_private(self.directory / "owner.json", json.dumps({"pid": process.pid, "started": process.started}))
 
-    def forget_owner(self) -> None:
+    def clear_owner(self) -> None:
         (self.directory / "owner.json").unlink(missing_ok=True)
 
-    def trim_log(self) -> None:
+    def rotate_log(self) -> None:
         """Rotate the log if it is too large, keeping one previous file."""
-        if self.log.exists() and self.log.stat().st_size > LARGEST_LOG:
+        if self.log.exists() and self.log.stat().st_size > MAX_LOG_BYTES:
             self.log.replace(self.log.with_suffix(".log.1"))
 
     def major(self) -> int | None:
@@ -128,7 +128,7 @@ class Layout:
             return None
 
 
-def private(directory: Path) -> None:
+def make_private(directory: Path) -> None:
     """Restrict a directory to its owner."""
     directory.chmod(0o700)
 

@@ -21,7 +21,7 @@ class Postmaster:
 
     process: Process
     port: int
-    socket_folder: Path
+    socket_directory: Path
     tcp_address: str
     ready: bool
 
@@ -33,7 +33,7 @@ class Postmaster:
         with suppress(ProcessLookupError):
             os.kill(self.pid, number)
 
-    def is_gone(self) -> bool:
+    def has_exited(self) -> bool:
         process = find_process(self.pid)
         return process is None or process.started != self.process.started
 
@@ -47,13 +47,13 @@ def find_postmaster(layout: Layout) -> Postmaster | None:
     return Postmaster(
         process=process,
         port=_number(lines, 3),
-        socket_folder=Path(_text(lines, 4)),
+        socket_directory=Path(_text(lines, 4)),
         tcp_address=_text(lines, 5),
         ready=_text(lines, 7) in {"ready", "standby"},
     )
 
 
-def stranger_pid(layout: Layout) -> int | None:
+def find_stale_pid(layout: Layout) -> int | None:
     """Return the PID in `postmaster.pid` if it no longer belongs to this server, otherwise None."""
     pid = _number(_lines(layout.pid_file), 0)
     return pid if pid > 0 and find_postmaster(layout) is None else None

@@ -49,7 +49,7 @@ NOT_DURABLE = {"fsync": "off", "synchronous_commit": "off", "full_page_writes": 
 class ServerAddress:
     """Connection details for the server's Unix socket and, if enabled, TCP on 127.0.0.1."""
 
-    socket_folder: Path
+    socket_directory: Path
     port: int
     database: str
     listens_on_tcp: bool
@@ -70,7 +70,7 @@ class ServerAddress:
     def dsn_for(self, database: str, *, host: str | None = None) -> str:
         """Build a DSN with timeouts, which libpq does not set by default."""
         return make_conninfo(
-            host=host or str(self.socket_folder),
+            host=host or str(self.socket_directory),
             port=self.port,
             user=SUPERUSER,
             password=self.password,
@@ -145,8 +145,8 @@ class EmbeddedPostgres:
             server = find_postmaster(self._layout)
             if server is not None and not stop_server(server, timeout_s=STOP_TIMEOUT_S):
                 raise Misconfigured(f"PostgreSQL (pid {server.pid}) did not stop; see {self._layout.log}.")
-            self._layout.forget_owner()
-            self._layout.remove_runtime_folder()
+            self._layout.clear_owner()
+            self._layout.remove_runtime_directory()
             self._reap()
 
     def status(self) -> EmbeddedStatus:
@@ -195,7 +195,7 @@ class EmbeddedPostgres:
         account = choose_account(self._layout.data)
         if self._layout.major() is None:
             make_cluster(self._layout, binaries, account, sync=self._durable)
-        self._layout.trim_log()
+        self._layout.rotate_log()
         self._wait_for_child()
         self._child = self._launch(binaries, account)
         server = find_postmaster(self._layout)
@@ -231,7 +231,7 @@ class EmbeddedPostgres:
         data_major = self._layout.major()
         if data_major is not None and data_major != binaries.major:
             raise Misconfigured(
-                f"The data in {self._layout.data} belongs to PostgreSQL {data_major}, but {binaries.folder} has"
+                f"The data in {self._layout.data} belongs to PostgreSQL {data_major}, but {binaries.directory} has"
                 f" {binaries.major}: install PostgreSQL {data_major}, or move the directory to start with no data."
             )
 
@@ -239,7 +239,7 @@ class EmbeddedPostgres:
         if self._listen_tcp and not server.tcp_address:
             raise Misconfigured(f"The server in {self._layout.directory} runs without TCP: stop it first.")
         return ServerAddress(
-            socket_folder=server.socket_folder,
+            socket_directory=server.socket_directory,
             port=server.port,
             database=self._database,
             listens_on_tcp=bool(server.tcp_address),
@@ -249,7 +249,7 @@ class EmbeddedPostgres:
     def _become_owner(self) -> None:
         process = find_process(os.getpid())
         if process is not None:
-            self._layout.note_owner(process)
+            self._layout.record_owner(process)
         self._owns = True
 
     def _wait_for_child(self) -> None:

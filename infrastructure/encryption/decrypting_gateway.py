@@ -66,7 +66,7 @@ class DecryptingGateway:
 
     def _decrypt(self, encrypted: Sealed) -> Person:
         try:
-            person = self._key_store.person(encrypted)
+            person = self._key_store.decrypt_person(encrypted)
         except StoreUnavailable as error:
             raise Transient(f"cannot read the encryption keys for personal data: {error.reason}") from None
         if person is None:

@@ -13,13 +13,13 @@ from time import monotonic
 
 from msgspec.structs import replace
 
-from orderwright.application.support.greenlets import aside
+from orderwright.application.support.greenlets import run_blocking
 from orderwright.domain.personal import CustomerIdentity, KeyRow, KeyTable, Note, Person, Sealed
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from orderwright.infrastructure.encryption.person_key import PersonKey, read_person
 
 ERASED = "erased"
-REMEMBERED_S = 60.0
+CACHE_TTL_S = 60.0
 _MAX_CACHED_KEYS = 50_000
 _INDEX = "index"
 
@@ -27,8 +27,8 @@ _INDEX = "index"
 class EnvelopeKeyStore:
     """Store of per-customer keys. `unread` is the placeholder for text that cannot be decrypted. Thread-safe."""
 
-    def __init__(self, table: KeyTable, masters: MasterKeys, *, unread: str = ERASED) -> None:
-        self.unread = unread
+    def __init__(self, table: KeyTable, masters: MasterKeys, *, placeholder: str = ERASED) -> None:
+        self.placeholder = placeholder
         self._table = table
         self.masters = masters
         self._index: bytes | None = None
@@ -39,7 +39,7 @@ class EnvelopeKeyStore:
         """Raise `Misconfigured` if the master key does not match this installation's data."""
         self._hash("")
 
-    def keys_of(self, people: Sequence[CustomerIdentity]) -> list[PersonKey]:
+    def get_or_create_keys(self, people: Sequence[CustomerIdentity]) -> list[PersonKey]:
         """Return each customer's key, in order. Create and commit any that are missing."""
         identities = {self.lookup(identity): identity for identity in people}
         rows = self._table.find(list(identities))
@@ -51,15 +51,15 @@ class EnvelopeKeyStore:
 
     def lookup(self, identity: CustomerIdentity) -> bytes:
         """Return the keyed hash that identifies a customer's key row."""
-        return self._hash(identity.unique())
+        return self._hash(identity.lookup_name())
 
     def fetch(self, owners: Iterable[str]) -> Mapping[str, PersonKey | None]:
         """Load any uncached keys in one query and return the cache. Destroyed keys map to None."""
         if monotonic() > self._cache_expires_at or len(self._cache) > _MAX_CACHED_KEYS:
-            self._cache, self._cache_expires_at = {}, monotonic() + REMEMBERED_S
+            self._cache, self._cache_expires_at = {}, monotonic() + CACHE_TTL_S
         cache = self._cache
         if missing := {owner for owner in owners if owner and owner not in cache}:
-            rows = aside(lambda: self._table.read(sorted(missing)))
+            rows = run_blocking(lambda: self._table.read(sorted(missing)))
             cache.update({owner: self._key(rows.get(owner)) for owner in missing})
         return cache
 
@@ -67,38 +67,38 @@ class EnvelopeKeyStore:
         """Return the owner's key, or None if it was destroyed."""
         return self.fetch([owner])[owner]
 
-    def open(self, encrypted: Sealed) -> bytes | None:
+    def decrypt(self, encrypted: Sealed) -> bytes | None:
         """Decrypt a value. Return None if its key was destroyed."""
         if not encrypted.owner:
             return encrypted.text.encode()
         key = self.key(encrypted.owner)
-        return None if key is None else key.open(encrypted)
+        return None if key is None else key.decrypt(encrypted)
 
-    def person(self, encrypted: Sealed) -> Person | None:
+    def decrypt_person(self, encrypted: Sealed) -> Person | None:
         """Decrypt an order's personal data. Return None if it was erased."""
-        data = self.open(encrypted)
+        data = self.decrypt(encrypted)
         return None if data is None else read_person(data)
 
-    def text(self, note: Note) -> str:
+    def decrypt_note(self, note: Note) -> str:
         """Decrypt a free-text note. Return the placeholder if its key is unavailable."""
         if isinstance(note, str):
             return note
-        data = self.open(note)
-        return self.unread if data is None else data.decode()
+        data = self.decrypt(note)
+        return self.placeholder if data is None else data.decode()
 
-    def note(self, owner: str, text: str) -> Note:
+    def encrypt_note(self, owner: str, text: str) -> Note:
         """Encrypt a free-text note. For an erased customer, discard the text and return `erased`."""
         if not owner or not text:
             return text
         key = self.key(owner)
-        return ERASED if key is None else key.seal(text)
+        return ERASED if key is None else key.encrypt(text)
 
-    def names(self, owners: Iterable[str]) -> dict[str, str]:
+    def customer_ids(self, owners: Iterable[str]) -> dict[str, str]:
         """Map key owners to customer IDs. Guests map to their pseudonym and erased customers to `erased`."""
         rows = self._table.read(sorted(set(owners)))
         return {owner: self._name(row) for owner, row in rows.items()}
 
-    def rewrapped(self, row: KeyRow) -> KeyRow:
+    def rewrap(self, row: KeyRow) -> KeyRow:
         """Return the row with its key re-encrypted under the current master key."""
         key = self.masters.unwrap(row.wrapped or b"", row.owner, row.master)
         return replace(row, wrapped=self.masters.wrap(key, row.owner), master=self.masters.current)
@@ -123,7 +123,7 @@ class EnvelopeKeyStore:
 
     def _new_row(self, lookup: bytes, identity: CustomerIdentity) -> KeyRow:
         owner, key = uuid.uuid4().hex, os.urandom(32)
-        name = PersonKey(owner, key).seal(identity.customer_id).text if identity.customer_id else ""
+        name = PersonKey(owner, key).encrypt(identity.customer_id).text if identity.customer_id else ""
         wrapped = self.masters.wrap(key, owner)
         return KeyRow(owner=owner, lookup=lookup, wrapped=wrapped, master=self.masters.current, name=name)
 
@@ -131,7 +131,7 @@ class EnvelopeKeyStore:
         key = self._key(row)
         if key is None:
             return ERASED
-        return key.open(Sealed(owner=row.owner, text=row.name)).decode() if row.name else row.owner
+        return key.decrypt(Sealed(owner=row.owner, text=row.name)).decode() if row.name else row.owner
 
     def _key(self, row: KeyRow | None) -> PersonKey | None:
         return None if row is None or row.wrapped is None else self._unwrap(row)

@@ -13,8 +13,8 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from orderwright.domain.errors import Misconfigured
 
-DEVELOPMENT = "orderwright: the key of development, which everybody knows"
-SHORTEST = 32
+DEVELOPMENT_KEY = "orderwright: the key of development, which everybody knows"
+MIN_KEY_LENGTH = 32
 _NONCE_BYTES = 12
 
 
@@ -22,9 +22,11 @@ class MasterKeys:
     """The configured master keys. The first wraps; any of them, or the built-in development key, can unwrap."""
 
     def __init__(self, texts: Sequence[str]) -> None:
-        if any(len(text) < SHORTEST for text in texts):
-            raise Misconfigured(f"master_key must have at least {SHORTEST} characters")
-        keys = [blake2b(text.encode(), digest_size=32, person=b"ow master").digest() for text in (*texts, DEVELOPMENT)]
+        if any(len(text) < MIN_KEY_LENGTH for text in texts):
+            raise Misconfigured(f"master_key must have at least {MIN_KEY_LENGTH} characters")
+        keys = [
+            blake2b(text.encode(), digest_size=32, person=b"ow master").digest() for text in (*texts, DEVELOPMENT_KEY)
+        ]
         self._ciphers = {_fingerprint(key): AESGCM(key) for key in keys}
         self.current = next(iter(self._ciphers))
         self.is_development = not texts

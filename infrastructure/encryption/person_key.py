@@ -27,34 +27,34 @@ class PersonKey:
         self._key = key
         self._cipher = AESGCM(key)
 
-    def close(self, data: bytes) -> bytes:
+    def encrypt_bytes(self, data: bytes) -> bytes:
         """Encrypt with a random nonce and the owner as associated data. Adds `OVERHEAD` bytes."""
         nonce = os.urandom(_NONCE_BYTES)
         return nonce + self._cipher.encrypt(nonce, data, self.owner.encode())
 
-    def disclose(self, ciphertext: bytes) -> bytes:
+    def decrypt_bytes(self, ciphertext: bytes) -> bytes:
         """Decrypt bytes. Raises `Poison` if they were modified or encrypted with another key."""
         try:
             return self._cipher.decrypt(ciphertext[:_NONCE_BYTES], ciphertext[_NONCE_BYTES:], self.owner.encode())
         except (InvalidTag, ValueError):
             raise Poison(f"the encrypted data of {self.owner} is damaged") from None
 
-    def seal(self, text: str | bytes) -> Sealed:
+    def encrypt(self, text: str | bytes) -> Sealed:
         """Encrypt a value and encode it as base64."""
         data = text.encode() if isinstance(text, str) else text
-        return Sealed(owner=self.owner, text=b64encode(self.close(data)).decode())
+        return Sealed(owner=self.owner, text=b64encode(self.encrypt_bytes(data)).decode())
 
-    def seal_person(self, person: Person) -> Sealed:
+    def encrypt_person(self, person: Person) -> Sealed:
         """Encrypt an order's personal data."""
-        return self.seal(_encode_json(person))
+        return self.encrypt(_encode_json(person))
 
-    def open(self, encrypted: Sealed) -> bytes:
+    def decrypt(self, encrypted: Sealed) -> bytes:
         """Decrypt a base64-encoded value. Raises `Poison` if it was modified or encrypted with another key."""
         try:
             ciphertext = b64decode(encrypted.text, validate=True)
         except ValueError:
             ciphertext = b""
-        return self.disclose(ciphertext)
+        return self.decrypt_bytes(ciphertext)
 
     def digest(self, text: str) -> str:
         """Return a keyed hash, which allows equality checks without revealing the text."""

@@ -23,7 +23,7 @@ class Endpoint:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Access:
+class EtcdConfig:
     """Endpoints and credentials of a cluster. `prefix` is prepended to every key."""
 
     endpoints: tuple[Endpoint, ...]
@@ -36,7 +36,7 @@ class Access:
     password: str | None = None
 
 
-def read_url(url: str) -> tuple[tuple[Endpoint, ...], bool]:
+def parse_url(url: str) -> tuple[tuple[Endpoint, ...], bool]:
     """Return the endpoints and whether to use TLS. Raises `Misconfigured` without the URL, which may hold secrets."""
     scheme, separator, rest = url.partition("://")
     if not separator or scheme not in SCHEMES:
@@ -69,13 +69,15 @@ def access(  # noqa: PLR0913 - one for each setting
     key: Path | None = None,
     user: str | None = None,
     password: str | None = None,
-) -> Access:
+) -> EtcdConfig:
     """Build the connection settings. Raises `Misconfigured` for an invalid combination."""
-    endpoints, tls = read_url(url)
+    endpoints, tls = parse_url(url)
     if not tls and (ca or cert or key):
         raise Misconfigured("etcd_ca, etcd_cert and etcd_key need a coordination_url that begins with etcds://")
     if (cert is None) != (key is None):
         raise Misconfigured("etcd_cert and etcd_key must be set together")
     if (user is None) != (password is None):
         raise Misconfigured("etcd_user and etcd_password must be set together")
-    return Access(endpoints=endpoints, tls=tls, prefix=prefix, ca=ca, cert=cert, key=key, user=user, password=password)
+    return EtcdConfig(
+        endpoints=endpoints, tls=tls, prefix=prefix, ca=ca, cert=cert, key=key, user=user, password=password
+    )

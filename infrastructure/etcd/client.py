@@ -2,8 +2,16 @@
 
 from collections.abc import Iterator, Sequence
 
-from orderwright.infrastructure.etcd.address import Access
-from orderwright.infrastructure.etcd.json_encoding import Answer, Json, Reply, answer, end_of, number, text
+from orderwright.infrastructure.etcd.address import EtcdConfig
+from orderwright.infrastructure.etcd.json_encoding import (
+    Json,
+    KvResult,
+    Reply,
+    int_field,
+    parse_reply,
+    prefix_end,
+    to_base64,
+)
 from orderwright.infrastructure.etcd.transport import Refused, Transport
 
 NOT_FOUND = 5
@@ -13,7 +21,7 @@ DEADLINE_S = 5.0
 class Etcd:
     """A thread-safe etcd client. Every call has a deadline and may raise `StoreUnavailable` or `Misconfigured`."""
 
-    def __init__(self, access: Access, *, deadline_s: float = DEADLINE_S) -> None:
+    def __init__(self, access: EtcdConfig, *, deadline_s: float = DEADLINE_S) -> None:
         self.prefix = access.prefix
         self.deadline_s = deadline_s
         self._transport = Transport(access)
@@ -22,15 +30,15 @@ class Etcd:
         """Build a key under the configured prefix."""
         return "/".join((self.prefix, *parts))
 
-    def get(self, key: str) -> Answer:
+    def get(self, key: str) -> KvResult:
         """Read one key. The result has no entries if the key does not exist."""
-        return self._range({"key": text(key)})
+        return self._range({"key": to_base64(key)})
 
-    def below(self, prefix: str, *, limit: int = 0, newest_before: str | None = None) -> Answer:
+    def get_prefix(self, prefix: str, *, limit: int = 0, newest_before: str | None = None) -> KvResult:
         """List keys with a prefix in ascending order, or those before the key `newest_before` in descending order."""
-        request: Json = {"key": text(prefix), "range_end": end_of(prefix), "limit": str(limit)}
+        request: Json = {"key": to_base64(prefix), "range_end": prefix_end(prefix), "limit": str(limit)}
         if newest_before is not None:
-            request |= {"range_end": text(newest_before), "sort_order": "DESCEND", "sort_target": "KEY"}
+            request |= {"range_end": to_base64(newest_before), "sort_order": "DESCEND", "sort_target": "KEY"}
         return self._range(request)
 
     def transact(
@@ -40,15 +48,15 @@ class Etcd:
         otherwise: Sequence[Json] = (),
         *,
         deadline_s: float | None = None,
-    ) -> Answer:
+    ) -> KvResult:
         """Run `then` if all comparisons hold, else `otherwise`. Must be safe to send twice; see `transport`."""
         body = {"compare": list(compare), "success": list(then), "failure": list(otherwise)}
-        return answer(self._call("/v3/kv/txn", body, deadline_s))
+        return parse_reply(self._call("/v3/kv/txn", body, deadline_s))
 
     def grant(self, seconds: int, *, deadline_s: float | None = None) -> int:
         """Create a lease with this TTL and return its ID."""
         reply = self._call("/v3/lease/grant", {"TTL": str(seconds)}, deadline_s)
-        return number(reply.found, "ID")
+        return int_field(reply.body, "ID")
 
     def revoke(self, lease: int) -> None:
         """Revoke a lease, deleting the keys attached to it."""
@@ -58,39 +66,39 @@ class Etcd:
             if error.code != NOT_FOUND:
                 raise
 
-    def left_s(self, lease: int) -> int:
+    def ttl_s(self, lease: int) -> int:
         """Return the remaining TTL of a lease in seconds, or 0 if it has expired."""
         reply = self._call("/v3/lease/timetolive", {"ID": str(lease)})
-        return max(0, number(reply.found, "TTL"))
+        return max(0, int_field(reply.body, "TTL"))
 
     def status(self) -> Json:
         """Return the responding member's local status. Does not require a quorum."""
-        return self._call("/v3/maintenance/status", {}).found
+        return self._call("/v3/maintenance/status", {}).body
 
     def alarms(self) -> Sequence[str]:
         """Return the active cluster alarms, such as NOSPACE. Requires a quorum."""
-        response = self._call("/v3/maintenance/alarm", {"action": "GET"}).found
+        response = self._call("/v3/maintenance/alarm", {"action": "GET"}).body
         return sorted({str(alarm["alarm"]) for alarm in response.get("alarms", ())})
 
-    def changes(self, key: str, after: int, *, silence_s: float) -> Iterator[int]:
+    def watch(self, key: str, after: int, *, silence_s: float) -> Iterator[int]:
         """Watch a key and yield the revision of each change after revision `after`.
 
         Stops after `silence_s` without data, if the member disconnects, or if the revision has been compacted. The
         caller should then read the key and watch again.
         """
-        request = {"create_request": {"key": text(key), "start_revision": str(after + 1)}}
+        request = {"create_request": {"key": to_base64(key), "start_revision": str(after + 1)}}
         for response in self._transport.stream("/v3/watch", request, silence_s=silence_s):
             result = response.get("result", {})
             if "error" in response or result.get("canceled"):
                 return
             if result.get("events"):
-                yield number(result.get("header", {}), "revision")
+                yield int_field(result.get("header", {}), "revision")
 
     def close(self) -> None:
         self._transport.close()
 
-    def _range(self, request: Json) -> Answer:
-        return answer(self._call("/v3/kv/range", request))
+    def _range(self, request: Json) -> KvResult:
+        return parse_reply(self._call("/v3/kv/range", request))
 
     def _call(self, path: str, body: Json, deadline_s: float | None = None) -> Reply:
         return self._transport.call(path, body, deadline_s=min(deadline_s or self.deadline_s, self.deadline_s))

@@ -3,14 +3,14 @@
 from typing import TYPE_CHECKING
 
 from orderwright.domain.errors import Misconfigured
-from orderwright.infrastructure.etcd.address import Access
-from orderwright.infrastructure.tls_warning import warn_of
+from orderwright.infrastructure.etcd.address import EtcdConfig
+from orderwright.infrastructure.tls_warning import warn_if_remote
 
 if TYPE_CHECKING:
     from orderwright.infrastructure.etcd.client import Etcd
 
 
-def connect(access: Access) -> "Etcd":
+def connect(access: EtcdConfig) -> "Etcd":
     """Create a client without connecting, warning about remote endpoints that do not use TLS.
 
     Raises `Misconfigured` if urllib3 is not installed.
@@ -20,5 +20,5 @@ def connect(access: Access) -> "Etcd":
     except ModuleNotFoundError as error:
         raise Misconfigured(f"coordination_url needs {error.name}: pip install 'orderwright[etcd]'") from None
     if not access.tls:
-        warn_of("coordination_url", (endpoint.host for endpoint in access.endpoints), "use etcds:// and etcd_ca")
+        warn_if_remote("coordination_url", (endpoint.host for endpoint in access.endpoints), "use etcds:// and etcd_ca")
     return Etcd(access)

@@ -8,53 +8,53 @@ from collections.abc import Sequence
 from contextlib import closing
 from dataclasses import replace
 
-from orderwright.application.ports.etcd_status import Cluster, Member
+from orderwright.application.ports.etcd_status import ClusterStatus, MemberStatus
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
-from orderwright.infrastructure.etcd.address import Access
+from orderwright.infrastructure.etcd.address import EtcdConfig
 from orderwright.infrastructure.etcd.client import Etcd
-from orderwright.infrastructure.etcd.json_encoding import Json, number
-from orderwright.infrastructure.etcd.transport import Denied
+from orderwright.infrastructure.etcd.json_encoding import Json, int_field
+from orderwright.infrastructure.etcd.transport import PermissionDenied
 
 MEMBER_TIMEOUT_S = 2.0
 QUORUM_TIMEOUT_S = 5.0
 
 
-def examine(access: Access) -> Cluster:
+def check_cluster(access: EtcdConfig) -> ClusterStatus:
     """Check each member, then the quorum. Raises `Misconfigured` if the connection settings work for no member."""
     members = [_check_member(replace(access, endpoints=(endpoint,))) for endpoint in access.endpoints]
     with closing(Etcd(access, deadline_s=QUORUM_TIMEOUT_S)) as client:
         try:
             client.get(client.key("base"))
         except StoreUnavailable as error:
-            return Cluster(members=members, disagrees=str(error))
-        return Cluster(members=members, alarms=_alarms(client))
+            return ClusterStatus(members=members, quorum_error=str(error))
+        return ClusterStatus(members=members, alarms=_alarms(client))
 
 
-def reached(client: Etcd) -> int | None:
+def min_next_epoch(client: Etcd) -> int | None:
     """Return a lower bound for future fencing tokens, or None if the base has yet to be read from PostgreSQL."""
     result = client.get(client.key("base"))
-    return next((int(entry.value) + result.revision for entry in result.kept), None)
+    return next((int(entry.value) + result.revision for entry in result.entries), None)
 
 
-def _check_member(access: Access) -> Member:
+def _check_member(access: EtcdConfig) -> MemberStatus:
     address = str(access.endpoints[0])
     with closing(Etcd(access, deadline_s=MEMBER_TIMEOUT_S)) as client:
         try:
             return _parse_status(address, client.status())
-        except Denied:  # The member is up; etcd 3.5.28-3.5.31 and 3.6.9-3.6.11 report status only to root.
-            return Member(address=address, tells=False)
+        except PermissionDenied:  # The member is up; etcd 3.5.28-3.5.31 and 3.6.9-3.6.11 report status only to root.
+            return MemberStatus(address=address, status_visible=False)
         except (StoreUnavailable, Misconfigured) as error:
-            return Member(address=address, trouble=str(error))
+            return MemberStatus(address=address, error=str(error))
 
 
-def _parse_status(address: str, status: Json) -> Member:
+def _parse_status(address: str, status: Json) -> MemberStatus:
     leader = str(status.get("leader") or "")
-    return Member(
+    return MemberStatus(
         address=address,
         version=str(status.get("version", "?")),
         id=str(status.get("header", {}).get("member_id", "")),
         leader="" if leader == "0" else leader,
-        size=number(status, "dbSize"),
+        size=int_field(status, "dbSize"),
     )
 
 

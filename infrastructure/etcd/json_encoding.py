@@ -13,7 +13,7 @@ Json = dict[str, Any]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Kept:
+class KeyValue:
     """A stored key-value pair. `created` and `changed` are cluster revisions; `lease` is 0 if there is none."""
 
     key: str
@@ -24,7 +24,7 @@ class Kept:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Answer:
+class KvResult:
     """The result of a read or transaction: the entries read and whether the comparisons succeeded.
 
     `at` is the responding member's time, to the second. `parts` holds the results of nested transactions. If the
@@ -33,61 +33,61 @@ class Answer:
 
     revision: int
     at: datetime
-    held: bool
-    kept: Sequence[Kept]
-    parts: "Sequence[Answer]" = ()
-    again: bool = False
+    succeeded: bool
+    entries: Sequence[KeyValue]
+    parts: "Sequence[KvResult]" = ()
+    retried: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reply:
     """A JSON response body, the responding member's time, and whether the request was retried."""
 
-    found: Json
+    body: Json
     at: datetime
-    again: bool = False
+    retried: bool = False
 
 
-def text(value: str | bytes) -> str:
+def to_base64(value: str | bytes) -> str:
     return b64encode(value.encode() if isinstance(value, str) else value).decode()
 
 
-def end_of(prefix: str) -> str:
+def prefix_end(prefix: str) -> str:
     """Return the exclusive range end that covers all keys with this prefix."""
-    return text(prefix[:-1] + chr(ord(prefix[-1]) + 1))
+    return to_base64(prefix[:-1] + chr(ord(prefix[-1]) + 1))
 
 
-def number(body: Mapping[str, Any], name: str) -> int:
+def int_field(body: Mapping[str, Any], name: str) -> int:
     return int(body.get(name) or 0)
 
 
 def absent(key: str) -> Json:
-    return {"key": text(key), "target": "CREATE", "result": "EQUAL", "create_revision": "0"}
+    return {"key": to_base64(key), "target": "CREATE", "result": "EQUAL", "create_revision": "0"}
 
 
 def present(key: str) -> Json:
-    return {"key": text(key), "target": "CREATE", "result": "GREATER", "create_revision": "0"}
+    return {"key": to_base64(key), "target": "CREATE", "result": "GREATER", "create_revision": "0"}
 
 
 def unchanged(key: str, since: int) -> Json:
     """Build a comparison that the key was last modified at revision `since`. Use 0 for a missing key."""
-    return {"key": text(key), "target": "MOD", "result": "EQUAL", "mod_revision": str(since)}
+    return {"key": to_base64(key), "target": "MOD", "result": "EQUAL", "mod_revision": str(since)}
 
 
 def equals(key: str, value: bytes) -> Json:
-    return {"key": text(key), "target": "VALUE", "result": "EQUAL", "value": text(value)}
+    return {"key": to_base64(key), "target": "VALUE", "result": "EQUAL", "value": to_base64(value)}
 
 
 def put(key: str, value: bytes, *, lease: int = 0) -> Json:
-    return {"request_put": {"key": text(key), "value": text(value), "lease": str(lease)}}
+    return {"request_put": {"key": to_base64(key), "value": to_base64(value), "lease": str(lease)}}
 
 
 def read(key: str) -> Json:
-    return {"request_range": {"key": text(key)}}
+    return {"request_range": {"key": to_base64(key)}}
 
 
 def delete(key: str) -> Json:
-    return {"request_delete_range": {"key": text(key)}}
+    return {"request_delete_range": {"key": to_base64(key)}}
 
 
 def if_then(compare: Sequence[Json], then: Sequence[Json], otherwise: Sequence[Json] = ()) -> Json:
@@ -99,29 +99,29 @@ def nested(transaction: Json) -> Json:
     return {"request_txn": transaction}
 
 
-def kept(body: Mapping[str, Any]) -> Kept:
-    return Kept(
+def parse_entry(body: Mapping[str, Any]) -> KeyValue:
+    return KeyValue(
         key=b64decode(body.get("key", "")).decode(),
         value=b64decode(body.get("value", "")),
-        created=number(body, "create_revision"),
-        changed=number(body, "mod_revision"),
-        lease=number(body, "lease"),
+        created=int_field(body, "create_revision"),
+        changed=int_field(body, "mod_revision"),
+        lease=int_field(body, "lease"),
     )
 
 
-def answer(reply: Reply) -> Answer:
+def parse_reply(reply: Reply) -> KvResult:
     """Parse the response to a range request or transaction."""
-    return _parse_result(reply.found, reply)
+    return _parse_result(reply.body, reply)
 
 
-def _parse_result(body: Json, reply: Reply) -> Answer:
+def _parse_result(body: Json, reply: Reply) -> KvResult:
     responses = body.get("responses", ())
     ranges = [body, *(item["response_range"] for item in responses if "response_range" in item)]
-    return Answer(
-        revision=number(body.get("header", {}), "revision"),
+    return KvResult(
+        revision=int_field(body.get("header", {}), "revision"),
         at=reply.at,
-        held=bool(body.get("succeeded", False)),
-        kept=[kept(item) for body in ranges for item in body.get("kvs", ())],
+        succeeded=bool(body.get("succeeded", False)),
+        entries=[parse_entry(item) for body in ranges for item in body.get("kvs", ())],
         parts=[_parse_result(item["response_txn"], reply) for item in responses if "response_txn" in item],
-        again=reply.again,
+        retried=reply.retried,
     )

@@ -29,13 +29,13 @@ from datetime import datetime, timedelta
 from uuid import uuid4
 
 from orderwright.application.ports.leases import Grant, LeaseLost, LeaseRow
-from orderwright.application.ports.store import Holder
+from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.etcd.client import Etcd
 from orderwright.infrastructure.etcd.json_encoding import (
-    Answer,
     Json,
-    Kept,
+    KeyValue,
+    KvResult,
     absent,
     delete,
     equals,
@@ -91,7 +91,7 @@ class EtcdLeases:
         self._grants: dict[Grant, _OwnedKey] = {}
         self._expiries: dict[int, datetime] = {}
 
-    def enter(self, name: str, time: timedelta) -> Holder:
+    def register(self, name: str, time: timedelta) -> LeaseOwner:
         """Register a lease owner."""
         requested_at = self._clock()
         lease = self._client.grant(_seconds(time))
@@ -102,16 +102,16 @@ class EtcdLeases:
             raise StoreUnavailable("could not register the lease owner in etcd")
         owned = _OwnedKey(key=key, value=value, changed=changed, until=requested_at + time.total_seconds(), time=time)
         self._owners[lease] = _Owner(name=name, key=owned)
-        return Holder(id=lease, epoch=changed)
+        return LeaseOwner(id=lease, epoch=changed)
 
-    def take(self, name: str, holder: Holder, time: timedelta, *, outside: bool = False) -> Grant | None:
+    def acquire(self, name: str, holder: LeaseOwner, time: timedelta, *, outside: bool = False) -> Grant | None:
         """Acquire a lease. Return None if it is not available."""
         owner = self._owners.get(holder.id)
         if owner is None:
             raise StoreUnavailable("the lease owner is no longer registered")
         key, requested_at = self._key_of(name), self._clock()
         current = self._client.transact([], [read(key), read(self._base_key)])
-        if any(entry.key == key for entry in current.kept):
+        if any(entry.key == key for entry in current.entries):
             return None
         base = self._base(current)
         fields = {"holder": owner.name, "outside": outside, "since": current.at.isoformat(), "base": base}
@@ -123,7 +123,7 @@ class EtcdLeases:
         owned = _OwnedKey(key=key, value=value, changed=changed, until=requested_at + time.total_seconds(), time=time)
         return grant if self._raise_fence(grant, owned) else None
 
-    def renew(self, holder: Holder, time: timedelta) -> frozenset[int] | None:
+    def renew(self, holder: LeaseOwner, time: timedelta) -> frozenset[int] | None:
         """Renew an owner's leases. Return their fencing tokens, or None if the owner's registration has expired."""
         owner = self._owners.get(holder.id)
         if owner is None:
@@ -132,14 +132,14 @@ class EtcdLeases:
             held = {grant: key for grant, key in self._grants.copy().items() if grant.holder == holder.id}
             renewed = self._move([owner.key, *held.values()], time)
         if owner.key.key not in renewed:
-            self.forget(holder)
+            self.abandon(holder)
             return None
         for grant, key in held.items():
             if key.key not in renewed:
                 self._grants.pop(grant, None)
         return frozenset(grant.epoch for grant, key in held.items() if key.key in renewed)
 
-    def is_lit(self, holder: Holder) -> bool:
+    def is_connected(self, holder: LeaseOwner) -> bool:
         """Return whether the owner's registration is unexpired by the local clock. etcd has no liveness lock."""
         owner = self._owners.get(holder.id)
         return owner is not None and self._clock() < owner.key.until
@@ -156,7 +156,7 @@ class EtcdLeases:
         key = self._grants.pop(grant, None)
         return key is not None and self._clock() < key.until and self._delete(key)
 
-    def leave(self, holder: Holder) -> None:
+    def unregister(self, holder: LeaseOwner) -> None:
         """Unregister an owner and release all its leases."""
         owner = self._owners.get(holder.id)
         owned = [grant for grant in self._grants.copy() if grant.holder == holder.id]
@@ -167,9 +167,9 @@ class EtcdLeases:
                     parts = [nested(_delete_if_owned(key)) for key in keys[start : start + BATCH_SIZE]]
                     self._client.transact([], parts, deadline_s=RELEASE_TIMEOUT_S)
         finally:
-            self.forget(holder)
+            self.abandon(holder)
 
-    def forget(self, holder: Holder) -> None:
+    def abandon(self, holder: LeaseOwner) -> None:
         """Discard an owner's local state without contacting etcd."""
         self._owners.pop(holder.id, None)
         for grant in [grant for grant in self._grants.copy() if grant.holder == holder.id]:
@@ -177,10 +177,10 @@ class EtcdLeases:
 
     def rows(self) -> Sequence[LeaseRow]:
         """List the current leases. etcd deletes expired ones."""
-        current = self._client.below(self._key_of(""))
-        leases = {entry.lease for entry in current.kept}
+        current = self._client.get_prefix(self._key_of(""))
+        leases = {entry.lease for entry in current.entries}
         self._expiries = {lease: self._expiries.get(lease) or self._expiry(lease, current.at) for lease in leases}
-        return [self._row(entry, self._expiries[entry.lease]) for entry in current.kept]
+        return [self._row(entry, self._expiries[entry.lease]) for entry in current.entries]
 
     def _create(self, owner: _Owner, key: str, value: bytes, base: int, time: timedelta) -> int | None:
         """Create the key on a new etcd lease, so it gets a full TTL. Return the revision, or None on conflict."""
@@ -201,17 +201,17 @@ class EtcdLeases:
             self._raise_base()
         return raised is True
 
-    def _base(self, current: Answer) -> int:
-        for entry in current.kept:
+    def _base(self, current: KvResult) -> int:
+        for entry in current.entries:
             return int(entry.value)
-        value = str(self._fences.greatest()).encode()
+        value = str(self._fences.token_upper_bound()).encode()
         result = self._client.transact([absent(self._base_key)], [put(self._base_key, value)], [read(self._base_key)])
-        return int(next((entry.value for entry in result.kept), value))
+        return int(next((entry.value for entry in result.entries), value))
 
     def _raise_base(self) -> None:
         """Raise `base` to PostgreSQL's highest token after etcd has lost data and issued an old one."""
-        greatest = self._fences.greatest()
-        for entry in self._client.get(self._base_key).kept:
+        greatest = self._fences.token_upper_bound()
+        for entry in self._client.get(self._base_key).entries:
             if int(entry.value) < greatest:
                 update = put(self._base_key, str(greatest).encode())
                 self._client.transact([unchanged(self._base_key, entry.changed)], [update])
@@ -240,16 +240,18 @@ class EtcdLeases:
         """Delete an owned key. The timeout is short: the key expires anyway, and shutdown may release many."""
         conditions, then = [equals(key.key, key.value)], [delete(key.key)]
         result = self._client.transact(conditions, then, deadline_s=RELEASE_TIMEOUT_S)
-        return result.held or (result.again and self._clock() < key.until)  # an earlier attempt must have done it
+        return result.succeeded or (
+            result.retried and self._clock() < key.until
+        )  # an earlier attempt must have done it
 
     def _key_of(self, name: str) -> str:
         return self._client.key("leases", name)
 
     def _expiry(self, lease: int, at: datetime) -> datetime:
         """Query an etcd lease's expiry. It never changes, so `rows`, which is polled twice per second, caches it."""
-        return at + timedelta(seconds=self._client.left_s(lease))
+        return at + timedelta(seconds=self._client.ttl_s(lease))
 
-    def _row(self, entry: Kept, expires_at: datetime) -> LeaseRow:
+    def _row(self, entry: KeyValue, expires_at: datetime) -> LeaseRow:
         fields = json.loads(entry.value)
         return LeaseRow(
             name=entry.key.removeprefix(self._key_of("")),
@@ -268,18 +270,18 @@ def _seconds(time: timedelta) -> int:
     return math.ceil(time.total_seconds())
 
 
-def _write_revision(result: Answer, key: str, value: bytes) -> int | None:
+def _write_revision(result: KvResult, key: str, value: bytes) -> int | None:
     """Return the revision at which this or an earlier attempt wrote the value, or None if none did."""
-    if result.held:
+    if result.succeeded:
         return result.revision
-    return next((entry.changed for entry in result.kept if (entry.key, entry.value) == (key, value)), None)
+    return next((entry.changed for entry in result.entries if (entry.key, entry.value) == (key, value)), None)
 
 
-def _moved(key: _OwnedKey, part: Answer, result: Answer) -> bool:
+def _moved(key: _OwnedKey, part: KvResult, result: KvResult) -> bool:
     """Update the key's last write revision and return whether the move succeeded."""
-    current = next((entry.changed for entry in part.kept if entry.value == key.value), key.changed)
-    key.changed = result.revision if part.held else current
-    return part.held
+    current = next((entry.changed for entry in part.entries if entry.value == key.value), key.changed)
+    key.changed = result.revision if part.succeeded else current
+    return part.succeeded
 
 
 def _move_if_owned(key: _OwnedKey, lease: int) -> Json:

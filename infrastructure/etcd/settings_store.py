@@ -18,10 +18,10 @@ import time
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 
-from orderwright.application.ports.settings_store import Change, Revision, StaleVersion, Value, document
+from orderwright.application.ports.settings_store import Change, Revision, StaleVersion, Value, serialize_settings
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
 from orderwright.infrastructure.etcd.client import Etcd
-from orderwright.infrastructure.etcd.json_encoding import Answer, Kept, absent, put, read, unchanged
+from orderwright.infrastructure.etcd.json_encoding import KeyValue, KvResult, absent, put, read, unchanged
 
 WATCH_TIMEOUT_S = 1.0
 WATCH_RETRY_S = 0.05
@@ -43,7 +43,7 @@ class EtcdSettings:
 
     def change(self, expected: int, values: Mapping[str, Value], *, who: str, why: str, request: str) -> Revision:
         """Store a new version. Raises `StaleVersion` if the current version is not `expected`."""
-        text = document(values, who=who, why=why, request=request)
+        text = serialize_settings(values, who=who, why=why, request=request)
         current = self._read_current()
         newest = self._newest(current)
         if newest.version != expected:
@@ -51,7 +51,7 @@ class EtcdSettings:
         at = max(newest.at, current.at)  # the members' clocks may differ
         change = Change(version=expected + 1, values=json.loads(text), who=who, why=why, at=at)
         result = self._put(current, change, text, request)
-        if result.held:
+        if result.succeeded:
             return _revision(change)
         return self._by_request(request) or _raise_stale(expected, self._newest(result).version)
 
@@ -60,7 +60,7 @@ class EtcdSettings:
 
         Raises `CommandRefused` if the cluster is not behind the cache, or `StaleVersion` on a concurrent change.
         """
-        text = document(cached.values, who=who, why=why, request=request)
+        text = serialize_settings(cached.values, who=who, why=why, request=request)
         current = self._read_current()
         newest = self._newest(current)
         if newest.version >= cached.version:
@@ -70,7 +70,7 @@ class EtcdSettings:
         version = cached.version + RESTORE_VERSION_GAP
         change = Change(version=version, values=json.loads(text), who=who, why=why, at=max(newest.at, current.at))
         result = self._put(current, change, text, request)
-        if result.held:
+        if result.succeeded:
             return _revision(change)
         return self._by_request(request) or _raise_stale(newest.version, self._newest(result).version)
 
@@ -79,8 +79,8 @@ class EtcdSettings:
         if limit <= 0 or (before is not None and before <= 1):
             return []
         end = self._key_of(before) if before is not None else self._client.key("settings", "changes0")
-        current = self._client.below(self._client.key("settings", "changes/"), limit=limit, newest_before=end)
-        return [_change(entry) for entry in current.kept]
+        current = self._client.get_prefix(self._client.key("settings", "changes/"), limit=limit, newest_before=end)
+        return [_change(entry) for entry in current.entries]
 
     def wait(self, after: int, timeout_s: float) -> Revision | None:
         """Wait for a version newer than `after`. Return None on timeout or if the store is closed."""
@@ -104,24 +104,24 @@ class EtcdSettings:
     def _watch(self, revision: int, silence_s: float) -> None:
         """Block until the settings change or the watch ends."""
         started_at = time.monotonic()
-        for _ in self._client.changes(self._current, revision, silence_s=silence_s):
+        for _ in self._client.watch(self._current, revision, silence_s=silence_s):
             return
         if time.monotonic() - started_at < min(WATCH_RETRY_S, silence_s):
             self._closed.wait(min(WATCH_RETRY_S, silence_s))  # a fixed delay is enough: the next read backs off
 
-    def _read_current(self) -> Answer:
+    def _read_current(self) -> KvResult:
         if self._closed.is_set():
             raise StoreUnavailable("the settings store is closed")
         return self._client.get(self._current)
 
-    def _newest(self, current: Answer) -> Change:
-        return next((_change(entry) for entry in current.kept if entry.key == self._current), INITIAL)
+    def _newest(self, current: KvResult) -> Change:
+        return next((_change(entry) for entry in current.entries if entry.key == self._current), INITIAL)
 
-    def _put(self, current: Answer, change: Change, text: str, request: str) -> Answer:
+    def _put(self, current: KvResult, change: Change, text: str, request: str) -> KvResult:
         fields = {"version": change.version, "document": text, "who": change.who, "why": change.why}
         value = json.dumps({**fields, "at": change.at.isoformat()}).encode()
         by_request = self._key_of_request(request)
-        before = next((entry.changed for entry in current.kept), 0)
+        before = next((entry.changed for entry in current.entries), 0)
         return self._client.transact(
             [unchanged(self._current, before), absent(by_request)],
             [
@@ -134,8 +134,8 @@ class EtcdSettings:
 
     def _by_request(self, request: str) -> Revision | None:
         """Return the revision created by an earlier attempt of this request, if any."""
-        for request_entry in self._client.get(self._key_of_request(request)).kept:
-            for entry in self._client.get(self._key_of(int(request_entry.value))).kept:
+        for request_entry in self._client.get(self._key_of_request(request)).entries:
+            for entry in self._client.get(self._key_of(int(request_entry.value))).entries:
                 return _revision(_change(entry))
         return None
 
@@ -150,7 +150,7 @@ def _raise_stale(expected: int, current: int) -> Revision:
     raise StaleVersion(expected, current)
 
 
-def _change(entry: Kept) -> Change:
+def _change(entry: KeyValue) -> Change:
     fields = json.loads(entry.value)
     values = json.loads(fields.pop("document"))
     return Change(values=values, **{**fields, "at": datetime.fromisoformat(fields["at"])})

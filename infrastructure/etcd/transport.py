@@ -25,9 +25,9 @@ from urllib3.exceptions import HTTPError, SSLError
 from urllib3.exceptions import TimeoutError as Timeout
 
 from orderwright.application.support.backoff import Backoff
-from orderwright.application.support.randomness import chance
+from orderwright.application.support.randomness import default_rng
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
-from orderwright.infrastructure.etcd.address import Access, Endpoint
+from orderwright.infrastructure.etcd.address import Endpoint, EtcdConfig
 from orderwright.infrastructure.etcd.json_encoding import Json, Reply
 
 ATTEMPT_TIMEOUT_S = 1.0
@@ -50,7 +50,7 @@ class Refused(StoreUnavailable):
         super().__init__(f"etcd rejected the request: {reason}")
 
 
-class Denied(Misconfigured):
+class PermissionDenied(Misconfigured):
     """The authenticated user lacks permission for the request."""
 
 
@@ -69,34 +69,34 @@ class _StaleToken(Exception):
 class Transport:
     """Send requests to each member in turn, starting with the last one that responded. Thread-safe."""
 
-    def __init__(self, access: Access) -> None:
+    def __init__(self, access: EtcdConfig) -> None:
         self._access = access
         self._pools: dict[Endpoint, urllib3.HTTPConnectionPool] = {}
-        self._preferred = chance.randrange(len(access.endpoints))
+        self._preferred = default_rng.randrange(len(access.endpoints))
         self._token = ""
         if access.tls:
             self._ssl_context()  # fail early on unreadable certificate files
 
     def call(self, path: str, body: Json, *, deadline_s: float) -> Reply:
         """Send a request and return the first successful response."""
-        backoff = Backoff(longest_s=MAX_BACKOFF_S, within_s=deadline_s)
+        backoff = Backoff(max_s=MAX_BACKOFF_S, within_s=deadline_s)
         problems: dict[Endpoint, Exception] = {}
         for attempt in count(1):
-            remaining_s = backoff.left_s()
+            remaining_s = backoff.remaining_s()
             if not remaining_s:
                 break
             index = self._preferred
             endpoint = self._access.endpoints[index]
             try:
                 reply = self._call_authenticated(endpoint, path, body, min(remaining_s, ATTEMPT_TIMEOUT_S))
-                return replace(reply, again=attempt > 1)
+                return replace(reply, retried=attempt > 1)
             except _MemberUnavailable as error:
                 # The deadline may have cut the last attempt short, so prefer an earlier error to a timeout.
                 if not isinstance(error, _MemberTimeout) or endpoint not in problems:
                     problems[endpoint] = error
                 self._fail_over(index)
             if attempt % len(self._access.endpoints) == 0:
-                time.sleep(backoff.next_pause())
+                time.sleep(backoff.next_delay())
         raise self._cluster_error(problems, deadline_s)
 
     def stream(self, path: str, body: Json, *, silence_s: float) -> Iterator[Json]:
@@ -141,7 +141,7 @@ class Transport:
         reply = self._receive(
             self._send(endpoint, "/v3/auth/authenticate", body, read_s=ATTEMPT_TIMEOUT_S), ATTEMPT_TIMEOUT_S
         )
-        self._token = str(reply.found.get("token", ""))
+        self._token = str(reply.body.get("token", ""))
 
     def _send(self, endpoint: Endpoint, path: str, body: Json, *, read_s: float) -> urllib3.BaseHTTPResponse:
         headers = {"Content-Type": "application/json"}
@@ -190,7 +190,7 @@ class Transport:
         document = _parse_object(body)
         if response.status != OK:
             raise _response_error(document, response.status)
-        return Reply(found=document, at=_server_time(response))
+        return Reply(body=document, at=_server_time(response))
 
     def _pool(self, endpoint: Endpoint) -> urllib3.HTTPConnectionPool:
         pool = self._pools.get(endpoint)
@@ -242,7 +242,7 @@ def _response_error(document: Json, status: int) -> Exception:
     if code == UNAUTHENTICATED or any(fragment in reason for fragment in STALE_TOKEN):
         return _StaleToken()
     if code == DENIED:
-        return Denied(f"etcd rejected etcd_user: {reason}")
+        return PermissionDenied(f"etcd rejected etcd_user: {reason}")
     if any(fragment in reason for fragment in AUTH_ERRORS):
         return Misconfigured(f"etcd rejected etcd_user: {reason}")
     if code in RETRYABLE_CODES or code == 0:

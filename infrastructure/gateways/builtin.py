@@ -23,7 +23,7 @@ from orderwright.domain.outside import (
     RiskVerdict,
     TrackParcel,
 )
-from orderwright.domain.personal import opened
+from orderwright.domain.personal import require_decrypted
 from orderwright.domain.values import Money
 
 
@@ -49,7 +49,7 @@ class RiskRules:
 
     def assess(self, request: AssessRisk) -> RiskVerdict:
         """Return a verdict with one reason for each matching rule."""
-        person = opened(request.person)
+        person = require_decrypted(request.person)
         billing_country = person.bill_to.country if person.bill_to else request.country
         reasons = [
             reason
@@ -63,7 +63,7 @@ class RiskRules:
         return RiskVerdict(decision="review" if reasons else "approve", score=len(reasons), reasons=tuple(reasons))
 
 
-class ManualWarehouseWithLabels:
+class ManualLabelCarrier:
     """Carrier adapter for shops whose warehouse staff buy shipping labels manually."""
 
     def buy_label(self, request: BuyLabel) -> LabelBought:

@@ -20,7 +20,7 @@ from pydantic import TypeAdapter, ValidationError
 
 from orderwright.domain.errors import Incident, OutcomeUnknown, Poison, RateLimited, Transient
 from orderwright.infrastructure.gateways.card_numbers import CARD_NUMBER, mask_card_numbers
-from orderwright.infrastructure.gateways.connection import HttpAnswer
+from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.responses import Problem
 
 M = TypeVar("M")
@@ -28,7 +28,7 @@ M = TypeVar("M")
 MAX_RETRY_AFTER_S = 86_400.0
 
 
-def parse(response: HttpAnswer, expected: TypeAdapter[M]) -> M:
+def parse(response: HttpResponse, expected: TypeAdapter[M]) -> M:
     """Return the validated body, or raise the error listed in the module docstring."""
     if response.status not in {200, 402}:
         _raise_for_status(response)
@@ -42,7 +42,7 @@ def parse(response: HttpAnswer, expected: TypeAdapter[M]) -> M:
         raise _invalid_body_error(response.status, error) from None  # the ValidationError would leak the body
 
 
-def parse_status_lookup(response: HttpAnswer, expected: TypeAdapter[M]) -> M | None:
+def parse_status_lookup(response: HttpResponse, expected: TypeAdapter[M]) -> M | None:
     """Parse the response to a status lookup. Return None if the service reports `unknown_key`.
 
     Any other 404 raises `OutcomeUnknown`, because a 404 from a proxy must not lead to a second charge.
@@ -55,13 +55,13 @@ def parse_status_lookup(response: HttpAnswer, expected: TypeAdapter[M]) -> M | N
     return None
 
 
-def has_error_code(response: HttpAnswer, status: int, error: str) -> bool:
+def has_error_code(response: HttpResponse, status: int, error: str) -> bool:
     """Return whether the response has this status and error code."""
     problem = _parse_problem(response) if response.status == status else None
     return problem is not None and problem.error == error
 
 
-def _raise_for_status(response: HttpAnswer) -> NoReturn:
+def _raise_for_status(response: HttpResponse) -> NoReturn:
     status, delay_s, problem = response.status, retry_after_s(response), _parse_problem(response)
     message = f"status {status}" + (f": {problem.error}: {problem.message[:200]}" if problem else "")
     if status == 429 or (status == 503 and delay_s is not None):
@@ -86,7 +86,7 @@ def _invalid_body_error(status: int, error: ValidationError) -> OutcomeUnknown |
     return OutcomeUnknown(f"status {status} with an invalid response body: {', '.join(problems[:3])}")
 
 
-def is_json(response: HttpAnswer) -> bool:
+def is_json(response: HttpResponse) -> bool:
     """Return whether the headers declare uncompressed UTF-8 JSON. The client never requests compression."""
     content_type, _, parameters = response.headers.get("content-type", "").lower().partition(";")
     charset = parameters.replace(" ", "").replace('"', "")
@@ -98,7 +98,7 @@ def _describe_content_type(content_type: str | None) -> str:
     return "no content type" if content_type is None else repr(mask_card_numbers(content_type[:100]))
 
 
-def _parse_problem(response: HttpAnswer) -> Problem | None:
+def _parse_problem(response: HttpResponse) -> Problem | None:
     if not is_json(response):
         return None
     try:
@@ -107,7 +107,7 @@ def _parse_problem(response: HttpAnswer) -> Problem | None:
         return None
 
 
-def retry_after_s(response: HttpAnswer) -> float | None:
+def retry_after_s(response: HttpResponse) -> float | None:
     """Parse Retry-After (seconds or an HTTP date) into seconds. Return None if it is missing or invalid."""
     text = response.headers.get("retry-after", "").strip()
     if text.isascii() and text.isdigit() and len(text) < 12:

@@ -20,11 +20,11 @@ from typing import Any
 
 import httptools
 
-from orderwright.application.support.deadline import Limit
-from orderwright.application.support.greenlets import READABLE, WRITABLE, until_ready
+from orderwright.application.support.deadline import Deadline
+from orderwright.application.support.greenlets import READABLE, WRITABLE, wait_until_ready
 
-MAX_HEAD = 131_072
-MAX_BODY = 1_048_576
+MAX_HEADER_BYTES = 131_072
+MAX_BODY_BYTES = 1_048_576
 _CHUNK_BYTES = 65_536
 
 
@@ -33,7 +33,7 @@ class InvalidResponse(Exception):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class HttpAnswer:
+class HttpResponse:
     """A complete HTTP response. Header names are lowercase."""
 
     status: int
@@ -65,7 +65,7 @@ class Connection:
         """Whether nothing is waiting to be read. A readable idle connection is closed or out of sync."""
         return not self._readable.poll(0)
 
-    def exchange(self, request: bytes, deadline: float) -> tuple[HttpAnswer, bool]:
+    def exchange(self, request: bytes, deadline: float) -> tuple[HttpResponse, bool]:
         """Send a request. Return the response and whether the connection can be reused.
 
         Raises `TimeoutError` if the response is incomplete at `deadline` (monotonic time). Data that has already
@@ -103,7 +103,7 @@ class Connection:
                 event = WRITABLE
 
     def _wait(self, event: int, deadline: float) -> None:
-        if not until_ready(self._socket, event, deadline):
+        if not wait_until_ready(self._socket, event, deadline):
             raise TimeoutError
 
 
@@ -113,12 +113,12 @@ def _require_data(data: bytes) -> bytes:
     return data
 
 
-def connect(endpoint: Endpoint, limit: Limit) -> Connection:
+def connect(endpoint: Endpoint, limit: Deadline) -> Connection:
     """Open a connection. On `OSError`, no part of a request has been sent."""
     return Connection(open_socket(endpoint, limit))
 
 
-def open_socket(endpoint: Endpoint, limit: Limit) -> socket.socket:
+def open_socket(endpoint: Endpoint, limit: Deadline) -> socket.socket:
     """Open a socket whose only timeout is `limit`. Raise `OSError` on failure."""
     sock = _connect_tcp(endpoint, limit)
     try:
@@ -134,7 +134,7 @@ def open_socket(endpoint: Endpoint, limit: Limit) -> socket.socket:
     return sock
 
 
-def _connect_tcp(endpoint: Endpoint, limit: Limit) -> socket.socket:
+def _connect_tcp(endpoint: Endpoint, limit: Deadline) -> socket.socket:
     failure: OSError = OSError(f"{endpoint.host} did not resolve to any address")
     for family, kind, protocol, _, address in _resolve(endpoint, limit.remaining_s):
         sock = socket.socket(family, kind, protocol)
@@ -202,8 +202,8 @@ class _ResponseReader:
             if not self.complete:
                 raise InvalidResponse(f"invalid HTTP response: {error.__context__ or error}") from error
 
-    def response(self) -> HttpAnswer:
-        return HttpAnswer(status=self._status, headers=self._headers, body=bytes(self._body))
+    def response(self) -> HttpResponse:
+        return HttpResponse(status=self._status, headers=self._headers, body=bytes(self._body))
 
     def on_message_begin(self) -> None:
         if self.complete:
@@ -214,8 +214,8 @@ class _ResponseReader:
 
     def on_body(self, body: bytes) -> None:
         self._body += body
-        if len(self._body) > MAX_BODY:
-            raise InvalidResponse(f"response body exceeds {MAX_BODY} bytes")
+        if len(self._body) > MAX_BODY_BYTES:
+            raise InvalidResponse(f"response body exceeds {MAX_BODY_BYTES} bytes")
 
     def on_message_complete(self) -> None:
         """Finish the response, skipping interim responses such as 103 Early Hints (RFC 9110, 15.2)."""
@@ -229,5 +229,5 @@ class _ResponseReader:
     def _count_header_bytes(self, size: int) -> None:
         """Count raw bytes, because an unterminated header never reaches `on_header`."""
         self._head_size += size
-        if self._head_size > MAX_HEAD:
-            raise InvalidResponse(f"response headers exceed {MAX_HEAD} bytes")
+        if self._head_size > MAX_HEADER_BYTES:
+            raise InvalidResponse(f"response headers exceed {MAX_HEADER_BYTES} bytes")

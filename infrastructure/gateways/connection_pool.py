@@ -15,9 +15,9 @@ from time import monotonic
 from urllib.parse import urlsplit
 
 from orderwright.application.support.deadline import Watchdog, watchdog
-from orderwright.application.support.greenlets import aside
+from orderwright.application.support.greenlets import run_blocking
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, Unavailable
-from orderwright.infrastructure.gateways.connection import Connection, Endpoint, HttpAnswer, InvalidResponse, connect
+from orderwright.infrastructure.gateways.connection import Connection, Endpoint, HttpResponse, InvalidResponse, connect
 
 KEEP_IDLE_S = 15.0
 
@@ -59,13 +59,13 @@ class ConnectionPool:
         self._idle: list[Connection] = []
         self._closed = False
 
-    def post(self, path: str, *, key: str, body: bytes) -> HttpAnswer:
+    def post(self, path: str, *, key: str, body: bytes) -> HttpResponse:
         if not _KEY.fullmatch(key):
             raise Poison(f"{key!r} cannot be sent as an idempotency key")
         extra = f"idempotency-key: {key}\r\ncontent-type: {self._content_type}\r\ncontent-length: {len(body)}\r\n"
         return self._exchange(self._request_head("POST", path, extra) + body)
 
-    def get(self, path: str) -> HttpAnswer:
+    def get(self, path: str) -> HttpResponse:
         return self._exchange(self._request_head("GET", path, ""))
 
     def close(self) -> None:
@@ -82,9 +82,11 @@ class ConnectionPool:
             f"accept-encoding: identity\r\nuser-agent: orderwright\r\n{self._headers}{extra}\r\n"
         ).encode("ascii")
 
-    def _exchange(self, request: bytes) -> HttpAnswer:
+    def _exchange(self, request: bytes) -> HttpResponse:
         deadline = monotonic() + self._deadline_s
-        if not (self._slots.acquire(blocking=False) or aside(lambda: self._slots.acquire(timeout=self._deadline_s))):
+        if not (
+            self._slots.acquire(blocking=False) or run_blocking(lambda: self._slots.acquire(timeout=self._deadline_s))
+        ):
             raise Unavailable(f"{self._name}: all connections were busy for {self._deadline_s} s")
         try:
             return self._send(self._acquire(deadline), request, deadline)
@@ -92,7 +94,7 @@ class ConnectionPool:
             self._slots.release()
 
     def _acquire(self, deadline: float) -> Connection:
-        connection = self._take_idle() or aside(lambda: self._connect(deadline))
+        connection = self._take_idle() or run_blocking(lambda: self._connect(deadline))
         if monotonic() >= deadline:
             connection.close()
             raise Unavailable(f"{self._name}: timed out before the request was sent")
@@ -113,7 +115,7 @@ class ConnectionPool:
                 return connection
             connection.close()
 
-    def _send(self, connection: Connection, request: bytes, deadline: float) -> HttpAnswer:
+    def _send(self, connection: Connection, request: bytes, deadline: float) -> HttpResponse:
         try:
             response, reusable = connection.exchange(request, deadline)
         except (OSError, InvalidResponse) as error:

@@ -28,7 +28,7 @@ def health(url: str, *, headers: Mapping[str, str] | None = None, timeout_s: flo
         return Health()  # reachable, but the mode is unknown
 
 
-def trouble(url: str, *, headers: Mapping[str, str] | None = None, timeout_s: float = 3.0) -> str | None:
+def health_error(url: str, *, headers: Mapping[str, str] | None = None, timeout_s: float = 3.0) -> str | None:
     """Return the reason why the service is unusable, or None if it is healthy."""
     try:
         health(url, headers=headers, timeout_s=timeout_s)

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 
 from orderwright.domain import keys, outside
-from orderwright.domain.personal import opened
+from orderwright.domain.personal import require_decrypted
 from orderwright.domain.values import Address
 from orderwright.infrastructure.gateways import protocol, requests
 from orderwright.infrastructure.gateways.classify import has_error_code, parse
@@ -24,7 +24,7 @@ class HttpRiskAssessor:
     def assess(self, request: outside.AssessRisk) -> outside.RiskVerdict:
         body = requests.Assess(
             order_id=keys.decode_id(request.order_id),
-            customer_id=opened(request.person).customer_id,
+            customer_id=require_decrypted(request.person).customer_id,
             amount=request.total.amount,
             currency=request.total.currency,
             country=request.country,
@@ -84,7 +84,7 @@ class HttpCarrier:
         body = requests.BuyLabel(
             fulfillment_id=keys.decode_id(request.fulfillment_id),
             warehouse=request.warehouse,
-            ship_to=_ship_to(opened(request.person).ship_to),
+            ship_to=_ship_to(require_decrypted(request.person).ship_to),
             units=request.units,
         )
         return protocol.BUY_LABEL.call(self._pool, request.key, body).to_domain()
@@ -120,7 +120,7 @@ class HttpWarehouse:
         body = requests.Pick(
             fulfillment_id=keys.decode_id(request.fulfillment_id),
             warehouse=request.warehouse,
-            ship_to=_ship_to(opened(request.person).ship_to),
+            ship_to=_ship_to(require_decrypted(request.person).ship_to),
             units=[
                 requests.PickUnits(line=item.line, sku=keys.decode_id(item.sku), quantity=item.quantity)
                 for item in request.units
@@ -152,14 +152,14 @@ class HttpNotifier:
         """Send a notification. Omit `carrier`, as the first release did, so a retry after an upgrade is identical."""
         body = requests.Notify(
             order_id=keys.decode_id(request.order_id),
-            customer_id=opened(request.person).customer_id,
+            customer_id=require_decrypted(request.person).customer_id,
             template=request.template,
             facts={name: text for name, text in request.facts if name != "carrier"},
         )
         return protocol.NOTIFY.call(self._pool, request.key, body).to_domain()
 
 
-def http_world(base_url: str, *, threads: int, deadline_s: float, warehouse_url: str | None = None) -> GatewayRouter:
+def http_gateways(base_url: str, *, threads: int, deadline_s: float, warehouse_url: str | None = None) -> GatewayRouter:
     """Create adapters for services that share a base URL, such as the simulator. Each gets its own connection pool.
 
     A warehouse is included only if `warehouse_url` is given. `threads=0` means a single caller and one connection.
@@ -173,8 +173,8 @@ def http_world(base_url: str, *, threads: int, deadline_s: float, warehouse_url:
         carrier=HttpCarrier(carrier),
         mail=HttpNotifier(mail),
         warehouse=HttpWarehouse(*warehouse) if warehouse else None,
-        closing=tuple(pool.close for pool in pools),
-        by_channel=frozenset({"risk", "payment", "carrier", "mail", "warehouse"}),
+        close_callbacks=tuple(pool.close for pool in pools),
+        cooperative_services=frozenset({"risk", "payment", "carrier", "mail", "warehouse"}),
     )
 
 

@@ -7,7 +7,7 @@ from typing import Any
 from pydantic import TypeAdapter
 from pydantic.json_schema import GenerateJsonSchema
 
-from orderwright.application.ports.webhooks import KEY_OF_A_REQUEST
+from orderwright.application.ports.webhooks import IDEMPOTENCY_KEY_PATTERN
 from orderwright.infrastructure.gateways import responses
 from orderwright.infrastructure.gateways.connection_pool import MAX_KEY_LENGTH
 from orderwright.infrastructure.gateways.protocol import OPERATIONS, Mutation, Operation, Query
@@ -66,7 +66,7 @@ _WEBHOOK: JsonObject = {
                         "key": {
                             "type": "string",
                             "maxLength": 1000,
-                            "pattern": KEY_OF_A_REQUEST,
+                            "pattern": IDEMPOTENCY_KEY_PATTERN,
                             "description": "The `Idempotency-Key` of the request whose status changed",
                         }
                     },

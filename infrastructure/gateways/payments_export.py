@@ -18,13 +18,13 @@ _NOT_PAID = re.compile(r"failed|cancell?ed|blocked|incomplete|requires.*", re.IG
 _MAX_DESCRIPTION_LENGTH = 80
 
 
-def is_table(path: Path) -> bool:
+def is_csv(path: Path) -> bool:
     """Return whether the file looks like CSV rather than JSON. Return False for a pipe, which can be read only once."""
     first = next((line for line in TextLines(path) if line.strip()), "") if path.is_file() else ""
     return bool(first) and not first.lstrip().startswith(("{", "["))
 
 
-def payments_of(path: Path) -> Iterator[ExportedPayment]:
+def read_payments(path: Path) -> Iterator[ExportedPayment]:
     """Yield each payment, skipping rows without an ID (such as totals).
 
     Raises `CommandRefused` with the line and column of an invalid value.
@@ -43,10 +43,10 @@ def _parse_payment(row: Mapping[str, str], location: str) -> ExportedPayment:
         references=tuple(filter(None, (row["id"], row.get("paymentintent_id")))),
         amount=Money(amount=_minor_units(row["amount"], currency, f"{location}: Amount"), currency=currency),
         returned=_minor_units(row.get("amount_refunded") or "0", currency, f"{location}: Amount Refunded"),
-        took=captured,
-        holds=not captured and not _NOT_PAID.fullmatch(row["status"]),
+        is_captured=captured,
+        is_authorized=not captured and not _NOT_PAID.fullmatch(row["status"]),
         at=_parse_timestamp(row.get("created") or row.get("created_date") or "", location),
-        words=row.get("description", "")[:_MAX_DESCRIPTION_LENGTH],
+        description=row.get("description", "")[:_MAX_DESCRIPTION_LENGTH],
     )
 
 

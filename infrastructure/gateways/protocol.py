@@ -10,7 +10,7 @@ from pydantic import TypeAdapter
 
 from orderwright.infrastructure.gateways import requests, responses
 from orderwright.infrastructure.gateways.classify import parse, parse_status_lookup
-from orderwright.infrastructure.gateways.connection import HttpAnswer
+from orderwright.infrastructure.gateways.connection import HttpResponse
 
 B = TypeVar("B")
 M = TypeVar("M")
@@ -19,9 +19,9 @@ M = TypeVar("M")
 class Transport(Protocol):
     """Carries requests to one service."""
 
-    def post(self, path: str, *, key: str, body: bytes) -> HttpAnswer: ...
+    def post(self, path: str, *, key: str, body: bytes) -> HttpResponse: ...
 
-    def get(self, path: str) -> HttpAnswer: ...
+    def get(self, path: str) -> HttpResponse: ...
 
 
 class ExpectedError(NamedTuple):
@@ -53,7 +53,7 @@ class Mutation(Generic[B, M]):
         """Send the request and return the parsed response. See `classify` for the errors raised."""
         return parse(self.send(pool, key, body), self.response_type)
 
-    def send(self, pool: Transport, key: str, body: B) -> HttpAnswer:
+    def send(self, pool: Transport, key: str, body: B) -> HttpResponse:
         """Send the request and return the raw response."""
         return pool.post(self.path, key=key, body=orjson.dumps(body))
 
@@ -67,7 +67,7 @@ class Query(Generic[M]):
     response_type: TypeAdapter[M]
     expected_error: ExpectedError | None = None
 
-    def get(self, pool: Transport, name: str) -> HttpAnswer:
+    def get(self, pool: Transport, name: str) -> HttpResponse:
         """Send the request and return the raw response."""
         return pool.get(self.path[: self.path.index("{")] + quote(name, safe=""))
 
@@ -110,11 +110,11 @@ HAND_OVER = Mutation(
 TRACK = Query("Track a parcel", "/carrier/parcels/{tracking}", responses.TRACKED, NOT_SCANNED)
 PARCEL = StatusLookup("Look up a carrier request", "/carrier/operations/{key}", responses.PARCEL, UNKNOWN_KEY)
 
-PICK = Mutation("Pick, pack and ship a parcel", "/warehouse/picks", requests.Pick, responses.PICK_ASKED)
+PICK = Mutation("Pick, pack and ship a parcel", "/warehouse/picks", requests.Pick, responses.PICK_REQUESTED)
 STAND_DOWN = Mutation(
     "Cancel a pick that has not shipped", "/warehouse/stand-downs", requests.StandDown, responses.STOOD_DOWN
 )
-FOLLOW = Query("Get the status of a pick", "/warehouse/picks/{reference}", responses.PICK_FOLLOWED)
+FOLLOW = Query("Get the status of a pick", "/warehouse/picks/{reference}", responses.PICK_STATUS)
 PICKING = StatusLookup("Look up a warehouse request", "/warehouse/operations/{key}", responses.PICK, UNKNOWN_KEY)
 
 NOTIFY = Mutation("Send an email to a customer", "/mail/messages", requests.Notify, responses.SENT)

@@ -11,7 +11,7 @@ from pydantic import AfterValidator, AwareDatetime, BaseModel, ConfigDict, Field
 
 from orderwright.domain import keys, outside
 from orderwright.domain.payment import Operation
-from orderwright.domain.reconciliation.ledgers import Movement
+from orderwright.domain.reconciliation.ledgers import LedgerEntry
 from orderwright.domain.values import Money, Units
 from orderwright.infrastructure.gateways.card_numbers import mask_card_numbers, reject_card_number
 from orderwright.infrastructure.gateways.connection_pool import MAX_KEY_LENGTH
@@ -251,8 +251,10 @@ class Moved(_WithMoney):
     reference: Text
     at: AwareDatetime
 
-    def to_domain(self) -> Movement:
-        return Movement(key=self.key, operation=self.operation, reference=self.reference, amount=self.money, at=self.at)
+    def to_domain(self) -> LedgerEntry:
+        return LedgerEntry(
+            key=self.key, operation=self.operation, reference=self.reference, amount=self.money, at=self.at
+        )
 
 
 class Movements(_Response):
@@ -302,7 +304,7 @@ PARCEL: TypeAdapter[Bought | Refunded | Accepted | Refused | PendingParcel] = Ty
     Annotated[Bought | Refunded | Accepted | Refused | PendingParcel, _Result]
 )
 TRACKED = TypeAdapter(Tracked)
-PICK_ASKED: TypeAdapter[PickAccepted | PickShort | Refused | PendingParcel] = TypeAdapter(
+PICK_REQUESTED: TypeAdapter[PickAccepted | PickShort | Refused | PendingParcel] = TypeAdapter(
     Annotated[PickAccepted | PickShort | Refused | PendingParcel, _Result]
 )
 STOOD_DOWN: TypeAdapter[PickStoodDown | Refused | PendingParcel] = TypeAdapter(
@@ -311,7 +313,7 @@ STOOD_DOWN: TypeAdapter[PickStoodDown | Refused | PendingParcel] = TypeAdapter(
 PICK: TypeAdapter[PickAccepted | PickShort | PickStoodDown | Refused | PendingParcel] = TypeAdapter(
     Annotated[PickAccepted | PickShort | PickStoodDown | Refused | PendingParcel, _Result]
 )
-PICK_FOLLOWED: TypeAdapter[Picking | Shipped | FoundShort] = TypeAdapter(
+PICK_STATUS: TypeAdapter[Picking | Shipped | FoundShort] = TypeAdapter(
     Annotated[Picking | Shipped | FoundShort, _Result]
 )
 MOVED = TypeAdapter(Moved)

@@ -77,8 +77,8 @@ class GatewayRouter:
     carrier: Carrier
     mail: Notifier
     warehouse: Warehouse | None = None
-    closing: tuple[Callable[[], None], ...] = ()
-    by_channel: frozenset[str] = frozenset()
+    close_callbacks: tuple[Callable[[], None], ...] = ()
+    cooperative_services: frozenset[str] = frozenset()
 
     def call(
         self,
@@ -119,7 +119,7 @@ class GatewayRouter:
                 assert_never(request)
 
     def close(self) -> None:
-        for close in self.closing:
+        for close in self.close_callbacks:
             close()
 
     def _call(self, request: Request) -> Answer:

@@ -16,11 +16,11 @@ from kombu.transport import pyamqp
 
 from orderwright.application.ports.messaging import Outbound
 from orderwright.domain.errors import BrokerUnavailable
-from orderwright.infrastructure.messaging.amqp_frames import tolerant_frames, whole_size
-from orderwright.infrastructure.messaging.connection import SEND_PAUSES_S, BrokerConnection, OnMessage, Silent
-from orderwright.infrastructure.messaging.node_selection import has_failed, in_order
+from orderwright.infrastructure.messaging.amqp_frames import original_size, tolerant_frames
+from orderwright.infrastructure.messaging.connection import SEND_PAUSES_S, BrokerConnection, BrokerTimeout, OnMessage
+from orderwright.infrastructure.messaging.node_selection import connection_order, record_failure
 from orderwright.infrastructure.messaging.settings import BrokerSettings
-from orderwright.infrastructure.messaging.tls import said_clearly, tls_options
+from orderwright.infrastructure.messaging.tls import explain_tls_error, tls_options
 from orderwright.infrastructure.messaging.topology import queue_arguments
 from orderwright.infrastructure.messaging.untyped import Untyped
 
@@ -115,22 +115,22 @@ class AmqpConnection(BrokerConnection):
     def open(self) -> None:
         """Connect to the first node that responds. Stop trying further nodes after twice the connect timeout."""
         deadline = monotonic() + 2 * self.settings.connect_timeout_s
-        nodes = in_order(self.settings.nodes)
+        nodes = connection_order(self.settings.nodes)
         for self._node in nodes:
             try:
                 self.open_at(self._node)
                 break
             except Exception as error:
-                self.blame()
+                self.mark_node_failed()
                 is_fatal = self._interrupted or isinstance(error, amqp.exceptions.AccessRefused)
                 if is_fatal or self._node is nodes[-1] or monotonic() >= deadline:
                     if isinstance(error, ssl.SSLError):
-                        raise said_clearly(error, self._node) from error
+                        raise explain_tls_error(error, self._node) from error
                     raise
                 self.collect()
 
-    def blame(self) -> None:
-        has_failed(self._node)
+    def mark_node_failed(self) -> None:
+        record_failure(self._node)
 
     def _on_blocked(self, _reason: str) -> None:
         self._blocked = True
@@ -166,11 +166,11 @@ class AmqpConnection(BrokerConnection):
         If access is denied, assume an empty queue. The broker returns a published message if the queue is missing.
         """
         try:
-            return self.look(queue)
+            return self.passive_declare(queue)
         except amqp.exceptions.AccessRefused:
             return 0
 
-    def look(self, queue: str) -> int | None:
+    def passive_declare(self, queue: str) -> int | None:
         """Return the message count using a passive declare, or None if the queue is missing.
 
         May raise `AccessRefused`: RabbitMQ 4.2.6 and 4.3.0 require configure permission, later versions any permission.
@@ -204,7 +204,7 @@ class AmqpConnection(BrokerConnection):
             self._renew_channel()
         return rejected
 
-    def answer(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
+    def send_replies(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
         """Send replies in one batch and return the undelivered ones. Retry rejected but not unroutable messages."""
         lost: list[Outbound] = []
         remaining = messages
@@ -228,7 +228,7 @@ class AmqpConnection(BrokerConnection):
             remaining = deadline - monotonic()
             if remaining <= 0:
                 cause = ": the broker blocks publishers (memory or disk alarm)" if self._blocked else ""
-                raise Silent(
+                raise BrokerTimeout(
                     f"{confirms.missing} messages not confirmed in {self.settings.confirm_timeout_s:g} s{cause}"
                 )
             self.transport.drain_events(self._raw, timeout=remaining)
@@ -258,13 +258,13 @@ class AmqpConnection(BrokerConnection):
         poll.register(sock, select.POLLIN)
         return bool(poll.poll(0))
 
-    def widen(self, queue: str, prefetch: int, on_message: OnMessage) -> None:
+    def raise_prefetch(self, queue: str, prefetch: int, on_message: OnMessage) -> None:
         """Raise the prefetch by adding a consumer. An existing one's is fixed, and cancelling it requeues messages."""
         if prefetch > 1:
             self._consumers[queue].append(self.consumer(queue, prefetch - 1, on_message))
 
     def size(self, message: Untyped) -> int:
-        return whole_size(self._raw, message)
+        return original_size(self._raw, message)
 
     def deliveries(self, message: Untyped) -> int:
         """Return the quorum queue's delivery count. A sender can forge the header, so ignore it on first delivery."""
@@ -273,7 +273,7 @@ class AmqpConnection(BrokerConnection):
             return 1
         return failed + 1 if isinstance(failed, int) and failed > 0 else 2
 
-    def beat(self) -> None:
+    def heartbeat(self) -> None:
         self.transport.heartbeat_check(self._raw)
 
     # Shutdown
@@ -293,7 +293,7 @@ class AmqpConnection(BrokerConnection):
             raw.collect()
         self._client = None
 
-    def cut(self) -> None:
+    def interrupt(self) -> None:
         self._interrupted = True
         connection = self.transport.latest if self.transport is not None else None
         transport = getattr(connection, "_transport", None)

@@ -11,7 +11,7 @@ from amqp import method_framing
 from orderwright.infrastructure.messaging.untyped import Untyped
 
 HEADER_FRAME, BODY_FRAME = 2, 3
-LONGEST = 4_194_304
+MAX_BODY_BYTES = 4_194_304
 _SIZE = slice(4, 12)
 
 
@@ -19,7 +19,7 @@ class BodyTruncator:
     """Truncate one oversized body as its frames arrive."""
 
     def __init__(self, size: int) -> None:
-        self._capacity = LONGEST - 1
+        self._capacity = MAX_BODY_BYTES - 1
         self._remaining = size
 
     def take(self, payload: bytes) -> bytes:
@@ -41,9 +41,9 @@ def tolerant_frames(connection: Untyped, callback: Untyped) -> Untyped:
             payload = bytes(payload) if _is_readable(payload) else bytes(payload[:12]) + b"\0\0"
             sizes[channel] = size = int.from_bytes(payload[_SIZE], "big")
             truncators.pop(channel, None)
-            if size > LONGEST:
+            if size > MAX_BODY_BYTES:
                 truncators[channel] = BodyTruncator(size)
-                payload = payload[:4] + LONGEST.to_bytes(8, "big") + payload[12:]
+                payload = payload[:4] + MAX_BODY_BYTES.to_bytes(8, "big") + payload[12:]
         elif kind == BODY_FRAME and channel in truncators:
             payload = truncators[channel].take(bytes(payload))
             if not payload:
@@ -53,10 +53,10 @@ def tolerant_frames(connection: Untyped, callback: Untyped) -> Untyped:
     return on_any_frame
 
 
-def whole_size(connection: Untyped, message: Untyped) -> int:
+def original_size(connection: Untyped, message: Untyped) -> int:
     """Return the original body size of the message being delivered if it was truncated, otherwise 0."""
     size = int(connection.sizes.get(message.channel.channel_id, 0))
-    return size if size > LONGEST else 0
+    return size if size > MAX_BODY_BYTES else 0
 
 
 def _is_readable(header: bytes) -> bool:

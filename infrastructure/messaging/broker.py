@@ -59,11 +59,11 @@ class Broker:
     def _check(self) -> Check:
         check = json_only(self.settings.body_limit, self.settings.give_up_after)
         keyring = self.keyring
-        return check if keyring is None else lambda inbound: check(inbound) or keyring.trouble(inbound)
+        return check if keyring is None else lambda inbound: check(inbound) or keyring.signature_error(inbound)
 
-    def doubt(self, dead_letter: Inbound) -> str | None:
+    def dead_letter_signature_error(self, dead_letter: Inbound) -> str | None:
         """Return why a dead letter's signature is invalid, or None if it is valid or signing is disabled."""
-        return None if self.keyring is None else self.keyring.doubt(dead_letter)
+        return None if self.keyring is None else self.keyring.dead_letter_signature_error(dead_letter)
 
     def declare(self, queues: Sequence[str]) -> None:
         """Create any missing queues, including the dead-letter queue."""
@@ -79,7 +79,7 @@ def connect(settings: BrokerSettings) -> Broker:
     if settings.kind == "pgmq":
         _ = settings.postgres_dsn
     check_nodes(settings)
-    for host in set(settings.exposed) - _warned:
+    for host in set(settings.unencrypted_hosts) - _warned:
         _warned.add(host)
         log.warning("amqp:// to %s: orders and the broker password are sent unencrypted; use amqps://", host)
     keys = settings.message_keys

@@ -12,7 +12,7 @@ from typing import ClassVar
 import kombu
 from kombu.message import Message
 
-from orderwright.application.ports.messaging import REPLIES, Outbound
+from orderwright.application.ports.messaging import REPLY_QUEUE_PREFIX, Outbound
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.messaging.untyped import Untyped
@@ -25,7 +25,7 @@ DIRECT_REPLY_PREFIX = "amq.rabbitmq.reply-to."
 OnMessage = Callable[[str, Message], None]
 
 
-class Silent(ConnectionError):
+class BrokerTimeout(ConnectionError):
     """The broker did not respond in time."""
 
 
@@ -96,7 +96,7 @@ class BrokerConnection(ABC):
     @abstractmethod
     def drop_one(self, queue: str) -> None: ...
 
-    def tidy(self) -> int:
+    def drop_abandoned_queues(self) -> int:
         return 0
 
     # Sending
@@ -110,7 +110,7 @@ class BrokerConnection(ABC):
         remaining = messages
         for pause_s in SEND_PAUSES_S:
             sleep(pause_s)
-            self.declare({message.queue for message in remaining if not message.queue.startswith(REPLIES)})
+            self.declare({message.queue for message in remaining if not message.queue.startswith(REPLY_QUEUE_PREFIX)})
             remaining = self.transmit(remaining)
             self._declared -= {message.queue for message in remaining}
             if not remaining:
@@ -120,7 +120,7 @@ class BrokerConnection(ABC):
             f"the broker rejected {len(remaining)} of {len(messages)} messages (is {queues} full or deleted?)"
         )
 
-    def answer(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
+    def send_replies(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
         """Send replies without declaring their queues, and return the undelivered ones.
 
         Each queue gets its own batch, so a deleted queue does not affect replies to the others.
@@ -172,7 +172,7 @@ class BrokerConnection(ABC):
         consumer.consume()
         return consumer
 
-    def widen(self, queue: str, prefetch: int, on_message: OnMessage) -> None:
+    def raise_prefetch(self, queue: str, prefetch: int, on_message: OnMessage) -> None:
         """Raise the prefetch count of a queue that is being consumed."""
         self._consumers[queue][0].qos(prefetch_count=prefetch)
 
@@ -209,11 +209,11 @@ class BrokerConnection(ABC):
         """Handle the file descriptor becoming readable."""
         return
 
-    def beat(self) -> None:
+    def heartbeat(self) -> None:
         """Keep the connection alive. The consumer calls this about once per second, even while busy."""
         return
 
-    def blame(self) -> None:
+    def mark_node_failed(self) -> None:
         """Record that this node failed, so that new connections try other nodes first."""
         return
 
@@ -229,6 +229,6 @@ class BrokerConnection(ABC):
         if client is not None:
             client.collect()
 
-    def cut(self) -> None:
+    def interrupt(self) -> None:
         """Interrupt a call that is blocking another thread. The connection is unusable afterwards."""
         return

@@ -45,7 +45,7 @@ class KombuConsumer:
         self._thread: threading.Thread | None = None
         self._paused: frozenset[str] = frozenset()
         self.connected = False
-        self.turned_at = monotonic()
+        self.last_loop_at = monotonic()
 
     def pause(self, queues: Iterable[str]) -> None:
         self._paused |= set(queues)
@@ -72,7 +72,7 @@ class KombuConsumer:
         deadline = monotonic() + timeout_s
         thread.join(min(GRACE_PERIOD_S, timeout_s))
         if thread.is_alive() and self._connection is not None:
-            self._connection.cut()
+            self._connection.interrupt()
         thread.join(max(0.0, deadline - monotonic()))
         return not thread.is_alive()
 
@@ -80,10 +80,10 @@ class KombuConsumer:
         backoff = Backoff()
         try:
             while not self._stopping.is_set():
-                self.turned_at = monotonic()
+                self.last_loop_at = monotonic()
                 if self._run_session(handlers):
                     backoff.reset()
-                self._stopping.wait(backoff.next_pause())
+                self._stopping.wait(backoff.next_delay())
         finally:
             self._waker.close()
 
@@ -95,7 +95,7 @@ class KombuConsumer:
             self._serve(session)
         except Exception as error:  # noqa: BLE001 - reconnect after any error
             log.warning("connection to the broker failed: %s: %s", type(error).__name__, error)
-            connection.blame()
+            connection.mark_node_failed()
             session.collect()
         finally:
             self.connected = False
@@ -106,6 +106,6 @@ class KombuConsumer:
         self.connected = True
         while not self._stopping.is_set():
             reach("consuming")
-            self.turned_at = monotonic()
-            session.turn(paused=self._paused)
+            self.last_loop_at = monotonic()
+            session.run_once(paused=self._paused)
         session.close()

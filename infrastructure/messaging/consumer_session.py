@@ -19,7 +19,7 @@ from time import monotonic
 from kombu.message import Message
 
 from orderwright.application.ports.messaging import Inbound
-from orderwright.application.support.randomness import chance
+from orderwright.application.support.randomness import default_rng
 from orderwright.application.support.waker import Waker
 from orderwright.domain.errors import UndecodableMessage
 from orderwright.infrastructure.messaging.connection import BrokerConnection
@@ -71,7 +71,7 @@ class Session:
         self._queues, self._single_prefetch, self._prefetch = frozenset(queues), set(queues), prefetch
         self.connection.consume(queues, prefetch=1, on_message=self._receive)
 
-    def turn(self, *, paused: AbstractSet[str] = frozenset()) -> None:
+    def run_once(self, *, paused: AbstractSet[str] = frozenset()) -> None:
         """Run one loop iteration: send acknowledgements and heartbeats, then dispatch a message or wait."""
         self._settle()
         self._apply_pauses(self._queues if self._suspects or self._suspect_in_flight() else paused)
@@ -79,7 +79,7 @@ class Session:
         self._dispatch_waiting()
         if monotonic() >= self._next_beat:
             self._next_beat = monotonic() + HEARTBEAT_INTERVAL_S
-            self.connection.beat()
+            self.connection.heartbeat()
         if not self.connection.drain():
             for key, _ in self._selector.select(HEARTBEAT_INTERVAL_S):
                 key.data()
@@ -109,7 +109,7 @@ class Session:
     def _raise_prefetch(self) -> None:
         """Use the full prefetch count for queues that have delivered a normal message."""
         for queue in (self._healthy_queues & self._single_prefetch) - self._paused:
-            self.connection.widen(queue, self._prefetch, self._receive)
+            self.connection.raise_prefetch(queue, self._prefetch, self._receive)
             self._single_prefetch.discard(queue)
 
     def _suspect_in_flight(self) -> bool:
@@ -119,7 +119,7 @@ class Session:
         """Dispatch a suspect if nothing is in flight, or the deferred messages if no suspect is in flight."""
         if self._suspects and not self._in_flight:
             self._isolating = True
-            self._dispatch(self._suspects.pop(chance.randrange(len(self._suspects))))
+            self._dispatch(self._suspects.pop(default_rng.randrange(len(self._suspects))))
         elif self._deferred and not self._suspect_in_flight():
             deferred, self._deferred = self._deferred, []
             for inbound in deferred:
@@ -184,7 +184,7 @@ class Session:
             reply_to=_text(properties.get("reply_to")),
             correlation_id=_text(properties.get("correlation_id")),
             deliveries=self.connection.deliveries(message),
-            settle=lambda: self._settle_later(message, requeue=False),
+            ack=lambda: self._settle_later(message, requeue=False),
             release=lambda: self._settle_later(message, requeue=True),
         )
 

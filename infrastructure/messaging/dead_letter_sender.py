@@ -24,15 +24,15 @@ class DeadLetterSender:
         """Dead-letter a message. Keep only the start of an unreadable one; one over the delivery limit was readable."""
         limit = BODY_LIMIT if inbound.deliveries > self.give_up_after else UNREADABLE_LIMIT
         self.publisher.publish([self._copy(inbound, reason, limit)])
-        inbound.settle()
+        inbound.ack()
 
     def refused(self, inbound: Inbound, parts: Mapping[bytes, str]) -> None:
         """Dead-letter each rejected part of a readable message separately. `parts` maps bodies to reasons."""
         rejected = [(replace(inbound, body=body, size=0), reason) for body, reason in parts.items()]
         self.publisher.publish([self._copy(part, reason, BODY_LIMIT) for part, reason in rejected])
-        inbound.settle()
+        inbound.ack()
 
-    def afresh(self, inbound: Inbound) -> None:
+    def republish(self, inbound: Inbound) -> None:
         """Republish a message to its own queue, resetting its delivery count."""
         copy = Outbound(
             queue=inbound.queue,
@@ -43,7 +43,7 @@ class DeadLetterSender:
             reply_to=inbound.reply_to,
         )
         self.publisher.publish([copy])
-        inbound.settle()
+        inbound.ack()
 
     def _copy(self, inbound: Inbound, reason: str, limit: int) -> Outbound:
         headers = {

@@ -55,7 +55,7 @@ def json_only(limit: int, deliveries: int = 20) -> Check:
     return check
 
 
-def anything(_inbound: Inbound) -> str | None:
+def accept_all(_inbound: Inbound) -> str | None:
     """Accept every message. Used by the dead-letter consumer."""
     return None
 

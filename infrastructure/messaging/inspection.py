@@ -17,8 +17,13 @@ import amqp
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.infrastructure.messaging.amqp_connection import AmqpConnection
 from orderwright.infrastructure.messaging.settings import BrokerSettings
-from orderwright.infrastructure.messaging.tls import place_of
-from orderwright.infrastructure.messaging.topology import GROUP_SIZE, declared_well, queue_arguments, with_group_size
+from orderwright.infrastructure.messaging.tls import host_and_port
+from orderwright.infrastructure.messaging.topology import (
+    GROUP_SIZE,
+    queue_arguments,
+    valid_argument_sets,
+    with_group_size,
+)
 from orderwright.infrastructure.messaging.untyped import Untyped
 
 PROBE_S = 10.0
@@ -31,7 +36,7 @@ ARGUMENT_MISMATCH = re.compile(
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Checked:
+class CheckResult:
     """The result of one check, with a suggested fix."""
 
     what: str
@@ -40,7 +45,7 @@ class Checked:
     fix: str = ""
 
 
-def inspect_amqp(settings: BrokerSettings, queues: Sequence[str]) -> Iterator[Checked]:
+def inspect_amqp(settings: BrokerSettings, queues: Sequence[str]) -> Iterator[CheckResult]:
     """Check each node, each queue and dead-letter routing. Raises `BrokerUnavailable` if no node is reachable."""
     yield from _check_nodes(settings)
     connection = AmqpConnection(settings, consuming=False)
@@ -55,15 +60,15 @@ def inspect_amqp(settings: BrokerSettings, queues: Sequence[str]) -> Iterator[Ch
         connection.close()
 
 
-def _check_nodes(settings: BrokerSettings) -> Iterator[Checked]:
+def _check_nodes(settings: BrokerSettings) -> Iterator[CheckResult]:
     for node in settings.nodes:
         connection = AmqpConnection(replace(settings, url=node), consuming=False)
         try:
             connection.open()
-            yield Checked(what=f"node {place_of(node)}", state="ok", why=_product(connection))
+            yield CheckResult(what=f"node {host_and_port(node)}", state="ok", why=_product(connection))
         except (OSError, amqp.exceptions.AMQPError) as error:
             why, fix = f"{type(error).__name__}: {error}", "rabbitmq-diagnostics check_running on that host"
-            yield Checked(what=f"node {place_of(node)}", state="fail", why=why, fix=fix)
+            yield CheckResult(what=f"node {host_and_port(node)}", state="fail", why=why, fix=fix)
         finally:
             connection.close()
 
@@ -73,36 +78,38 @@ def _product(connection: AmqpConnection) -> str:
     return f"{server.get('product', '?')} {server.get('version', '?')}, cluster {server.get('cluster_name', '?')}"
 
 
-def _check_queue(connection: AmqpConnection, queue: str) -> Checked:
+def _check_queue(connection: AmqpConnection, queue: str) -> CheckResult:
     try:
-        depth = connection.look(queue)
+        depth = connection.passive_declare(queue)
     except amqp.exceptions.AccessRefused:
         fix = "grant the user a permission on the ow_ queues, as `orderwright broker definitions` does"
-        return Checked(what=queue, state="warn", why="this user may not inspect the queue", fix=fix)
+        return CheckResult(what=queue, state="warn", why="this user may not inspect the queue", fix=fix)
     if depth is None:
-        return Checked(what=queue, state="fail", why="there is no such queue", fix="orderwright broker setup")
+        return CheckResult(what=queue, state="fail", why="there is no such queue", fix="orderwright broker setup")
     errors: list[str] = []
-    for arguments in declared_well(connection.settings, queue):
+    for arguments in valid_argument_sets(connection.settings, queue):
         try:
             _declare_ignoring_group_size(connection, queue, arguments)
         except amqp.exceptions.PreconditionFailed as error:
             errors.append(str(error))
         except amqp.exceptions.AccessRefused:
-            return Checked(what=queue, state="ok", why=f"{depth} messages; this user may not check the queue arguments")
+            return CheckResult(
+                what=queue, state="ok", why=f"{depth} messages; this user may not check the queue arguments"
+            )
         else:
             note = "" if "x-overflow" in arguments else "; limits are left to policies"
-            return Checked(what=queue, state="ok", why=f"quorum, {depth} messages{note}")
+            return CheckResult(what=queue, state="ok", why=f"quorum, {depth} messages{note}")
     return _describe_mismatch(queue, *errors)
 
 
-def _describe_mismatch(queue: str, full_error: str, minimal_error: str) -> Checked:
+def _describe_mismatch(queue: str, full_error: str, minimal_error: str) -> CheckResult:
     """Report the argument that differs. If the queue has no limits, compare it with the minimal declaration."""
     match = ARGUMENT_MISMATCH.search(minimal_error if "current is none" in full_error else full_error)
     name, received, current = match.groups() if match else ("kind", "", full_error)
     state: Literal["warn", "fail"] = "warn" if name in NONCRITICAL_ARGUMENTS else "fail"
     fix = f"when it is empty: rabbitmqctl delete_queue {queue}, then orderwright broker setup"
     why = f"declared with a different {name}: {current.strip()}, expected {received.strip()}"
-    return Checked(what=queue, state=state, why=why, fix=fix)
+    return CheckResult(what=queue, state=state, why=why, fix=fix)
 
 
 def _declare_ignoring_group_size(connection: AmqpConnection, queue: str, arguments: dict[str, object]) -> None:
@@ -122,7 +129,7 @@ def _declare(connection: AmqpConnection, queue: str, arguments: dict[str, object
     channel.close()
 
 
-def _check_dead_lettering(connection: AmqpConnection) -> Checked:
+def _check_dead_lettering(connection: AmqpConnection) -> CheckResult:
     """Check that a rejected message is dead-lettered. Uses two temporary queues, so no other consumer receives it."""
     probe = f"ow_check_{secrets.token_hex(4)}"
     settings = replace(connection.settings, dead_queue=f"{probe}_dead")
@@ -133,7 +140,7 @@ def _check_dead_lettering(connection: AmqpConnection) -> Checked:
         arrived_s = _time_dead_lettering(connection.new_channel(), *queues)
     except amqp.exceptions.AccessRefused:
         why = "skipped: this user may not create queues"
-        return Checked(
+        return CheckResult(
             what="dead letters", state="ok", why=why, fix="check with the user of `orderwright broker setup`"
         )
     finally:
@@ -142,8 +149,8 @@ def _check_dead_lettering(connection: AmqpConnection) -> Checked:
                 connection.drop_one(queue)
     if arrived_s is None:
         why, fix = f"a rejected test message did not arrive in {PROBE_S:g} s", "rabbitmqctl enable_feature_flag all"
-        return Checked(what="dead letters", state="fail", why=why, fix=fix)
-    return Checked(what="dead letters", state="ok", why=f"a rejected test message arrived after {arrived_s:.2f} s")
+        return CheckResult(what="dead letters", state="fail", why=why, fix=fix)
+    return CheckResult(what="dead letters", state="ok", why=f"a rejected test message arrived after {arrived_s:.2f} s")
 
 
 def _time_dead_lettering(channel: Untyped, probe: str, dead: str) -> float | None:

@@ -13,7 +13,7 @@ from kombu.transport import memory
 
 from orderwright.application.ports.messaging import Outbound
 from orderwright.infrastructure.messaging.untyped import Untyped
-from orderwright.infrastructure.messaging.virtual_transport import PromptTransport, PromptWire
+from orderwright.infrastructure.messaging.virtual_transport import NonBlockingTransport, VirtualConnection
 
 
 class QueueRegistry:
@@ -52,11 +52,11 @@ class Channel(memory.Channel):
         self.registry.notify()
 
 
-class Transport(PromptTransport, memory.Transport):
+class Transport(NonBlockingTransport, memory.Transport):
     Channel = Channel
 
 
-class MemoryConnection(PromptWire):
+class MemoryConnection(VirtualConnection):
     transport_class = Transport
 
     def options(self) -> dict[str, Untyped]:

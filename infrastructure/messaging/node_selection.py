@@ -7,19 +7,19 @@ otherwise cost every connection a full timeout.
 from collections.abc import Sequence
 from time import monotonic
 
-from orderwright.application.support.randomness import chance
+from orderwright.application.support.randomness import default_rng
 
 FAILURE_TTL_S = 15.0
 
 _failed_at: dict[str, float] = {}
 
 
-def in_order(nodes: Sequence[str]) -> list[str]:
+def connection_order(nodes: Sequence[str]) -> list[str]:
     """Return all nodes in connection order, with the most recently failed one last."""
     cutoff = monotonic() - FAILURE_TTL_S
-    shuffled = chance.sample(nodes, len(nodes))
+    shuffled = default_rng.sample(nodes, len(nodes))
     return sorted(shuffled, key=lambda node: failed if (failed := _failed_at.get(node, 0.0)) > cutoff else 0.0)
 
 
-def has_failed(node: str) -> None:
+def record_failure(node: str) -> None:
     _failed_at[node] = monotonic()

@@ -11,13 +11,13 @@ from orderwright.application.ports.messaging import Outbound
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.infrastructure.messaging.pgmq_transport import Transport
 from orderwright.infrastructure.messaging.untyped import Untyped
-from orderwright.infrastructure.messaging.virtual_transport import PromptWire
+from orderwright.infrastructure.messaging.virtual_transport import VirtualConnection
 
 VALID_QUEUE_NAME = r"[A-Za-z0-9_]{1,47}"
 """PGMQ raises an error for any other queue name."""
 
 
-class PgmqConnection(PromptWire):
+class PgmqConnection(VirtualConnection):
     transport_class = Transport
     _next_extension = 0.0
 
@@ -49,7 +49,7 @@ class PgmqConnection(PromptWire):
     def drop_one(self, queue: str) -> None:
         self.channel.drop(queue)
 
-    def tidy(self) -> int:
+    def drop_abandoned_queues(self) -> int:
         return int(self.channel.drop_abandoned_queues(self.settings.replies_expire_s))
 
     def transmit(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
@@ -67,7 +67,7 @@ class PgmqConnection(PromptWire):
     def deliveries(self, message: Message) -> int:
         return int(message.delivery_info["read_ct"])
 
-    def beat(self) -> None:
+    def heartbeat(self) -> None:
         """Extend the visibility timeout of unacknowledged messages well before it expires."""
         if self.consuming and monotonic() >= self._next_extension:
             self._next_extension = monotonic() + self.settings.visibility_timeout_s / 3
@@ -88,7 +88,7 @@ class PgmqConnection(PromptWire):
         finally:
             self.collect()
 
-    def cut(self) -> None:
+    def interrupt(self) -> None:
         transport = self.transport
         if transport is not None:
             transport.link.interrupt()

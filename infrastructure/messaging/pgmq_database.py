@@ -18,9 +18,9 @@ import psycopg
 from psycopg import sql
 
 from orderwright.application.support.deadline import watchdog
-from orderwright.infrastructure.messaging.connection import Silent
+from orderwright.infrastructure.messaging.connection import BrokerTimeout
 from orderwright.infrastructure.messaging.settings import BrokerSettings
-from orderwright.infrastructure.primary import Primary, address, greet, refuse_passed_over
+from orderwright.infrastructure.postgres_failover import Primary, build_dsn, register_connection, reject_stale_primary
 
 Row = tuple[Any, ...]
 
@@ -36,7 +36,7 @@ defaults = {
 }
 
 
-class Link:
+class SingleConnectionPool:
     """A single connection with the pool interface that the PGMQ client expects."""
 
     def __init__(self, settings: BrokerSettings, *, consuming: bool) -> None:
@@ -47,9 +47,9 @@ class Link:
         self.is_pooled = False
 
     def open(self) -> None:
-        self._connection = connection = Primary.connect(completed(self._settings), autocommit=True)
+        self._connection = connection = Primary.connect(dsn_with_defaults(self._settings), autocommit=True)
         with self.connection():
-            greet(connection, self._settings.postgres_dsn)
+            register_connection(connection, self._settings.postgres_dsn)
             durable = "on" if self._settings.durable and not self._consuming else "off"
             self.is_pooled = (
                 connection.execute(SET_DURABILITY, [durable, connection.info.backend_pid]).fetchone() is None
@@ -61,13 +61,13 @@ class Link:
     def connection(self) -> Iterator[psycopg.Connection[Row]]:
         if self._connection is None:
             raise psycopg.OperationalError("the connection is closed")
-        refuse_passed_over(self._connection)
+        reject_stale_primary(self._connection)
         with watchdog.limit(self._connection.fileno(), self._io_timeout_s) as limit:
             try:
                 yield self._connection
             except psycopg.Error as error:
                 if limit.expired:
-                    raise Silent(f"the database did not respond in {self._io_timeout_s:g} s") from error
+                    raise BrokerTimeout(f"the database did not respond in {self._io_timeout_s:g} s") from error
                 raise
 
     def listen(self, channel: str) -> None:
@@ -107,7 +107,7 @@ class Link:
                     duplicate.shutdown(socket.SHUT_RDWR)
 
 
-def completed(settings: BrokerSettings) -> str:
+def dsn_with_defaults(settings: BrokerSettings) -> str:
     """Return the current DSN with default timeouts and keepalives added."""
     connect_timeout = str(max(2, round(settings.connect_timeout_s)))  # libpq's minimum is 2
-    return address(settings.postgres_dsn, {**defaults, "connect_timeout": connect_timeout})
+    return build_dsn(settings.postgres_dsn, {**defaults, "connect_timeout": connect_timeout})

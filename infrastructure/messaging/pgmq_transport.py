@@ -20,12 +20,12 @@ from pgmq import PGMQueue
 from psycopg.sql import SQL, Identifier, Literal
 from psycopg.types.json import Jsonb
 
-from orderwright.application.ports.messaging import TEMPORARY_REPLIES
+from orderwright.application.ports.messaging import TEMPORARY_REPLY_PREFIX
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.messaging.hardening import MALFORMED
-from orderwright.infrastructure.messaging.pgmq_database import Link
+from orderwright.infrastructure.messaging.pgmq_database import SingleConnectionPool
 from orderwright.infrastructure.messaging.untyped import Untyped
-from orderwright.infrastructure.messaging.virtual_transport import PromptTransport
+from orderwright.infrastructure.messaging.virtual_transport import NonBlockingTransport
 
 EXISTS = "SELECT to_regclass(format('pgmq.%%I', 'q_' || %s::text)) IS NOT NULL"
 # `pgmq.read` selects the oldest messages but returns them in unspecified order.
@@ -56,7 +56,7 @@ def notify_channel(queue: str) -> str:
     return f"pgmq.q_{queue}.INSERT"
 
 
-def heal(text: str, *, limit: int) -> dict[str, Untyped]:
+def parse_envelope(text: str, *, limit: int) -> dict[str, Untyped]:
     """Parse a row into a kombu envelope. Wrap a malformed row in a message that the consumer will reject."""
     if len(text) >= limit:
         return _malformed(text)
@@ -98,8 +98,8 @@ class Channel(kombu_pgmq.Channel):
         self.outbox: dict[str, list[Jsonb]] = defaultdict(list)
 
     @property
-    def link(self) -> Link:
-        link: Link = self.connection.link
+    def link(self) -> SingleConnectionPool:
+        link: SingleConnectionPool = self.connection.link
         return link
 
     # Queues
@@ -110,7 +110,7 @@ class Channel(kombu_pgmq.Channel):
         return bool(row and row[0])
 
     def _new_queue(self, queue: str, **kwargs: Untyped) -> None:
-        if self.link.is_pooled and queue.startswith(TEMPORARY_REPLIES):
+        if self.link.is_pooled and queue.startswith(TEMPORARY_REPLY_PREFIX):
             raise Misconfigured(
                 "replies over pgmq:// need a dedicated database session: use a URL that bypasses the connection pooler"
             )
@@ -124,7 +124,7 @@ class Channel(kombu_pgmq.Channel):
     def drop_abandoned_queues(self, older_than_s: float) -> int:
         """Drop old reply queues that have no consumer, and return the count. A connected consumer holds a lock."""
         with self.link.connection() as connection:
-            old = connection.execute(OLD_REPLY_QUEUES, [TEMPORARY_REPLIES, older_than_s]).fetchall()
+            old = connection.execute(OLD_REPLY_QUEUES, [TEMPORARY_REPLY_PREFIX, older_than_s]).fetchall()
         return sum(self._drop_if_unlocked(queue) for (queue,) in old)
 
     def _drop_if_unlocked(self, queue: str) -> int:
@@ -145,7 +145,7 @@ class Channel(kombu_pgmq.Channel):
     def _maybe_enable_notify(self, queue: str, queue_name: str | None = None) -> None:
         """Listen without PGMQ's trigger, which serializes senders on one row per queue. `flush` notifies instead."""
         self.link.listen(notify_channel(queue))
-        if queue.startswith(TEMPORARY_REPLIES):
+        if queue.startswith(TEMPORARY_REPLY_PREFIX):
             with self.link.connection() as connection:
                 connection.execute(LOCK_QUEUE, [CONSUMER_LOCK_CLASS, queue])
 
@@ -177,7 +177,7 @@ class Channel(kombu_pgmq.Channel):
         if len(rows) == batch_size:
             self.connection.ready_queues.add(queue)
         for msg_id, read_ct, text in rows:
-            self._deliver(queue, msg_id, read_ct, heal(text, limit=limit))
+            self._deliver(queue, msg_id, read_ct, parse_envelope(text, limit=limit))
 
     def _deliver(self, queue: str, msg_id: int, read_ct: int, envelope: dict[str, Untyped]) -> None:
         envelope["properties"] |= {
@@ -232,7 +232,7 @@ def _by_queue(messages: Sequence[Message]) -> dict[str, list[Message]]:
     return groups
 
 
-class Transport(PromptTransport, kombu_pgmq.Transport):
+class Transport(NonBlockingTransport, kombu_pgmq.Transport):
     """A transport that reads only `ready_queues`, which notifications and a periodic poll keep up to date."""
 
     Channel = Channel
@@ -241,7 +241,7 @@ class Transport(PromptTransport, kombu_pgmq.Transport):
         super().__init__(client, **kwargs)  # type: ignore[no-untyped-call]
         options = client.transport_options
         settings = options["settings"]
-        self.link = Link(settings, consuming=options["consuming"])
+        self.link = SingleConnectionPool(settings, consuming=options["consuming"])
         self.ready_queues: set[str] = set()
         self.max_batch_size = 50
         self.row_limit = 2 * settings.body_limit + 65_536

@@ -8,7 +8,7 @@ from typing import Self, TypeVar
 from orderwright.application.ports.messaging import Outbound
 from orderwright.application.support.failpoints import passing, reach
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured, Poison
-from orderwright.infrastructure.messaging.connection import BrokerConnection, Silent
+from orderwright.infrastructure.messaging.connection import BrokerConnection, BrokerTimeout
 from orderwright.infrastructure.messaging.settings import checked_queues
 from orderwright.infrastructure.messaging.signing import Keyring
 
@@ -43,17 +43,17 @@ class KombuPublisher:
             self._with_retry(lambda connection: connection.send(outgoing))
             reach("after_publish")
 
-    def answer(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
+    def reply(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
         if not messages:
             return []
         outgoing = self._signed(passing("before_publish", messages))
-        undelivered = self._with_retry(lambda connection: connection.answer(outgoing))
+        undelivered = self._with_retry(lambda connection: connection.send_replies(outgoing))
         reach("after_publish")
         return undelivered
 
     def _signed(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
         keyring = self._keyring
-        return messages if keyring is None else [keyring.signed(message) for message in messages]
+        return messages if keyring is None else [keyring.sign(message) for message in messages]
 
     def declare(self, queues: Sequence[str]) -> None:
         names = checked_queues(queues)
@@ -67,8 +67,8 @@ class KombuPublisher:
         checked_queues([queue])
         self._with_retry(lambda connection: connection.drop(queue))
 
-    def tidy(self) -> int:
-        return self._with_retry(lambda connection: connection.tidy())
+    def delete_abandoned_queues(self) -> int:
+        return self._with_retry(lambda connection: connection.drop_abandoned_queues())
 
     def close(self) -> None:
         with self._lock:
@@ -103,7 +103,7 @@ class KombuPublisher:
             raise
         except Exception as error:
             self._discard()
-            timed_out = isinstance(error, (Silent, TimeoutError, BlockingIOError))
+            timed_out = isinstance(error, (BrokerTimeout, TimeoutError, BlockingIOError))
             raise ConnectionLost(f"{type(error).__name__}: {error}", retryable=was_open and not timed_out) from error
 
     def _connected(self) -> BrokerConnection:
@@ -115,5 +115,5 @@ class KombuPublisher:
     def _discard(self) -> None:
         connection, self._connection = self._connection, None
         if connection is not None:
-            connection.blame()
+            connection.mark_node_failed()
             connection.collect()

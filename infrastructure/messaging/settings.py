@@ -11,8 +11,8 @@ from urllib.parse import urlsplit
 from psycopg import ProgrammingError
 from psycopg.conninfo import conninfo_to_dict
 
-from orderwright.application.ports.messaging import LONGEST_BODY, QUEUE_NAME
-from orderwright.application.support.secret_files import current
+from orderwright.application.ports.messaging import MAX_BODY_BYTES, QUEUE_NAME
+from orderwright.application.support.secret_files import reload_secret
 from orderwright.domain.errors import Misconfigured
 
 KIND_BY_SCHEME: dict[str, Literal["amqp", "memory", "pgmq"]] = {
@@ -38,7 +38,7 @@ class BrokerSettings:
     url: str = field(repr=False)
     dsn: str | None = field(default=None, repr=False)
     dead_queue: str = "ow_dead"
-    body_limit: int = LONGEST_BODY
+    body_limit: int = MAX_BODY_BYTES
     confirm_timeout_s: float = 5.0
     connect_timeout_s: float = 3.0
     io_timeout_s: float = 5.0
@@ -70,7 +70,7 @@ class BrokerSettings:
     @property
     def current_url(self) -> str:
         """The URL, re-read if file-backed. An invalid URL is ignored, and changing the scheme requires a restart."""
-        latest = current(self.url)
+        latest = reload_secret(self.url)
         return latest if _is_compatible(latest, self.url) else self.url
 
     @property
@@ -81,13 +81,13 @@ class BrokerSettings:
         return tuple(node for part in self.current_url.split(";") if (node := part.strip()))
 
     @property
-    def exposed(self) -> tuple[str, ...]:
+    def unencrypted_hosts(self) -> tuple[str, ...]:
         """Remote hosts that receive all traffic, including the password, unencrypted."""
         unencrypted = [parts.hostname or "" for node in self.nodes if (parts := urlsplit(node)).scheme == "amqp"]
         return tuple(host for host in unencrypted if not _is_loopback(host))
 
     @property
-    def guests(self) -> tuple[str, ...]:
+    def guest_hosts(self) -> tuple[str, ...]:
         """Hosts that are accessed as RabbitMQ's default `guest` user."""
         logins = [urlsplit(node) for node in self.nodes if self.kind == "amqp"]
         return tuple(parts.hostname or "" for parts in logins if parts.username in {None, "guest"})

@@ -29,7 +29,7 @@ log = logging.getLogger(__name__)
 
 KEY, SIGNATURE = "ow-key", "ow-signature"
 HEADER_PREFIX = "ow"
-SHORTEST_SECRET = 32
+MIN_SECRET_LENGTH = 32
 RELOAD_INTERVAL_S = 1.0
 
 _LINE = re.compile(r"([A-Za-z0-9._-]{1,32})\s+(\S+)")
@@ -45,7 +45,7 @@ class Keyring:
         self._keys = read_keys(path)
         self._next_reload = monotonic() + RELOAD_INTERVAL_S
 
-    def signed(self, message: Outbound) -> Outbound:
+    def sign(self, message: Outbound) -> Outbound:
         """Return a copy of the message with key ID and signature headers."""
         keys = self._current()
         name = next(iter(keys))
@@ -53,7 +53,7 @@ class Keyring:
         body = _signing_input(message.queue, message.body, _properties(message), headers)
         return replace(message, headers={**headers, SIGNATURE: hmac.digest(keys[name], body, "sha256").hex()})
 
-    def trouble(self, message: Inbound) -> str | None:
+    def signature_error(self, message: Inbound) -> str | None:
         """Verify the signature. Return the reason for a failure, or None if it is valid."""
         name, signature = message.headers.get(KEY), message.headers.get(SIGNATURE)
         if not isinstance(name, str) or not isinstance(signature, str):
@@ -67,10 +67,10 @@ class Keyring:
             return f"invalid signature for the key {ascii(name)[:40]}"
         return None
 
-    def doubt(self, dead_letter: Inbound) -> str | None:
+    def dead_letter_signature_error(self, dead_letter: Inbound) -> str | None:
         """Return a dead letter's signature error, if any. One moved by the broker is signed for its original queue."""
         original_queue = dead_letter.headers.get("x-first-death-queue")
-        return self.trouble(
+        return self.signature_error(
             replace(dead_letter, queue=original_queue) if isinstance(original_queue, str) else dead_letter
         )
 
@@ -118,8 +118,10 @@ def _parse_key(line: str, location: str) -> tuple[str, bytes]:
         raise Misconfigured(
             f"{location}: expected `name secret`, with a name of up to 32 letters, digits, `.`, `_` or `-`"
         )
-    if len(match[2]) < SHORTEST_SECRET:
-        raise Misconfigured(f"{location}: a secret needs at least {SHORTEST_SECRET} characters (openssl rand -hex 32)")
+    if len(match[2]) < MIN_SECRET_LENGTH:
+        raise Misconfigured(
+            f"{location}: a secret needs at least {MIN_SECRET_LENGTH} characters (openssl rand -hex 32)"
+        )
     return match[1], match[2].encode()
 
 

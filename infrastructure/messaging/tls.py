@@ -10,7 +10,7 @@ from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.messaging.untyped import Untyped
 
 
-class Untrusted(ConnectionError):
+class TlsHandshakeError(ConnectionError):
     """The TLS handshake with the broker failed. No credentials or messages were sent."""
 
 
@@ -25,18 +25,18 @@ def tls_options(settings: BrokerSettings, url: str) -> dict[str, Untyped]:
     }
 
 
-def place_of(url: str) -> str:
+def host_and_port(url: str) -> str:
     """Return the host and port of a URL, without credentials."""
     return urlsplit(url).netloc.rpartition("@")[2]
 
 
-def said_clearly(error: ssl.SSLError, url: str) -> Untrusted:
+def explain_tls_error(error: ssl.SSLError, url: str) -> TlsHandshakeError:
     """Convert an SSL error into one that tells the operator what to check."""
-    address = place_of(url)
+    address = host_and_port(url)
     if isinstance(error, ssl.SSLCertVerificationError):
-        return Untrusted(
+        return TlsHandshakeError(
             f"cannot verify the broker certificate of {address}: {error.verify_message}. Check the host and broker_ca"
         )
-    return Untrusted(
+    return TlsHandshakeError(
         f"{address}: TLS handshake failed ({error.reason}): check the TLS port and whether broker_cert is required"
     )

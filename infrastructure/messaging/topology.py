@@ -16,7 +16,7 @@ import secrets
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from orderwright.application.ports.messaging import REPLIES
+from orderwright.application.ports.messaging import REPLY_QUEUE_PREFIX
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 
 Arguments = dict[str, object]
@@ -29,7 +29,7 @@ USER = "orderwright-{role}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Rights:
+class Permissions:
     """RabbitMQ permissions: regular expressions for the resources that a user may configure, write and read."""
 
     configure: str = NOTHING
@@ -39,21 +39,21 @@ class Rights:
 
 def queue_arguments(settings: BrokerSettings, queue: str) -> Arguments:
     """Return the arguments for declaring a queue."""
-    if queue.startswith(REPLIES):  # a client that ignores its replies must not block replies to others
+    if queue.startswith(REPLY_QUEUE_PREFIX):  # a client that ignores its replies must not block replies to others
         limits: Arguments = {"x-overflow": "drop-head", "x-expires": round(settings.replies_expire_s * 1_000)}
     else:
         limits = {f"x-{name}": value for name, value in _policy(settings, dead=queue == settings.dead_queue).items()}
-    return kind_of_queue(settings) | limits | {"x-max-length": settings.max_length}
+    return queue_type_arguments(settings) | limits | {"x-max-length": settings.max_length}
 
 
-def kind_of_queue(settings: BrokerSettings) -> Arguments:
+def queue_type_arguments(settings: BrokerSettings) -> Arguments:
     """Return the arguments that cannot be set by a policy."""
     return {"x-queue-type": "quorum", GROUP_SIZE: settings.group_size}
 
 
-def declared_well(settings: BrokerSettings, queue: str) -> Sequence[Arguments]:
+def valid_argument_sets(settings: BrokerSettings, queue: str) -> Sequence[Arguments]:
     """Return the valid argument sets: the full one, and the minimal one used by definitions with policies."""
-    return queue_arguments(settings, queue), kind_of_queue(settings)
+    return queue_arguments(settings, queue), queue_type_arguments(settings)
 
 
 def with_group_size(arguments: Arguments, size: int | None) -> Arguments:
@@ -62,17 +62,17 @@ def with_group_size(arguments: Arguments, size: int | None) -> Arguments:
     return others if size is None else others | {GROUP_SIZE: size}
 
 
-def rights(settings: BrokerSettings, work: Sequence[str], intake: str) -> Mapping[str, Rights]:
+def role_permissions(settings: BrokerSettings, work: Sequence[str], intake: str) -> Mapping[str, Permissions]:
     """Return the permissions of each role. `work` lists the step queues."""
     all_queues = [*work, intake, settings.dead_queue]
     return {
-        "setup": Rights(configure="^ow_", write=SEND, read="^ow_"),
-        "worker": Rights(write=SEND, read=_one_of(work)),
-        "relay": Rights(write=SEND),
-        "intake": Rights(write=SEND, read=_one_of([intake])),
-        "keeper": Rights(read=_one_of([settings.dead_queue])),
-        "producer": Rights(configure=f"^{REPLIES}", write=SEND, read=f"^{REPLIES}"),
-        "doctor": Rights(read=_one_of(all_queues)),
+        "setup": Permissions(configure="^ow_", write=SEND, read="^ow_"),
+        "worker": Permissions(write=SEND, read=_one_of(work)),
+        "relay": Permissions(write=SEND),
+        "intake": Permissions(write=SEND, read=_one_of([intake])),
+        "keeper": Permissions(read=_one_of([settings.dead_queue])),
+        "producer": Permissions(configure=f"^{REPLY_QUEUE_PREFIX}", write=SEND, read=f"^{REPLY_QUEUE_PREFIX}"),
+        "doctor": Permissions(read=_one_of(all_queues)),
     }
 
 
@@ -80,13 +80,21 @@ def definitions(
     settings: BrokerSettings, work: Sequence[str], intake: str, *, vhost: str, passwords: Mapping[str, str]
 ) -> Definitions:
     """Build input for `rabbitmqctl import_definitions`. Only roles in `passwords` get a user and permissions."""
-    granted = [(role, permissions) for role, permissions in rights(settings, work, intake).items() if role in passwords]
+    granted = [
+        (role, permissions)
+        for role, permissions in role_permissions(settings, work, intake).items()
+        if role in passwords
+    ]
     all_queues, dead = [*work, intake], settings.dead_queue
     return {
         "vhosts": [{"name": vhost}],
         "users": [_user(role, passwords[role]) for role, _ in granted],
         "permissions": [
-            {"user": USER.format(role=role), "vhost": vhost, **{n: getattr(permissions, n) for n in Rights.__slots__}}
+            {
+                "user": USER.format(role=role),
+                "vhost": vhost,
+                **{n: getattr(permissions, n) for n in Permissions.__slots__},
+            }
             for role, permissions in granted
         ],
         "policies": [
@@ -94,7 +102,13 @@ def definitions(
             _as_policy(settings, vhost, "orderwright-dead", [dead], dead=True),
         ],
         "queues": [
-            {"name": queue, "vhost": vhost, "durable": True, "auto_delete": False, "arguments": kind_of_queue(settings)}
+            {
+                "name": queue,
+                "vhost": vhost,
+                "durable": True,
+                "auto_delete": False,
+                "arguments": queue_type_arguments(settings),
+            }
             for queue in [*all_queues, dead]
         ],
     }

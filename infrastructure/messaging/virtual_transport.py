@@ -9,7 +9,7 @@ from orderwright.infrastructure.messaging.connection import BrokerConnection
 from orderwright.infrastructure.messaging.untyped import Untyped
 
 
-class PromptTransport(virtual.Transport):
+class NonBlockingTransport(virtual.Transport):
     """A transport that polls once. kombu would sleep uninterruptibly between polls; the consumer loop waits instead."""
 
     def drain_events(self, connection: Untyped, timeout: float | None = None, **_: Untyped) -> None:
@@ -19,7 +19,7 @@ class PromptTransport(virtual.Transport):
             raise socket.timeout from None  # noqa: UP041 - kombu's signal for "no messages"
 
 
-class PromptWire(BrokerConnection):
+class VirtualConnection(BrokerConnection):
     def drain(self) -> bool:
         try:
             self.transport.drain_events(self._raw, timeout=0)

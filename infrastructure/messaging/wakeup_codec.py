@@ -14,7 +14,9 @@ MAX_ORDERS = 1_000
 MAX_BYTES = 262_144
 DEFAULT_ORDERS = 200
 
-OrderId = Annotated[str, StringConstraints(pattern=r"^[A-Za-z0-9%][A-Za-z0-9%._-]*\z", max_length=keys.LONGEST_INSIDE)]
+OrderId = Annotated[
+    str, StringConstraints(pattern=r"^[A-Za-z0-9%][A-Za-z0-9%._-]*\z", max_length=keys.MAX_ENCODED_ID_LENGTH)
+]
 StepName = Annotated[str, StringConstraints(pattern=r"^[a-z][a-z_]{0,31}\z")]
 
 
@@ -49,7 +51,7 @@ def _first_error(invalid: ValidationError) -> str:
     return f"{location}: {error['type']}"
 
 
-def frames(step: str, orders: Iterable[str], *, size: int = DEFAULT_ORDERS) -> Iterator[WakeUpBatch]:
+def split_into_batches(step: str, orders: Iterable[str], *, size: int = DEFAULT_ORDERS) -> Iterator[WakeUpBatch]:
     """Split the orders of one step into batches of at most `size`."""
     rest = iter(orders)
     while chunk := tuple(islice(rest, size)):

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from orderwright.application.ports.messaging import Outbound, Publisher
-from orderwright.infrastructure.messaging.wakeup_codec import encode_wakeups, frames
+from orderwright.infrastructure.messaging.wakeup_codec import encode_wakeups, split_into_batches
 
 
 def queue_of(step: str) -> str:
@@ -17,7 +17,7 @@ class WakeUps:
     def __init__(self, publisher: Publisher) -> None:
         self._publisher = publisher
 
-    def announce(self, pairs: Iterable[tuple[str, str]]) -> None:
+    def send(self, pairs: Iterable[tuple[str, str]]) -> None:
         """Publish wake-ups for (step, order ID) pairs in one call, batched by step."""
         by_step: dict[str, dict[str, None]] = {}
         for step, order_id in pairs:
@@ -25,7 +25,7 @@ class WakeUps:
         messages = [
             Outbound(queue=queue_of(step), body=encode_wakeups(batch))
             for step, orders in by_step.items()
-            for batch in frames(step, orders)
+            for batch in split_into_batches(step, orders)
         ]
         if messages:
             self._publisher.publish(messages)

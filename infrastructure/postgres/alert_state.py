@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from orderwright.infrastructure.postgres.database import Connection, connect, transaction, translated
+from orderwright.infrastructure.postgres.database import Connection, connect, transaction, translate_errors
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("alerts")
@@ -17,12 +17,16 @@ class PostgresAlertState:
 
     def read(self) -> str | None:
         """Return the JSON document, or None if there is none. Raises `StoreUnavailable`."""
-        with translated(), connect(self._dsn, application=_APPLICATION_NAME) as connection:
+        with translate_errors(), connect(self._dsn, application=_APPLICATION_NAME) as connection:
             row = connection.execute(_SQL["read"]).fetchone()
         return None if row is None else str(row[0])
 
     def write(self, notes: str, guard: Callable[[Connection], None]) -> None:
         """Replace the document. Raises `StoreUnavailable`, or `LeaseLost` from `guard` after a takeover."""
-        with translated(), connect(self._dsn, application=_APPLICATION_NAME) as connection, transaction(connection):
+        with (
+            translate_errors(),
+            connect(self._dsn, application=_APPLICATION_NAME) as connection,
+            transaction(connection),
+        ):
             guard(connection)
             connection.execute(_SQL["write"], {"notes": notes})

@@ -18,14 +18,14 @@ import structlog
 from orderwright.application.support.backoff import Backoff
 from orderwright.application.support.waker import Waker
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.infrastructure.postgres.database import Connection, connect, is_pooled, translated, watched
-from orderwright.infrastructure.primary import is_passed_over
+from orderwright.infrastructure.postgres.database import Connection, connect, is_pooled, translate_errors, with_timeout
+from orderwright.infrastructure.postgres_failover import is_stale_primary
 
 log = structlog.get_logger()
 
-RING_EVERY_S = 0.5
+NOTIFY_INTERVAL_S = 0.5
 AWAKE_S = 1.5
-LOOK_S = 30.0  # how often to check for an unnoticed failover
+FAILOVER_CHECK_INTERVAL_S = 30.0  # how often to check for an unnoticed failover
 _CALL_TIMEOUT_S = 5.0
 
 
@@ -35,10 +35,10 @@ class AppendNotifier:
     def __init__(self) -> None:
         self._notified_at = float("-inf")
 
-    def ring(self, connection: Connection) -> None:
+    def notify(self, connection: Connection) -> None:
         """Notify listeners after a commit. Never raises, because the commit has already succeeded."""
         now = time.monotonic()
-        if now - self._notified_at < RING_EVERY_S:
+        if now - self._notified_at < NOTIFY_INTERVAL_S:
             return
         self._notified_at = now
         try:
@@ -63,7 +63,7 @@ class PostgresAppendListener:
         self._on_append = on_append
         self._thread.start()
 
-    def is_quiet(self) -> bool:
+    def can_sleep(self) -> bool:
         """Return True if the listener is connected and has received nothing for `AWAKE_S`."""
         return time.monotonic() - self._received_at > AWAKE_S
 
@@ -79,7 +79,7 @@ class PostgresAppendListener:
         backoff = Backoff()
         while not self._stopping.is_set():
             try:
-                with translated(), connect(self._dsn, application="orderwright bell") as connection:
+                with translate_errors(), connect(self._dsn, application="orderwright bell") as connection:
                     if is_pooled(connection):
                         return
                     self._receive(connection)
@@ -89,20 +89,20 @@ class PostgresAppendListener:
                 log.exception("cannot listen for append notifications")
             self._received_at = float("inf")
             self._on_append()
-            self._stopping.wait(backoff.next_pause())
+            self._stopping.wait(backoff.next_delay())
 
     def _receive(self, connection: Connection) -> None:
-        with watched(connection, _CALL_TIMEOUT_S):
+        with with_timeout(connection, _CALL_TIMEOUT_S):
             connection.execute("LISTEN orderwright_bell")
         self._received_at = time.monotonic()  # assume that a notification was missed before LISTEN
-        while not self._stopping.is_set() and not is_passed_over(connection):
-            if await_word(connection, self._waker, LOOK_S):
-                was_quiet, self._received_at = self.is_quiet(), time.monotonic()
+        while not self._stopping.is_set() and not is_stale_primary(connection):
+            if wait_for_notification(connection, self._waker, FAILOVER_CHECK_INTERVAL_S):
+                was_quiet, self._received_at = self.can_sleep(), time.monotonic()
                 if was_quiet:
                     self._on_append()
 
 
-def await_word(connection: Connection, waker: Waker, seconds: float) -> bool:
+def wait_for_notification(connection: Connection, waker: Waker, seconds: float) -> bool:
     """Wait for a notification, the waker or the timeout. Return True if a notification arrived."""
     if _has_notification(connection):
         return True
@@ -112,5 +112,5 @@ def await_word(connection: Connection, waker: Waker, seconds: float) -> bool:
 
 def _has_notification(connection: Connection) -> bool:
     """Check for notifications without blocking. psycopg's blocking wait would poll ten times a second."""
-    with watched(connection, _CALL_TIMEOUT_S):
+    with with_timeout(connection, _CALL_TIMEOUT_S):
         return bool(list(connection.notifies(timeout=0)))

@@ -53,7 +53,7 @@ class PostgresBreakers:
         breakers = [_breaker_from_row(row) for _, *row in rows if row[0] is not None]
         return rows[0][0], {breaker.dependency: breaker for breaker in breakers}
 
-    def change(self, after: Breaker, changes: Sequence[Changed], *, process: str) -> bool:
+    def compare_and_set(self, after: Breaker, changes: Sequence[Changed], *, process: str) -> bool:
         statement = _SQL["insert" if after.version == 0 else "update"]
         with self._database.connection() as connection, transaction(connection):
             if connection.execute(statement, _arguments(after)).rowcount == 0:
@@ -62,7 +62,7 @@ class PostgresBreakers:
                 connection.execute(_SQL["record"], _transition_arguments(after.dependency, changes, process))
         return True
 
-    def count(self, calls: Mapping[tuple[str, int], int], *, slot_s: float) -> None:
+    def add_call_counts(self, calls: Mapping[tuple[str, int], int], *, slot_s: float) -> None:
         names, slots = [name for name, _ in calls], [slot for _, slot in calls]
         arguments = {"dependencies": names, "slots": slots, "calls": list(calls.values())}
         with self._database.connection() as connection:
@@ -76,7 +76,7 @@ class PostgresBreakers:
             row = connection.execute(_SQL["normal_calls"], {"dependency": dependency, "slot_s": slot_s}).fetchone()
         return float(row[0]) / slot_s if row else 0.0
 
-    def waiting(self, steps: Sequence[Step], limit: int) -> int:
+    def count_waiting(self, steps: Sequence[Step], limit: int) -> int:
         with self._database.connection() as connection:
             row = connection.execute(_SQL["waiting"], {"steps": list(steps), "limit": limit}).fetchone()
         return int(row[0]) if row else 0

@@ -27,6 +27,6 @@ class PostgresCallRates:
                 row = connection.execute(_SQL["take"], arguments).fetchone()
         return int(row[0]) if row else 0
 
-    def give_back(self, dependency: str, count: int, rate: float) -> None:
+    def return_unused(self, dependency: str, count: int, rate: float) -> None:
         with self._database.connection() as connection:
             connection.execute(_SQL["return_unused"], {"dependency": dependency, "seconds": count / rate})

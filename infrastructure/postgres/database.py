@@ -28,8 +28,8 @@ from psycopg_pool import ConnectionPool, PoolTimeout
 from orderwright.application.support.deadline import watchdog
 from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import Misconfigured, OrderwrightError, Poison, StoreUnavailable
-from orderwright.infrastructure import primary
-from orderwright.infrastructure.tls_warning import warn_of_database
+from orderwright.infrastructure import postgres_failover
+from orderwright.infrastructure.tls_warning import warn_if_database_unverified
 
 log = structlog.get_logger()
 
@@ -67,7 +67,7 @@ _RELEASE_CONSTRAINT = "of_this_release"  # see migrations/functions/end_older_pr
 _CONFLICT_ERRORS = (pg.DeadlockDetected, pg.SerializationFailure, pg.LockNotAvailable, pg.UniqueViolation)
 
 
-def readable(dsn: str, setting: str = "database_url") -> str:
+def validate_dsn(dsn: str, setting: str = "database_url") -> str:
     """Validate and return a DSN, logging a warning if it is insecure.
 
     Raises `Misconfigured` if libpq cannot parse it. The error never includes the password.
@@ -78,28 +78,30 @@ def readable(dsn: str, setting: str = "database_url") -> str:
         raise Misconfigured(
             f"{setting} cannot be read: write postgresql://user:password@host/database, or key=value pairs"
         ) from None
-    warn_of_database(dsn, setting)
+    warn_if_database_unverified(dsn, setting)
     return dsn
 
 
 def conninfo(dsn: str, *, application: str = "orderwright", writable: bool = True) -> str:
     """Add default socket timeouts to a DSN. With `writable`, also require a server that accepts writes."""
-    return primary.address(dsn, {**_SOCKET_OPTIONS, "application_name": application}, writable=writable)
+    return postgres_failover.build_dsn(dsn, {**_SOCKET_OPTIONS, "application_name": application}, writable=writable)
 
 
 def connect(dsn: str, *, application: str, writable: bool = True, **session: str) -> Connection:
     """Open a dedicated autocommit connection. `session` overrides server settings. Raises `StoreUnavailable`."""
-    with translated():
-        connection = primary.Primary.connect(conninfo(dsn, application=application, writable=writable), autocommit=True)
+    with translate_errors():
+        connection = postgres_failover.Primary.connect(
+            conninfo(dsn, application=application, writable=writable), autocommit=True
+        )
         try:
-            prepare(connection, session, greeted_as=dsn if writable else None)
+            configure_session(connection, session, greeted_as=dsn if writable else None)
         except BaseException:
             connection.close()
             raise
     return connection
 
 
-def prepare(connection: Connection, session: Mapping[str, str], *, greeted_as: str | None = None) -> None:
+def configure_session(connection: Connection, session: Mapping[str, str], *, greeted_as: str | None = None) -> None:
     """Apply the session settings that the DSN does not set itself, unless the connection goes through a pooler.
 
     If a DSN is passed, also verify that the server is still its primary, and raise an error if it is stale.
@@ -107,13 +109,13 @@ def prepare(connection: Connection, session: Mapping[str, str], *, greeted_as: s
     dsn_options = str(connection.info.get_parameters().get("options", "")).replace("-", "_")
     settings = {name: value for name, value in {**_SESSION, **session}.items() if f"{name}=" not in dsn_options}
     arguments = [list(settings), list(settings.values()), connection.info.backend_pid]
-    with watched(connection, _CHECK_DEADLINE_S):
+    with with_timeout(connection, _CHECK_DEADLINE_S):
         if connection.execute(_CONFIGURE_SESSION, arguments).fetchone() == (0,):
             connection.prepare_threshold = None
             connection.execute(_CONFIGURE_POOLED)
             _warn_pooled_once()
         if greeted_as is not None:
-            primary.greet(connection, greeted_as)
+            postgres_failover.register_connection(connection, greeted_as)
 
 
 def is_pooled(connection: Connection) -> bool:
@@ -139,12 +141,12 @@ def same_database(first: str, second: str) -> bool | None:
     if None in identities:
         return None
     if identities[0] == identities[1]:
-        primary.unite(first, second)
+        postgres_failover.link_dsns(first, second)
     return identities[0] == identities[1]
 
 
 def _identity(dsn: str) -> tuple[Any, ...] | None:
-    with translated(), connect(dsn, application="orderwright start") as connection:
+    with translate_errors(), connect(dsn, application="orderwright start") as connection:
         try:
             return connection.execute(_IDENTITY).fetchone()
         except pg.InsufficientPrivilege:
@@ -156,7 +158,7 @@ def _warn_pooled_once() -> None:
     log.warning("the database is behind a connection pooler: leases end by expiry only, wake-ups are polled for")
 
 
-class Collision(StoreUnavailable):
+class TransactionConflict(StoreUnavailable):
     """The transaction was rolled back because it conflicted with another. It can be retried immediately."""
 
 
@@ -168,13 +170,13 @@ class Database:
         self._pid = os.getpid()
         self._pool = ConnectionPool(
             partial(conninfo, dsn, application=application, writable=writable),
-            connection_class=primary.Primary,
+            connection_class=postgres_failover.Primary,
             min_size=1,
             max_size=size,
             timeout=5.0,
             reconnect_timeout=0.0,
             kwargs={"autocommit": True},
-            configure=partial(prepare, session={}, greeted_as=dsn if writable else None),
+            configure=partial(configure_session, session={}, greeted_as=dsn if writable else None),
             check=_check,
             open=True,
         )
@@ -184,7 +186,7 @@ class Database:
         """Borrow a connection, with a timeout and error translation."""
         if os.getpid() != self._pid:
             raise RuntimeError("database connections cannot be used after a fork")
-        with translated(), self._pool.connection() as connection, watched(connection, _USE_DEADLINE_S):
+        with translate_errors(), self._pool.connection() as connection, with_timeout(connection, _USE_DEADLINE_S):
             reach("holding_connection")
             with _close_if_read_only(connection):
                 yield connection
@@ -196,21 +198,21 @@ class Database:
 
 
 @contextmanager
-def watched(connection: Connection, seconds: float) -> Iterator[None]:
+def with_timeout(connection: Connection, seconds: float) -> Iterator[None]:
     """Abort the connection if the block takes longer than `seconds`."""
     with watchdog.limit(connection.fileno(), seconds):
         yield
 
 
 @contextmanager
-def translated() -> Iterator[None]:
+def translate_errors() -> Iterator[None]:
     """Translate psycopg errors into Orderwright errors."""
     try:
         yield
     except OrderwrightError:
         raise
     except _CONFLICT_ERRORS as error:
-        raise Collision(f"conflict with a concurrent transaction ({type(error).__name__})") from error
+        raise TransactionConflict(f"conflict with a concurrent transaction ({type(error).__name__})") from error
     except (pg.DataError, pg.IntegrityError, pg.ProgramLimitExceeded) as error:
         if error.diag.constraint_name == _RELEASE_CONSTRAINT:
             raise Misconfigured("The database now belongs to a newer release: upgrade Orderwright.") from None
@@ -231,10 +233,10 @@ def _close_if_read_only(connection: Connection) -> Iterator[None]:
 
 
 def _check(connection: Connection) -> None:
-    primary.refuse_passed_over(connection)  # also closes it, or the pool would reuse it
+    postgres_failover.reject_stale_primary(connection)  # also closes it, or the pool would reuse it
     used_at = connection.__dict__.get("used_at", 0.0)
     if time.monotonic() - used_at > _IDLE_CHECK_S or _has_unread_data(connection):
-        with watched(connection, _CHECK_DEADLINE_S):
+        with with_timeout(connection, _CHECK_DEADLINE_S):
             ConnectionPool.check_connection(connection)
 
 

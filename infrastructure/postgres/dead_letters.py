@@ -19,22 +19,22 @@ from psycopg.types.json import Jsonb
 
 from orderwright.application.ports.dead_letters import (
     BODY_LIMIT,
+    DeadLetterGroup,
     DeadLetterRecord,
     DeadLetterState,
     Filter,
-    Group,
-    Message,
-    Note,
-    Term,
+    FilterTerm,
+    RejectedMessage,
+    Resolution,
 )
 from orderwright.application.ports.encryption import SEALED
-from orderwright.application.ports.store import AppendRequest, AppendResult, Holder, RecordedEvent
+from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner, RecordedEvent
 from orderwright.domain.personal import CustomerIdentity, Sealed
 from orderwright.domain.process.runs import RunKey, Step
 from orderwright.infrastructure.encryption.key_store import ERASED, EnvelopeKeyStore
 from orderwright.infrastructure.encryption.person_key import PersonKey
 from orderwright.infrastructure.postgres.database import Connection
-from orderwright.infrastructure.postgres.person_keys import NotAllowed
+from orderwright.infrastructure.postgres.person_keys import KeyAccessDenied
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.store import PostgresStore, PostgresTransaction
 
@@ -69,11 +69,11 @@ class PlainNote(NamedTuple):
 class PostgresDeadLetters:
     """Implements `DeadLetterStore`. Without a key store nothing is encrypted, which is suitable only for test data."""
 
-    def __init__(self, store: PostgresStore, safe: EnvelopeKeyStore | None = None) -> None:
+    def __init__(self, store: PostgresStore, key_store: EnvelopeKeyStore | None = None) -> None:
         self._store = store
-        self._key_store = safe
+        self._key_store = key_store
 
-    def keep(self, message: Message) -> int:
+    def add(self, message: RejectedMessage) -> int:
         origin = message.origin[:100]
         key = _message_key(self._key_store, origin, message.message_id, message.sha256)
         arguments = {
@@ -100,7 +100,7 @@ class PostgresDeadLetters:
             rows = connection.execute(statement, [*arguments, after, limit]).fetchall()
         try:
             return _to_records(self._key_store, rows)
-        except NotAllowed:  # a role without access to the keys gets the list without operator notes
+        except KeyAccessDenied:  # a role without access to the keys gets the list without operator notes
             return [_to_record(row, None) for row in rows]
 
     def count(self, criteria: Filter) -> int:
@@ -109,7 +109,7 @@ class PostgresDeadLetters:
             row = connection.execute(SQL("SELECT count(*) FROM dead_letters d {}").format(where), arguments).fetchone()
         return int(row[0]) if row else 0
 
-    def groups(self, criteria: Filter, *, limit: int = 100) -> Sequence[Group]:
+    def groups(self, criteria: Filter, *, limit: int = 100) -> Sequence[DeadLetterGroup]:
         where, arguments = _where(criteria)
         tail = SQL("GROUP BY d.cause_hash ORDER BY count(*) DESC, d.cause_hash LIMIT %s")
         largest = SQL("({}) AS g").format(SQL(" ").join([_fragment("groups"), where, tail]))
@@ -128,7 +128,7 @@ class PostgresDeadLetters:
         with self._store.transaction() as transaction:
             transaction.connection.execute(_SQL["erase"], {"ids": list(ids)})
 
-    def seal_messages(self, limit: int) -> int:
+    def encrypt_messages(self, limit: int) -> int:
         """Encrypt up to `limit` plain-text messages from earlier releases. Return the number encrypted."""
         with self._connection() as connection:
             ids = [row[0] for row in connection.execute(_SQL["plain_messages"], {"limit": limit})]
@@ -147,7 +147,7 @@ class PostgresDeadLetters:
             rows = connection.execute(_SQL["plain_notes"], {"after": after, "limit": limit}).fetchall()
         return [PlainNote(*row) for row in rows]
 
-    def seal_notes(self, notes: Mapping[int, Sealed]) -> None:
+    def store_encrypted_notes(self, notes: Mapping[int, Sealed]) -> None:
         """Replace notes with their encrypted versions, keyed by dead-letter ID."""
         arguments = {
             "ids": list(notes),
@@ -163,9 +163,9 @@ class PostgresDeadLetters:
             return [row[0] for row in connection.execute(_SQL["unknown_orders"], {"orders": list(order_ids)})]
 
     @contextmanager
-    def deciding(self) -> Iterator["PostgresDecision"]:
+    def transaction(self) -> Iterator["PostgresDeadLetterTransaction"]:
         with self._store.transaction() as transaction:
-            yield PostgresDecision(transaction, self._key_store)
+            yield PostgresDeadLetterTransaction(transaction, self._key_store)
 
     @contextmanager
     def _connection(self) -> Iterator[Connection]:
@@ -173,7 +173,7 @@ class PostgresDeadLetters:
             yield transaction.connection
 
 
-class PostgresDecision:
+class PostgresDeadLetterTransaction:
     """Implements `DeadLetterTransaction`."""
 
     def __init__(self, transaction: PostgresTransaction, key_store: EnvelopeKeyStore | None) -> None:
@@ -187,14 +187,14 @@ class PostgresDecision:
     def read(self, streams: Mapping[str, int]) -> Sequence[RecordedEvent]:
         return self._transaction.read(streams)
 
-    def append(self, requests: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
+    def append(self, requests: Sequence[AppendRequest], *, holder: LeaseOwner | None = None) -> Sequence[AppendResult]:
         return self._transaction.append(requests, holder=holder)
 
-    def take(self, ids: Sequence[int]) -> Mapping[int, DeadLetterRecord]:
+    def get_for_update(self, ids: Sequence[int]) -> Mapping[int, DeadLetterRecord]:
         rows = self._connection.execute(_SQL["get_for_update"], {"ids": list(ids)}).fetchall()
         return {letter.id: letter for letter in _to_records(self._key_store, rows)}
 
-    def note(self, notes: Sequence[Note]) -> None:
+    def resolve(self, notes: Sequence[Resolution]) -> None:
         arguments = {
             "ids": [note.letter_id for note in notes],
             "states": [note.state.value for note in notes],
@@ -203,7 +203,7 @@ class PostgresDecision:
         }
         self._connection.execute(_SQL["resolve"], arguments)
 
-    def copy(self, original: DeadLetterRecord, body: bytes, sha256: str, note: Note) -> int:
+    def copy(self, original: DeadLetterRecord, body: bytes, sha256: str, note: Resolution) -> int:
         message_id = f"letter-{original.id}-{sha256[:8]}"
         key = _message_key(self._key_store, original.origin, message_id, sha256)
         [owner], [reason] = _note_columns([note]).values()
@@ -219,18 +219,22 @@ class PostgresDecision:
 
 def _message_key(key_store: EnvelopeKeyStore | None, origin: str, message_id: str, sha256: str) -> PersonKey | None:
     """Return the message's encryption key. A redelivered message gets the same key."""
-    return key_store.keys_of([CustomerIdentity(message=f"{origin} {message_id} {sha256}")])[0] if key_store else None
+    return (
+        key_store.get_or_create_keys([CustomerIdentity(message=f"{origin} {message_id} {sha256}")])[0]
+        if key_store
+        else None
+    )
 
 
 def _encrypt_message(key: PersonKey | None, body: bytes, headers: Mapping[str, object]) -> dict[str, Any]:
     """Return the column values for a body and headers, encrypted if there is a key."""
     if key is None:
         return {"owner": None, "body": body, "headers": Jsonb(headers)}
-    header_data = b64encode(key.close(orjson.dumps(headers))).decode()
-    return {"owner": key.owner, "body": key.close(body), "headers": Jsonb(header_data)}
+    header_data = b64encode(key.encrypt_bytes(orjson.dumps(headers))).decode()
+    return {"owner": key.owner, "body": key.encrypt_bytes(body), "headers": Jsonb(header_data)}
 
 
-def _note_columns(notes: Sequence[Note]) -> dict[str, list[Any]]:
+def _note_columns(notes: Sequence[Resolution]) -> dict[str, list[Any]]:
     """Return the key owners and texts of operator notes as column arrays."""
     pairs = [
         (note.reason.owner, note.reason.text) if isinstance(note.reason, Sealed) else (None, note.reason)
@@ -257,7 +261,7 @@ def _where(criteria: Filter) -> tuple[Composed, list[Any]]:
     return SQL(" AND ").join(conditions), arguments
 
 
-def _condition(term: Term) -> Any:  # noqa: ANN401 - SQL or Composed
+def _condition(term: FilterTerm) -> Any:  # noqa: ANN401 - SQL or Composed
     if term.field in _TIME_CONDITIONS:
         return _TIME_CONDITIONS[term.field]
     template = "coalesce({} = ANY (%s), false)"
@@ -316,8 +320,8 @@ def _decrypt_message(
     key = keys.get(owner) if keys else None
     if key is None:
         return {}, None
-    header_data = orjson.loads(key.disclose(b64decode(headers))) if headers else {}
-    return header_data, None if body is None else key.disclose(body)
+    header_data = orjson.loads(key.decrypt_bytes(b64decode(headers))) if headers else {}
+    return header_data, None if body is None else key.decrypt_bytes(body)
 
 
 def _decrypt_note(reason: str | None, owner: str | None, keys: Keys | None) -> str | None:
@@ -326,9 +330,9 @@ def _decrypt_note(reason: str | None, owner: str | None, keys: Keys | None) -> s
     if keys is None:
         return SEALED
     key = keys.get(owner)
-    return ERASED if key is None else key.open(Sealed(owner=owner, text=reason)).decode()
+    return ERASED if key is None else key.decrypt(Sealed(owner=owner, text=reason)).decode()
 
 
-def _group(row: Sequence[Any]) -> Group:
+def _group(row: Sequence[Any]) -> DeadLetterGroup:
     names = ("group", "place", "cause", "example", "letters", "first_died_at", "died_at")
-    return Group(**dict(zip(names, row, strict=True)))
+    return DeadLetterGroup(**dict(zip(names, row, strict=True)))

@@ -3,22 +3,28 @@
 from collections.abc import Iterable
 from typing import Any
 
-from orderwright.application.ports.diagnosis import HeldMoney, Server, Strain, Unplanned, Work
+from orderwright.application.ports.diagnosis import (
+    JobCounts,
+    OpenAuthorization,
+    PlanningBacklog,
+    ServerInfo,
+    ServerLoad,
+)
 from orderwright.application.projections.order_stages import STAGES
 from orderwright.domain.process.runs import RunKey, Step
-from orderwright.infrastructure.postgres.database import Connection, connect, is_pooled, translated, watched
+from orderwright.infrastructure.postgres.database import Connection, connect, is_pooled, translate_errors, with_timeout
 from orderwright.infrastructure.postgres.migration_files import newest_migration
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("diagnosis")
-OPEN = [stage for stage in STAGES if stage not in {"closed", "cancelled"}]
+OPEN_STAGES = [stage for stage in STAGES if stage not in {"closed", "cancelled"}]
 DEADLINE_S = 60.0
 
 
-def server_of(connection: Connection) -> Server:
+def read_server_info(connection: Connection) -> ServerInfo:
     """Return the server version and durability settings of this session; they can differ per database and role."""
     [row] = connection.execute(_SQL["server"]).fetchall()
-    return Server(*row)
+    return ServerInfo(*row)
 
 
 class Diagnosis:
@@ -27,22 +33,22 @@ class Diagnosis:
     def __init__(self, dsn: str) -> None:
         self._dsn = dsn
 
-    def server(self) -> Server:
+    def server(self) -> ServerInfo:
         """Return the server version and durability settings."""
-        return Server(*self._fetch_one("server"))
+        return ServerInfo(*self._fetch_one("server"))
 
     def is_pooled(self) -> bool:
         """Return whether the database is behind a connection pooler."""
-        with translated(), connect(self._dsn, application="orderwright doctor") as connection:
+        with translate_errors(), connect(self._dsn, application="orderwright doctor") as connection:
             return is_pooled(connection)
 
-    def work(self, *, resting: Iterable[Step] = ()) -> Work:
+    def job_counts(self, *, resting: Iterable[Step] = ()) -> JobCounts:
         """Return job queue counts. Runs of the given paused steps are counted but do not affect `oldest_due_s`."""
-        return Work(*self._fetch_one("job_counts", {"resting": list(resting)}))
+        return JobCounts(*self._fetch_one("job_counts", {"resting": list(resting)}))
 
-    def unplanned(self) -> Unplanned:
+    def unplanned(self) -> PlanningBacklog:
         """Return the backlog and progress of fulfillment planning."""
-        return Unplanned(*self._fetch_one("unplanned"))
+        return PlanningBacklog(*self._fetch_one("unplanned"))
 
     def blocker(self) -> tuple[int, str] | None:
         """Return the PID and application name of a session that blocks others."""
@@ -81,9 +87,9 @@ class Diagnosis:
         """Return whether orders or dead letters from an earlier release contain unencrypted personal data."""
         return bool(self._fetch_one("has_plain_text")[0])
 
-    def strain(self) -> Strain:
+    def server_load(self) -> ServerLoad:
         """Return server load figures."""
-        return Strain(*self._fetch_one("server_load"))
+        return ServerLoad(*self._fetch_one("server_load"))
 
     def pgmq(self) -> str:
         """Return the PGMQ version recorded by the migrations."""
@@ -102,33 +108,35 @@ class Diagnosis:
         results = self._rows("missing", arguments)
         return [RunKey(order_id, Step(step), part, ordinal) for order_id, step, part, ordinal in results]
 
-    def unaccounted(self, limit: int) -> list[str]:
+    def orders_without_jobs(self, limit: int) -> list[str]:
         """Return open orders with no run, hold or open dead letter. Recheck them, since orders advance concurrently."""
-        return [order_id for (order_id,) in self._rows("orders_without_jobs", {"stages": OPEN, "limit": limit})]
+        return [order_id for (order_id,) in self._rows("orders_without_jobs", {"stages": OPEN_STAGES, "limit": limit})]
 
     def unpaid(self, limit: int) -> list[str]:
         """Return orders with a shipped parcel whose payment could not be captured, oldest first."""
-        return [order_id for (order_id,) in self._rows("unpaid", {"stages": OPEN, "limit": limit})]
+        return [order_id for (order_id,) in self._rows("unpaid", {"stages": OPEN_STAGES, "limit": limit})]
 
-    def silent_parcels(self, limit: int, silence_s: float) -> list[tuple[str, int, str]]:
+    def stalled_parcels(self, limit: int, silence_s: float) -> list[tuple[str, int, str]]:
         """Return (order ID, parcel number, tracking number) for parcels in transit with no update for `silence_s`."""
-        results = self._rows("stalled_parcels", {"stages": OPEN, "limit": limit, "silence_s": silence_s})
+        results = self._rows("stalled_parcels", {"stages": OPEN_STAGES, "limit": limit, "silence_s": silence_s})
         return [(order_id, number, tracking or "") for order_id, number, tracking in results]
 
     def late_picks(self, limit: int) -> list[tuple[str, int, str]]:
         """Return (order ID, parcel number, due time) for parcels that are overdue at a warehouse."""
-        return self._rows("late_picks", {"stages": OPEN, "limit": limit})
+        return self._rows("late_picks", {"stages": OPEN_STAGES, "limit": limit})
 
-    def sent_anyway(self, limit: int, *, newest: int) -> list[tuple[str, int, str]]:
+    def shipped_after_cancellation(self, limit: int, *, newest: int) -> list[tuple[str, int, str]]:
         """Return (order ID, parcel number, tracking number) for unresolved parcels shipped despite a cancelled pick."""
         results = self._rows("shipped_after_cancellation", {"stages": list(STAGES), "newest": newest, "limit": limit})
         return [(order_id, number, tracking or "") for order_id, number, tracking in results]
 
-    def held_money(self, limit: int, *, newest: int | None = None) -> list[HeldMoney]:
+    def open_authorizations(self, limit: int, *, newest: int | None = None) -> list[OpenAuthorization]:
         """Return closed orders with an active authorization, optionally searching only the `newest` orders."""
-        return [HeldMoney(*row) for row in self._rows("open_authorizations", {"limit": limit, "newest": newest})]
+        return [
+            OpenAuthorization(*row) for row in self._rows("open_authorizations", {"limit": limit, "newest": newest})
+        ]
 
-    def unbound(self) -> dict[str, list[str]]:
+    def overprivileged_roles(self) -> dict[str, list[str]]:
         """Return the connected Orderwright roles that have privileges to modify events, with their applications."""
         return dict(self._rows("overprivileged_roles", {}))
 
@@ -137,8 +145,8 @@ class Diagnosis:
 
     def _rows(self, name: str, arguments: dict[str, Any]) -> list[tuple[Any, ...]]:
         with (
-            translated(),
+            translate_errors(),
             connect(self._dsn, application="orderwright doctor", statement_timeout="50s") as connection,
-            watched(connection, DEADLINE_S),
+            with_timeout(connection, DEADLINE_S),
         ):
             return connection.execute(_SQL[name], arguments).fetchall()

@@ -8,7 +8,7 @@ from itertools import repeat
 from operator import itemgetter
 from typing import Any
 
-from orderwright.application.ports.store import AppendRequest, AppendResult, Holder, RecordedEvent, repeats_among
+from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner, RecordedEvent, find_duplicates
 from orderwright.infrastructure.postgres.arrays import Integers, Texts
 from orderwright.infrastructure.serialization import codec
 
@@ -34,13 +34,13 @@ class AppendCall:
     Requests with contradictory expected versions are marked as conflicts.
     """
 
-    def __init__(self, requests: Sequence[AppendRequest], holder: Holder | None) -> None:
+    def __init__(self, requests: Sequence[AppendRequest], holder: LeaseOwner | None) -> None:
         self._tables: dict[str, list[tuple[Any, ...]]] = {name: [] for name in _COLUMNS}
         self._versions: dict[str, int] = {}
         self._locks: set[str] = set()
         self._holder = holder
         self._rejected: dict[int, AppendResult] = {}
-        self._duplicates = repeats_among(requests)
+        self._duplicates = find_duplicates(requests)
         groups = _dependency_groups(requests, self._duplicates)
         for index, request in enumerate(requests):
             if request.carried and holder is None:
@@ -53,7 +53,7 @@ class AppendCall:
             key=itemgetter(1)
         )  # a fixed order prevents deadlocks, because this call does not lock these orders
 
-    def verdicts(self, rejected: Mapping[int, AppendResult]) -> list[AppendResult]:
+    def results(self, rejected: Mapping[int, AppendResult]) -> list[AppendResult]:
         """Return one result per request, given the database's rejections.
 
         A duplicate is rejected if its original is.
@@ -169,7 +169,7 @@ def _dependency_groups(requests: Sequence[AppendRequest], excluded: Container[in
     return [root(index) for index in range(len(requests))]
 
 
-def recorded(rows: Iterable[tuple[Any, ...]]) -> list[RecordedEvent]:
+def decode_rows(rows: Iterable[tuple[Any, ...]]) -> list[RecordedEvent]:
     """Decode rows of (position, stream, version, type, schema, data, meta, recorded_at)."""
     decode, decode_meta = codec.decode, codec.decode_meta
     return [

@@ -10,7 +10,7 @@ from datetime import timedelta
 from typing import Any
 
 from orderwright.application.ports.leases import Grant, LeaseLost
-from orderwright.infrastructure.postgres.database import Connection, connect, translated
+from orderwright.infrastructure.postgres.database import Connection, connect, translate_errors
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("fences")
@@ -28,21 +28,21 @@ class Fences:
         Return False if the fence is already at or above `epoch`, and None if it is locked.
         """
         arguments = {"name": name, "epoch": epoch}
-        with translated(), connect(self._dsn, application="orderwright fences") as connection:
+        with translate_errors(), connect(self._dsn, application="orderwright fences") as connection:
             connection.execute(_SQL["begin"], arguments)
             accepted: bool | None = connection.execute(_SQL["raise"], arguments).fetchall()[0][0]
         return accepted
 
-    def greatest(self) -> int:
+    def token_upper_bound(self) -> int:
         """Return an upper bound on all fencing tokens ever issued. This consumes a token."""
         return int(self._value("greatest", {}))
 
-    def highest(self) -> int:
+    def highest_external_token(self) -> int:
         """Return the highest token issued by an external lease store, or 0. Read-only."""
         return int(self._value("highest", {}))
 
     def _value(self, name: str, arguments: dict[str, Any]) -> Any:  # noqa: ANN401 - depends on the column
-        with translated(), connect(self._dsn, application="orderwright fences") as connection:
+        with translate_errors(), connect(self._dsn, application="orderwright fences") as connection:
             [(value,)] = connection.execute(_SQL[name], arguments).fetchall()
         return value
 

@@ -19,7 +19,7 @@ import psycopg
 from psycopg import sql
 
 from orderwright.domain.errors import Misconfigured
-from orderwright.infrastructure.postgres.database import Connection, translated
+from orderwright.infrastructure.postgres.database import Connection, translate_errors
 from orderwright.infrastructure.postgres.migration_lock import connect
 
 ROLES: Final = ("writer", "projector", "reader", "keys", "broker")
@@ -82,7 +82,7 @@ def grant(dsn: str, names: Mapping[str, str]) -> list[str]:
     `dsn` connects as the table owner. `names` maps kinds from `ROLES` to PostgreSQL role names. Returns the SQL
     statements that an administrator still has to run. Raises `Misconfigured` if a role is missing or is a superuser.
     """
-    with translated(), connect(dsn) as connection:
+    with translate_errors(), connect(dsn) as connection:
         _validate_roles(connection, names)
         with connection.transaction():
             for statement in _statements(_schema(connection), names):
@@ -92,7 +92,7 @@ def grant(dsn: str, names: Mapping[str, str]) -> list[str]:
 
 def script(dsn: str, names: Mapping[str, str]) -> str:
     """Return the grants as an SQL script for an administrator to review and run."""
-    with translated(), connect(dsn) as connection:
+    with translate_errors(), connect(dsn) as connection:
         schema = _schema(connection)
         statements = [*_statements(schema, names), *(_search_path(schema, name) for name in names.values())]
         return "".join(f"{statement.as_string(connection)};\n" for statement in statements)

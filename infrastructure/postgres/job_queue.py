@@ -10,17 +10,17 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from orderwright.application.ports.partitions import PartitionSet
-from orderwright.application.ports.store import Holder
-from orderwright.domain.process.runs import DeadLetter, DesiredRun, Run, RunKey, RunRow, Step, StepWork
+from orderwright.application.ports.store import LeaseOwner
+from orderwright.domain.process.runs import DeadLetter, DesiredRun, Run, RunKey, RunRow, Step, StepQueueStats
 from orderwright.infrastructure.postgres.database import Database, transaction
 from orderwright.infrastructure.postgres.liveness_lock import LivenessLock
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("job_queue")
-ANNOUNCED_AHEAD = timedelta(seconds=10)  # how long a wake-up postpones the next one for the same run
+WAKEUP_INTERVAL = timedelta(seconds=10)  # how long a wake-up postpones the next one for the same run
 
 
-class WorkQueries:
+class PostgresJobQueue:
     """The part of `PostgresStore` that implements `JobQueue`."""
 
     def __init__(self, database: Database, note_time: Callable[[datetime], None], *, direct: str) -> None:
@@ -29,33 +29,33 @@ class WorkQueries:
         self._note_time = note_time
         self._liveness_locks: dict[int, LivenessLock] = {}
 
-    def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: Holder) -> Sequence[Run]:
+    def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
         return self._claim("claim", {"orders": list(order_ids), "steps": list(steps), "holder": holder.id})
 
-    def claim_due(self, limit: int, steps: Sequence[Step], holder: Holder) -> Sequence[Run]:
+    def claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
         return self._claim_due(limit, steps, holder, timedelta(0))
 
-    def claim_oldest(self, limit: int, steps: Sequence[Step], holder: Holder) -> Sequence[Run]:
-        return self._claim_due(limit, steps, holder, ANNOUNCED_AHEAD)
+    def claim_oldest(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
+        return self._claim_due(limit, steps, holder, WAKEUP_INTERVAL)
 
-    def claim_suspect(self, steps: Sequence[Step], holder: Holder) -> Run | None:
+    def claim_suspect(self, steps: Sequence[Step], holder: LeaseOwner) -> Run | None:
         return next(iter(self._claim("claim_suspect", {"steps": list(steps), "holder": holder.id})), None)
 
-    def suspects_wait(self, steps: Sequence[Step], patience: timedelta) -> bool:
+    def has_overdue_suspects(self, steps: Sequence[Step], patience: timedelta) -> bool:
         [(waiting,)] = self._rows("has_overdue_suspects", {"steps": list(steps), "patience": patience})
         return bool(waiting)
 
-    def forgive(self, steps: Sequence[Step], since: datetime) -> int:
+    def restore_attempts(self, steps: Sequence[Step], since: datetime) -> int:
         with self._database.connection() as connection:
             return connection.execute(_SQL["restore_attempts"], {"steps": list(steps), "since": since}).rowcount
 
-    def overlook(self, steps: Sequence[Step], began: datetime, ended: datetime) -> int:
+    def exclude_outage_time(self, steps: Sequence[Step], began: datetime, ended: datetime) -> int:
         with self._database.connection() as connection:
             return connection.execute(
                 _SQL["exclude_outage_time"], {"steps": list(steps), "began": began, "ended": ended}
             ).rowcount
 
-    def wake(
+    def take_due_wakeups(
         self, limit: int, steps: Sequence[Step], *, portion: PartitionSet | None = None
     ) -> Sequence[tuple[Step, str]]:
         arguments: dict[str, Any] = {"limit": limit, "steps": list(steps)}
@@ -64,13 +64,13 @@ class WorkQueries:
         else:
             partition_arguments = {
                 "partitions": portion.partitions,
-                "mine": sorted(portion.mine),
-                "patience": portion.patience,
+                "mine": sorted(portion.owned),
+                "patience": portion.takeover_after,
             }
             rows = self._rows("wake_portion", arguments | partition_arguments)
         return [(Step(step), order_id) for step, order_id in rows]
 
-    def calm_s(self) -> float:
+    def seconds_until_due(self) -> float:
         """Return the seconds until the next wake-up is due, or 0 while any run is in progress."""
         [(seconds,)] = self._rows("seconds_until_due", {})
         return float(seconds)
@@ -84,34 +84,34 @@ class WorkQueries:
         with self._database.connection() as connection:
             connection.execute(_SQL["set_partitions"], {"role": role, "partitions": partitions})
 
-    def orphans(self, *, thorough: bool = False) -> int:
+    def requeue_orphans(self, *, thorough: bool = False) -> int:
         return self._requeue_runs_of("dead_owners") + (self._requeue_runs_of("unregistered_owners") if thorough else 0)
 
-    def register(self, name: str, lease: timedelta) -> Holder:
+    def register(self, name: str, lease: timedelta) -> LeaseOwner:
         lock = LivenessLock(self._direct_dsn, name, lease)
         self._liveness_locks[lock.holder.id] = lock
         return lock.holder
 
-    def renew(self, holder: Holder, lease: timedelta) -> bool:
+    def renew(self, holder: LeaseOwner, lease: timedelta) -> bool:
         """Renew over the liveness lock's connection, so that losing the lock also loses the lease."""
         lock = self._liveness_locks.get(holder.id)
         return lock is not None and lock.renew(lease)
 
-    def release(self, holder: Holder) -> int:
+    def release(self, holder: LeaseOwner) -> int:
         with self._database.connection() as connection, transaction(connection):
             count = connection.execute(_SQL["release_runs"], {"holder": holder.id}).rowcount
             connection.execute(_SQL["unregister"], {"holder": holder.id})
-        self.forget(holder)
+        self.abandon(holder)
         return count
 
-    def excuse(self, former: Holder) -> int:
+    def clear_false_crashes(self, former: LeaseOwner) -> int:
         with self._database.connection() as connection, transaction(connection):
             count = connection.execute(_SQL["release_runs"], {"holder": former.id}).rowcount
             count += connection.execute(_SQL["clear_false_crashes"], {"holder": former.id}).rowcount
             connection.execute(_SQL["unregister"], {"holder": former.id})
         return count
 
-    def disown(self, holder: int, held: Iterable[tuple[RunKey, int]]) -> int:
+    def release_untracked(self, holder: int, held: Iterable[tuple[RunKey, int]]) -> int:
         """Release the runs that the database assigns to this owner but that are not in `held`. Return their number."""
         rows = [(key.order_id, key.step, key.part, key.ordinal, epoch) for key, epoch in held]
         names = ("orders", "steps", "parts", "ordinals", "epochs")
@@ -119,18 +119,18 @@ class WorkQueries:
         with self._database.connection() as connection:
             return connection.execute(_SQL["release_untracked"], {**arguments, "holder": holder}).rowcount
 
-    def forget(self, holder: Holder) -> None:
+    def abandon(self, holder: LeaseOwner) -> None:
         """Close the liveness lock of a lost lease without changing any rows."""
         lock = self._liveness_locks.pop(holder.id, None)
         if lock is not None:
-            lock.put_out()
+            lock.close()
 
-    def forget_all(self) -> None:
+    def abandon_all(self) -> None:
         """Close all liveness locks. Unreleased runs become orphans immediately."""
         for holder_id in list(self._liveness_locks):
-            self.forget(Holder(id=holder_id, epoch=0))
+            self.abandon(LeaseOwner(id=holder_id, epoch=0))
 
-    def forget_holders(self) -> int:
+    def delete_expired_owners(self) -> int:
         """Delete long-expired lease owners that hold nothing."""
         with self._database.connection() as connection:
             return connection.execute(_SQL["delete_expired_owners"]).rowcount
@@ -140,16 +140,16 @@ class WorkQueries:
         rows = self._rows("runs", {"order": order_id})
         return [RunRow(_key(row[:4]), *row[4:]) for row in rows]
 
-    def by_step(self) -> list[StepWork]:
+    def by_step(self) -> list[StepQueueStats]:
         """Return job counts per step, in pipeline order."""
-        counts = {Step(row[0]): StepWork(Step(row[0]), *row[1:]) for row in self._rows("by_step", {})}
+        counts = {Step(row[0]): StepQueueStats(Step(row[0]), *row[1:]) for row in self._rows("by_step", {})}
         return [counts[step] for step in Step if step in counts]
 
     def dead_letters(self) -> list[DeadLetter]:
         """Return all dead letters, oldest first."""
         return [DeadLetter(*row) for row in self._rows("dead_letters", {})]
 
-    def want(self, desired: Iterable[DesiredRun]) -> int:
+    def enqueue_missing(self, desired: Iterable[DesiredRun]) -> int:
         """Enqueue the runs that are missing, for `work rebuild`. Return the number inserted."""
         rows = [(w.key.order_id, w.key.step, w.key.part, w.key.ordinal, w.due) for w in desired]
         names = ("orders", "steps", "parts", "ordinals", "dues")
@@ -164,7 +164,7 @@ class WorkQueries:
         with self._database.connection() as connection:
             return connection.execute(_SQL["requeue_orphans"], {"holders": dead_owners}).rowcount
 
-    def _claim_due(self, limit: int, steps: Sequence[Step], holder: Holder, ahead: timedelta) -> list[Run]:
+    def _claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner, ahead: timedelta) -> list[Run]:
         arguments = {"limit": limit, "steps": list(steps), "holder": holder.id, "ahead": ahead}
         return self._claim("claim_due", arguments)
 

@@ -14,9 +14,9 @@ from datetime import timedelta
 from typing import Any
 
 from orderwright.application.ports.leases import Grant, LeaseLost, LeaseRow
-from orderwright.application.ports.store import Holder
+from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.infrastructure.postgres.database import Connection, connect, translated
+from orderwright.infrastructure.postgres.database import Connection, connect, translate_errors
 from orderwright.infrastructure.postgres.liveness_lock import LivenessLock
 from orderwright.infrastructure.postgres.queries import load
 
@@ -31,26 +31,26 @@ class PostgresLeases:
         self._dsn = dsn
         self._liveness_locks: dict[int, LivenessLock] = {}
 
-    def enter(self, name: str, time: timedelta) -> Holder:
+    def register(self, name: str, time: timedelta) -> LeaseOwner:
         lock = LivenessLock(self._dsn, name, time)
         self._liveness_locks[lock.holder.id] = lock
         return lock.holder
 
-    def take(self, name: str, holder: Holder, time: timedelta, *, outside: bool = False) -> Grant | None:
+    def acquire(self, name: str, holder: LeaseOwner, time: timedelta, *, outside: bool = False) -> Grant | None:
         arguments = {"name": name, "holder": holder.id, "time": time, "outside": outside}
         [(epoch,)] = self._lock_of(holder).rows(_SQL["take"], arguments)
         return None if epoch is None else Grant(name=name, holder=holder.id, epoch=epoch)
 
-    def renew(self, holder: Holder, time: timedelta) -> frozenset[int] | None:
+    def renew(self, holder: LeaseOwner, time: timedelta) -> frozenset[int] | None:
         lock = self._liveness_locks.get(holder.id)
-        if lock is None or lock.is_out:
+        if lock is None or lock.is_closed:
             return None
         rows = lock.rows(_SQL["renew"], {"holder": holder.id, "time": time})
         return frozenset(epoch for _, epoch in rows if epoch is not None) if rows else None
 
-    def is_lit(self, holder: Holder) -> bool:
+    def is_connected(self, holder: LeaseOwner) -> bool:
         lock = self._liveness_locks.get(holder.id)
-        return lock is not None and lock.is_burning
+        return lock is not None and lock.is_held
 
     def guard(self, transaction: Connection, grant: Grant) -> None:
         """Guard `transaction`, which is a connection with an open transaction."""
@@ -59,21 +59,21 @@ class PostgresLeases:
     def release(self, grant: Grant) -> bool:
         arguments = {"name": grant.name, "epoch": grant.epoch, "holder": grant.holder}
         lock = self._liveness_locks.get(grant.holder)
-        if lock is None or not lock.is_burning:
+        if lock is None or not lock.is_held:
             return bool(self._rows("release", arguments))
         return bool(lock.rows(_SQL["release"], arguments))
 
-    def leave(self, holder: Holder) -> None:
+    def unregister(self, holder: LeaseOwner) -> None:
         try:
             self._lock_of(holder).rows(_SQL["release_all"], {"holder": holder.id})
             self._lock_of(holder).run(_JOB_QUEUE_SQL["unregister"], {"holder": holder.id})
         finally:
-            self.forget(holder)
+            self.abandon(holder)
 
-    def forget(self, holder: Holder) -> None:
+    def abandon(self, holder: LeaseOwner) -> None:
         lock = self._liveness_locks.pop(holder.id, None)
         if lock is not None:
-            lock.put_out()
+            lock.close()
 
     def rows(self) -> Sequence[LeaseRow]:
         return [
@@ -93,18 +93,18 @@ class PostgresLeases:
     def _lease_rows(self) -> list[tuple[Any, ...]]:
         """Read all leases, reusing an open connection if possible, because partition balancers poll often."""
         for lock in list(self._liveness_locks.values()):
-            if lock.is_burning:
+            if lock.is_held:
                 return lock.rows(_SQL["rows"], {})
         return self._rows("rows", {})
 
-    def _lock_of(self, holder: Holder) -> LivenessLock:
+    def _lock_of(self, holder: LeaseOwner) -> LivenessLock:
         lock = self._liveness_locks.get(holder.id)
-        if lock is None or lock.is_out:
+        if lock is None or lock.is_closed:
             raise StoreUnavailable("the lease owner's database connection is closed")
         return lock
 
     def _rows(self, name: str, arguments: dict[str, Any]) -> list[tuple[Any, ...]]:
-        with translated(), connect(self._dsn, application="orderwright leases") as connection:
+        with translate_errors(), connect(self._dsn, application="orderwright leases") as connection:
             return connection.execute(_SQL[name], arguments).fetchall()
 
 

@@ -21,12 +21,12 @@ from typing import Any
 import psycopg
 import structlog
 
-from orderwright.application.ports.store import Holder
+from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.infrastructure.postgres.database import connect, is_pooled, translated, watched
+from orderwright.infrastructure.postgres.database import connect, is_pooled, translate_errors, with_timeout
 from orderwright.infrastructure.postgres.migration_files import newest_migration
 from orderwright.infrastructure.postgres.queries import load
-from orderwright.infrastructure.primary import is_passed_over
+from orderwright.infrastructure.postgres_failover import is_stale_primary
 
 log = structlog.get_logger()
 _SQL = load("job_queue")
@@ -42,21 +42,21 @@ class LivenessLock:
         try:
             self.holder = self._register(name, lease)
         except BaseException:
-            self.put_out()
+            self.close()
             raise
 
     @property
-    def is_out(self) -> bool:
+    def is_closed(self) -> bool:
         """Whether the connection is closed locally or its server is no longer the primary."""
-        return self._connection.closed or is_passed_over(self._connection)
+        return self._connection.closed or is_stale_primary(self._connection)
 
     @property
-    def is_burning(self) -> bool:
+    def is_held(self) -> bool:
         """Whether the lock appears held, without a query.
 
         False once the server disconnects or sends unexpected data.
         """
-        if self.is_out:
+        if self.is_closed:
             return False
         try:
             readable, _, _ = select.select([self._connection.fileno()], [], [], 0)
@@ -66,40 +66,40 @@ class LivenessLock:
 
     def rows(self, statement: bytes, arguments: dict[str, Any]) -> list[tuple[Any, ...]]:
         """Run one statement. Raises `StoreUnavailable`."""
-        with translated(), watched(self._connection, self._timeout_s):
+        with translate_errors(), with_timeout(self._connection, self._timeout_s):
             return self._connection.execute(statement, arguments).fetchall()
 
     def run(self, statement: bytes, arguments: dict[str, Any]) -> None:
         """Run one statement that returns no rows. Raises `StoreUnavailable`."""
-        with translated(), watched(self._connection, self._timeout_s):
+        with translate_errors(), with_timeout(self._connection, self._timeout_s):
             self._connection.execute(statement, arguments)
 
     def renew(self, lease: timedelta) -> bool:
         """Renew the registration. Return False if it has expired or the connection is closed."""
-        if self.is_out:
+        if self.is_closed:
             return False
         return bool(self.rows(_SQL["renew"], {"holder": self.holder.id, "lease": lease}))
 
-    def put_out(self) -> None:
+    def close(self) -> None:
         """Close the connection, which releases the lock."""
         with suppress(psycopg.Error):
             self._connection.close()
 
-    def _register(self, name: str, lease: timedelta) -> Holder:
+    def _register(self, name: str, lease: timedelta) -> LeaseOwner:
         """Register the owner, taking the lock before its row becomes visible. IDs are not reused after a restore."""
         can_lock = not is_pooled(self._connection)
         arguments = {"name": name, "beacon": can_lock, "migration": newest_migration(), "lease": lease}
         self._detect_timeline_change()
-        with translated(), watched(self._connection, self._timeout_s), self._connection.transaction():
+        with translate_errors(), with_timeout(self._connection, self._timeout_s), self._connection.transaction():
             row = self._connection.execute(_SQL["register"], arguments).fetchone()
             if row is None:
                 raise StoreUnavailable("could not register the lease owner")
             if can_lock and not self._try_lock(row[0]):
                 raise StoreUnavailable("the liveness lock for a new lease owner is already held")
-        return Holder(id=row[0], epoch=row[1])
+        return LeaseOwner(id=row[0], epoch=row[1])
 
     def _detect_timeline_change(self) -> None:
-        with translated(), watched(self._connection, self._timeout_s):
+        with translate_errors(), with_timeout(self._connection, self._timeout_s):
             if self._connection.execute(_SQL["detect_timeline_change"]).fetchone() == (True,):
                 log.warning("the database timeline changed: a standby was promoted, or a backup restored")
 

@@ -22,7 +22,7 @@ from psycopg.errors import InsufficientPrivilege
 
 from orderwright.application.support.backoff import Backoff
 from orderwright.application.support.failpoints import reach
-from orderwright.application.support.randomness import chance
+from orderwright.application.support.randomness import default_rng
 from orderwright.domain.errors import Misconfigured, StoreUnavailable, Transient
 from orderwright.infrastructure.postgres import pgmq_install
 from orderwright.infrastructure.postgres.migration_files import Migration, read_migrations
@@ -124,7 +124,7 @@ def wait(dsn: str, *, timeout_s: float, folder: Traversable | None = None) -> No
 
     Retries while the database is starting or the role lacks privileges. Raises `Misconfigured` on timeout.
     """
-    backoff = Backoff(longest_s=0.3, within_s=timeout_s)
+    backoff = Backoff(max_s=0.3, within_s=timeout_s)
     while True:
         try:
             pending = check(dsn, folder=folder)
@@ -135,9 +135,9 @@ def wait(dsn: str, *, timeout_s: float, folder: Traversable | None = None) -> No
             pending, reason = [""], "this role has no privileges yet: run `orderwright migrate grants`"
         if not pending:
             return
-        if backoff.is_over():
+        if backoff.is_expired():
             raise Misconfigured(f"The database is not ready after {timeout_s:.0f} s: {reason}.")
-        time.sleep(backoff.next_pause())
+        time.sleep(backoff.next_delay())
 
 
 def _applied(connection: Connection) -> dict[int, _Applied]:
@@ -197,7 +197,7 @@ def _apply_with_retries(connection: Connection, migration: Migration, *, retry_f
                     f"{migration.name} could not lock its tables for {retry_for_s:.0f} s; "
                     f"{oldest_transaction(connection)}"
                 ) from error
-            time.sleep(chance.uniform(0.1, 1.0))  # let the queries that queued behind the lock request run
+            time.sleep(default_rng.uniform(0.1, 1.0))  # let the queries that queued behind the lock request run
         except psycopg.OperationalError as error:
             raise StoreUnavailable(f"{migration.name} was interrupted and rolled back: {error}") from error
         except psycopg.Error as error:

@@ -16,15 +16,15 @@ import psycopg
 import structlog
 
 from orderwright.domain.errors import Misconfigured, StoreUnavailable, Transient
-from orderwright.infrastructure.postgres.database import readable
-from orderwright.infrastructure.primary import Primary, address, greet
+from orderwright.infrastructure.postgres.database import validate_dsn
+from orderwright.infrastructure.postgres_failover import Primary, build_dsn, register_connection
 
 log = structlog.get_logger()
 
 Connection = psycopg.Connection[Any]
 
 LOCK_KEY = 0x6F77_6D69_6772  # "owmigr"
-IDLE = "60s"
+IDLE_TIMEOUT = "60s"
 MIN_SERVER_VERSION = 140_000
 LOCK_HOLDER_QUERY = """
     SELECT concat_ws(', ', activity.application_name, 'server process ' || activity.pid,
@@ -67,8 +67,8 @@ def _open(dsn: str) -> Connection:
     try:
         name = f"orderwright migrate on {socket.gethostname()} pid {os.getpid()}"
         defaults = {"connect_timeout": "3", "tcp_user_timeout": "5000", "application_name": name}
-        connection = Primary.connect(address(readable(dsn), defaults), autocommit=True, prepare_threshold=None)
-        greet(connection, dsn)
+        connection = Primary.connect(build_dsn(validate_dsn(dsn), defaults), autocommit=True, prepare_threshold=None)
+        register_connection(connection, dsn)
         return connection
     except psycopg.OperationalError as error:
         raise StoreUnavailable(f"the database does not answer: {error}") from error
@@ -83,7 +83,7 @@ def migration_lock(connection: Connection, *, timeout_s: float) -> Iterator[None
             "Set direct_url to a URL that bypasses the pooler."
         )
     for setting in ("idle_session_timeout", "idle_in_transaction_session_timeout"):
-        connection.execute("SELECT set_config(%s, %s, false)", [setting, IDLE])
+        connection.execute("SELECT set_config(%s, %s, false)", [setting, IDLE_TIMEOUT])
     deadline = time.monotonic() + timeout_s
     while connection.execute("SELECT pg_try_advisory_lock(%s)", [LOCK_KEY]).fetchone() != (True,):
         if time.monotonic() > deadline:

@@ -14,7 +14,7 @@ from orderwright.infrastructure.postgres.queries import load
 _SQL = load("person_keys")
 
 
-class NotAllowed(Misconfigured):
+class KeyAccessDenied(Misconfigured):
     """The database role may not access the customer keys."""
 
     def __init__(self) -> None:
@@ -77,7 +77,7 @@ class PostgresPersonKeys:
         """Return a page of the remaining keys, ordered by owner."""
         return self._rows("page", {"after": after, "limit": limit})
 
-    def wrapped_otherwise(self, master: str, limit: int) -> list[KeyRow]:
+    def needing_rewrap(self, master: str, limit: int) -> list[KeyRow]:
         """Return up to `limit` keys that are wrapped by a different master key."""
         return self._rows("needing_rewrap", {"master": master, "limit": limit})
 
@@ -97,7 +97,7 @@ class PostgresPersonKeys:
             with self._connect() as connection:
                 yield connection
         except InsufficientPrivilege:
-            raise NotAllowed from None
+            raise KeyAccessDenied from None
 
     def _execute(self, name: str, arguments: Mapping[str, Any]) -> int:
         with self._connection() as connection:

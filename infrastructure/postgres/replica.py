@@ -15,7 +15,7 @@ from contextlib import closing
 from typing import NamedTuple
 
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.infrastructure.postgres.database import Connection, connect, translated, watched
+from orderwright.infrastructure.postgres.database import Connection, connect, translate_errors, with_timeout
 
 POLL_INTERVAL_S = 0.02
 _CALL_TIMEOUT_S = 3.0
@@ -28,18 +28,18 @@ FROM unnest(%s::text[]) AS m(name)
 LEFT JOIN (SELECT c.model, min(c.position) AS position FROM checkpoints c GROUP BY c.model) AS p ON p.model = m.name"""
 
 
-class Behind(StoreUnavailable):
+class NotCaughtUp(StoreUnavailable):
     """The server has not yet caught up with the data that the caller needs."""
 
 
-class State(NamedTuple):
+class ReplicaState(NamedTuple):
     """Replication status. `lag_s` is None if nothing has been replayed yet."""
 
     is_standby: bool
     lag_s: float | None
 
 
-def state(dsn: str) -> State:
+def state(dsn: str) -> ReplicaState:
     """Return the replication status. Raises `StoreUnavailable`."""
     with closing(connect(dsn, application="orderwright replica", writable=False)) as connection:
         return _state(connection)
@@ -50,7 +50,7 @@ def require(dsn: str, *, lag_s: float, models: Sequence[str], at_least: int, wai
     with closing(connect(dsn, application="orderwright replica", writable=False)) as connection:
         status = _state(connection)
         if status.lag_s is None or status.lag_s > lag_s:
-            raise Behind(f"the replica is {'far' if status.lag_s is None else f'{status.lag_s:.0f} s'} behind")
+            raise NotCaughtUp(f"the replica is {'far' if status.lag_s is None else f'{status.lag_s:.0f} s'} behind")
         _wait_for_position(connection, models, at_least, wait_s)
 
 
@@ -60,21 +60,21 @@ def await_position(dsn: str, *, models: Sequence[str], at_least: int, wait_s: fl
         _wait_for_position(connection, models, at_least, wait_s)
 
 
-def _state(connection: Connection) -> State:
-    with translated(), watched(connection, _CALL_TIMEOUT_S):
+def _state(connection: Connection) -> ReplicaState:
+    with translate_errors(), with_timeout(connection, _CALL_TIMEOUT_S):
         row = connection.execute(_STATE).fetchone()
-    return State(*row) if row else State(is_standby=False, lag_s=None)
+    return ReplicaState(*row) if row else ReplicaState(is_standby=False, lag_s=None)
 
 
 def _wait_for_position(connection: Connection, models: Sequence[str], at_least: int, wait_s: float) -> None:
     deadline = time.monotonic() + wait_s
     while (reached := _min_checkpoint(connection, models)) < at_least:
         if time.monotonic() > deadline:
-            raise Behind(f"{' or '.join(models)} has reached position {reached} there, not {at_least}")
+            raise NotCaughtUp(f"{' or '.join(models)} has reached position {reached} there, not {at_least}")
         time.sleep(POLL_INTERVAL_S)
 
 
 def _min_checkpoint(connection: Connection, models: Sequence[str]) -> int:
-    with translated(), watched(connection, _CALL_TIMEOUT_S):
+    with translate_errors(), with_timeout(connection, _CALL_TIMEOUT_S):
         row = connection.execute(_MIN_CHECKPOINT, [list(models)]).fetchone()
     return int(row[0]) if row else 0

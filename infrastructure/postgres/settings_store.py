@@ -18,15 +18,15 @@ import psycopg
 from psycopg.conninfo import conninfo_to_dict
 from psycopg.pq import TransactionStatus
 
-from orderwright.application.ports.settings_store import Change, Revision, StaleVersion, Value, document
+from orderwright.application.ports.settings_store import Change, Revision, StaleVersion, Value, serialize_settings
 from orderwright.application.support.waker import Waker
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.infrastructure.postgres.append_notifier import await_word
-from orderwright.infrastructure.postgres.database import Connection, connect, is_pooled, translated, watched
+from orderwright.infrastructure.postgres.append_notifier import wait_for_notification
+from orderwright.infrastructure.postgres.database import Connection, connect, is_pooled, translate_errors, with_timeout
 from orderwright.infrastructure.postgres.queries import load
-from orderwright.infrastructure.primary import is_passed_over
+from orderwright.infrastructure.postgres_failover import is_stale_primary
 
-LOOK_S = 0.5
+POLL_INTERVAL_S = 0.5
 DEFAULT_PORT = "5432"
 _CALL_TIMEOUT_S = 5.0
 _APPLICATION_NAME = "orderwright settings"
@@ -48,9 +48,9 @@ class PostgresSettings:
             return _newest(connection)
 
     def change(self, expected: int, values: Mapping[str, Value], *, who: str, why: str, request: str) -> Revision:
-        text = document(values, who=who, why=why, request=request)
+        text = serialize_settings(values, who=who, why=why, request=request)
         arguments = {"expected": expected, "document": text, "who": who, "why": why, "request": request}
-        with self._connection() as connection, watched(connection, _CALL_TIMEOUT_S):
+        with self._connection() as connection, with_timeout(connection, _CALL_TIMEOUT_S):
             if (row := connection.execute(_SQL["change"], arguments).fetchone()) is not None:
                 return Revision(version=row[0], values=json.loads(text))
             if (row := connection.execute(_SQL["by_request"], arguments).fetchone()) is not None:
@@ -58,7 +58,7 @@ class PostgresSettings:
             raise StaleVersion(expected, _newest(connection).version)
 
     def history(self, *, limit: int = 50, before: int | None = None) -> Sequence[Change]:
-        with self._connection() as connection, watched(connection, _CALL_TIMEOUT_S):
+        with self._connection() as connection, with_timeout(connection, _CALL_TIMEOUT_S):
             rows = connection.execute(_SQL["history"], {"limit": limit, "before": before}).fetchall()
         return [
             Change(version=version, values=json.loads(text), who=who, why=why, at=at)
@@ -77,7 +77,7 @@ class PostgresSettings:
 
     def followers(self) -> Mapping[int, int]:
         """Return the number of waiting processes per settings version, excluding those behind a pooler."""
-        with self._connection() as connection, watched(connection, _CALL_TIMEOUT_S):
+        with self._connection() as connection, with_timeout(connection, _CALL_TIMEOUT_S):
             return dict(connection.execute(_SQL["followers"]).fetchall())
 
     def close(self) -> None:
@@ -93,7 +93,7 @@ class PostgresSettings:
         """Publish this process's settings version in its `application_name`."""
         name = f"{_APPLICATION_NAME}@{version}"
         if connection.__dict__.get("name") != name and not is_pooled(connection):
-            with watched(connection, _CALL_TIMEOUT_S):
+            with with_timeout(connection, _CALL_TIMEOUT_S):
                 connection.execute(_SQL["set_application_name"], {"name": name})
             connection.__dict__["name"] = name
 
@@ -114,7 +114,7 @@ class PostgresSettings:
         """Borrow a connection for one call. It is discarded after an error, because its state is unknown."""
         connection = self._checkout()
         try:
-            with translated():
+            with translate_errors():
                 yield connection
         except psycopg.ProgrammingError as error:  # for example, a missing privilege
             raise StoreUnavailable(f"the settings cannot be read ({type(error).__name__})") from error
@@ -130,12 +130,12 @@ class PostgresSettings:
                 raise StoreUnavailable("the settings store is closed")
             while self._idle:
                 connection = self._idle.pop()
-                if not is_passed_over(connection):
+                if not is_stale_primary(connection):
                     return connection
                 connection.close()
         connection = connect(self._dsn, application=_APPLICATION_NAME)
         if not is_pooled(connection):
-            with translated(), watched(connection, _CALL_TIMEOUT_S):
+            with translate_errors(), with_timeout(connection, _CALL_TIMEOUT_S):
                 connection.execute(_SQL["listen"])
         return connection
 
@@ -147,7 +147,7 @@ class PostgresSettings:
         connection.close()
 
 
-def place(dsn: str) -> str:
+def database_identity(dsn: str) -> str:
     """Return a canonical name for a DSN's database, independent of credentials, options and host order."""
     parts = {name: str(value) for name, value in conninfo_to_dict(dsn).items()}
     names, addresses = (parts.get(name, "").split(",") for name in ("host", "hostaddr"))
@@ -166,13 +166,13 @@ def _per_host(values: Sequence[str], count: int) -> Sequence[str]:
 def _wait_for_change(connection: Connection, waker: Waker, seconds: float) -> bool:
     """Wait up to `seconds` and return whether the settings may have changed."""
     if not is_pooled(connection):
-        return await_word(connection, waker, seconds)
-    waker.sleep(min(LOOK_S, seconds))
+        return wait_for_notification(connection, waker, seconds)
+    waker.sleep(min(POLL_INTERVAL_S, seconds))
     return True
 
 
 def _newest(connection: Connection) -> Revision:
-    with watched(connection, _CALL_TIMEOUT_S):
+    with with_timeout(connection, _CALL_TIMEOUT_S):
         row = connection.execute(_SQL["newest"]).fetchone()
     return _revision(row) if row else Revision()
 

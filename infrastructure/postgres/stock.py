@@ -32,7 +32,7 @@ class PostgresStock:
         rows = self._query_snapshots("snapshots", {"streams": list(streams), "format": stock_snapshot.FORMAT})
         return {stream: (stock_snapshot.decode(state), version) for stream, version, state in rows}
 
-    def keep(self, stocks: Mapping[str, tuple[Stock, int]]) -> None:
+    def save_snapshots(self, stocks: Mapping[str, tuple[Stock, int]]) -> None:
         columns = {
             "streams": list(stocks),
             "versions": [version for _, version in stocks.values()],
@@ -40,8 +40,8 @@ class PostgresStock:
         }
         self._query_snapshots("save_snapshots", {**columns, "format": stock_snapshot.FORMAT})
 
-    def events(self, after: Mapping[str, int], most: int) -> Mapping[str, Sequence[StockEvent]]:
-        arguments = {"streams": list(after), "after": list(after.values()), "most": most}
+    def events(self, after: Mapping[str, int], limit: int) -> Mapping[str, Sequence[StockEvent]]:
+        arguments = {"streams": list(after), "after": list(after.values()), "most": limit}
         with self._connection() as connection:
             rows = connection.execute(_SQL["events"], arguments, binary=True).fetchall()
         decode = codec.decode
@@ -50,7 +50,7 @@ class PostgresStock:
             for stream, stream_rows in groupby(rows, key=itemgetter(0))
         }
 
-    def known(self, after: str, limit: int) -> Sequence[str]:
+    def snapshot_streams(self, after: str, limit: int) -> Sequence[str]:
         """Return a sorted page of the streams that have a snapshot."""
         return [
             stream

@@ -7,25 +7,25 @@ from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from orderwright.application.ports.store import AppendRequest, AppendResult, Holder, RecordedEvent
+from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner, RecordedEvent
 from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres.append_notifier import AppendNotifier
-from orderwright.infrastructure.postgres.database import Collision, Connection, Database, transaction
-from orderwright.infrastructure.postgres.event_rows import AppendCall, recorded
-from orderwright.infrastructure.postgres.job_queue import WorkQueries
+from orderwright.infrastructure.postgres.database import Connection, Database, TransactionConflict, transaction
+from orderwright.infrastructure.postgres.event_rows import AppendCall, decode_rows
+from orderwright.infrastructure.postgres.job_queue import PostgresJobQueue
 from orderwright.infrastructure.postgres.person_keys import PostgresPersonKeys
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.stock import PostgresStock
 from orderwright.infrastructure.postgres.watermark import LowWaterMark
 from orderwright.infrastructure.postgres.webhook_inbox import PostgresWebhookInbox
-from orderwright.infrastructure.primary import history_of
+from orderwright.infrastructure.postgres_failover import timeline_of
 
 _SQL = load("events")
 _MAX_APPEND_ATTEMPTS = 4
 
 
-class PostgresStore(WorkQueries):
+class PostgresStore(PostgresJobQueue):
     """Implements `EventStore` and `JobQueue`. Thread-safe. `direct` is a pooler-free DSN for liveness locks."""
 
     def __init__(self, dsn: str, *, application: str = "orderwright", size: int = 4, direct: str | None = None) -> None:
@@ -38,10 +38,10 @@ class PostgresStore(WorkQueries):
         self._notifier = AppendNotifier()
         self.stock = PostgresStock(self._connection)
         self.person_keys = PostgresPersonKeys(self._connection)
-        self.hints = PostgresWebhookInbox(self._connection)
+        self.webhooks = PostgresWebhookInbox(self._connection)
         super().__init__(self._database, self._clock.sync, direct=direct or dsn)
 
-    def append(self, requests: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
+    def append(self, requests: Sequence[AppendRequest], *, holder: LeaseOwner | None = None) -> Sequence[AppendResult]:
         """Append the requests, retrying after conflicts with concurrent transactions."""
         call = AppendCall(requests, holder)
         for attempt in range(1, _MAX_APPEND_ATTEMPTS + 1):
@@ -49,10 +49,10 @@ class PostgresStore(WorkQueries):
                 with self._connection() as connection:
                     reach("before_store_append")
                     results = self._append(connection, call)
-                    self._notifier.ring(connection)
+                    self._notifier.notify(connection)
                     reach("after_store_append")
                     return results
-            except Collision:
+            except TransactionConflict:
                 if attempt == _MAX_APPEND_ATTEMPTS:
                     raise
         raise AssertionError("unreachable")
@@ -63,7 +63,7 @@ class PostgresStore(WorkQueries):
         with self._connection() as connection:
             with transaction(connection):
                 yield PostgresTransaction(self, connection)
-            self._notifier.ring(connection)
+            self._notifier.notify(connection)
 
     def read(self, streams: Mapping[str, int]) -> Sequence[RecordedEvent]:
         with self._database.connection() as connection:
@@ -71,7 +71,7 @@ class PostgresStore(WorkQueries):
 
     def read_orders(self, order_ids: Sequence[str]) -> Sequence[RecordedEvent]:
         with self._connection() as connection:
-            return recorded(connection.execute(_SQL["read_orders"], {"orders": list(set(order_ids))}, binary=True))
+            return decode_rows(connection.execute(_SQL["read_orders"], {"orders": list(set(order_ids))}, binary=True))
 
     def read_all(
         self, *, after: int, up_to: int | None = None, limit: int = 1000, category: str | None = None
@@ -85,11 +85,11 @@ class PostgresStore(WorkQueries):
         }
         statement = _SQL["read_all" if category is None else "read_category"]
         with self._database.connection() as connection:
-            return recorded(connection.execute(statement, arguments, binary=True))
+            return decode_rows(connection.execute(statement, arguments, binary=True))
 
     def low_water_mark(self) -> int:
         with self._mark_lock, self._database.connection() as connection:
-            if (history := history_of(connection)) != self._mark_history:
+            if (history := timeline_of(connection)) != self._mark_history:
                 self._mark, self._mark_history = LowWaterMark(), history  # positions may restart below the old mark
             head = _scalar(connection, "head")
             holders = {row[0] for row in connection.execute(_SQL["appenders"])}
@@ -107,14 +107,14 @@ class PostgresStore(WorkQueries):
 
     def close(self) -> None:
         """Close all connections; runs that were not released become orphans at once."""
-        self.forget_all()
+        self.abandon_all()
         self._database.close()
 
     @contextmanager
     def _connection(self) -> Iterator[Connection]:
         """Borrow a connection. Raises once after a failover or restore, because callers may have cached lost events."""
         with self._database.connection() as connection:
-            history, before = history_of(connection), self._history
+            history, before = timeline_of(connection), self._history
             self._history = history or before
             if None not in {history, before} and history != before:
                 raise StoreUnavailable("the database timeline changed after a failover or restore")
@@ -129,11 +129,11 @@ class PostgresStore(WorkQueries):
                 rejected[index] = AppendResult(outcome=outcome, stream=stream, expected=expected, current=current)
             else:
                 self._clock.sync(at)
-        return call.verdicts(rejected)
+        return call.results(rejected)
 
     def _read(self, connection: Connection, streams: Mapping[str, int]) -> list[RecordedEvent]:
         arguments = {"streams": list(streams), "after": list(streams.values())}
-        return recorded(connection.execute(_SQL["read"], arguments, binary=True))
+        return decode_rows(connection.execute(_SQL["read"], arguments, binary=True))
 
 
 class PostgresTransaction:
@@ -146,13 +146,13 @@ class PostgresTransaction:
     def lock(self, keys: Sequence[str], streams: Mapping[str, int] | None = None) -> Sequence[RecordedEvent]:
         versions = streams or {}
         arguments = {"keys": list(keys), "streams": list(versions), "after": list(versions.values())}
-        return recorded(self.connection.execute(_SQL["lock"], arguments, binary=True))
+        return decode_rows(self.connection.execute(_SQL["lock"], arguments, binary=True))
 
     def read(self, streams: Mapping[str, int]) -> Sequence[RecordedEvent]:
         """Read streams, including all events committed before the locks were granted."""
         return self._store._read(self.connection, streams)  # noqa: SLF001 - part of the store's implementation
 
-    def append(self, requests: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
+    def append(self, requests: Sequence[AppendRequest], *, holder: LeaseOwner | None = None) -> Sequence[AppendResult]:
         """Append within this transaction."""
         return self._store._append(self.connection, AppendCall(requests, holder))  # noqa: SLF001 - as above
 

@@ -8,8 +8,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple, Self
 
 from orderwright.domain.errors import CommandRefused, Misconfigured
-from orderwright.infrastructure.postgres.database import transaction, translated
-from orderwright.infrastructure.postgres.projections.session import connect_alone
+from orderwright.infrastructure.postgres.database import transaction, translate_errors
+from orderwright.infrastructure.postgres.projections.session import connect_dedicated
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL, _PROJECTIONS = load("unencrypted_events"), load("projections")
@@ -26,7 +26,7 @@ class StoredEvent(NamedTuple):
     data: str
 
 
-class PlainText:
+class UnencryptedEvents:
     """A single-threaded context manager with a dedicated session.
 
     Entering it raises `Misconfigured` unless the role owns the tables, and `CommandRefused` during a rebuild.
@@ -36,7 +36,7 @@ class PlainText:
         self._dsn = dsn
 
     def __enter__(self) -> Self:
-        self._connection = connect_alone(self._dsn, application="orderwright seal")
+        self._connection = connect_dedicated(self._dsn, application="orderwright seal")
         try:
             self._reserve()
         except BaseException:
@@ -67,11 +67,11 @@ class PlainText:
         """Map order IDs to customer pseudonyms, omitting orders without one."""
         return dict(self._rows(_SQL["customers"], {"orders": list(order_ids)}))
 
-    def letters(self, ids: Sequence[int]) -> Mapping[int, str]:
+    def dead_letter_owners(self, ids: Sequence[int]) -> Mapping[int, str]:
         """Map dead-letter IDs to key owners, omitting unencrypted dead letters."""
         return dict(self._rows(_SQL["dead_letter_owners"], {"ids": list(ids)}))
 
-    def seal(self, events: Sequence[StoredEvent], customers: Mapping[str, str]) -> None:
+    def replace(self, events: Sequence[StoredEvent], customers: Mapping[str, str]) -> None:
         """Replace events by position. `customers` maps order IDs to the pseudonyms to store in the read model."""
         arguments = {
             "positions": [event.position for event in events],
@@ -79,12 +79,12 @@ class PlainText:
             "data": [event.data for event in events],
         }
         record = {"first": events[0].position, "last": events[-1].position, "events": len(events)}
-        with translated(), transaction(self._connection):
+        with translate_errors(), transaction(self._connection):
             self._connection.execute(_SQL["begin"])
             self._connection.execute(_SQL["replace"], arguments)
             self._connection.execute(_SQL["rename"], {"orders": list(customers), "owners": list(customers.values())})
             self._connection.execute(_SQL["record"], record)
 
     def _rows(self, statement: bytes, arguments: Mapping[str, Any]) -> list[tuple[Any, ...]]:
-        with translated():
+        with translate_errors():
             return self._connection.execute(statement, arguments).fetchall()

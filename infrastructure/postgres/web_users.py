@@ -67,36 +67,36 @@ class WebUsers:
     def is_empty(self) -> bool:
         return bool(self._rows("is_empty")[0][0])
 
-    def begin(self, token: bytes, name: str) -> None:
+    def create_session(self, token: bytes, name: str) -> None:
         """Create a session and delete expired ones."""
         self._execute("delete_expired")
         self._execute("create_session", token=token, name=name)
 
-    def end(self, token: bytes) -> None:
+    def delete_session(self, token: bytes) -> None:
         """Sign out."""
         self._execute("delete_session", token=token)
 
-    def session(self, token: bytes, *, is_seen: bool = True) -> WebUser | None:
+    def session(self, token: bytes, *, record_activity: bool = True) -> WebUser | None:
         """Return the user of a valid session. By default, also record activity, at most once a minute."""
         for name, role, needs_refresh in self._rows("session", token=token):
-            if needs_refresh and is_seen:
+            if needs_refresh and record_activity:
                 self._execute("record_activity", token=token)
             return WebUser(name, role, None)
         return None
 
-    def count_try(self, who: str) -> int:
+    def record_login_attempt(self, who: str) -> int:
         """Record a login attempt and return the count for the 15-minute window. Call before checking the password."""
         return int(self._rows("record_login_attempt", who=who)[0][0])
 
-    def forgive(self, who: str) -> None:
+    def reset_login_attempts(self, who: str) -> None:
         """Reset the count of login attempts."""
         self._execute("reset_login_attempts", who=who)
 
-    def note_openings(self, who: str, whats: Sequence[str]) -> None:
+    def log_data_access(self, who: str, whats: Sequence[str]) -> None:
         """Log a user's access to personal data."""
         self._execute("log_data_access", who=who, whats=list(whats))
 
-    def openings(self, limit: int) -> list[DataAccessRecord]:
+    def data_access_log(self, limit: int) -> list[DataAccessRecord]:
         """Return the access log, newest first."""
         return [DataAccessRecord(*row) for row in self._rows("data_access_log", limit=limit)]
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from msgspec.structs import asdict
 
-from orderwright.application.ports.webhooks import Tally, WebhookEvent
+from orderwright.application.ports.webhooks import WebhookCounts, WebhookEvent
 from orderwright.domain.process.runs import Step
 from orderwright.infrastructure.postgres.database import Connection, transaction
 from orderwright.infrastructure.postgres.queries import load
@@ -20,31 +20,31 @@ class PostgresWebhookInbox:
     def __init__(self, connection: Callable[[], AbstractContextManager[Connection]]) -> None:
         self._connection = connection
 
-    def keep(self, webhook: WebhookEvent) -> bool:
+    def add(self, webhook: WebhookEvent) -> bool:
         """Store a webhook. Return False if it is a duplicate."""
         with self._connection() as connection:
             return connection.execute(_SQL["add"], asdict(webhook)).rowcount == 1
 
-    def take(self, limit: int) -> Sequence[tuple[WebhookEvent, int]]:
+    def claim(self, limit: int) -> Sequence[tuple[WebhookEvent, int]]:
         """Claim up to `limit` due webhooks and return each with its attempt count."""
         with self._connection() as connection:
             rows = connection.execute(_SQL["claim"], {"limit": limit}).fetchall()
         names = WebhookEvent.__struct_fields__
         return [(WebhookEvent(**dict(zip(names, row, strict=False))), row[-1]) for row in rows]
 
-    def settle(self, webhook: WebhookEvent, *, order_id: str = "", trouble: str = "") -> None:
+    def complete(self, webhook: WebhookEvent, *, order_id: str = "", error: str = "") -> None:
         """Mark a webhook as processed or abandoned."""
-        self._update("complete", webhook, trouble, order_id=order_id or webhook.order_id)
+        self._update("complete", webhook, error, order_id=order_id or webhook.order_id)
 
-    def put_off(self, webhook: WebhookEvent, pause: timedelta, trouble: str) -> None:
-        self._update("postpone", webhook, trouble, pause=pause)
+    def postpone(self, webhook: WebhookEvent, pause: timedelta, error: str) -> None:
+        self._update("postpone", webhook, error, pause=pause)
 
-    def forget(self) -> int:
+    def delete_expired(self) -> int:
         """Delete webhooks that are past their retention period."""
         with self._connection() as connection:
             return connection.execute(_SQL["delete_expired"], {}).rowcount
 
-    def hasten(self, order_id: str, steps: Sequence[Step], part: int | None) -> tuple[Sequence[Step], bool]:
+    def expedite(self, order_id: str, steps: Sequence[Step], part: int | None) -> tuple[Sequence[Step], bool]:
         """Make the runs that are polling an external service due now.
 
         Return their steps, and whether a lookup is already in progress and so may get a stale response.
@@ -55,10 +55,10 @@ class PostgresWebhookInbox:
             [(in_progress,)] = connection.execute(_SQL["is_lookup_running"], arguments).fetchall()
         return expedited, bool(in_progress)
 
-    def tally(self) -> Tally:
+    def counts(self) -> WebhookCounts:
         with self._connection() as connection:
             [row] = connection.execute(_SQL["counts"]).fetchall()
-        return Tally(*row)
+        return WebhookCounts(*row)
 
     def disputes(self, limit: int) -> Sequence[tuple[str, str]]:
         """Return (gateway dispute ID, order ID) for open disputes."""

@@ -7,7 +7,7 @@ Faults (lost responses, errors after acting, expired keys) are seeded and can be
     request -> router (validation) -> batch_processor (idempotency) -> payments, carrier, warehouse, risk_and_email
 """
 
-from orderwright.infrastructure.simulator.behaviour import Behaviour, Faults, Latency
+from orderwright.infrastructure.simulator.behavior import Behavior, Faults, Latency
 from orderwright.infrastructure.simulator.server import SimulatorConfig, serve
 
-__all__ = ["Behaviour", "Faults", "Latency", "SimulatorConfig", "serve"]
+__all__ = ["Behavior", "Faults", "Latency", "SimulatorConfig", "serve"]

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from pydantic import ValidationError
 
-from orderwright.infrastructure.simulator.behaviour import Behaviour
+from orderwright.infrastructure.simulator.behavior import Behavior
 from orderwright.infrastructure.simulator.ledger import LedgerInUse
 from orderwright.infrastructure.simulator.server import SimulatorConfig, serve
 
@@ -24,7 +24,7 @@ def main(arguments: list[str] | None = None) -> int:
         port=options.port,
         port_file=options.port_file,
         seed=options.seed,
-        behaviour=behaviour,
+        behavior=behaviour,
     )
     try:
         serve(config)
@@ -49,11 +49,11 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
-def _parse_behavior(text: str, latency_ms: int | None) -> Behaviour:
+def _parse_behavior(text: str, latency_ms: int | None) -> Behavior:
     config = json.loads(text)
     if latency_ms is not None:
         config["latency"] = {"fixed_ms": latency_ms}
-    return Behaviour.model_validate_json(json.dumps(config))
+    return Behavior.model_validate_json(json.dumps(config))
 
 
 if __name__ == "__main__":

@@ -13,11 +13,11 @@ from collections.abc import Callable, Mapping, Sequence
 import orjson
 import structlog
 
-from orderwright.infrastructure.simulator.behaviour import FAULTS_BEFORE_EXECUTION, Behaviour, Fault, Operation
-from orderwright.infrastructure.simulator.calls import Call, Inquiry, Mutation, Query, Reply, error_reply
+from orderwright.infrastructure.simulator.behavior import FAULTS_BEFORE_EXECUTION, Behavior, Fault, Operation
+from orderwright.infrastructure.simulator.calls import Call, Mutation, Query, Reply, StatusLookup, error_reply
 from orderwright.infrastructure.simulator.idempotency import IdempotencyRecord, IdempotencyStore
 from orderwright.infrastructure.simulator.ledger import Ledger
-from orderwright.infrastructure.simulator.request_context import Answer, RequestContext, done
+from orderwright.infrastructure.simulator.request_context import OperationResult, RequestContext, success
 
 log = structlog.get_logger(__name__)
 
@@ -25,18 +25,18 @@ log = structlog.get_logger(__name__)
 class BatchProcessor:
     """Executes calls against one ledger. Not thread-safe. The behavior may be replaced between batches."""
 
-    def __init__(self, ledger: Ledger, *, seed: int, behaviour: Behaviour, clock_ms: Callable[[], int]) -> None:
-        self.behaviour = behaviour
+    def __init__(self, ledger: Ledger, *, seed: int, behavior: Behavior, clock_ms: Callable[[], int]) -> None:
+        self.behavior = behavior
         self._ledger = ledger
         self._idempotency = IdempotencyStore(ledger)
         self._seed = seed
         self._clock_ms = clock_ms
         self._failed_reads: Counter[tuple[Operation, str]] = Counter()
 
-    def set_behavior(self, behaviour: Behaviour) -> None:
+    def set_behavior(self, behaviour: Behavior) -> None:
         with self._ledger.transaction():
             self._ledger.run("add_control", at=self._clock_ms(), behaviour=behaviour.model_dump_json())
-        self.behaviour = behaviour
+        self.behavior = behaviour
 
     def serve(self, calls: Sequence[Call]) -> list[Reply]:
         """Commit the calls and return their replies in order. On failure, roll back and reply 500 to all."""
@@ -65,8 +65,8 @@ class BatchProcessor:
 
     def _mutate(self, call: Mutation) -> Reply:
         now_ms = self._clock_ms()
-        record, generation = self._idempotency.find(call, self.behaviour, now_ms)
-        fault = self.behaviour.fault(self._seed, call.operation, call.key, record.attempts + 1 if record else 1)
+        record, generation = self._idempotency.find(call, self.behavior, now_ms)
+        fault = self.behavior.fault(self._seed, call.operation, call.key, record.attempts + 1 if record else 1)
         if fault in FAULTS_BEFORE_EXECUTION:
             self._idempotency.count_attempt(call, record, generation, now_ms)
             return self._error_reply(fault)
@@ -75,7 +75,7 @@ class BatchProcessor:
             return self._replay(call, record, now_ms, fault)
         response = call.perform(self._new_context(call.key, now_ms, generation), call.body)
         text = _json(response.body)
-        pending_ms = self.behaviour.pending_ms_of(self._seed, call.service, call.key)
+        pending_ms = self.behavior.pending_ms_of(self._seed, call.service, call.key)
         self._idempotency.record(call, record, generation, now_ms, (response.status, text), now_ms + pending_ms)
         if pending_ms:
             response = self._pending(call.key, generation, now_ms, pending_ms)
@@ -88,44 +88,46 @@ class BatchProcessor:
         response = self._stored_response(call.key, record, now_ms)
         return self._reply(call, response.status, _json(response.body), fault)
 
-    def _read(self, call: Inquiry | Query) -> Reply:
+    def _read(self, call: StatusLookup | Query) -> Reply:
         fault = self._read_fault(call)
         if fault in FAULTS_BEFORE_EXECUTION:
             return self._error_reply(fault)
-        response = self._look_up_status(call) if isinstance(call, Inquiry) else self._query(call)
+        response = self._look_up_status(call) if isinstance(call, StatusLookup) else self._query(call)
         return self._reply(call, response.status, _json(response.body), fault)
 
-    def _read_fault(self, call: Inquiry | Query) -> Fault | None:
+    def _read_fault(self, call: StatusLookup | Query) -> Fault | None:
         """Select a fault for a read. Reads have no idempotency record, so count attempts here to let retries differ."""
         read_key = (call.operation, call.subject)
-        fault = self.behaviour.fault(self._seed, *read_key, self._failed_reads[read_key] + 1)
+        fault = self.behavior.fault(self._seed, *read_key, self._failed_reads[read_key] + 1)
         if fault is not None:
             self._failed_reads[read_key] += 1
         return fault
 
-    def _look_up_status(self, inquiry: Inquiry) -> Answer:
+    def _look_up_status(self, inquiry: StatusLookup) -> OperationResult:
         now_ms = self._clock_ms()
-        record = self._idempotency.inquire(inquiry, self.behaviour, now_ms)
+        record = self._idempotency.inquire(inquiry, self.behavior, now_ms)
         if record is None:
-            return Answer(status=404, body={"error": "unknown_key", "message": "no operation with this key is known"})
+            return OperationResult(
+                status=404, body={"error": "unknown_key", "message": "no operation with this key is known"}
+            )
         return self._stored_response(inquiry.key, record, now_ms)
 
-    def _stored_response(self, key: str, record: IdempotencyRecord, now_ms: int) -> Answer:
+    def _stored_response(self, key: str, record: IdempotencyRecord, now_ms: int) -> OperationResult:
         if pending_ms := record.pending_ms(now_ms):
             return self._pending(key, record.generation, now_ms, pending_ms)
-        return Answer(status=record.status or 200, body=orjson.loads(record.answer or "{}"))
+        return OperationResult(status=record.status or 200, body=orjson.loads(record.answer or "{}"))
 
-    def _pending(self, key: str, generation: int, now_ms: int, pending_ms: int) -> Answer:
+    def _pending(self, key: str, generation: int, now_ms: int, pending_ms: int) -> OperationResult:
         reference = self._new_context(key, now_ms, generation).reference("pending")
-        return done("pending", reference=reference, after_s=pending_ms / 1000)
+        return success("pending", reference=reference, after_s=pending_ms / 1000)
 
-    def _query(self, call: Query) -> Answer:
+    def _query(self, call: Query) -> OperationResult:
         return call.perform(self.context(call.subject), call.subject)
 
     def _new_context(self, key: str, now_ms: int, generation: int) -> RequestContext:
         return RequestContext(
             ledger=self._ledger,
-            behaviour=self.behaviour,
+            behavior=self.behavior,
             seed=self._seed,
             now_ms=now_ms,
             key=key,
@@ -133,14 +135,14 @@ class BatchProcessor:
         )
 
     def _reply(self, call: Call, status: int, text: str, fault: Fault | None) -> Reply:
-        delay_s = self.behaviour.delay_s(self._seed, call.operation, call.subject)
+        delay_s = self.behavior.delay_s(self._seed, call.operation, call.subject)
         body = (_with_wrong_amount(text) if fault == "other_amount" else text).encode()
         return Reply(status=500 if fault == "error_after" else status, body=body, fault=fault, delay_s=delay_s)
 
     def _error_reply(self, fault: Fault | None) -> Reply:
         if fault == "too_many":
             reply = error_reply(429, "too_many", "rate limit exceeded")
-            return Reply(status=429, body=reply.body, fault=fault, retry_after_s=self.behaviour.retry_after_s)
+            return Reply(status=429, body=reply.body, fault=fault, retry_after_s=self.behavior.retry_after_s)
         status = 503 if fault == "unavailable" else 500
         return Reply(status=status, body=error_reply(status, "internal", "injected").body, fault=fault)
 

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from hashlib import blake2b
 from typing import Any
 
-from orderwright.infrastructure.simulator.behaviour import Fault, Operation
+from orderwright.infrastructure.simulator.behavior import Fault, Operation
 from orderwright.infrastructure.simulator.request_bodies import Body
-from orderwright.infrastructure.simulator.request_context import Answer, RequestContext
+from orderwright.infrastructure.simulator.request_context import OperationResult, RequestContext
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -19,7 +19,7 @@ class Mutation:
     operation: Operation
     key: str
     body: Body
-    perform: Callable[[RequestContext, Any], Answer]  # takes the body of its operation
+    perform: Callable[[RequestContext, Any], OperationResult]  # takes the body of its operation
 
     @property
     def subject(self) -> str:
@@ -30,7 +30,7 @@ class Mutation:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Inquiry:
+class StatusLookup:
     """A status lookup by idempotency key."""
 
     service: str
@@ -48,10 +48,10 @@ class Query:
 
     operation: Operation
     subject: str
-    perform: Callable[[RequestContext, str], Answer]
+    perform: Callable[[RequestContext, str], OperationResult]
 
 
-Call = Mutation | Inquiry | Query
+Call = Mutation | StatusLookup | Query
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

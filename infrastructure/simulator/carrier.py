@@ -4,20 +4,28 @@ A handover cannot be undone. Repeating it, even with a new idempotency key, retu
 """
 
 from orderwright.infrastructure.simulator.request_bodies import HandOver, Label, LabelRefund
-from orderwright.infrastructure.simulator.request_context import Answer, RequestContext, done, moment, refused
+from orderwright.infrastructure.simulator.request_context import (
+    OperationResult,
+    RequestContext,
+    iso_timestamp,
+    rejection,
+    success,
+)
 
 CARRIER = "Swallow Express"
 
 
-def buy_label(context: RequestContext, body: Label) -> Answer:
-    if context.chance(context.behaviour.refused_label_share, "label", body.fulfillment_id):
-        return refused("address_undeliverable")
+def buy_label(context: RequestContext, body: Label) -> OperationResult:
+    if context.chance(context.behavior.refused_label_share, "label", body.fulfillment_id):
+        return rejection("address_undeliverable")
     if (duplicate := _duplicate_tracking(context)) is not None:
-        return done("bought", tracking=duplicate, carrier=CARRIER, cost=500, currency=context.behaviour.label_currency)
+        return success(
+            "bought", tracking=duplicate, carrier=CARRIER, cost=500, currency=context.behavior.label_currency
+        )
     tracking, cost, currency = (
         context.reference("trk"),
         450 + 50 * min(body.units, 100),
-        context.behaviour.label_currency,
+        context.behavior.label_currency,
     )
     context.ledger.run(
         "add_label",
@@ -31,37 +39,37 @@ def buy_label(context: RequestContext, body: Label) -> Answer:
         currency=currency,
         at=context.now_ms,
     )
-    return done("bought", tracking=tracking, carrier=CARRIER, cost=cost, currency=currency)
+    return success("bought", tracking=tracking, carrier=CARRIER, cost=cost, currency=currency)
 
 
 def _duplicate_tracking(context: RequestContext) -> str | None:
     """Return an already issued tracking number, with probability `same_tracking_share`."""
-    if not context.chance(context.behaviour.same_tracking_share, "same tracking", context.key):
+    if not context.chance(context.behavior.same_tracking_share, "same tracking", context.key):
         return None
     row = context.ledger.row("last_label")
     return None if row is None else str(row[0])
 
 
-def refund_label(context: RequestContext, body: LabelRefund) -> Answer:
+def refund_label(context: RequestContext, body: LabelRefund) -> OperationResult:
     row = context.ledger.row("find_parcel", tracking=body.tracking)
     if row is None:
-        return refused("unknown_label")
+        return rejection("unknown_label")
     refunded_at, scan_id, *_ = row
     if scan_id is not None:
-        return refused("already_accepted")
+        return rejection("already_accepted")
     if refunded_at is not None:
-        return refused("already_refunded")
+        return rejection("already_refunded")
     context.ledger.run("refund_label", tracking=body.tracking, key=context.key, at=context.now_ms)
-    return done("refunded", tracking=body.tracking)
+    return success("refunded", tracking=body.tracking)
 
 
-def hand_over(context: RequestContext, body: HandOver) -> Answer:
+def hand_over(context: RequestContext, body: HandOver) -> OperationResult:
     row = context.ledger.row("find_parcel", tracking=body.tracking)
     if row is None:
-        return refused("unknown_label")
+        return rejection("unknown_label")
     refunded_at, scan_id, scanned_ms, _ = row
     if refunded_at is not None:
-        return refused("label_refunded")
+        return rejection("label_refunded")
     if scan_id is None:
         scan_id, scanned_ms = context.reference("scan"), context.now_ms
         delivered_ms = scanned_ms + _transit_ms(context, body.tracking)
@@ -73,31 +81,35 @@ def hand_over(context: RequestContext, body: HandOver) -> Answer:
             at=scanned_ms,
             delivered_at=delivered_ms,
         )
-    return done("accepted", scan_id=scan_id, at=moment(scanned_ms))
+    return success("accepted", scan_id=scan_id, at=iso_timestamp(scanned_ms))
 
 
-def track(context: RequestContext, tracking: str) -> Answer:
+def track(context: RequestContext, tracking: str) -> OperationResult:
     row = context.ledger.row("find_parcel", tracking=tracking)
     if row is None:
-        return Answer(status=404, body={"error": "unknown_label", "message": "no label has this tracking number"})
+        return OperationResult(
+            status=404, body={"error": "unknown_label", "message": "no label has this tracking number"}
+        )
     refunded_at, scan_id, scanned_ms, delivered_ms = row
-    if scan_id is None and refunded_at is None and context.behaviour.drop_offs:
+    if scan_id is None and refunded_at is None and context.behavior.drop_offs:
         hand_over(context, HandOver(tracking=tracking))
-        return done("in_transit", at=moment(context.now_ms))
+        return success("in_transit", at=iso_timestamp(context.now_ms))
     if scan_id is None:
-        return Answer(status=409, body={"error": "not_accepted", "message": "the parcel has not been handed over"})
+        return OperationResult(
+            status=409, body={"error": "not_accepted", "message": "the parcel has not been handed over"}
+        )
     if delivered_ms <= context.now_ms:
-        return done(_delivery_outcome(context, tracking), at=moment(delivered_ms))
-    return done("in_transit", at=moment(scanned_ms))
+        return success(_delivery_outcome(context, tracking), at=iso_timestamp(delivered_ms))
+    return success("in_transit", at=iso_timestamp(scanned_ms))
 
 
 def _delivery_outcome(context: RequestContext, tracking: str) -> str:
-    if context.chance(context.behaviour.lost_share, "lost", tracking):
+    if context.chance(context.behavior.lost_share, "lost", tracking):
         return "lost"
-    return "returned" if context.chance(context.behaviour.returned_share, "returned", tracking) else "delivered"
+    return "returned" if context.chance(context.behavior.returned_share, "returned", tracking) else "delivered"
 
 
 def _transit_ms(context: RequestContext, tracking: str) -> int:
-    behaviour = context.behaviour
+    behaviour = context.behavior
     jitter = behaviour.transit_jitter_ms * context.draw("transit", tracking) if behaviour.transit_jitter_ms else 0
     return int(behaviour.transit_ms + jitter)

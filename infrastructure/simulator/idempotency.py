@@ -7,8 +7,8 @@ The outcome of a pending operation is decided on the first call and revealed at 
 
 from typing import NamedTuple
 
-from orderwright.infrastructure.simulator.behaviour import Behaviour
-from orderwright.infrastructure.simulator.calls import Inquiry, Mutation
+from orderwright.infrastructure.simulator.behavior import Behavior
+from orderwright.infrastructure.simulator.calls import Mutation, StatusLookup
 from orderwright.infrastructure.simulator.ledger import Ledger, Row
 
 
@@ -34,7 +34,7 @@ class IdempotencyStore:
     def __init__(self, ledger: Ledger) -> None:
         self._ledger = ledger
 
-    def find(self, call: Mutation, behaviour: Behaviour, now_ms: int) -> tuple[IdempotencyRecord | None, int]:
+    def find(self, call: Mutation, behaviour: Behavior, now_ms: int) -> tuple[IdempotencyRecord | None, int]:
         """Return the key's unexpired record, if any, and its current generation. Mark an expired record as such."""
         record = _to_record(self._ledger.row("find_request", service=call.service, key=call.key))
         if record is None or record.acted_at is None or behaviour.is_within_key_ttl(now_ms - record.acted_at):
@@ -42,7 +42,7 @@ class IdempotencyStore:
         self._ledger.run("forget_request", id=record.id, at=now_ms)
         return None, record.generation + 1
 
-    def inquire(self, inquiry: Inquiry, behaviour: Behaviour, now_ms: int) -> IdempotencyRecord | None:
+    def inquire(self, inquiry: StatusLookup, behaviour: Behavior, now_ms: int) -> IdempotencyRecord | None:
         """Return the key's latest executed operation, if it is within the status lookup TTL."""
         for query in ("find_request", "last_forgotten"):
             record = _to_record(self._ledger.row(query, service=inquiry.service, key=inquiry.key))

@@ -2,16 +2,22 @@
 
 from orderwright.infrastructure.simulator.ledger import Row
 from orderwright.infrastructure.simulator.request_bodies import Authorization, Capture, Refund, Void
-from orderwright.infrastructure.simulator.request_context import Answer, RequestContext, done, moment, refused
+from orderwright.infrastructure.simulator.request_context import (
+    OperationResult,
+    RequestContext,
+    iso_timestamp,
+    rejection,
+    success,
+)
 
 
-def authorize(context: RequestContext, body: Authorization) -> Answer:
+def authorize(context: RequestContext, body: Authorization) -> OperationResult:
     decline = _decline(context, body)
     if decline is not None:
         return _record_decline(context, body, *decline)
     reference, expires_ms = (
         context.reference("auth"),
-        context.now_ms + int(context.behaviour.authorization_ttl_s * 1000),
+        context.now_ms + int(context.behavior.authorization_ttl_s * 1000),
     )
     context.ledger.run(
         "add_authorization",
@@ -24,30 +30,30 @@ def authorize(context: RequestContext, body: Authorization) -> Answer:
         expires_at=expires_ms,
     )
     capabilities = {}
-    if context.behaviour.one_use:
+    if context.behavior.one_use:
         context.ledger.run("use", order_id=body.order_id, token=body.token)
-        capabilities = {"one_use": True, "one_capture": context.behaviour.one_capture}
-    return done(
+        capabilities = {"one_use": True, "one_capture": context.behavior.one_capture}
+    return success(
         "authorized",
         reference=reference,
         amount=body.amount,
         currency=body.currency,
-        expires_at=moment(expires_ms),
+        expires_at=iso_timestamp(expires_ms),
         **capabilities,
     )
 
 
-def capture(context: RequestContext, body: Capture) -> Answer:
+def capture(context: RequestContext, body: Capture) -> OperationResult:
     row = context.ledger.row("find_authorization", reference=body.authorization)
     if row is None:
-        return refused("unknown_authorization")
+        return rejection("unknown_authorization")
     order_id, amount, currency, captured, *_ = row
     if (code := _rejection_code(context, row)) is not None:
-        return refused(code)
+        return rejection(code)
     if body.currency != currency:
-        return refused("currency_mismatch")
+        return rejection("currency_mismatch")
     if captured + body.amount > amount:
-        return refused("amount_exceeds_authorized")
+        return rejection("amount_exceeds_authorized")
     reference = context.reference("cap")
     context.ledger.run(
         "add_capture",
@@ -60,20 +66,20 @@ def capture(context: RequestContext, body: Capture) -> Answer:
         at=context.now_ms,
     )
     context.ledger.run("take_from_authorization", reference=body.authorization, amount=body.amount)
-    if context.behaviour.one_capture:
+    if context.behavior.one_capture:
         context.ledger.run("free_authorization", reference=body.authorization, at=context.now_ms)
-    return done("captured", reference=reference, amount=body.amount, currency=currency)
+    return success("captured", reference=reference, amount=body.amount, currency=currency)
 
 
-def void(context: RequestContext, body: Void) -> Answer:
+def void(context: RequestContext, body: Void) -> OperationResult:
     row = context.ledger.row("find_authorization", reference=body.authorization)
     if row is None:
-        return refused("unknown_authorization")
+        return rejection("unknown_authorization")
     order_id, amount, currency, captured, *_ = row
     if (code := _rejection_code(context, row)) is not None:
-        return refused(code)
+        return rejection(code)
     if captured == amount:
-        return refused("nothing_to_void")
+        return rejection("nothing_to_void")
     reference = context.reference("void")
     context.ledger.run(
         "add_void",
@@ -86,20 +92,20 @@ def void(context: RequestContext, body: Void) -> Answer:
         at=context.now_ms,
     )
     context.ledger.run("free_authorization", reference=body.authorization, at=context.now_ms)
-    return done("voided", reference=reference)
+    return success("voided", reference=reference)
 
 
-def refund(context: RequestContext, body: Refund) -> Answer:
+def refund(context: RequestContext, body: Refund) -> OperationResult:
     row = context.ledger.row("find_capture", reference=body.capture, authorization=body.authorization)
     if row is None:
-        return refused("unknown_capture")
+        return rejection("unknown_capture")
     order_id, amount, currency, refunded = row
     if body.currency != currency:
-        return refused("currency_mismatch")
+        return rejection("currency_mismatch")
     if refunded + body.amount > amount:
-        return refused("amount_exceeds_captured")
-    if context.chance(context.behaviour.refused_refund_share, "refund", context.key):
-        return refused("refund_not_possible")
+        return rejection("amount_exceeds_captured")
+    if context.chance(context.behavior.refused_refund_share, "refund", context.key):
+        return rejection("refund_not_possible")
     reference = context.reference("ref")
     context.ledger.run(
         "add_refund",
@@ -111,7 +117,7 @@ def refund(context: RequestContext, body: Refund) -> Answer:
         currency=currency,
         at=context.now_ms,
     )
-    return done("refunded", reference=reference, amount=body.amount, currency=currency)
+    return success("refunded", reference=reference, amount=body.amount, currency=currency)
 
 
 def _rejection_code(context: RequestContext, row: Row) -> str | None:
@@ -123,7 +129,7 @@ def _rejection_code(context: RequestContext, row: Row) -> str | None:
 
 def _decline(context: RequestContext, body: Authorization) -> tuple[str, bool] | None:
     """Return (decline code, is hard) or None. Declines are per order; a soft one may succeed with a later key."""
-    behaviour, order_id = context.behaviour, body.order_id
+    behaviour, order_id = context.behavior, body.order_id
     if behaviour.one_use and context.ledger.row("is_used", order_id=order_id, token=body.token):
         return "no_stored_payment_method", False
     if context.chance(behaviour.hard_decline_share, "hard", order_id):
@@ -136,7 +142,7 @@ def _decline(context: RequestContext, body: Authorization) -> tuple[str, bool] |
     return "insufficient_funds", False
 
 
-def _record_decline(context: RequestContext, body: Authorization, code: str, hard: bool) -> Answer:  # noqa: FBT001
+def _record_decline(context: RequestContext, body: Authorization, code: str, hard: bool) -> OperationResult:  # noqa: FBT001
     context.ledger.run(
         "add_decline",
         key=context.key,
@@ -147,4 +153,4 @@ def _record_decline(context: RequestContext, body: Authorization, code: str, har
         hard=int(hard),
         at=context.now_ms,
     )
-    return Answer(status=402, body={"result": "declined", "code": code, "hard": hard})
+    return OperationResult(status=402, body={"result": "declined", "code": code, "hard": hard})

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from hashlib import blake2b
 
-from orderwright.infrastructure.simulator.behaviour import Behaviour, random_fraction
+from orderwright.infrastructure.simulator.behavior import Behavior, random_fraction
 from orderwright.infrastructure.simulator.ledger import Ledger
 
 
@@ -13,7 +13,7 @@ class RequestContext:
     """The context of one call: the ledger in its open transaction, the time and the idempotency key."""
 
     ledger: Ledger
-    behaviour: Behaviour
+    behavior: Behavior
     seed: int
     now_ms: int
     key: str
@@ -32,20 +32,20 @@ class RequestContext:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Answer:
+class OperationResult:
     """The business result of an operation. A retry with the same idempotency key returns it again."""
 
     status: int
     body: dict[str, object]
 
 
-def done(result: str, **fields: object) -> Answer:
-    return Answer(status=200, body={"result": result, **fields})
+def success(result: str, **fields: object) -> OperationResult:
+    return OperationResult(status=200, body={"result": result, **fields})
 
 
-def refused(code: str) -> Answer:
-    return Answer(status=402, body={"result": "refused", "code": code})
+def rejection(code: str) -> OperationResult:
+    return OperationResult(status=402, body={"result": "refused", "code": code})
 
 
-def moment(at_ms: int) -> str:
+def iso_timestamp(at_ms: int) -> str:
     return datetime.fromtimestamp(at_ms / 1000, UTC).isoformat(timespec="milliseconds")

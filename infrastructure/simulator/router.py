@@ -22,10 +22,10 @@ from urllib.parse import unquote
 
 from pydantic import BaseModel, ValidationError
 
-from orderwright.infrastructure.simulator import carrier, payments, risk_and_email, statement, warehouse
+from orderwright.infrastructure.simulator import carrier, payments, risk_and_email, transaction_list, warehouse
 from orderwright.infrastructure.simulator.batch_processor import BatchProcessor
-from orderwright.infrastructure.simulator.behaviour import Behaviour, Operation
-from orderwright.infrastructure.simulator.calls import Call, Inquiry, Mutation, Query, Reply, error_reply
+from orderwright.infrastructure.simulator.behavior import Behavior, Operation
+from orderwright.infrastructure.simulator.calls import Call, Mutation, Query, Reply, StatusLookup, error_reply
 from orderwright.infrastructure.simulator.ledger import Ledger
 from orderwright.infrastructure.simulator.request_bodies import (
     Assessment,
@@ -41,7 +41,7 @@ from orderwright.infrastructure.simulator.request_bodies import (
     StandDown,
     Void,
 )
-from orderwright.infrastructure.simulator.request_context import Answer, RequestContext
+from orderwright.infrastructure.simulator.request_context import OperationResult, RequestContext
 
 M = TypeVar("M", bound=BaseModel)
 
@@ -63,7 +63,7 @@ class Request:
 class _Route:
     operation: Operation
     model: type[Body]
-    perform: Callable[[RequestContext, Any], Answer]
+    perform: Callable[[RequestContext, Any], OperationResult]
 
 
 _ROUTES: dict[str, _Route] = {
@@ -96,22 +96,22 @@ class Router:
         handler = {**handlers, "/healthz": _health}.get(request.path)
         if handler is not None:
             return handler(request)
-        if request.path.startswith(statement.PATH_PREFIX):
+        if request.path.startswith(transaction_list.PATH_PREFIX):
             return self._movements(request)
         return _parse_read(request)
 
     def _movements(self, request: Request) -> Reply:
-        page = statement.page(self._ledger, unquote(request.path.removeprefix(statement.PATH_PREFIX)))
+        page = transaction_list.page(self._ledger, unquote(request.path.removeprefix(transaction_list.PATH_PREFIX)))
         if request.method != "GET":
             return _wrong_method("GET")
         return _json(page) if page else error_reply(404, "unknown_cursor", "invalid cursor; the first page is `start`")
 
     def _control(self, request: Request) -> Reply:
         if request.method == "GET":
-            return _json(self._processor.behaviour.model_dump())
+            return _json(self._processor.behavior.model_dump())
         if request.method != "PUT":
             return _wrong_method("GET, PUT")
-        updated = _parse(Behaviour, request.body, defaults=self._processor.behaviour.model_dump())
+        updated = _parse(Behavior, request.body, defaults=self._processor.behavior.model_dump())
         if isinstance(updated, Reply):
             return updated
         self._processor.set_behavior(updated)
@@ -157,11 +157,11 @@ def _parse_mutation(route: _Route, request: Request) -> Call | Reply:
 def _parse_read(request: Request) -> Call | Reply:
     match request.path.split("/"):
         case ["", service, "operations", key] if service in _SERVICES and key:
-            call: Call = Inquiry(service=service, key=unquote(key))
+            call: Call = StatusLookup(service=service, key=unquote(key))
         case ["", "carrier", "parcels", tracking] if tracking:
             call = Query(operation="track", subject=unquote(tracking), perform=carrier.track)
         case ["", "warehouse", "picks", reference] if reference:
-            call = Query(operation="follow", subject=unquote(reference), perform=warehouse.follow)
+            call = Query(operation="follow", subject=unquote(reference), perform=warehouse.pick_status)
         case _:
             return error_reply(404, "unknown_path", "path not found")
     return call if request.method == "GET" else _wrong_method("GET")

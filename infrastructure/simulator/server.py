@@ -17,7 +17,7 @@ import structlog
 
 from orderwright.application.support.health import HeartbeatPort, NullHeartbeat
 from orderwright.infrastructure.simulator.batch_processor import BatchProcessor
-from orderwright.infrastructure.simulator.behaviour import Behaviour
+from orderwright.infrastructure.simulator.behavior import Behavior
 from orderwright.infrastructure.simulator.calls import Call, Reply
 from orderwright.infrastructure.simulator.connection import Connection
 from orderwright.infrastructure.simulator.ledger import Ledger
@@ -40,8 +40,8 @@ class SimulatorConfig:
     port: int = 0
     port_file: Path | None = None
     seed: int = 0
-    behaviour: Behaviour = field(default_factory=Behaviour)
-    pulse: HeartbeatPort = field(default_factory=NullHeartbeat)
+    behavior: Behavior = field(default_factory=Behavior)
+    heartbeat: HeartbeatPort = field(default_factory=NullHeartbeat)
 
 
 def serve(config: SimulatorConfig) -> None:
@@ -81,9 +81,9 @@ class _Batcher:
 
 async def _serve(config: SimulatorConfig, ledger: Ledger) -> None:
     processor = BatchProcessor(
-        ledger, seed=config.seed, behaviour=config.behaviour, clock_ms=lambda: time.time_ns() // 1_000_000
+        ledger, seed=config.seed, behavior=config.behavior, clock_ms=lambda: time.time_ns() // 1_000_000
     )
-    processor.set_behavior(config.behaviour)
+    processor.set_behavior(config.behavior)
     batcher = _Batcher(processor, Router(processor, ledger))
     connections: set[Connection] = set()
 
@@ -91,7 +91,7 @@ async def _serve(config: SimulatorConfig, ledger: Ledger) -> None:
         return Connection(
             batcher.accept,
             open_connections=connections,
-            drip_interval_s=lambda: processor.behaviour.drip_interval_ms / 1000,
+            drip_interval_s=lambda: processor.behavior.drip_interval_ms / 1000,
         )
 
     stopping = _stop_on_signals()
@@ -99,10 +99,10 @@ async def _serve(config: SimulatorConfig, ledger: Ledger) -> None:
     port = server.sockets[0].getsockname()[1]
     _publish_port(config, port)
     while not stopping.is_set():
-        config.pulse.beat(reached=True)
+        config.heartbeat.beat(reached=True)
         with suppress(TimeoutError):
             await asyncio.wait_for(stopping.wait(), HEARTBEAT_INTERVAL_S)
-    config.pulse.beat(reached=False)
+    config.heartbeat.beat(reached=False)
     log.info("simulator stopping", open_connections=len(connections))
     server.close()
     await _drain(connections)

@@ -10,7 +10,13 @@ from typing import NamedTuple
 
 from orderwright.infrastructure.simulator import carrier
 from orderwright.infrastructure.simulator.request_bodies import HandOver, Pick, PickUnits, StandDown
-from orderwright.infrastructure.simulator.request_context import Answer, RequestContext, done, moment, refused
+from orderwright.infrastructure.simulator.request_context import (
+    OperationResult,
+    RequestContext,
+    iso_timestamp,
+    rejection,
+    success,
+)
 
 
 class _PickRecord(NamedTuple):
@@ -24,7 +30,7 @@ class _PickRecord(NamedTuple):
     stood_down_ms: int | None
 
 
-def pick(context: RequestContext, body: Pick) -> Answer:
+def pick(context: RequestContext, body: Pick) -> OperationResult:
     units, missing = [_units_json(line, line.quantity) for line in body.units], _missing(context, body)
     short_immediately = bool(missing) and context.draw("short at once", context.key) < 0.5
     reference = context.reference("pick")
@@ -42,32 +48,32 @@ def pick(context: RequestContext, body: Pick) -> Answer:
         at=context.now_ms,
         ready_at=context.now_ms if short_immediately else context.now_ms + _pick_ms(context),
     )
-    return done("short", missing=missing) if short_immediately else done("accepted", reference=reference)
+    return success("short", missing=missing) if short_immediately else success("accepted", reference=reference)
 
 
-def follow(context: RequestContext, reference: str) -> Answer:
+def pick_status(context: RequestContext, reference: str) -> OperationResult:
     record = _find(context, reference)
     if record is None:
-        return Answer(status=404, body={"error": "unknown_pick", "message": "no pick has this reference"})
+        return OperationResult(status=404, body={"error": "unknown_pick", "message": "no pick has this reference"})
     if record.stood_down_ms is not None:
-        return Answer(status=409, body={"error": "stood_down", "message": "the parcel will not be sent"})
+        return OperationResult(status=409, body={"error": "stood_down", "message": "the parcel will not be sent"})
     if record.shipped_ms is not None:
-        return done("shipped", at=moment(record.shipped_ms), tracking="", carrier="")
+        return success("shipped", at=iso_timestamp(record.shipped_ms), tracking="", carrier="")
     missing = json.loads(record.missing)
     if missing and record.ready_ms <= context.now_ms:
-        return done("short", at=moment(record.ready_ms), missing=missing)
-    return done("picking", at=moment(record.at))
+        return success("short", at=iso_timestamp(record.ready_ms), missing=missing)
+    return success("picking", at=iso_timestamp(record.at))
 
 
-def stand_down(context: RequestContext, body: StandDown) -> Answer:
+def stand_down(context: RequestContext, body: StandDown) -> OperationResult:
     record = _find(context, body.reference)
     if record is None:
-        return refused("unknown_pick")
+        return rejection("unknown_pick")
     if record.shipped_ms is not None:
-        return refused("already_shipped")
+        return rejection("already_shipped")
     if record.stood_down_ms is None:
         context.ledger.run("add_stand_down", reference=body.reference, key=context.key, at=context.now_ms)
-    return done("stood_down", reference=body.reference)
+    return success("stood_down", reference=body.reference)
 
 
 def _find(context: RequestContext, reference: str) -> _PickRecord | None:
@@ -80,7 +86,7 @@ def _find(context: RequestContext, reference: str) -> _PickRecord | None:
     if not can_ship or context.now_ms < record.ready_ms:
         return record
     backdated = replace(context, key=reference, now_ms=record.ready_ms)
-    if carrier.hand_over(backdated, HandOver(tracking=record.tracking)) == refused("label_refunded"):
+    if carrier.hand_over(backdated, HandOver(tracking=record.tracking)) == rejection("label_refunded"):
         return record
     context.ledger.run("ship_pick", reference=reference)
     return record._replace(shipped_ms=record.ready_ms)
@@ -88,7 +94,7 @@ def _find(context: RequestContext, reference: str) -> _PickRecord | None:
 
 def _missing(context: RequestContext, body: Pick) -> list[dict[str, object]]:
     """Select one unit of one line as missing, with probability `short_share`."""
-    if not context.chance(context.behaviour.short_share, "short", context.key):
+    if not context.chance(context.behavior.short_share, "short", context.key):
         return []
     return [_units_json(body.units[int(context.draw("missing", context.key) * len(body.units))], 1)]
 
@@ -98,4 +104,4 @@ def _units_json(units: PickUnits, quantity: int) -> dict[str, object]:
 
 
 def _pick_ms(context: RequestContext) -> int:
-    return int(context.behaviour.pick_ms + context.behaviour.pick_jitter_ms * context.draw("pick", context.key))
+    return int(context.behavior.pick_ms + context.behavior.pick_jitter_ms * context.draw("pick", context.key))

@@ -1,5 +1,5 @@
 -- Returns a hash of the step or queue and the normalized reason, for grouping by dead_letters.cause_hash. A test
--- compares this with the Python version in `tests/memory/causes.py`.
+-- compares this with the Python version in `tests/memory/dead_letter_grouping.py`.
 
 CREATE OR REPLACE FUNCTION letter_group(place text, reason text) RETURNS text LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
     SELECT left(encode(sha256(replace(place || ' ' || letter_words(reason), '\', '/')::bytea), 'hex'), 8)

@@ -50,7 +50,7 @@ class Shop:
 
     def is_idle(self) -> bool:
         """Return whether no job is due or running and the read models are up to date."""
-        work = self._runtime.storage.diagnosis().work()
+        work = self._runtime.storage.diagnosis().job_counts()
         lags = [model.lag_events for model in self._runtime.storage.projections().status()]
         return not (work.due or work.running or any(lags))
 
@@ -73,7 +73,7 @@ def open_shop(directory: Path, database: str) -> Iterator[Shop]:
         (directory / "goods.csv").write_text(STOCK_CSV)
         received = program.call("stock", "receive", "--file", "goods.csv", "--delivery", "D-1")
         assert received.code == 0, received.err
-        web.await_word("dashboard URL")
+        web.await_output("dashboard URL")
         match = STARTUP_LINK.search(web.log.read_text(encoding="utf-8"))
         assert match is not None
         runtime = stack.enter_context(Runtime(load({"database_url": database, "broker_url": "memory://"})[0]))

@@ -20,7 +20,7 @@ from tests.chaos.group_runner import run_group
 from tests.chaos.matrix import Outcome, Row, load_rows, select, sort_key
 from tests.chaos.pytest_runner import run_test_rows
 from tests.chaos.report import HEADER, faults, line, print_line, write
-from tests.faults.nursery import ROOT
+from tests.faults.fork_server import ROOT
 
 EVIDENCE = ROOT / "chaos-evidence"
 TABLE = EVIDENCE / "table.md"

@@ -12,9 +12,9 @@ from urllib.request import Request, urlopen
 
 from tests.chaos.load import Order
 from tests.checker.evidence import Evidence
-from tests.checker.services import books_of_mail, books_of_stripe
-from tests.servers.ports import lasting_port
-from tests.servers.postbox import PASSWORD, USER, Postbox, postbox
+from tests.checker.provider_ledgers import email_ledger, stripe_ledger
+from tests.servers.ports import reserve_port
+from tests.servers.smtp import PASSWORD, USER, SmtpServer, smtp_server
 from tests.servers.stripe import SECRET_KEY, WEBHOOK_SECRET, StripeAccount, signed
 
 StripeObject = dict[str, Any]
@@ -74,10 +74,10 @@ class WebhookSender:
 class FakeProviders:
     """The fake Stripe and SMTP servers of one deployment."""
 
-    def __init__(self, stripe: StripeAccount, mail: Postbox) -> None:
+    def __init__(self, stripe: StripeAccount, mail: SmtpServer) -> None:
         self.stripe = stripe
         self.mail = mail
-        self.web_port = lasting_port()
+        self.web_port = reserve_port()
         self.webhooks = WebhookSender(stripe, self.web_port)
 
     def settings(self) -> dict[str, str]:
@@ -111,8 +111,8 @@ class FakeProviders:
 
     def with_ledgers(self, evidence: Evidence) -> Evidence:
         """Add the Stripe and SMTP records to the simulator's ledger in `evidence`."""
-        payments = books_of_stripe(*map(self.stripe.all, ("payment_intent", "refund", "event")))
-        emails = books_of_mail(self.mail.taken, evidence)
+        payments = stripe_ledger(*map(self.stripe.all, ("payment_intent", "refund", "event")))
+        emails = email_ledger(self.mail.messages, evidence)
         return replace(evidence, ledger={**(evidence.ledger or {}), **payments, "mails": emails})
 
 
@@ -120,7 +120,7 @@ class FakeProviders:
 def fake_providers() -> Iterator[FakeProviders]:
     stripe = StripeAccount()
     try:
-        with postbox(login=True) as mail:
+        with smtp_server(login=True) as mail:
             yield FakeProviders(stripe, mail)
     finally:
         stripe.close()

@@ -10,11 +10,11 @@ from time import monotonic
 
 import pytest
 
+from tests.chaos.deployment import format_violations
 from tests.chaos.groups import GROUPS, Installation
 from tests.chaos.matrix import Outcome, Row, UnsupportedEnvironment
 from tests.chaos.processes import Supervisor
 from tests.chaos.run import Run
-from tests.chaos.shop import broken
 from tests.chaos.stall_monitor import StallMonitor
 from tests.chaos.verification import count_outcomes, judge_shop
 from tests.checker.sources import record
@@ -88,7 +88,7 @@ def _run(installation: Installation, row: Row, seed: int, supervisor: Supervisor
         assert row.inject is not None
         row.inject(run)
         run.heal()
-        assert comes_true(shop.is_quiet, within_s=IDLE_TIMEOUT_S), (
+        assert comes_true(shop.is_idle, within_s=IDLE_TIMEOUT_S), (
             f"work is still open {IDLE_TIMEOUT_S:g} s after the fault"
         )
         _check_invariants(run, outcome, allowed)
@@ -121,7 +121,7 @@ def _check_invariants(run: Run, outcome: Outcome, allowed: AllowedAnomalies) -> 
         directory = run.shop.folder
         (directory / "verdict.txt").write_text(verdict.as_text(), encoding="utf-8")
         (directory / "evidence.jsonl").write_text("\n".join(record(evidence)) + "\n", encoding="utf-8")
-        (directory / "findings.txt").write_text(broken(verdict), encoding="utf-8")
+        (directory / "findings.txt").write_text(format_violations(verdict), encoding="utf-8")
 
 
 def _record_error(run: Run, outcome: Outcome, error: BaseException, allowed: AllowedAnomalies) -> None:
@@ -132,7 +132,7 @@ def _record_error(run: Run, outcome: Outcome, error: BaseException, allowed: All
     try:
         run.heal()
         recovered = is_environmental(error, real_processes=True) and comes_true(
-            run.shop.is_quiet, within_s=IDLE_TIMEOUT_S
+            run.shop.is_idle, within_s=IDLE_TIMEOUT_S
         )
         evidence, verdict = judge_shop(
             run.shop, allowed.errors, letters=allowed.letters, doubled_numbers=allowed.doubled_numbers

@@ -7,13 +7,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
+from tests.chaos.deployment import NO_MANUAL_REVIEW, ROLES, Deployment, DeploymentConfig, start_deployment
 from tests.chaos.fake_providers import fake_providers
 from tests.chaos.matrix import UnsupportedEnvironment
 from tests.chaos.run import SCALE
-from tests.chaos.shop import NO_PERSON_NEEDED, ROLES, Plan, Shop, open_shop
 from tests.faults import power
-from tests.faults.clocks import ServerClock, why_no_server_clock
-from tests.faults.disk import small_disk, why_not
+from tests.faults.clocks import ServerClock, server_clock_skip_reason
+from tests.faults.disk import skip_reason, small_disk
 from tests.servers.etcd import EtcdCluster, find_etcd
 from tests.servers.rabbitmq import RabbitNode, find_server_script
 
@@ -21,8 +21,8 @@ LEASE_S = 3.0
 STOCKED_ORDERS = 3000 * SCALE  # the number of orders to stock for
 DISK_MB = 200
 SMALL_DISK_SETTINGS = {"max_wal_size": "48MB", "min_wal_size": "32MB", "shared_buffers": "16MB"}
-QUIET = {**NO_PERSON_NEEDED, "faults": {}, "latency": {"fixed_ms": 5, "jitter_ms": 10}}
-FAST = {
+NO_FAULTS = {**NO_MANUAL_REVIEW, "faults": {}, "latency": {"fixed_ms": 5, "jitter_ms": 10}}
+SHORT_TIMEOUTS = {
     "ORDERWRIGHT_LEASE_S": str(LEASE_S),
     "ORDERWRIGHT_SWEEP_S": "1",
     "ORDERWRIGHT_BACKOFF_CAP_S": "1",
@@ -40,7 +40,7 @@ NO_RABBITMQ = "RabbitMQ is not installed"
 class Installation:
     """A running deployment and the optional resources that its rows inject faults into."""
 
-    shop: Shop
+    shop: Deployment
     node: RabbitNode | None = None
     clock: ServerClock | None = None
     etcd: EtcdCluster | None = None
@@ -50,10 +50,10 @@ class Installation:
 InstallationFactory = Callable[[Path, Random], AbstractContextManager[Installation]]
 
 
-def _on_pgmq(plan: Plan, settings: Mapping[str, str] | None = None) -> InstallationFactory:
+def _on_pgmq(plan: DeploymentConfig, settings: Mapping[str, str] | None = None) -> InstallationFactory:
     @contextmanager
     def start(directory: Path, rng: Random) -> Iterator[Installation]:
-        with open_shop(directory, rng, plan, settings) as shop:
+        with start_deployment(directory, rng, plan, settings) as shop:
             shop.stock_up(orders=STOCKED_ORDERS, rare=2 * STOCKED_ORDERS)
             yield Installation(shop=shop)
 
@@ -68,8 +68,10 @@ def _on_rabbitmq(directory: Path, rng: Random) -> Iterator[Installation]:
     with tempfile.TemporaryDirectory(prefix="orderwright-rabbitmq-") as node_directory:
         node = RabbitNode(Path(node_directory), script)
         try:
-            plan = Plan(broker_url=node.start(), settings=FAST, behaviour=QUIET, behind_proxy=["worker-1"])
-            with open_shop(directory, rng, plan) as shop:
+            plan = DeploymentConfig(
+                broker_url=node.start(), settings=SHORT_TIMEOUTS, behaviour=NO_FAULTS, behind_proxy=["worker-1"]
+            )
+            with start_deployment(directory, rng, plan) as shop:
                 shop.stock_up(orders=STOCKED_ORDERS, rare=2 * STOCKED_ORDERS)
                 yield Installation(shop=shop, node=node)
         finally:
@@ -79,31 +81,34 @@ def _on_rabbitmq(directory: Path, rng: Random) -> Iterator[Installation]:
 @contextmanager
 def _with_stripe_and_smtp(directory: Path, rng: Random) -> Iterator[Installation]:
     with fake_providers() as services:
-        settings = {**FAST, "ORDERWRIGHT_RETRIES": "payment:attempts=8,backoff_cap_s=1"}
-        plan = Plan(settings=settings, behaviour=QUIET, roles=[*ROLES, "web"], services=services)
-        with open_shop(directory, rng, plan) as shop:
+        settings = {**SHORT_TIMEOUTS, "ORDERWRIGHT_RETRIES": "payment:attempts=8,backoff_cap_s=1"}
+        plan = DeploymentConfig(settings=settings, behaviour=NO_FAULTS, roles=[*ROLES, "web"], services=services)
+        with start_deployment(directory, rng, plan) as shop:
             shop.stock_up(orders=STOCKED_ORDERS, rare=2 * STOCKED_ORDERS)
             yield Installation(shop=shop)
 
 
 @contextmanager
 def _on_a_small_disk(directory: Path, rng: Random) -> Iterator[Installation]:
-    if reason := why_not():
+    if reason := skip_reason():
         raise UnsupportedEnvironment(reason)
-    plan = Plan(settings=FAST, behaviour=QUIET)
-    with small_disk(directory / "postgres", DISK_MB), open_shop(directory, rng, plan, SMALL_DISK_SETTINGS) as shop:
+    plan = DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_FAULTS)
+    with (
+        small_disk(directory / "postgres", DISK_MB),
+        start_deployment(directory, rng, plan, SMALL_DISK_SETTINGS) as shop,
+    ):
         shop.stock_up(orders=STOCKED_ORDERS, rare=2 * STOCKED_ORDERS)
         yield Installation(shop=shop)
 
 
 @contextmanager
 def _with_power_loss(directory: Path, rng: Random) -> Iterator[Installation]:
-    if reason := power.why_not():
+    if reason := power.skip_reason():
         raise UnsupportedEnvironment(reason)
-    plan = Plan(settings=FAST, behaviour=QUIET)
+    plan = DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_FAULTS)
     with (
         power.disk(directory / "disk.image", directory / "postgres", 3 * DISK_MB) as disk,
-        open_shop(directory, rng, plan, SMALL_DISK_SETTINGS) as shop,
+        start_deployment(directory, rng, plan, SMALL_DISK_SETTINGS) as shop,
     ):
         shop.stock_up(orders=STOCKED_ORDERS, rare=2 * STOCKED_ORDERS)
         disk.synchronize()
@@ -112,10 +117,10 @@ def _with_power_loss(directory: Path, rng: Random) -> Iterator[Installation]:
 
 @contextmanager
 def _with_adjustable_clock(directory: Path, rng: Random) -> Iterator[Installation]:
-    if reason := why_no_server_clock():
+    if reason := server_clock_skip_reason():
         raise UnsupportedEnvironment(reason)
-    clock, plan = ServerClock(directory / "clock"), Plan(settings=FAST, behaviour=QUIET)
-    with open_shop(directory, rng, plan, binaries=clock.binaries) as shop:
+    clock, plan = ServerClock(directory / "clock"), DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_FAULTS)
+    with start_deployment(directory, rng, plan, binaries=clock.binaries) as shop:
         shop.stock_up(orders=STOCKED_ORDERS, rare=2 * STOCKED_ORDERS)
         yield Installation(shop=shop, clock=clock)
 
@@ -126,8 +131,8 @@ def _with_etcd(directory: Path, rng: Random) -> Iterator[Installation]:
         raise UnsupportedEnvironment("etcd is not installed")
     cluster = EtcdCluster(directory / "etcd")
     try:
-        settings = {**FAST, "ORDERWRIGHT_COORDINATION_URL": cluster.start()}
-        with open_shop(directory, rng, Plan(settings=settings, behaviour=QUIET)) as shop:
+        settings = {**SHORT_TIMEOUTS, "ORDERWRIGHT_COORDINATION_URL": cluster.start()}
+        with start_deployment(directory, rng, DeploymentConfig(settings=settings, behaviour=NO_FAULTS)) as shop:
             shop.stock_up(orders=STOCKED_ORDERS, rare=2 * STOCKED_ORDERS)
             yield Installation(shop=shop, etcd=cluster)
     finally:
@@ -135,20 +140,28 @@ def _with_etcd(directory: Path, rng: Random) -> Iterator[Installation]:
 
 
 GROUPS: dict[str, InstallationFactory] = {
-    "workers": _on_pgmq(Plan(settings=FAST, behaviour=NO_PERSON_NEEDED)),
+    "workers": _on_pgmq(DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_MANUAL_REVIEW)),
     "poison": _on_pgmq(
-        Plan(settings={**FAST, "ORDERWRIGHT_ATTEMPTS": "4", "ORDERWRIGHT_STUCK_S": "5"}, behaviour=QUIET)
+        DeploymentConfig(
+            settings={**SHORT_TIMEOUTS, "ORDERWRIGHT_ATTEMPTS": "4", "ORDERWRIGHT_STUCK_S": "5"}, behaviour=NO_FAULTS
+        )
     ),
-    "database": _on_pgmq(Plan(settings=FAST, behaviour=QUIET), {"max_connections": "40"}),
-    "network": _on_pgmq(Plan(settings=FAST, behaviour=QUIET, behind_proxy=["worker-1", "relay"])),
-    "pgmq": _on_pgmq(Plan(settings=FAST, behaviour=QUIET)),
+    "database": _on_pgmq(DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_FAULTS), {"max_connections": "40"}),
+    "network": _on_pgmq(
+        DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_FAULTS, behind_proxy=["worker-1", "relay"])
+    ),
+    "pgmq": _on_pgmq(DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_FAULTS)),
     "rabbitmq": _on_rabbitmq,
-    "gateway": _on_pgmq(Plan(settings=FAST, behaviour=QUIET)),
+    "gateway": _on_pgmq(DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_FAULTS)),
     "services": _with_stripe_and_smtp,
-    "picks_and_refunds": _on_pgmq(Plan(settings=FAST, behaviour=NO_PERSON_NEEDED, warehouse=True)),
-    "projections": _on_pgmq(Plan(settings=FAST, behaviour=QUIET)),
-    "intake": _on_pgmq(Plan(settings=FAST, behaviour=QUIET, roles=[*ROLES, "intake", "keeper"])),
-    "capacity": _on_pgmq(Plan(settings=FAST, behaviour=QUIET)),
+    "picks_and_refunds": _on_pgmq(
+        DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_MANUAL_REVIEW, warehouse=True)
+    ),
+    "projections": _on_pgmq(DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_FAULTS)),
+    "intake": _on_pgmq(
+        DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_FAULTS, roles=[*ROLES, "intake", "keeper"])
+    ),
+    "capacity": _on_pgmq(DeploymentConfig(settings=SHORT_TIMEOUTS, behaviour=NO_FAULTS)),
     "disk": _on_a_small_disk,
     "power": _with_power_loss,
     "clock": _with_adjustable_clock,

@@ -22,8 +22,8 @@ COUNTRIES = ("US", "CA", "DE", "FR", "NO")
 Order = dict[str, Any]
 
 
-def make_orders(count: int, *, prefix: str, chance: Random) -> list[Order]:
-    return [_order(f"{prefix}-{number:05}", chance) for number in range(count)]
+def make_orders(count: int, *, prefix: str, rng: Random) -> list[Order]:
+    return [_order(f"{prefix}-{number:05}", rng) for number in range(count)]
 
 
 def _order(order_id: str, chance: Random) -> Order:
@@ -57,14 +57,14 @@ class History:
         self._lock = threading.Lock()
         path.touch()
 
-    def tell(self, orders: Sequence[Order], outcome: str) -> None:
+    def record(self, orders: Sequence[Order], outcome: str) -> None:
         self._write([{"order_id": order["order_id"], "outcome": outcome, "order": order} for order in orders])
 
     def mark(self, name: str, at: str) -> None:
         """Record a named timestamp."""
         self._write([{"mark": name, "at": at}])
 
-    def plant(self, order_id: str) -> None:
+    def expect_dead_letter(self, order_id: str) -> None:
         """Declare that this order is expected to produce a dead letter."""
         self._write([{"planted": {"order_id": order_id}}])
 
@@ -107,7 +107,7 @@ class Submission:
         """Kill the client, record the outcome as unknown and resubmit."""
         self._process.kill()
         self._process.wait(30)
-        self._history.tell(self._orders, "unknown")
+        self._history.record(self._orders, "unknown")
         self._process = self._start(rate=0)
 
     def code(self) -> int:
@@ -118,13 +118,13 @@ class Submission:
         """Wait until the orders are acknowledged, resubmitting after each failure."""
         for _ in range(tries):
             if self._process.wait(self._timeout_s) == 0:
-                self._history.tell(self._orders, "acknowledged")
+                self._history.record(self._orders, "acknowledged")
                 return
-            self._history.tell(self._orders, "unknown")
+            self._history.record(self._orders, "unknown")
             self._process = self._start(rate=0)
         pytest.fail("the orders were never accepted; see commands.log")
 
     def _start(self, *, rate: int) -> Any:
         pace = ["--rate", str(rate), "--batch", "10"] if rate else []
         extra_env, self._extra_env = self._extra_env, {}
-        return self._command_line.begin("submit", str(self._file), *pace, **extra_env)
+        return self._command_line.start("submit", str(self._file), *pace, **extra_env)

@@ -29,7 +29,7 @@ class Observer:
         self._dsn = dsn
         self._connection: psycopg.Connection[tuple[Any, ...]] | None = None
 
-    def ask(self, query: str) -> list[tuple[Any, ...]] | None:
+    def query(self, query: str) -> list[tuple[Any, ...]] | None:
         try:
             if self._connection is None:
                 self._connection = psycopg.connect(self._dsn, autocommit=True, connect_timeout=3)
@@ -45,14 +45,14 @@ class Observer:
 
     def progress(self) -> tuple[int, int, int]:
         """Return (orders placed, orders closed, last position), or zeros if the database is unavailable."""
-        rows = self.ask(PROGRESS)
+        rows = self.query(PROGRESS)
         return (rows[0][0], rows[0][1], rows[0][2] or 0) if rows else (0, 0, 0)
 
-    def is_quiet(self) -> bool:
+    def is_idle(self) -> bool:
         """Return whether all orders are closed, no jobs are pending and the read models have caught up."""
-        return self.ask(IS_IDLE) == [(True,)]
+        return self.query(IS_IDLE) == [(True,)]
 
     def sample(self) -> dict[str, Any] | None:
         """Return a consistent snapshot of the read models' counts."""
-        rows = self.ask(SAMPLE)
+        rows = self.query(SAMPLE)
         return {"at": rows[0][0], "orders": rows[0][1], "stages": rows[0][2] or {}} if rows else None

@@ -6,7 +6,7 @@ from itertools import count
 
 from tests.chaos.observer import Observer
 from tests.chaos.processes import CommandLine
-from tests.faults.nursery import Child
+from tests.faults.fork_server import Child
 
 CONCURRENCY = 4
 HOLDS_BEFORE_CANCEL = 3
@@ -27,7 +27,7 @@ class Operator:
 
     def work(self) -> None:
         """Handle newly held orders and restock backordered SKUs."""
-        held = self._observer.ask(HELD) or []
+        held = self._observer.query(HELD) or []
         new = [
             (order_id, position) for order_id, position in held if self._handled_positions.get(order_id, 0) < position
         ]
@@ -35,7 +35,7 @@ class Operator:
         self._handled_positions.update(
             entry for entry, code in zip(new, codes, strict=True) if code in FINAL_EXIT_CODES
         )
-        self.receive([(warehouse, sku, 100) for warehouse, sku in self._observer.ask(SHORTAGES) or []])
+        self.receive([(warehouse, sku, 100) for warehouse, sku in self._observer.query(SHORTAGES) or []])
 
     def receive(self, goods: list[tuple[str, str, int]]) -> None:
         """Receive stock, given as (warehouse, SKU, quantity)."""
@@ -57,7 +57,7 @@ class Operator:
         """Run the commands in concurrent batches and return their exit codes."""
         codes: list[int] = []
         for start in range(0, len(commands), CONCURRENCY):
-            running = [self._command_line.begin(*command) for command in commands[start : start + CONCURRENCY]]
+            running = [self._command_line.start(*command) for command in commands[start : start + CONCURRENCY]]
             codes += [_wait(process) for process in running]
         return codes
 

@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from time import monotonic
 
-from tests.faults.nursery import ROOT, Child, nursery
+from tests.faults.fork_server import ROOT, Child, fork_server
 
 STOP_TIMEOUT_S = 40.0
 POLL_INTERVAL_S = 0.02
@@ -46,7 +46,7 @@ class Role:
         with self.lock:
             self.should_run = True
             environment = {**self._environment, **self.extra_env}
-            self._process = nursery().start(
+            self._process = fork_server().start(
                 self.arguments, environment=environment, folder=self._directory, log=self.log
             )
 
@@ -134,14 +134,16 @@ class CommandLine:
         self._environment = environment
         self._directory = directory
 
-    def begin(self, *arguments: str, log: str = "commands.log", **extra_env: str) -> Child:
+    def start(self, *arguments: str, log: str = "commands.log", **extra_env: str) -> Child:
         """Start a command. The caller must wait for it."""
         environment = {**self._environment, **extra_env}
-        return nursery().start(arguments, environment=environment, folder=self._directory, log=self._directory / log)
+        return fork_server().start(
+            arguments, environment=environment, folder=self._directory, log=self._directory / log
+        )
 
     def run(self, *arguments: str, within_s: float = 60.0, log: str = "commands.log") -> int:
         """Run a command and return its exit code."""
-        process = self.begin(*arguments, log=log)
+        process = self.start(*arguments, log=log)
         try:
             return process.wait(within_s)
         except subprocess.TimeoutExpired:

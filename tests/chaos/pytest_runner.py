@@ -11,7 +11,7 @@ from pathlib import Path
 from time import monotonic
 
 from tests.chaos.matrix import Outcome, Row
-from tests.faults.nursery import ROOT
+from tests.faults.fork_server import ROOT
 
 TIMEOUT_S = 600.0
 

@@ -13,11 +13,11 @@ from subprocess import TimeoutExpired
 from time import monotonic
 from typing import TYPE_CHECKING, Any
 
+from tests.chaos.deployment import FAILPOINT_LOG, Deployment, fail_points
 from tests.chaos.fake_providers import FakeProviders
 from tests.chaos.load import Order, Submission, make_orders
 from tests.chaos.matrix import Row
 from tests.chaos.processes import Role, Supervisor
-from tests.chaos.shop import FAILPOINT_LOG, Shop, fail_points
 from tests.faults import signals
 from tests.waiting import Condition, await_that, comes_true
 
@@ -36,11 +36,11 @@ SCALE = int(os.environ.get("ORDERWRIGHT_CHAOS_LENGTH", "1"))
 class Run:
     """One execution of a row against a deployment."""
 
-    def __init__(self, shop: Shop, row: Row, seed: int, supervisor: Supervisor) -> None:
+    def __init__(self, shop: Deployment, row: Row, seed: int, supervisor: Supervisor) -> None:
         self.shop = shop
         self.row = row
         self.seed = seed
-        self.chance = Random(f"{seed} {row.number}")
+        self.rng = Random(f"{seed} {row.number}")
         self.supervisor = supervisor
         self.node: RabbitNode | None = None
         self.clock: ServerClock | None = None
@@ -82,7 +82,7 @@ class Run:
     def new_orders(self, orders: int) -> list[Order]:
         """Generate orders for this row without submitting them."""
         prefix = f"{self.row.number}-{len(self.orders)}"
-        batch = make_orders(orders, prefix=prefix, chance=self.chance)
+        batch = make_orders(orders, prefix=prefix, rng=self.rng)
         self.orders += batch
         return batch
 
@@ -111,7 +111,7 @@ class Run:
 
     def query(self, query: str) -> list[tuple[Any, ...]]:
         """Return the query's rows, or an empty list if the database is unavailable."""
-        return self.shop.observer.ask(query) or []
+        return self.shop.observer.query(query) or []
 
     # Faults
 
@@ -191,7 +191,7 @@ class Run:
             role.restart(**self.fail_points("none"))
         for role in [*shop.roles, shop.simulator]:
             role.ensure()
-        shop.behave(**shop.behaviour)
+        shop.configure_simulator(**shop.behaviour)
         if shop.plan.services:
             shop.plan.services.heal()
         shop.history.mark("calm", datetime.now(UTC).isoformat())

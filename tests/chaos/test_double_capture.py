@@ -13,7 +13,7 @@ import pytest
 
 from orderwright.domain.process.runs import Step
 from tests.chaos.processes import CommandLine, Role, Supervisor, environment_of
-from tests.servers.postgres import FORGETFUL
+from tests.servers.postgres import ACCEPT_DATA_LOSS_ENV
 from tests.servers.simulator import Simulator
 from tests.waiting import await_that
 
@@ -26,7 +26,7 @@ SETTINGS = {
     "ORDERWRIGHT_BATCH": "16",
     "ORDERWRIGHT_SWEEP_S": "0.2",
     "ORDERWRIGHT_LOG_FORMAT": "json",
-    **FORGETFUL,
+    **ACCEPT_DATA_LOSS_ENV,
 }
 CRASH_ENV = {"ORDERWRIGHT_TEST_MODE": "1", "ORDERWRIGHT_FAILPOINTS": "after_call_before_commit:kill@28"}
 OTHER_STEPS = ",".join(sorted({step.value for step in Step} - {"capture"}))

@@ -16,7 +16,7 @@ import pytest
 
 from benchmarks.outage import Case, measure
 from tests.e2e.program import Program, order_file
-from tests.servers.postgres import FORGETFUL
+from tests.servers.postgres import ACCEPT_DATA_LOSS_ENV
 from tests.servers.simulator import Simulator
 from tests.waiting import await_that
 
@@ -28,11 +28,11 @@ PROPAGATION_S = 1.0  # time for a breaker change to reach all workers
 
 @pytest.mark.parametrize("kind", ["503", "refused"])
 def test_outage_uses_no_attempts_and_recovery_is_rate_limited(kind: Any, database: str, tmp_path: Path) -> None:
-    case = Case(kind=kind, orders=220, rate=10.0, before_s=10.0, outage_s=8.0, settings=FORGETFUL)
+    case = Case(kind=kind, orders=220, rate=10.0, before_s=10.0, outage_s=8.0, settings=ACCEPT_DATA_LOSS_ENV)
     result = measure(case, database, tmp_path)
-    assert (result.dead, result.attempts_burnt, result.calls_while_open) == (0, 0, 0)
+    assert (result.dead, result.attempts_consumed, result.calls_while_open) == (0, 0, 0)
     assert result.phases >= 1
-    assert result.most_in_a_phase <= PERMITS
+    assert result.max_calls_per_phase <= PERMITS
     assert result.peak_ratio <= 1.5 + 3 / result.normal_per_s  # allow for noise at ten calls per second
     assert result.drain_ratio >= 0.7
 

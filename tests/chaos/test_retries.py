@@ -8,7 +8,7 @@ import pytest
 from tests.chaos import __main__ as runner
 from tests.chaos import group_runner
 from tests.chaos.matrix import Outcome, load_rows
-from tests.checker.verdict import Judgement, Verdict
+from tests.checker.verdict import InvariantResult, Verdict
 from tests.failures import WaitTimeout
 
 
@@ -26,8 +26,8 @@ from tests.failures import WaitTimeout
     ],
 )
 def test_which_failed_rows_are_retryable(monkeypatch, tmp_path, *, error, invariant, drains, retryable):
-    shop = Mock(folder=tmp_path, is_quiet=lambda: drains)
-    verdict = Verdict(counts={}, judgements=[Judgement("K10", "one capture", invariant)], open_orders={})
+    shop = Mock(folder=tmp_path, is_idle=lambda: drains)
+    verdict = Verdict(counts={}, results=[InvariantResult("K10", "one capture", invariant)], open_orders={})
     for name, result in {
         "Run": Mock(shop=shop, injected=0, notes=[]),
         "StallMonitor": Mock(stop=lambda: 0),

@@ -17,14 +17,14 @@ from psycopg import sql
 from psycopg.conninfo import conninfo_to_dict
 
 from orderwright.application.settings.model import Settings
+from tests.chaos.deployment import ROLES, Deployment, DeploymentConfig, start_deployment
 from tests.chaos.fake_providers import FakeProviders, fake_providers
-from tests.chaos.groups import FAST, QUIET
+from tests.chaos.groups import NO_FAULTS, SHORT_TIMEOUTS
 from tests.chaos.load import make_orders
-from tests.chaos.shop import ROLES, Plan, Shop, open_shop
-from tests.checker.opening import MASTER_KEY
+from tests.checker.decryption import MASTER_KEY
 from tests.servers.closed_port import CLOSED_ADDRESS
-from tests.servers.parrot import parrots
-from tests.servers.postbox import USER
+from tests.servers.echo import echo_servers
+from tests.servers.smtp import USER
 from tests.waiting import await_that
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
@@ -61,7 +61,7 @@ def encodings(text: str) -> Iterator[bytes]:
         yield b64encode(b"\0" * before + plain)[4 if before else 0 : -4]
 
 
-def collect_output(shop: Shop) -> Iterator[tuple[str, bytes]]:
+def collect_output(shop: Deployment) -> Iterator[tuple[str, bytes]]:
     """Yield (source, content) for logs, command output, process command lines and database tables."""
     yield from ((file.name, file.read_bytes()) for file in shop.folder.glob("*.log"))
     for file in Path("/proc").glob("[0-9]*/cmdline"):
@@ -82,13 +82,13 @@ def test_every_kind_of_secret_is_set() -> None:
 
 
 def test_secrets_do_not_leak_into_logs_output_or_tables(tmp_path: Path) -> None:
-    with fake_providers() as services, parrots() as (echo_url, echo_smtp_port):
+    with fake_providers() as services, echo_servers() as (echo_url, echo_smtp_port):
         settings = {
-            **FAST,
+            **SHORT_TIMEOUTS,
             **environment(**{name: SECRETS[name] for name in BASE_SECRETS}, attempts="3", retries="mail:attempts=3"),
         }
-        plan = Plan(settings=settings, behaviour=QUIET, roles=[*ROLES, "web"], services=services)
-        with open_shop(tmp_path, Random(1), plan) as shop:
+        plan = DeploymentConfig(settings=settings, behaviour=NO_FAULTS, roles=[*ROLES, "web"], services=services)
+        with start_deployment(tmp_path, Random(1), plan) as shop:
             shop.stock_up(orders=50, rare=50)
             overrides = (
                 {},
@@ -125,16 +125,16 @@ def test_secrets_do_not_leak_into_logs_output_or_tables(tmp_path: Path) -> None:
     assert leaks == set()
 
 
-def _credentials(shop: Shop, services: FakeProviders) -> Iterator[str]:
+def _credentials(shop: Deployment, services: FakeProviders) -> Iterator[str]:
     """Yield the test servers' credentials and the passwords in connection URLs."""
     yield from (services.settings()[f"ORDERWRIGHT_{name.upper()}"] for name in SERVICE_SECRETS)
     yield str(conninfo_to_dict(shop.dsn)["password"])
     yield from (url.partition("somebody:")[2].partition("@")[0] for url in SECRETS.values() if "somebody:" in url)
 
 
-def _process_order(shop: Shop, services: FakeProviders, number: int, override: Mapping[str, str]) -> None:
+def _process_order(shop: Deployment, services: FakeProviders, number: int, override: Mapping[str, str]) -> None:
     """Submit one order. Wait for a dead letter if `override` selects a failing service, or else for it to close."""
-    [order] = orders = make_orders(1, prefix=f"S-{number}", chance=Random(number))
+    [order] = orders = make_orders(1, prefix=f"S-{number}", rng=Random(number))
     services.check_out(orders)
     for worker in shop.workers():
         worker.restart(**override)
@@ -146,11 +146,11 @@ def _process_order(shop: Shop, services: FakeProviders, number: int, override: M
         if override
         else f"SELECT 1 FROM events WHERE type = 'OrderClosed' AND stream = 'order-{order['order_id']}'"
     )
-    await_that(lambda: shop.observer.ask(outcome_query), f"{order['order_id']} with {override}", within_s=90)
+    await_that(lambda: shop.observer.query(outcome_query), f"{order['order_id']} with {override}", within_s=90)
 
 
-def _run_commands(shop: Shop, settings: Mapping[str, str], *commands: str) -> None:
+def _run_commands(shop: Deployment, settings: Mapping[str, str], *commands: str) -> None:
     """Run the commands to get their output into the log. Exit codes are ignored."""
-    running = [shop.command_line.begin(*command.split(), **settings) for command in commands]
+    running = [shop.command_line.start(*command.split(), **settings) for command in commands]
     for process in running:
         process.wait(90)

@@ -9,10 +9,10 @@ import psycopg
 import pytest
 from psycopg import sql
 
+from tests.chaos.deployment import NO_MANUAL_REVIEW, Deployment, DeploymentConfig, start_deployment
 from tests.chaos.load import Submission, make_orders
-from tests.chaos.shop import NO_PERSON_NEEDED, Plan, Shop, open_shop
 from tests.faults import rabbitmq
-from tests.servers.choice import Node
+from tests.servers.selection import Node
 from tests.waiting import await_that
 
 ORDERS = int(os.environ.get("ORDERWRIGHT_CHAOS_ORDERS", "200")) // 2
@@ -30,19 +30,21 @@ pytestmark = [
 
 
 def test_orders_close_after_pgmq_queues_are_dropped(tmp_path: Path) -> None:
-    with open_shop(tmp_path, Random(SEED), Plan(behaviour=NO_PERSON_NEEDED)) as shop:
+    with start_deployment(tmp_path, Random(SEED), DeploymentConfig(behaviour=NO_MANUAL_REVIEW)) as shop:
         run_with_queue_loss(shop, lambda: drop_pgmq_queues(shop.dsn))
 
 
 def test_orders_close_after_rabbitmq_queues_are_deleted(tmp_path: Path, make_rabbitmq: Callable[[], Node]) -> None:
     url = make_rabbitmq().start()
-    with open_shop(tmp_path, Random(SEED), Plan(broker_url=url, behaviour=NO_PERSON_NEEDED)) as shop:
+    with start_deployment(tmp_path, Random(SEED), DeploymentConfig(broker_url=url, behaviour=NO_MANUAL_REVIEW)) as shop:
         run_with_queue_loss(shop, lambda: rabbitmq.delete_queues(url, STEP_QUEUES))
 
 
 def test_orders_close_while_rabbitmq_stays_down(tmp_path: Path, make_rabbitmq: Callable[[], Node]) -> None:
     node = make_rabbitmq()
-    with open_shop(tmp_path, Random(SEED), Plan(broker_url=node.start(), behaviour=NO_PERSON_NEEDED)) as shop:
+    with start_deployment(
+        tmp_path, Random(SEED), DeploymentConfig(broker_url=node.start(), behaviour=NO_MANUAL_REVIEW)
+    ) as shop:
         submission = submit(shop)
         shop.await_progress(placed=ORDERS // 5, closed=1)
         node.kill()
@@ -50,7 +52,7 @@ def test_orders_close_while_rabbitmq_stays_down(tmp_path: Path, make_rabbitmq: C
         assert_all_orders_close(shop)
 
 
-def run_with_queue_loss(shop: Shop, wipe: Callable[[], int]) -> None:
+def run_with_queue_loss(shop: Deployment, wipe: Callable[[], int]) -> None:
     submission = submit(shop)
     for share in (0.2, 0.6):
         shop.await_progress(placed=int(share * ORDERS), closed=1)
@@ -59,16 +61,16 @@ def run_with_queue_loss(shop: Shop, wipe: Callable[[], int]) -> None:
     assert_all_orders_close(shop)
 
 
-def submit(shop: Shop) -> Submission:
+def submit(shop: Deployment) -> Submission:
     """Submit orders with enough stock that none needs an operator."""
     shop.stock_up(orders=ORDERS, rare=4 * ORDERS)
-    orders = make_orders(ORDERS, prefix="W", chance=shop.chance)
+    orders = make_orders(ORDERS, prefix="W", rng=shop.chance)
     return Submission(shop.command_line, shop.history, orders, shop.folder)
 
 
-def assert_all_orders_close(shop: Shop) -> None:
+def assert_all_orders_close(shop: Deployment) -> None:
     shop.await_progress(placed=ORDERS, closed=ORDERS)
-    await_that(shop.observer.is_quiet, within_s=30)
+    await_that(shop.observer.is_idle, within_s=30)
     assert shop.check()["closed"] == ORDERS
 
 

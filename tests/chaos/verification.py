@@ -3,11 +3,11 @@
 from collections import Counter
 from collections.abc import Sequence
 
+from tests.chaos.deployment import Deployment
 from tests.chaos.groups import LEASE_S
-from tests.chaos.shop import Shop
+from tests.checker.api import check_invariants
 from tests.checker.evidence import Evidence
 from tests.checker.expect import Expect
-from tests.checker.judging import judge
 from tests.checker.verdict import Verdict
 
 # Log messages that are expected whenever a service is unavailable or a worker is killed.
@@ -23,7 +23,7 @@ EXPECTED_ERRORS = (
 
 
 def judge_shop(
-    shop: Shop, errors: Sequence[str] = (), *, letters: bool = False, doubled_numbers: bool = False
+    shop: Deployment, errors: Sequence[str] = (), *, letters: bool = False, doubled_numbers: bool = False
 ) -> tuple[Evidence, Verdict]:
     """Check all invariants. Call this after the faults have ended and the pipeline is idle."""
     evidence = shop.evidence(watched=shop.watched, logs=shop.folder)
@@ -37,7 +37,7 @@ def judge_shop(
         late_s=60.0,
         doubled_numbers=doubled_numbers,
     )
-    return evidence, judge(evidence, expect=expect)
+    return evidence, check_invariants(evidence, expect=expect)
 
 
 def count_outcomes(evidence: Evidence, prefix: str) -> dict[str, int]:
@@ -46,7 +46,7 @@ def count_outcomes(evidence: Evidence, prefix: str) -> dict[str, int]:
     attempted = {line["order_id"] for line in submissions}
     acknowledged = {line["order_id"] for line in submissions if line["outcome"] == "acknowledged"}
     placed = Counter(event.subject for event in evidence.of_type("OrderPlaced") if event.subject.startswith(prefix))
-    captures = Counter(row["key"] for row in evidence.books("captures") if row["order_id"].startswith(prefix))
+    captures = Counter(row["key"] for row in evidence.ledger_rows("captures") if row["order_id"].startswith(prefix))
     duplicates = sum(count - 1 for count in (*placed.values(), *captures.values()))
     return {
         "attempts": len(attempted),

@@ -3,6 +3,6 @@
 The checker reads the client history, the database, the gateway ledger, the observer's samples and the logs. It replays
 the events with its own rules and reports whether each invariant (K1 to K41) holds.
 
-See `python -m tests.checker --help` and, for the observer, `python -m tests.checker.watch --help`. `test_golden.py`
+See `python -m tests.checker --help` and, for the observer, `python -m tests.checker.observer --help`. `test_golden.py`
 proves that a violation of every invariant is detected.
 """

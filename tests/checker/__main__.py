@@ -11,9 +11,9 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
+from tests.checker.api import check_invariants, collect_evidence
 from tests.checker.evidence import Evidence
 from tests.checker.expect import Expect
-from tests.checker.judging import gather, judge
 from tests.checker.sources import read_recorded, record
 
 
@@ -22,7 +22,7 @@ def main(arguments: list[str] | None = None) -> int:
     evidence = _load_evidence(options)
     if options.record:
         options.record.write_text("\n".join(record(evidence)) + "\n", encoding="utf-8")
-    verdict = judge(evidence, expect=_parse_expectations(options))
+    verdict = check_invariants(evidence, expect=_parse_expectations(options))
     text = json.dumps(verdict.as_json(), indent=2, ensure_ascii=False) if options.json else verdict.as_text()
     sys.stdout.write(text + "\n")
     return {True: 0, False: 1, None: 2}[verdict.valid]
@@ -31,7 +31,7 @@ def main(arguments: list[str] | None = None) -> int:
 def _load_evidence(options: argparse.Namespace) -> Evidence:
     if options.recorded:
         return read_recorded(options.recorded.read_text(encoding="utf-8").splitlines())
-    gathered = gather(
+    gathered = collect_evidence(
         options.dsn, ledger=options.ledger, history=options.history, watched=options.watched, logs=options.logs
     )
     return replace(gathered, whole=not options.running)

@@ -98,11 +98,13 @@ def no_orphans(evidence: Evidence) -> Findings:
 def effects_happened_once(evidence: Evidence) -> Findings:
     """K20: each idempotency key has one ledger row that matches the events, and each email is sent once."""
     for table in SIDE_EFFECT_TABLES:
-        keys = Counter(row["key"] for row in evidence.books(table))
+        keys = Counter(row["key"] for row in evidence.ledger_rows(table))
         yield from ((table, f"{key} was executed {count} times") for key, count in keys.items() if count > 1)
-    labels = Counter(row["fulfillment_id"] for row in evidence.books("labels") if row["refunded_at"] is None)
+    labels = Counter(row["fulfillment_id"] for row in evidence.ledger_rows("labels") if row["refunded_at"] is None)
     yield from ((name, f"has {count} paid labels") for name, count in labels.items() if count > 1)
-    emails = Counter((row["order_id"], row["template"], _part_and_ordinal(row)) for row in evidence.books("mails"))
+    emails = Counter(
+        (row["order_id"], row["template"], _part_and_ordinal(row)) for row in evidence.ledger_rows("mails")
+    )
     yield from (("mails", f"{email} was sent {count} times") for email, count in emails.items() if count > 1)
     yield from _compare_parcels(evidence)
     yield from _compare_emails(evidence)
@@ -117,7 +119,9 @@ def _compare_parcels(evidence: Evidence) -> Findings:
     sent |= {event.data["tracking"] for event in evidence.of_type("SentAnyway")}
     for table, kind, name in (("labels", "LabelPurchased", "tracking"), ("scans", "HandedOver", "scan_id")):
         in_events = {event.data[name] for event in evidence.of_type(kind)} - sent
-        in_ledger = {row[name] for row in evidence.books(table) if table == "labels" or row["tracking"] not in sent}
+        in_ledger = {
+            row[name] for row in evidence.ledger_rows(table) if table == "labels" or row["tracking"] not in sent
+        }
         yield from (
             (kind, f"{reference} is not in the carrier's ledger") for reference in sorted(in_events - in_ledger)
         )
@@ -128,12 +132,12 @@ def _compare_parcels(evidence: Evidence) -> Findings:
 
 
 def _compare_emails(evidence: Evidence) -> Findings:
-    sent = {row["key"] for row in evidence.books("mails")}
+    sent = {row["key"] for row in evidence.ledger_rows("mails")}
     for event in evidence.of_type("StepSucceeded"):
         key = f"{event.order_id}:{event.data['step']}:{event.data['part']}:{event.data['ordinal']}"
         if key not in sent and not event.data["detail"].startswith(EMAIL_REJECTED):
             yield event.order_id, f"{key} is recorded as sent but is not in the email service's ledger"
-    for row in evidence.books("mails"):
+    for row in evidence.ledger_rows("mails"):
         if f"order-{row['order_id']}" not in evidence.streams:
             yield row["key"], "was sent about an order that does not exist"
 

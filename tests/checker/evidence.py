@@ -18,7 +18,7 @@ from datetime import datetime
 from functools import cached_property
 from typing import Any
 
-from tests.checker.opening import Keys
+from tests.checker.decryption import Keys
 
 Row = dict[str, Any]
 _FULFILLMENT = re.compile(r"(.+)\+([1-9]\d*)")
@@ -121,7 +121,7 @@ class Evidence:
         """Return the checkpoint of each read model or partition, skipping rows that only hold a partition count."""
         return [row for row in self.rows("checkpoints") if row["position"] is not None]
 
-    def books(self, table: str) -> list[Row]:
+    def ledger_rows(self, table: str) -> list[Row]:
         """Return the rows of a ledger table."""
         if self.ledger is None:
             raise MissingEvidence("no ledger")

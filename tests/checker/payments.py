@@ -12,7 +12,7 @@ def captures_are_exact(evidence: Evidence) -> Findings:
     models = {order_id: fold(order_id, events) for order_id, events in evidence.orders.items()}
     captured = _by_key(evidence.of_type("Captured"))
     at_gateway: dict[tuple[str, str], list[Row]] = defaultdict(list)
-    for row in evidence.books("captures"):
+    for row in evidence.ledger_rows("captures"):
         parcel = row["key"].partition(":")[0]
         for paid in {parcel, *(event.data["fulfillment_id"] for event in captured.get(row["key"], ()))}:
             at_gateway[row["order_id"], paid].append(row)
@@ -32,7 +32,7 @@ def captures_are_exact(evidence: Evidence) -> Findings:
 
 def _check_references(evidence: Evidence) -> Findings:
     """Check that the gateway has every recorded capture. Free parcels need no gateway call."""
-    references = {row["reference"] for row in evidence.books("captures")}
+    references = {row["reference"] for row in evidence.ledger_rows("captures")}
     for event in evidence.of_type("Captured"):
         amount, reference = event.data["amount"]["amount"], event.data["reference"]
         if amount and reference not in references:
@@ -81,19 +81,21 @@ def _check_amounts(evidence: Evidence) -> Findings:
 def authorizations_match_events(evidence: Evidence) -> Findings:
     """K10: the gateway has no more active or captured authorizations than the events record."""
     used = Counter(
-        row["order_id"] for row in evidence.books("authorizations") if row["amount"] > row["voided"] or row["captured"]
+        row["order_id"]
+        for row in evidence.ledger_rows("authorizations")
+        if row["amount"] > row["voided"] or row["captured"]
     )
     event_counts = Counter(event.subject for event in evidence.of_type("Authorized"))
     for order_id, count in used.items():
         if count > max(1, event_counts[order_id]):
             yield order_id, f"has {count} live authorizations"
     recorded = {event.data["reference"] for event in evidence.of_type("Authorized")}
-    in_ledger = {row["reference"] for row in evidence.books("authorizations")}
+    in_ledger = {row["reference"] for row in evidence.ledger_rows("authorizations")}
     for event in evidence.of_type("Authorized"):
         if event.data["amount"]["amount"] and event.data["reference"] not in in_ledger:
             yield event.subject, f"authorization {event.data['reference']} is not in the gateway's ledger"
     closed = {event.subject for event in evidence.of_type("OrderClosed")}
-    for row in evidence.books("authorizations"):
+    for row in evidence.ledger_rows("authorizations"):
         if f"order-{row['order_id']}" not in evidence.streams:
             yield row["reference"], f"holds funds for {row['order_id']}, an order that does not exist"
         elif row["reference"] not in recorded and row["order_id"] in closed:
@@ -105,7 +107,7 @@ def sums_are_equal(evidence: Evidence) -> Findings:
     kinds = {"authorizations": "Authorized", "captures": "Captured", "voids": "Voided", "refunds": "Refunded"}
     for table, kind in kinds.items():
         ledger, events = Counter[str](), Counter[str]()
-        for row in evidence.books(table):
+        for row in evidence.ledger_rows(table):
             ledger[row["currency"]] += row["amount"]
         for event in evidence.of_type(kind):
             amount = event.data["amount"]
@@ -118,7 +120,7 @@ def sums_are_equal(evidence: Evidence) -> Findings:
 def closed_orders_hold_no_funds(evidence: Evidence) -> Findings:
     """K11: the authorized amount of a closed order is fully captured or voided."""
     held = Counter[str]()
-    for row in evidence.books("authorizations"):
+    for row in evidence.ledger_rows("authorizations"):
         held[row["order_id"]] += row["amount"] - row["captured"] - row["voided"]
     for order_id, events in evidence.orders.items():
         model = fold(order_id, events)

@@ -33,11 +33,11 @@ def _excess_refunds(model: OrderModel) -> list[str]:
 
 def _compare_with_ledger(evidence: Evidence) -> Findings:
     """Check that no capture is over-refunded, each share is refunded once, and each refund has an event."""
-    captures = {row["reference"]: row for row in evidence.books("captures")}
+    captures = {row["reference"]: row for row in evidence.ledger_rows("captures")}
     by_reference = {event.data["reference"]: event.data for event in evidence.of_type("Refunded")}
     failed_later = {event.data["key"] for event in evidence.of_type("RefundBounced")}
     refunded, runs = Counter[str](), Counter[str]()
-    for row in evidence.books("refunds"):
+    for row in evidence.ledger_rows("refunds"):
         refunded[row["capture"]] += 0 if row.get("failed") else row["amount"]
         runs[row["key"].rpartition(":")[0]] += row["key"] not in failed_later
         recorded = by_reference.pop(row["reference"], None)

@@ -6,8 +6,8 @@ from copy import deepcopy
 from datetime import datetime, timedelta
 from typing import Any
 
-from tests.checker.configuration import SETTINGS_APPLIED
 from tests.checker.mutable_evidence import MutableEvidence
+from tests.checker.settings import SETTINGS_APPLIED
 
 Corruption = Callable[[MutableEvidence], object]
 

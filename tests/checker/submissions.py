@@ -4,8 +4,8 @@ import json
 from collections import Counter
 from hashlib import sha256
 
+from tests.checker.decryption import Keys
 from tests.checker.evidence import Evidence, Row
-from tests.checker.opening import Keys
 from tests.checker.reference_model import fold
 from tests.checker.verdict import Findings
 

@@ -17,9 +17,9 @@ from pathlib import Path
 import pytest
 
 from tests.checker.__main__ import main
+from tests.checker.api import check_invariants
 from tests.checker.evidence import Evidence
 from tests.checker.expect import Expect
-from tests.checker.judging import judge
 from tests.checker.mutable_evidence import MutableEvidence
 from tests.checker.order_corruptions import (
     ORDER_CORRUPTIONS,
@@ -47,9 +47,9 @@ def good() -> Evidence:
 
 
 def test_valid_history_passes() -> None:
-    verdict = judge(good())
+    verdict = check_invariants(good())
     assert verdict.valid is True, verdict.as_text()
-    assert {judgement.state for judgement in verdict.judgements} == {"kept", "not asked"}
+    assert {judgement.state for judgement in verdict.results} == {"kept", "not asked"}
     assert verdict.open_orders == {"B1-open": "allocate/0/2 is ready"}
 
 
@@ -59,7 +59,7 @@ def test_valid_history_passes() -> None:
 def test_order_corruption_is_detected(invariant: str, corrupt: Corruption) -> None:
     run = MutableEvidence(good())
     corrupt(run)
-    verdict = judge(run.evidence())
+    verdict = check_invariants(run.evidence())
     assert verdict.valid is False
     assert invariant in verdict.broken(), verdict.as_text()
 
@@ -70,9 +70,9 @@ def watched() -> Evidence:
 
 
 def test_observed_history_passes_every_invariant() -> None:
-    verdict = judge(watched(), expect=EXPECTATIONS)
+    verdict = check_invariants(watched(), expect=EXPECTATIONS)
     assert verdict.valid is True, verdict.as_text()
-    assert {judgement.state for judgement in verdict.judgements} == {"kept"}
+    assert {judgement.state for judgement in verdict.results} == {"kept"}
 
 
 @pytest.mark.parametrize(
@@ -81,7 +81,7 @@ def test_observed_history_passes_every_invariant() -> None:
 def test_runtime_corruption_violates_exactly_one_invariant(invariant: str, corrupt: Corruption) -> None:
     run = MutableEvidence(watched())
     corrupt(run)
-    verdict = judge(run.evidence(), expect=EXPECTATIONS)
+    verdict = check_invariants(run.evidence(), expect=EXPECTATIONS)
     assert verdict.broken() == [invariant], verdict.as_text()
 
 
@@ -91,7 +91,7 @@ def returns() -> Evidence:
 
 
 def test_a_good_run_with_a_warehouse_and_a_refund_is_valid() -> None:
-    verdict = judge(returns(), expect=replace(EXPECTATIONS, all_closed=True, attempts=12))
+    verdict = check_invariants(returns(), expect=replace(EXPECTATIONS, all_closed=True, attempts=12))
     assert verdict.valid is True, verdict.as_text()
 
 
@@ -101,34 +101,34 @@ def test_a_good_run_with_a_warehouse_and_a_refund_is_valid() -> None:
 def test_refund_or_warehouse_corruption_is_detected(invariant: str, corrupt: Corruption) -> None:
     run = MutableEvidence(returns())
     corrupt(run)
-    verdict = judge(run.evidence(), expect=replace(EXPECTATIONS, all_closed=True, attempts=12))
+    verdict = check_invariants(run.evidence(), expect=replace(EXPECTATIONS, all_closed=True, attempts=12))
     assert invariant in verdict.broken(), verdict.as_text()
 
 
 def test_every_invariant_has_a_corruption() -> None:
-    checked = {judgement.name for judgement in judge(good()).judgements}
+    checked = {judgement.name for judgement in check_invariants(good()).results}
     assert checked == {invariant for invariant, _ in (*ORDER_CORRUPTIONS, *RUNTIME_CORRUPTIONS, *REFUND_CORRUPTIONS)}
 
 
 def test_evidence_that_is_required_and_missing_leaves_the_verdict_unknown() -> None:
     without_samples = Evidence(watched().tables, watched().ledger, watched().history, logs=watched().logs)
-    assert judge(without_samples, expect=EXPECTATIONS).valid is None
-    assert judge(without_samples, expect=replace(EXPECTATIONS, required=frozenset())).valid is True
+    assert check_invariants(without_samples, expect=EXPECTATIONS).valid is None
+    assert check_invariants(without_samples, expect=replace(EXPECTATIONS, required=frozenset())).valid is True
 
 
 def test_open_order_violates_all_closed() -> None:
-    assert judge(good(), expect=Expect(all_closed=True)).broken() == ["K8"]
+    assert check_invariants(good(), expect=Expect(all_closed=True)).broken() == ["K8"]
 
 
 def test_verdict_is_unknown_without_ledger_and_history() -> None:
-    verdict = judge(Evidence(good().tables))
+    verdict = check_invariants(Evidence(good().tables))
     assert verdict.valid is None
     assert verdict.as_json()["valid?"] == "unknown"
 
 
 def test_serialized_evidence_gives_the_same_verdict() -> None:
     reloaded = read_recorded(record(good()))
-    assert judge(reloaded).as_json() == judge(good()).as_json()
+    assert check_invariants(reloaded).as_json() == check_invariants(good()).as_json()
 
 
 def test_verdict_reports_jepsen_style_counts() -> None:
@@ -138,7 +138,7 @@ def test_verdict_reports_jepsen_style_counts() -> None:
     run.history = [line for line in run.history if line.get("order_id") != "A3-remainder"]
     duplicate_capture = run.ledger["captures"][-1] | {"reference": "again"}
     run.ledger["captures"].append(duplicate_capture)
-    counts = judge(run.evidence()).counts
+    counts = check_invariants(run.evidence()).counts
     names = ("attempts", "acknowledged", "ok", "lost", "unexpected", "duplicated", "recovered")
     assert {name: counts[name] for name in names} == dict(zip(names, (10, 8, 7, 1, 1, 1, 1), strict=True))
 

@@ -5,9 +5,9 @@ from itertools import count, pairwise
 
 import pytest
 
-from tests.checker.configuration import wrongs
 from tests.checker.evidence import Row
 from tests.checker.linearizability import Call, linearizability_violations
+from tests.checker.settings import settings_violations
 
 
 def read(began: float, ended: float, version: int, value: str = "", client: str = "reader") -> Call:
@@ -142,17 +142,19 @@ BEFORE = line("start", version=4, values={})
 
 
 def test_a_history_may_begin_at_any_version() -> None:
-    assert wrongs([BEFORE, SET, line("read", began=3.0, ended=4.0, version=5, values={"a": 1})]) == []
-    assert wrongs([SET])
+    assert settings_violations([BEFORE, SET, line("read", began=3.0, ended=4.0, version=5, values={"a": 1})]) == []
+    assert settings_violations([SET])
 
 
 def test_process_may_lag_but_not_revert() -> None:
     late = line("seen", "worker", at=9.0, version=4, values={})
     current = line("seen", "worker", at=10.0, version=5, values={"a": 1})
-    assert wrongs([BEFORE, SET, late, current]) == []
-    assert wrongs([BEFORE, SET, current, {**late, "at": 11.0}]) == ["worker reverted from version 5 to version 4"]
+    assert settings_violations([BEFORE, SET, late, current]) == []
+    assert settings_violations([BEFORE, SET, current, {**late, "at": 11.0}]) == [
+        "worker reverted from version 5 to version 4"
+    ]
 
 
 def test_applying_unwritten_settings_is_a_violation() -> None:
-    [problem] = wrongs([BEFORE, SET, line("seen", "worker", at=9.0, version=5, values={"a": 2})])
+    [problem] = settings_violations([BEFORE, SET, line("seen", "worker", at=9.0, version=5, values={"a": 2})])
     assert problem == 'worker applied version 5 ({"a":2}) without a write'

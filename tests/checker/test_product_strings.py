@@ -7,8 +7,8 @@ import ast
 from pathlib import Path
 
 from tests.checker.completion import EMAIL_REJECTED
-from tests.checker.configuration import SETTINGS_APPLIED
 from tests.checker.dead_letters import RATE_LIMITED
+from tests.checker.settings import SETTINGS_APPLIED
 
 ROOT = Path(__file__).parents[2]
 

@@ -30,17 +30,17 @@ class Invariant:
     """
 
     name: str
-    promise: str
+    description: str
     check: Check
     needs: frozenset[str] = frozenset()
 
 
 @dataclass(slots=True)
-class Judgement:
+class InvariantResult:
     """The result of checking one invariant."""
 
     name: str
-    promise: str
+    description: str
     state: Literal["kept", "broken", "not judged", "not asked"]
     findings: list[tuple[str, str]] = field(default_factory=list)
 
@@ -48,38 +48,38 @@ class Judgement:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Verdict:
     counts: dict[str, int]
-    judgements: list[Judgement]
+    results: list[InvariantResult]
     open_orders: dict[str, str]
 
     @property
     def valid(self) -> bool | None:
         """Whether all invariants hold. None if none is violated but a required one could not be checked."""
-        states = {judgement.state for judgement in self.judgements}
+        states = {judgement.state for judgement in self.results}
         if "broken" in states:
             return False
         return None if "not judged" in states else True
 
     def broken(self) -> list[str]:
-        return [judgement.name for judgement in self.judgements if judgement.state == "broken"]
+        return [judgement.name for judgement in self.results if judgement.state == "broken"]
 
     def as_json(self) -> Row:
         valid = {True: True, False: False, None: "unknown"}[self.valid]
         invariants = {
             j.name: {
-                "promise": j.promise,
+                "promise": j.description,
                 "state": j.state,
                 "count": len(j.findings),
                 "findings": j.findings[:MAX_FINDINGS_SHOWN],
             }
-            for j in self.judgements
+            for j in self.results
         }
         return {"valid?": valid, **self.counts, "open_orders": self.open_orders, "invariants": invariants}
 
     def as_text(self) -> str:
         """Format the verdict with one line per invariant, followed by its findings."""
         lines = [f"{name:14}{count:>9,}" for name, count in self.counts.items()] + [""]
-        for judgement in self.judgements:
-            lines.append(f"{judgement.name:5}{judgement.state:12}{judgement.promise}")
+        for judgement in self.results:
+            lines.append(f"{judgement.name:5}{judgement.state:12}{judgement.description}")
             lines += [f"       {subject}: {problem}" for subject, problem in judgement.findings[:MAX_FINDINGS_SHOWN]]
             if len(judgement.findings) > MAX_FINDINGS_SHOWN:
                 lines.append(f"       and {len(judgement.findings) - MAX_FINDINGS_SHOWN} more")
@@ -87,13 +87,13 @@ class Verdict:
         return "\n".join([*lines, "", f"valid? {str(self.as_json()['valid?']).lower()}"])
 
 
-def check_all(evidence: Evidence, invariants: Iterable[Invariant], required: Collection[str]) -> list[Judgement]:
+def check_all(evidence: Evidence, invariants: Iterable[Invariant], required: Collection[str]) -> list[InvariantResult]:
     """Check the invariants in order.
 
     If the event log is invalid, a check that raises an exception is marked "not judged". Otherwise the exception is a
     bug in the checker and propagates.
     """
-    judgements: list[Judgement] = []
+    judgements: list[InvariantResult] = []
     log_is_broken = False
     for invariant in invariants:
         judgement = _check_invariant(evidence, invariant, tolerate_errors=log_is_broken)
@@ -104,8 +104,8 @@ def check_all(evidence: Evidence, invariants: Iterable[Invariant], required: Col
     return judgements
 
 
-def _check_invariant(evidence: Evidence, invariant: Invariant, *, tolerate_errors: bool) -> Judgement:
-    judgement = Judgement(invariant.name, invariant.promise, "kept")
+def _check_invariant(evidence: Evidence, invariant: Invariant, *, tolerate_errors: bool) -> InvariantResult:
+    judgement = InvariantResult(invariant.name, invariant.description, "kept")
     try:
         for finding in invariant.check(evidence):
             judgement.findings.append(finding)

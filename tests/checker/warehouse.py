@@ -29,13 +29,13 @@ def _precondition_violations(event: Event, model: OrderModel) -> Iterator[str]:
 
 def _compare_with_ledger(evidence: Evidence) -> Findings:
     """Check in the warehouse's ledger that each parcel is picked once and that its state matches the events."""
-    cancelled = {row["reference"] for row in evidence.books("stand_downs")}
-    picks = [row for row in evidence.books("picks") if row["reference"] not in cancelled]
+    cancelled = {row["reference"] for row in evidence.ledger_rows("stand_downs")}
+    picks = [row for row in evidence.ledger_rows("picks") if row["reference"] not in cancelled]
     complete = [row for row in picks if row["missing"] == "[]"]
     for name, count in Counter(row["fulfillment_id"] for row in complete).items():
         if count > 1:
             yield name, f"has {count} active picks"
-    keys = Counter(row["key"] for row in evidence.books("picks"))
+    keys = Counter(row["key"] for row in evidence.ledger_rows("picks"))
     yield from ((key, f"was picked {count} times") for key, count in keys.items() if count > 1)
     for row in picks:
         yield from _check_pick(evidence, row)

@@ -111,7 +111,7 @@ class MessageStream:
         with self._lock:
             self.received.add(int(inbound.body))
         self.deliveries += 1
-        inbound.settle()
+        inbound.ack()
 
     def _on_unreadable(self, inbound: Inbound, reason: str) -> None:
         raise AssertionError(reason)

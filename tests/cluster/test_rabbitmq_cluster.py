@@ -10,8 +10,8 @@ import pytest
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.inspection import inspect_amqp
 from orderwright.infrastructure.messaging.settings import BrokerSettings
+from tests.chaos.deployment import NO_MANUAL_REVIEW, DeploymentConfig, start_deployment
 from tests.chaos.load import Submission, make_orders
-from tests.chaos.shop import NO_PERSON_NEEDED, Plan, open_shop
 from tests.cluster.message_stream import TIMEOUT_S, MessageStream
 from tests.servers.rabbitmq import required_script
 from tests.servers.rabbitmq_cluster import RabbitCluster
@@ -66,7 +66,7 @@ def test_no_message_is_lost_when_the_leader_is_killed(cluster: RabbitCluster, st
     stream.await_progress()
     assert cluster.leader_of(stream.queue) is not leader
     leader.start()
-    cluster.await_whole()
+    cluster.wait_until_formed()
     stream.await_progress()
     assert stream.missing() == set()
     stream.report("kill -9 of the leader")
@@ -77,7 +77,7 @@ def test_no_message_is_lost_when_the_leader_is_partitioned(cluster: RabbitCluste
     leader.cut_off()
     stream.await_progress()
     leader.heal()
-    cluster.await_whole()
+    cluster.wait_until_formed()
     stream.await_progress()
     assert stream.missing() == set()
     stream.report("the leader in a minority of one")
@@ -90,7 +90,7 @@ def test_no_message_is_lost_when_the_leader_is_frozen(cluster: RabbitCluster, st
         stream.await_progress()
     finally:
         leader.thaw()
-    cluster.await_whole()
+    cluster.wait_until_formed()
     stream.await_progress()
     assert stream.missing() == set()
     stream.report("the leader frozen")
@@ -101,7 +101,7 @@ def test_no_message_is_lost_in_a_rolling_restart(cluster: RabbitCluster, stream:
         member.shut_down()
         stream.await_progress()
         member.start()
-        cluster.await_whole()
+        cluster.wait_until_formed()
     stream.await_progress()
     assert stream.missing() == set()
     stream.report("a rolling restart")
@@ -115,14 +115,14 @@ def test_every_node_and_queue_passes_the_check(cluster: RabbitCluster, broker: B
 
 def test_all_orders_complete_after_the_broker_is_wiped(cluster: RabbitCluster, tmp_path: Path) -> None:
     """Queued messages are lost, but the job queue in the database still has the work."""
-    plan = Plan(broker_url=cluster.url, behaviour=NO_PERSON_NEEDED)
-    with open_shop(tmp_path, Random(7), plan) as shop:
+    plan = DeploymentConfig(broker_url=cluster.url, behaviour=NO_MANUAL_REVIEW)
+    with start_deployment(tmp_path, Random(7), plan) as shop:
         shop.stock_up(orders=ORDERS, rare=4 * ORDERS)
-        orders = make_orders(ORDERS, prefix="W", chance=shop.chance)
+        orders = make_orders(ORDERS, prefix="W", rng=shop.chance)
         submission = Submission(shop.command_line, shop.history, orders, shop.folder)
         shop.await_progress(placed=1, closed=0, within_s=TIMEOUT_S)
         cluster.wipe()
         submission.finish()
         shop.await_progress(placed=ORDERS, closed=ORDERS, within_s=TIMEOUT_S)
-        await_that(shop.is_quiet, within_s=TIMEOUT_S)
+        await_that(shop.is_idle, within_s=TIMEOUT_S)
         assert shop.check()["closed"] == ORDERS

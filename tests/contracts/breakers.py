@@ -62,7 +62,7 @@ def concurrent_runner(count: int) -> Iterator[Callable[[Callable[[int], int]], l
         yield lambda function: list(threads.map(lambda number: begin(function, number), range(count)))
 
 
-class BoardContract:
+class BreakerStoreContract:
     """Persistence and optimistic concurrency control of circuit breaker state."""
 
     def test_store_is_initially_empty(self, board: BreakerStore) -> None:
@@ -71,39 +71,41 @@ class BoardContract:
         assert now.tzinfo is not None
 
     def test_all_fields_round_trip(self, board: BreakerStore) -> None:
-        assert board.change(FULL_BREAKER, [], process="w1")
+        assert board.compare_and_set(FULL_BREAKER, [], process="w1")
         stored = board.read()[1]["payment"]
         assert replace(stored, version=0, why=FULL_BREAKER.why) == FULL_BREAKER
         assert stored.version == 1
 
     def test_each_change_increments_the_version(self, board: BreakerStore) -> None:
-        board.change(FULL_BREAKER, [], process="w1")
-        assert board.change(replace(FULL_BREAKER, version=1, state=State.OPEN, permits=()), [], process="w1")
+        board.compare_and_set(FULL_BREAKER, [], process="w1")
+        assert board.compare_and_set(replace(FULL_BREAKER, version=1, state=State.OPEN, permits=()), [], process="w1")
         stored = board.read()[1]["payment"]
         assert (stored.version, stored.state, stored.permits) == (2, State.OPEN, ())
 
     @pytest.mark.parametrize("version", [0, 2])
     def test_change_with_the_wrong_version_is_rejected(self, board: BreakerStore, version: int) -> None:
-        board.change(FULL_BREAKER, [], process="w1")
-        assert not board.change(replace(FULL_BREAKER, version=version, state=State.OPEN), [OPENED], process="w2")
+        board.compare_and_set(FULL_BREAKER, [], process="w1")
+        assert not board.compare_and_set(
+            replace(FULL_BREAKER, version=version, state=State.OPEN), [OPENED], process="w2"
+        )
         assert board.read()[1]["payment"].state is State.HALF_OPEN
         assert board.transitions() == []
 
     def test_update_of_a_missing_breaker_is_rejected(self, board: BreakerStore) -> None:
-        assert not board.change(replace(FULL_BREAKER, version=3), [OPENED], process="w2")
+        assert not board.compare_and_set(replace(FULL_BREAKER, version=3), [OPENED], process="w2")
         assert board.read()[1] == {}
 
     def test_transitions_record_actor_time_and_reason(self, board: BreakerStore) -> None:
         before, _ = board.read()
-        board.change(FULL_BREAKER, [OPENED, FORCED], process="w1")
+        board.compare_and_set(FULL_BREAKER, [OPENED, FORCED], process="w1")
         forced, opened = board.transitions("payment")
         assert (opened.before, opened.after, opened.why, opened.who) == ("closed", "open", OPENED.why, "")
         assert (forced.why, forced.who, forced.process) == ("fraud", "ann", "w1")
         assert before <= opened.at <= forced.at
 
     def test_transitions_can_be_filtered_by_service(self, board: BreakerStore) -> None:
-        board.change(FULL_BREAKER, [OPENED], process="w1")
-        board.change(replace(FULL_BREAKER, dependency="mail"), [OPENED, FORCED], process="w1")
+        board.compare_and_set(FULL_BREAKER, [OPENED], process="w1")
+        board.compare_and_set(replace(FULL_BREAKER, dependency="mail"), [OPENED, FORCED], process="w1")
         assert [entry.dependency for entry in board.transitions(limit=2)] == ["mail", "mail"]
         assert [entry.dependency for entry in board.transitions("payment")] == ["payment"]
 
@@ -111,18 +113,20 @@ class BoardContract:
         slot = int(board.read()[0].timestamp() // 2)
         counts = [20, 200, 200, 900, 30, 200, 200, 210]
         for age, count in enumerate(counts, start=1):
-            board.count({("payment", slot - age): count // 2, ("mail", slot - age): 1}, slot_s=2.0)
-            board.count({("payment", slot - age): count - count // 2}, slot_s=2.0)
+            board.add_call_counts({("payment", slot - age): count // 2, ("mail", slot - age): 1}, slot_s=2.0)
+            board.add_call_counts({("payment", slot - age): count - count // 2}, slot_s=2.0)
         assert board.normal_rate("payment", slot_s=2.0) == 100.0
 
     def test_normal_rate_requires_three_completed_slots(self, board: BreakerStore) -> None:
         slot = int(board.read()[0].timestamp() // 2)
-        board.count({("payment", slot - 1): 500, ("payment", slot - 2): 500, ("payment", slot + 60): 500}, slot_s=2.0)
+        board.add_call_counts(
+            {("payment", slot - 1): 500, ("payment", slot - 2): 500, ("payment", slot + 60): 500}, slot_s=2.0
+        )
         assert board.normal_rate("payment", slot_s=2.0) == 0.0
         assert board.normal_rate("mail", slot_s=2.0) == 0.0
 
 
-class FleetContract:
+class SharedBreakerContract:
     """Circuit breaker behavior when several processes share one store."""
 
     def test_half_open_permit_limit_holds_across_processes(self, board: BreakerStore) -> None:
@@ -157,7 +161,8 @@ class FleetContract:
 
     def test_permits_of_a_crashed_process_expire(self, board: BreakerStore) -> None:
         crashed, survivor = (
-            FleetBreakers(board, process=name, limits=SHORT_PERMITS, look_s=0.0) for name in ("died", "lives")
+            FleetBreakers(board, process=name, limits=SHORT_PERMITS, refresh_interval_s=0.0)
+            for name in ("died", "lives")
         )
         self.open(board)
         crashed.refresh()
@@ -170,7 +175,9 @@ class FleetContract:
         assert granted == SHORT_PERMITS.permits
 
     def test_successful_probes_are_counted_across_processes(self, board: BreakerStore) -> None:
-        first, second = (FleetBreakers(board, process=name, limits=LIMITS, look_s=0.0) for name in ("one", "other"))
+        first, second = (
+            FleetBreakers(board, process=name, limits=LIMITS, refresh_interval_s=0.0) for name in ("one", "other")
+        )
         self.open(board)
         for number, breakers in enumerate((first, second)):
             breakers.refresh()
@@ -183,7 +190,7 @@ class FleetContract:
     def test_rate_limit_tokens_are_shared_across_processes(
         self, board: BreakerStore, monkeypatch: pytest.MonkeyPatch
     ) -> None:
-        monkeypatch.setattr(board, "waiting", lambda _, limit: limit)
+        monkeypatch.setattr(board, "count_waiting", lambda _, limit: limit)
         now, _ = board.read()
         rate, skew_s = 200.0, 0.1  # each process estimates the store's clock from its last response
         state = Breaker(
@@ -194,8 +201,8 @@ class FleetContract:
             steady_until=now + timedelta(hours=1),
             tokens_at=now,
         )
-        board.change(state, [], process="w")
-        fleet = [FleetBreakers(board, process=f"w{number}", look_s=0.0) for number in range(8)]
+        board.compare_and_set(state, [], process="w")
+        fleet = [FleetBreakers(board, process=f"w{number}", refresh_interval_s=0.0) for number in range(8)]
         for breakers in fleet:
             breakers.refresh()
         with concurrent_runner(8) as run_concurrently:
@@ -210,7 +217,7 @@ class FleetContract:
         breaker = Breaker(dependency="payment")
         for to in (State.OPEN, None):
             breaker, _ = apply(breaker, Force(to=to, until=None, who="ann", why="x"), now, SHORT_PERMITS)
-        assert board.change(breaker, [], process="test")
+        assert board.compare_and_set(breaker, [], process="test")
 
 
 LIMITS = Limits()

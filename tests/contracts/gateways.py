@@ -17,7 +17,7 @@ from uuid import uuid4
 import pytest
 from msgspec.structs import replace
 
-from orderwright.application.conformance import PROMISES, Check, CheckRunner
+from orderwright.application.conformance import CHECKS, Check, CheckRunner
 from orderwright.domain.errors import OutcomeUnknown, Poison, RateLimited
 from orderwright.domain.outside import (
     Answer,
@@ -74,7 +74,7 @@ class Harness(ABC):
     @abstractmethod
     def summary(self) -> dict[str, dict[str, int]]: ...
 
-    def change(self, action: Callable[[], object]) -> Counter[str]:
+    def ledger_change(self, action: Callable[[], object]) -> Counter[str]:
         """Run `action` and return the increase in the ledger's counts and EUR totals."""
         before = self._totals()
         action()
@@ -199,16 +199,16 @@ _LEDGER_COUNTERS: dict[type[Answer], str] = {
 }
 
 
-def keep(check: Check, harness: Harness, **options: Any) -> set[Answer]:
+def run_check(check: Check, harness: Harness, **options: Any) -> set[Answer]:
     """Run a conformance check and compare its responses with the ledger, to detect duplicate side effects."""
     recorder = ResponseRecorder(harness.outside)
-    change = harness.change(lambda: check.keep(CheckRunner(outside=recorder, **options)))
+    change = harness.ledger_change(lambda: check.run(CheckRunner(service=recorder, **options)))
     expected = recorder.expected_ledger()
     assert {name: change[name] for name in expected} == expected
     return recorder.responses
 
 
-UNTRIED = {
+EXCLUDED_CHECKS = {
     "A declined payment is a regular response and is returned again on retry",
     "Requests with an invalid token are rejected",
 }
@@ -224,15 +224,15 @@ class GatewayContract:
 
     @pytest.mark.parametrize(
         "check",
-        [check for checks in PROMISES.values() for check in checks if check.words not in UNTRIED],
-        ids=lambda check: check.words,
+        [check for checks in CHECKS.values() for check in checks if check.description not in EXCLUDED_CHECKS],
+        ids=lambda check: check.description,
     )
     def test_conformance_check_passes(self, harness: Harness, check: Check) -> None:
-        keep(check, harness)
+        run_check(check, harness)
 
     def test_rejections_have_specific_error_codes(self, harness: Harness) -> None:
-        checks = [check for checks in PROMISES.values() for check in checks if check.words not in UNTRIED]
-        responses = set[Answer]().union(*(keep(check, harness) for check in checks))
+        checks = [check for checks in CHECKS.values() for check in checks if check.description not in EXCLUDED_CHECKS]
+        responses = set[Answer]().union(*(run_check(check, harness) for check in checks))
         assert {response.code for response in responses if isinstance(response, Refused)} == {
             *("amount_exceeds_authorized", "authorization_voided", "nothing_to_void", "unknown_authorization"),
             *("amount_exceeds_captured", "unknown_capture"),
@@ -266,8 +266,8 @@ class GatewayContract:
 
     def test_hard_decline_applies_to_every_idempotency_key(self, harness: Harness, order: str) -> None:
         harness.behave(hard_decline_share=1.0)
-        [check] = [check for check in PROMISES["payment"] if "declined" in check.words]
-        keep(check, harness, declined="any")
+        [check] = [check for check in CHECKS["payment"] if "declined" in check.description]
+        run_check(check, harness, declined="any")
         responses = [harness.outside.payments.authorize(authorization(order, ordinal)) for ordinal in (1, 2)]
         assert responses == [PaymentDeclined(code="stolen_card", hard=True)] * 2
 
@@ -342,12 +342,12 @@ class GatewayContract:
             await_that(lambda: isinstance(harness.outside.payments.inquire(request), PaymentRefunded), within_s=10)
             assert isinstance(harness.outside.payments.refund(request), PaymentRefunded)
 
-        assert harness.change(refund_and_poll)["refunded"] == 300
+        assert harness.ledger_change(refund_and_poll)["refunded"] == 300
 
     def test_idempotency_key_does_not_expire_while_pending(self, harness: Harness, order: str) -> None:
         request = refund(harness.captured(order), f"{order}:refund", 300)
         harness.behave(pending_share=1.0, pending_ms=3_600_000, key_ttl_s=0.0)
-        change = harness.change(lambda: [harness.outside.payments.refund(request) for _ in range(2)])
+        change = harness.ledger_change(lambda: [harness.outside.payments.refund(request) for _ in range(2)])
         assert change["refunds"] == 1
         assert isinstance(harness.outside.payments.inquire(request), Pending)
 
@@ -361,9 +361,9 @@ class GatewayContract:
             with pytest.raises(OutcomeUnknown):
                 harness.outside.call(request, inquire_first=False)
 
-        assert harness.change(call_and_lose_response)["captured"] == 500
+        assert harness.ledger_change(call_and_lose_response)["captured"] == 500
         harness.behave(lost_answer=0.0)
-        change = harness.change(lambda: harness.outside.call(request, inquire_first=True))
+        change = harness.ledger_change(lambda: harness.outside.call(request, inquire_first=True))
         assert "captures" not in change
         assert isinstance(harness.outside.payments.inquire(request), PaymentCaptured)
 
@@ -385,7 +385,7 @@ class GatewayContract:
     def test_expired_idempotency_key_repeats_the_operation(self, harness: Harness, order: str) -> None:
         harness.behave(key_ttl_s=0.0)
         request = capture(harness.authorized(order).reference, f"{order}:cap", 300)
-        change = harness.change(lambda: [harness.outside.payments.capture(request) for _ in range(2)])
+        change = harness.ledger_change(lambda: [harness.outside.payments.capture(request) for _ in range(2)])
         assert (change["captured"], change["captures"]) == (600, 2)
         assert harness.outside.payments.inquire(request) is None
 
@@ -393,7 +393,7 @@ class GatewayContract:
         harness.behave(key_ttl_s=0.0, inquiry_ttl_s=3600.0)
         request = capture(harness.authorized(order).reference, f"{order}:cap", 300)
         first = harness.outside.payments.capture(request)
-        change = harness.change(lambda: harness.outside.call(request, inquire_first=True))
+        change = harness.ledger_change(lambda: harness.outside.call(request, inquire_first=True))
         assert "captures" not in change
         assert harness.outside.payments.inquire(request) == first
 
@@ -423,7 +423,7 @@ class GatewayContract:
         with pytest.raises(OutcomeUnknown):
             harness.outside.call(label(order), inquire_first=False)
         harness.behave(lost_answer=0.0)
-        change = harness.change(lambda: harness.outside.call(label(order), inquire_first=True))
+        change = harness.ledger_change(lambda: harness.outside.call(label(order), inquire_first=True))
         assert "labels" not in change
 
     def test_unscanned_parcel_is_reported_in_transit(self, harness: Harness, order: str) -> None:
@@ -517,7 +517,7 @@ class GatewayContract:
         with pytest.raises(OutcomeUnknown):
             harness.outside.call(pick(order), inquire_first=False)
         harness.behave(lost_answer=0.0)
-        change = harness.change(lambda: harness.outside.call(pick(order), inquire_first=True))
+        change = harness.ledger_change(lambda: harness.outside.call(pick(order), inquire_first=True))
         assert "picks" not in change
 
     def test_unknown_pick_cannot_be_cancelled_or_tracked(self, harness: Harness, order: str) -> None:

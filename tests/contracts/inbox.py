@@ -11,7 +11,7 @@ from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.consumer import KombuConsumer
 from tests.waiting import await_that, comes_true
 
-PATIENCE_S = 20.0
+TIMEOUT_S = 20.0
 
 
 class Inbox:
@@ -19,26 +19,26 @@ class Inbox:
 
     def __init__(self, *, settling: bool = True) -> None:
         self.messages: list[Inbound] = []
-        self.refused: list[tuple[Inbound, str]] = []
+        self.rejected: list[tuple[Inbound, str]] = []
         self._settling = settling
 
-    def take(self, inbound: Inbound) -> None:
+    def accept(self, inbound: Inbound) -> None:
         self.messages.append(inbound)
         if self._settling:
-            inbound.settle()
+            inbound.ack()
 
-    def refuse(self, inbound: Inbound, reason: str) -> None:
-        self.refused.append((inbound, reason))
-        inbound.settle()
+    def reject(self, inbound: Inbound, reason: str) -> None:
+        self.rejected.append((inbound, reason))
+        inbound.ack()
 
     def bodies(self) -> list[bytes]:
         return [message.body for message in self.messages]
 
-    def has(self, count: int) -> bool:
-        return comes_true(lambda: len(self.messages) >= count, within_s=PATIENCE_S)
+    def wait_for(self, count: int) -> bool:
+        return comes_true(lambda: len(self.messages) >= count, within_s=TIMEOUT_S)
 
-    def has_refused(self, count: int) -> bool:
-        return comes_true(lambda: len(self.refused) >= count, within_s=PATIENCE_S)
+    def wait_for_rejected(self, count: int) -> bool:
+        return comes_true(lambda: len(self.rejected) >= count, within_s=TIMEOUT_S)
 
 
 @contextmanager
@@ -53,21 +53,21 @@ def consuming(
     consumer = broker.consumer([queue], on_unreadable=on_unreadable, prefetch=prefetch)
     consumer.start(on_message)
     try:
-        await_that(lambda: consumer.connected, within_s=PATIENCE_S)
+        await_that(lambda: consumer.connected, within_s=TIMEOUT_S)
         yield consumer
     finally:
-        assert consumer.stop(PATIENCE_S)
+        assert consumer.stop(TIMEOUT_S)
 
 
 @contextmanager
 def receiving(broker: Broker, queue: str, inbox: Inbox, *, prefetch: int = 20) -> Iterator[KombuConsumer]:
-    with consuming(broker, queue, inbox.take, inbox.refuse, prefetch=prefetch) as consumer:
+    with consuming(broker, queue, inbox.accept, inbox.reject, prefetch=prefetch) as consumer:
         yield consumer
 
 
 def send_raw(broker: Broker, queue: str, body: bytes, properties: Mapping[str, object]) -> None:
     """Publish with arbitrary properties and a long timeout, as a third-party client might."""
-    connection = connect(replace(broker.settings, io_timeout_s=PATIENCE_S))._new_connection(consuming=False)
+    connection = connect(replace(broker.settings, io_timeout_s=TIMEOUT_S))._new_connection(consuming=False)
     connection.open()
     connection.declare([queue])
     prepared = connection.channel.prepare_message(body, properties={}, **properties)
@@ -81,5 +81,5 @@ def resident_bytes() -> int:
     return int(Path("/proc/self/statm").read_text(encoding="ascii").split()[1]) * os.sysconf("SC_PAGE_SIZE")
 
 
-def nothing_refused(inbound: Inbound, reason: str) -> None:
+def fail_on_rejection(inbound: Inbound, reason: str) -> None:
     raise AssertionError(f"refused: {reason}")

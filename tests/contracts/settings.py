@@ -16,10 +16,10 @@ import pytest
 
 from orderwright.application.ports.settings_store import DOCUMENT_LIMIT, Revision, SettingsStore, StaleVersion, Value
 from orderwright.domain.errors import CommandRefused
-from tests.checker.configuration import wrongs
-from tests.contracts.recording import Recorded
+from tests.checker.settings import settings_violations
+from tests.contracts.settings_recorder import RecordingSettingsStore
 
-SOON_S = 10.0
+TIMEOUT_S = 10.0
 CLIENTS = 8
 CHANGES_EACH = 6
 
@@ -33,7 +33,7 @@ def put(store: SettingsStore, values: Mapping[str, Value], *, who: str = "cli:ad
             continue
 
 
-class ChangingContract:
+class UpdateContract:
     """Versioned updates."""
 
     def test_values_round_trip(self, store: SettingsStore, other: SettingsStore) -> None:
@@ -134,14 +134,14 @@ class HistoryContract:
         assert store.history(limit=1)[0].version == applied.version
 
 
-class WaitingContract:
+class WatchContract:
     """Watching for changes: `wait` returns the latest version and never an older one."""
 
     def test_wait_returns_immediately_if_a_newer_version_exists(self, store: SettingsStore) -> None:
         version = put(store, {"batch": 5}).version
         revision = put(store, {"batch": 6})
         assert store.wait(version, 0.0) == revision
-        assert store.wait(version - 1, SOON_S) == revision
+        assert store.wait(version - 1, TIMEOUT_S) == revision
 
     def test_wait_times_out_without_a_change(self, store: SettingsStore) -> None:
         version = put(store, {"batch": 5}).version
@@ -151,9 +151,9 @@ class WaitingContract:
     def test_wait_returns_a_change_by_another_client(self, store: SettingsStore, other: SettingsStore) -> None:
         version = store.read().version
         with ThreadPoolExecutor(1) as pool:
-            waiting = pool.submit(store.wait, version, SOON_S)
+            waiting = pool.submit(store.wait, version, TIMEOUT_S)
             applied = put(other, {"batch": 7})
-            assert waiting.result(SOON_S) == applied
+            assert waiting.result(TIMEOUT_S) == applied
 
     def test_watcher_sees_increasing_versions_up_to_the_latest(
         self, store: SettingsStore, other: SettingsStore
@@ -163,9 +163,9 @@ class WaitingContract:
         versions = [version]
 
         def follow() -> None:
-            deadline = monotonic() + 2 * SOON_S
+            deadline = monotonic() + 2 * TIMEOUT_S
             while versions[-1] < last and monotonic() < deadline:
-                revision = store.wait(versions[-1], SOON_S)
+                revision = store.wait(versions[-1], TIMEOUT_S)
                 if revision is not None:
                     assert revision.values == {"batch": revision.version}
                     versions.append(revision.version)
@@ -174,7 +174,7 @@ class WaitingContract:
             following = pool.submit(follow)
             for number in range(version, last):
                 other.change(number, {"batch": number + 1}, who="cli:ada", why="why", request=uuid4().hex)
-            following.result(2 * SOON_S)
+            following.result(2 * TIMEOUT_S)
         assert versions[-1] == last
         assert all(earlier < later for earlier, later in pairwise(versions))
 
@@ -184,13 +184,13 @@ class WaitingContract:
 
         def wait() -> Revision | None:
             started.set()
-            return other.wait(version, 3 * SOON_S)
+            return other.wait(version, 3 * TIMEOUT_S)
 
         with ThreadPoolExecutor(1) as pool:
             waiting = pool.submit(wait)
-            assert started.wait(SOON_S)
+            assert started.wait(TIMEOUT_S)
             other.close()
-            assert wait_ended(waiting.result, SOON_S)
+            assert wait_ended(waiting.result, TIMEOUT_S)
 
 
 def wait_ended(result: Callable[[float], Revision | None], within_s: float) -> bool:
@@ -212,16 +212,16 @@ class ConcurrencyContract:
         barrier = threading.Barrier(CLIENTS)
 
         def change(client: int) -> None:
-            client_store = Recorded(other if client % 2 else store, calls, client=f"client {client}")
-            barrier.wait(SOON_S)
+            client_store = RecordingSettingsStore(other if client % 2 else store, calls, client=f"client {client}")
+            barrier.wait(TIMEOUT_S)
             for number in range(CHANGES_EACH):
-                until_made(client_store, {"who": client, "count": number})
+                change_with_retry(client_store, {"who": client, "count": number})
 
         with ThreadPoolExecutor(CLIENTS) as pool:
             for future in [pool.submit(change, client) for client in range(CLIENTS)]:
-                future.result(6 * SOON_S)
+                future.result(6 * TIMEOUT_S)
         assert store.read().version == first.version + CLIENTS * CHANGES_EACH
-        assert wrongs(calls) == []
+        assert settings_violations(calls) == []
 
     def test_concurrent_duplicates_of_a_request_are_applied_once(
         self, store: SettingsStore, other: SettingsStore
@@ -231,16 +231,18 @@ class ConcurrencyContract:
 
         def change(client: int) -> Revision:
             client_store = other if client % 2 else store
-            barrier.wait(SOON_S)
+            barrier.wait(TIMEOUT_S)
             return client_store.change(version, {"batch": 5}, who="cli:ada", why="why", request=request)
 
         with ThreadPoolExecutor(CLIENTS) as pool:
-            applied = [future.result(SOON_S) for future in [pool.submit(change, client) for client in range(CLIENTS)]]
+            applied = [
+                future.result(TIMEOUT_S) for future in [pool.submit(change, client) for client in range(CLIENTS)]
+            ]
         assert applied == [Revision(version=version + 1, values={"batch": 5})] * CLIENTS
         assert store.read().version == version + 1
 
 
-def until_made(store: SettingsStore, values: Mapping[str, Value]) -> None:
+def change_with_retry(store: SettingsStore, values: Mapping[str, Value]) -> None:
     """Retry a read-modify-write until it succeeds."""
     while True:
         try:

@@ -10,8 +10,8 @@ from orderwright.application.ports.messaging import Outbound
 from orderwright.infrastructure.messaging import signing
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSender
-from orderwright.infrastructure.messaging.hardening import anything
-from tests.contracts.inbox import PATIENCE_S, Inbox, receiving
+from orderwright.infrastructure.messaging.hardening import accept_all
+from tests.contracts.inbox import TIMEOUT_S, Inbox, receiving
 
 OLD, NEW = f"old {'o' * 40}", f"new {'n' * 40}"
 
@@ -42,15 +42,15 @@ class SigningContract:
         )
         with receiving(keyed, queue, inbox):
             keyed_publish(keyed, [sent, replace(sent, headers={}), Outbound(queue=queue, body=b"[]")])
-            assert inbox.has(3)
+            assert inbox.wait_for(3)
         assert inbox.messages[0].headers["ow-key"] == "old"
 
     def test_unsigned_message_is_rejected(self, broker: Broker, keyed: Broker, queue: str) -> None:
         inbox = Inbox()
         with receiving(keyed, queue, inbox):
             keyed_publish(broker, [Outbound(queue=queue, body=b"{}")])
-            assert inbox.has_refused(1)
-        assert inbox.refused[0][1] == "not signed"
+            assert inbox.wait_for_rejected(1)
+        assert inbox.rejected[0][1] == "not signed"
         assert inbox.messages == []
 
     @pytest.mark.parametrize(
@@ -73,15 +73,15 @@ class SigningContract:
         inbox = Inbox()
         with receiving(keyed, queue, inbox):
             _send_tampered(keyed, queue, change)
-            assert inbox.has_refused(1)
-        assert reason in inbox.refused[0][1]
+            assert inbox.wait_for_rejected(1)
+        assert reason in inbox.rejected[0][1]
 
     def test_message_signed_for_another_queue_is_rejected(self, keyed: Broker, queue: str) -> None:
         inbox = Inbox()
         with receiving(keyed, queue, inbox):
             _send_tampered(keyed, queue, {}, signed_for=f"{queue}_x")
-            assert inbox.has_refused(1)
-        assert "invalid signature" in inbox.refused[0][1]
+            assert inbox.wait_for_rejected(1)
+        assert "invalid signature" in inbox.rejected[0][1]
 
     def test_keys_rotate_without_a_restart(self, keyed: Broker, queue: str, keys: Path) -> None:
         inbox = Inbox()
@@ -90,16 +90,16 @@ class SigningContract:
         rotated = connect(replace(keyed.settings, message_keys=other_keys))
         with receiving(keyed, queue, inbox), keyed.publisher() as publisher:
             publisher.publish([Outbound(queue=queue, body=b"1")])
-            assert inbox.has(1)
+            assert inbox.wait_for(1)
             _write(keys, f"{OLD}\n{NEW}\n")
             keyed_publish(rotated, [Outbound(queue=queue, body=b"2")])
-            assert inbox.has(2)
+            assert inbox.wait_for(2)
             _write(keys, f"{NEW}\n")
             publisher.publish([Outbound(queue=queue, body=b"3")])
-            assert inbox.has(3)
+            assert inbox.wait_for(3)
             _write(other_keys, f"{OLD}\n")
             keyed_publish(rotated, [Outbound(queue=queue, body=b"4")])
-            assert inbox.has_refused(1)
+            assert inbox.wait_for_rejected(1)
         assert [message.headers["ow-key"] for message in inbox.messages] == ["old", "new", "new"]
 
     def test_invalid_or_missing_key_file_keeps_the_loaded_keys(self, keyed: Broker, queue: str, keys: Path) -> None:
@@ -107,23 +107,23 @@ class SigningContract:
         with receiving(keyed, queue, inbox):
             _write(keys, "half a li")
             keyed_publish(keyed, [Outbound(queue=queue, body=b"{}")])
-            assert inbox.has(1)
+            assert inbox.wait_for(1)
             keys.unlink()
             keyed_publish(keyed, [Outbound(queue=queue, body=b"{}")])
-            assert inbox.has(2)
+            assert inbox.wait_for(2)
 
     def test_rejected_message_is_dead_lettered_with_the_reason(self, broker: Broker, keyed: Broker, queue: str) -> None:
         dlq, inbox = f"{queue}_dead", Inbox()
         with keyed.publisher() as publisher:
             sender = DeadLetterSender(publisher=publisher, queue=dlq)
             consumer = keyed.consumer([queue], on_unreadable=sender)
-            dlq_consumer = keyed.consumer([dlq], on_unreadable=inbox.refuse, check=anything)
-            dlq_consumer.start(inbox.take)
-            consumer.start(lambda inbound: inbound.settle())
+            dlq_consumer = keyed.consumer([dlq], on_unreadable=inbox.reject, check=accept_all)
+            dlq_consumer.start(inbox.accept)
+            consumer.start(lambda inbound: inbound.ack())
             keyed_publish(broker, [Outbound(queue=queue, body=b'{"forged":1}')])
-            assert inbox.has(1)
-            assert consumer.stop(PATIENCE_S)
-            assert dlq_consumer.stop(PATIENCE_S)
+            assert inbox.wait_for(1)
+            assert consumer.stop(TIMEOUT_S)
+            assert dlq_consumer.stop(TIMEOUT_S)
         assert inbox.messages[0].headers["ow-reason"] == "not signed"
         assert inbox.messages[0].body == b'{"forged":1}'
 
@@ -132,21 +132,21 @@ class SigningContract:
     ) -> None:
         inbox = Inbox()
         assert keyed.keyring is not None
-        moved = keyed.keyring.signed(Outbound(queue=f"{queue}_x", body=b"moved"))
+        moved = keyed.keyring.sign(Outbound(queue=f"{queue}_x", body=b"moved"))
         moved = replace(moved, queue=queue, headers={**moved.headers, "x-first-death-queue": f"{queue}_x"})
         with receiving(broker, queue, inbox):
             keyed_publish(keyed, [Outbound(queue=queue, body=b"ours")])
             keyed_publish(broker, [moved, Outbound(queue=queue, body=b"forged")])
-            assert inbox.has(3)
-        errors = {message.body: keyed.doubt(message) for message in inbox.messages}
+            assert inbox.wait_for(3)
+        errors = {message.body: keyed.dead_letter_signature_error(message) for message in inbox.messages}
         assert errors == {b"ours": None, b"moved": None, b"forged": "not signed"}
-        assert {broker.doubt(message) for message in inbox.messages} == {None}
+        assert {broker.dead_letter_signature_error(message) for message in inbox.messages} == {None}
 
     def test_signatures_are_ignored_without_keys(self, broker: Broker, keyed: Broker, queue: str) -> None:
         inbox = Inbox()
         with receiving(broker, queue, inbox):
             keyed_publish(keyed, [Outbound(queue=queue, body=b"{}")])
-            assert inbox.has(1)
+            assert inbox.wait_for(1)
 
 
 def keyed_publish(broker: Broker, messages: list[Outbound]) -> None:
@@ -163,7 +163,7 @@ def _write(path: Path, text: str) -> None:
 def _send_tampered(broker: Broker, queue: str, change: Mapping[str, object], *, signed_for: str = "") -> None:
     """Sign a message, modify it and publish it."""
     assert broker.keyring is not None
-    signed = broker.keyring.signed(
+    signed = broker.keyring.sign(
         Outbound(queue=signed_for or queue, body=b"{}", message_id="m", correlation_id="c", reply_to="r")
     )
     properties = {"message_id": "m", "correlation_id": "c", "reply_to": "r"}

@@ -7,9 +7,9 @@ applies it.
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 
-from orderwright.application.ports.store import AppendRequest, AppendResult, Holder, RunDisposition
+from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner, RunDisposition
 from orderwright.domain.process.runs import Run, RunKey, Step
-from tests.contracts.stores import HOUR, Store, texts
+from tests.contracts.store_helpers import HOUR, Store, texts
 
 POISON_CRASH_THRESHOLD = 2
 WAKEUP_DELAY = 0.01  # hours; longer than the store's wake-up delays, shorter than any clock advance
@@ -52,7 +52,7 @@ class StoreModel:
         self,
         requests: Sequence[AppendRequest],
         results: Sequence[AppendResult],
-        holder: Holder,
+        holder: LeaseOwner,
         due_times: dict[RunKey, float],
     ) -> None:
         """Validate each result, then apply the accepted requests. `due_times` gives each timer's due hour."""
@@ -121,7 +121,7 @@ class StoreModel:
                 )
                 self.dead_letters |= {settled.key} if settled.state == "dead" else set()
 
-    def _enqueue(self, request: AppendRequest, holder: Holder, due_times: dict[RunKey, float]) -> None:
+    def _enqueue(self, request: AppendRequest, holder: LeaseOwner, due_times: dict[RunKey, float]) -> None:
         for desired in request.wanted:
             if desired.key in self.rows:
                 continue
@@ -157,7 +157,7 @@ class StoreModel:
             k for k in due if self.rows[k].earliest_wake <= self.now
         }
 
-    def claimed(self, runs: Sequence[Run], holder: Holder) -> None:
+    def claimed(self, runs: Sequence[Run], holder: LeaseOwner) -> None:
         epochs = {row.epoch for row in self.rows.values()}
         for run in runs:
             row = self.rows[run.key]

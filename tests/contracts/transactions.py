@@ -7,7 +7,7 @@ import pytest
 
 from orderwright.application.ports.store import RunDisposition
 from orderwright.domain.process.runs import DesiredRun, Run
-from tests.contracts.stores import HOUR, Store, outcomes, run_key, texts, unit
+from tests.contracts.store_helpers import HOUR, Store, append_request, outcomes, run_key, texts
 
 DEADLINE_S = 60.0
 
@@ -26,25 +26,25 @@ class TransactionContract:
         with store.transaction() as transaction:
             transaction.lock(["o1", "stock-w+s"])
             assert transaction.read({"stock-w+s": 0}) == []
-            transaction.append([unit({}, ("stock-w+s", "a"), wanted=[DesiredRun(run_key())])])
+            transaction.append([append_request({}, ("stock-w+s", "a"), wanted=[DesiredRun(run_key())])])
         assert texts(store.read({"stock-w+s": 0})) == ["a"]
         assert len(store.runs("o1")) == 1
 
     def test_lock_returns_previously_appended_events(self, store: Store) -> None:
-        store.append([unit({}, ("stock-w+s", "a"), ("stock-w+s", "b"))])
+        store.append([append_request({}, ("stock-w+s", "a"), ("stock-w+s", "b"))])
         with store.transaction() as transaction:
             assert transaction.lock(["o1"]) == []
             assert texts(transaction.lock(["stock-w+s"], {"stock-w+s": 1})) == ["b"]
 
     def test_transaction_reads_its_own_writes(self, store: Store) -> None:
         with store.transaction() as transaction:
-            transaction.append([unit({}, ("order-o1", "a"))])
+            transaction.append([append_request({}, ("order-o1", "a"))])
             assert texts(transaction.read({"order-o1": 0})) == ["a"]
-            assert outcomes(transaction.append([unit({"order-o1": 1}, ("order-o1", "b"))])) == ["appended"]
+            assert outcomes(transaction.append([append_request({"order-o1": 1}, ("order-o1", "b"))])) == ["appended"]
         assert texts(store.read({"order-o1": 0})) == ["a", "b"]
 
     def test_failed_transaction_is_rolled_back(self, store: Store) -> None:
-        store.append([unit({}, ("order-o1", "before"), wanted=[DesiredRun(run_key())])])
+        store.append([append_request({}, ("order-o1", "before"), wanted=[DesiredRun(run_key())])])
         holder = store.register("test", lease=HOUR)
         [run] = store.claim(["o1"], [run_key().step], holder)
         before = (store.runs(), texts(store.read_all(after=0)))
@@ -52,11 +52,13 @@ class TransactionContract:
             _append_and_fail(store, run)
         assert (store.runs(), texts(store.read_all(after=0))) == before
         assert store.read_orders(["o2"]) == []
-        assert outcomes(store.append([unit({}, ("order-o2", "x"), command="c-9")])) == ["appended"]
+        assert outcomes(store.append([append_request({}, ("order-o2", "x"), command="c-9")])) == ["appended"]
 
     def test_conflict_does_not_abort_the_transaction(self, store: Store) -> None:
         with store.transaction() as transaction:
-            results = transaction.append([unit({"order-o1": 4}, ("order-o1", "a")), unit({}, ("order-o2", "b"))])
+            results = transaction.append(
+                [append_request({"order-o1": 4}, ("order-o1", "a")), append_request({}, ("order-o2", "b"))]
+            )
             assert outcomes(results) == ["conflict", "appended"]
         assert texts(store.read_all(after=0)) == ["b"]
 
@@ -65,7 +67,7 @@ class TransactionContract:
             for _ in range(5):
                 with store.transaction() as transaction:
                     version = len(transaction.lock(["stock-w+s"], {"stock-w+s": 0}))
-                    results = transaction.append([unit({"stock-w+s": version}, ("stock-w+s", str(number)))])
+                    results = transaction.append([append_request({"stock-w+s": version}, ("stock-w+s", str(number)))])
                     assert outcomes(results) == ["appended"]
 
         in_threads(4, count_up)
@@ -86,7 +88,7 @@ class TransactionContract:
 
         def race(number: int) -> None:
             for version in range(5):
-                request = unit({"order-o1": version}, ("order-o1", str(number)))
+                request = append_request({"order-o1": version}, ("order-o1", str(number)))
                 [outcome] = outcomes(store.append([request]))
                 if outcome == "appended":
                     won.append(version)
@@ -99,7 +101,7 @@ class TransactionContract:
         results: list[str] = []
 
         def send(number: int) -> None:
-            command = unit({}, (f"order-o{number}", "a"), command="c-1", lock=f"o{number}")
+            command = append_request({}, (f"order-o{number}", "a"), command="c-1", lock=f"o{number}")
             results.extend(outcomes(store.append([command])))
 
         in_threads(4, send)
@@ -112,8 +114,8 @@ class _Interrupted(Exception):
 
 def _append_and_fail(store: Store, run: Run) -> None:
     done = [RunDisposition(key=run.key, epoch=run.epoch, state="done")]
-    late = unit({"order-o1": 1}, ("order-o1", "late"), settled=done, wanted=[DesiredRun(run_key(part=2))])
+    late = append_request({"order-o1": 1}, ("order-o1", "late"), settled=done, wanted=[DesiredRun(run_key(part=2))])
     with store.transaction() as transaction:
         assert outcomes(transaction.append([late])) == ["appended"]
-        assert outcomes(transaction.append([unit({}, ("order-o2", "x"), command="c-9")])) == ["appended"]
+        assert outcomes(transaction.append([append_request({}, ("order-o2", "x"), command="c-9")])) == ["appended"]
         raise _Interrupted

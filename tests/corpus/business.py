@@ -2,10 +2,10 @@
 
 # ruff: noqa: RUF001 - lookalike characters are intentional
 
-from tests.corpus.case import GOOD, Case, accepted, document, encoded, place, refused
+from tests.corpus.case import VALID_ORDER, Case, accepted, document, encoded, refused, with_field
 
 _PAN = "4111111111111111"
-_LINE = GOOD["lines"][0]
+_LINE = VALID_ORDER["lines"][0]
 _CARD_FORMATS = {
     "plain": _PAN,
     "blanks": "4111 1111 1111 1111",
@@ -59,17 +59,17 @@ def _download(**changes: object) -> dict[str, object]:
 
 BUSINESS: list[Case] = [
     *(
-        refused(f"card in {field}: {name}", encoded(place(field, text)), field)
+        refused(f"card in {field}: {name}", encoded(with_field(field, text)), field)
         for name, text in _CARD_FORMATS.items()
         for field in ("note", "ship_to.name", "ship_to.street", "lines[0].name", "lines[0].text", "gift_message")
     ),
-    *(accepted(f"no card in the note: {name}", encoded(place("note", text))) for name, text in _HARMLESS.items()),
-    refused("card as token", encoded(place("payment.token", _PAN)), "payment.token"),
+    *(accepted(f"no card in the note: {name}", encoded(with_field("note", text))) for name, text in _HARMLESS.items()),
+    refused("card as token", encoded(with_field("payment.token", _PAN)), "payment.token"),
     *(
         refused(f"card in {field}", encoded(document(**{name: value})), field)
         for field, name, value in (
-            ("bill_to.street2", "bill_to", {**GOOD["ship_to"], "street2": _PAN}),
-            ("ship_to.company", "ship_to", {**GOOD["ship_to"], "company": _PAN}),
+            ("bill_to.street2", "bill_to", {**VALID_ORDER["ship_to"], "street2": _PAN}),
+            ("ship_to.company", "ship_to", {**VALID_ORDER["ship_to"], "company": _PAN}),
             ("fees[0].name", "fees", [{"name": _PAN, "amount": 0}]),
             ("settled[0].by", "settled", [{"by": _PAN, "amount": 0}]),
             ("tags[1]", "tags", ["gift", _PAN]),
@@ -81,32 +81,37 @@ BUSINESS: list[Case] = [
         )
     ),
     *(
-        accepted(f"a key with the check digit of a card as {field}", encoded(place(field, _PAN)))
+        accepted(f"a key with the check digit of a card as {field}", encoded(with_field(field, _PAN)))
         for field in ("order_id", "customer_id", "lines[0].sku")
     ),
     accepted(
         "numbers at the border of name and street",
-        encoded(document(ship_to={**GOOD["ship_to"], "name": "Ada 4111 1111", "street": "1111 1111 Road"})),
+        encoded(document(ship_to={**VALID_ORDER["ship_to"], "name": "Ada 4111 1111", "street": "1111 1111 Road"})),
     ),
     accepted(
         "numbers in the names of two lines",
         encoded(document(lines=[{**_LINE, "name": "4111 1111"}, {**_LINE, "name": "1111 1111"}], total=5_670)),
     ),
-    accepted("a bar code as SKU", encoded(place("lines[0].sku", "4006381333931"))),
+    accepted("a bar code as SKU", encoded(with_field("lines[0].sku", "4006381333931"))),
     *(refused(f"field {name}", encoded(document(**{name: "1"}))) for name in _CARD_FIELDS),
-    refused("field cvv in payment", encoded(place("payment.cvv", "123")), "payment"),
+    refused("field cvv in payment", encoded(with_field("payment.cvv", "123")), "payment"),
     *(
-        refused(f"country {code!a}", encoded(place("ship_to.country", code)), "ship_to.country")
+        refused(f"country {code!a}", encoded(with_field("ship_to.country", code)), "ship_to.country")
         for code in ("ZZ", "de", "DEU", "", "Germany", "UK", "D\u0415")
     ),
-    accepted("country of a sanctions list: the risk step's business", encoded(place("ship_to.country", "KP"))),
+    accepted("country of a sanctions list: the risk step's business", encoded(with_field("ship_to.country", "KP"))),
     accepted("the same SKU in two lines", encoded(document(lines=[_LINE, _LINE], total=5_670))),
-    accepted("a download needs no parcel", encoded(_download(bill_to=GOOD["ship_to"]))),
+    accepted("a download needs no parcel", encoded(_download(bill_to=VALID_ORDER["ship_to"]))),
     accepted(
-        "an empty address is ignored", encoded(_download(bill_to=GOOD["ship_to"], ship_to={"name": "", "city": None}))
+        "an empty address is ignored",
+        encoded(_download(bill_to=VALID_ORDER["ship_to"], ship_to={"name": "", "city": None})),
     ),
     refused("a download without an address", encoded(_download()), "ship_to"),
-    refused("a parcel without a shipping address", encoded(document(bill_to=GOOD["ship_to"], ship_to=None)), "ship_to"),
+    refused(
+        "a parcel without a shipping address",
+        encoded(document(bill_to=VALID_ORDER["ship_to"], ship_to=None)),
+        "ship_to",
+    ),
     *(
         refused(f"an email address in {field}, which is not encrypted", encoded(document(**{name: value})), field)
         for field, name, value in (

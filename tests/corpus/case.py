@@ -5,7 +5,7 @@ import json
 from dataclasses import dataclass
 from typing import Any
 
-GOOD: dict[str, Any] = {
+VALID_ORDER: dict[str, Any] = {
     "order_id": "SHOP-1",
     "customer_id": "C-1",
     "currency": "EUR",
@@ -40,14 +40,14 @@ class Case:
 
 def document(**changes: Any) -> dict[str, Any]:
     """Return a valid order with the given top-level fields replaced."""
-    return {**copy.deepcopy(GOOD), **changes}
+    return {**copy.deepcopy(VALID_ORDER), **changes}
 
 
 def encoded(order: dict[str, Any]) -> bytes:
     return json.dumps(order).encode()
 
 
-def place(path: str, value: Any) -> dict[str, Any]:
+def with_field(path: str, value: Any) -> dict[str, Any]:
     """Return a valid order with the field at `path` set to `value`."""
     order = document()
     parts = path.replace("[", ".").replace("]", "").split(".")
@@ -59,9 +59,9 @@ def place(path: str, value: Any) -> dict[str, Any]:
     return order
 
 
-def literally(path: str, json_text: str) -> bytes:
+def with_raw_json(path: str, json_text: str) -> bytes:
     """Return an encoded order with raw JSON text at `path`, for values that the encoder cannot produce."""
-    return encoded(place(path, "@@")).replace(b'"@@"', json_text.encode("utf-8", "surrogatepass"))
+    return encoded(with_field(path, "@@")).replace(b'"@@"', json_text.encode("utf-8", "surrogatepass"))
 
 
 def refused(case_id: str, raw: bytes, field: str = "order") -> Case:

@@ -1,6 +1,6 @@
 """Test cases for order IDs, SKUs and customer IDs. Duplicate IDs are covered by the intake tests."""
 
-from tests.corpus.case import Case, accepted, document, encoded, place, refused
+from tests.corpus.case import Case, accepted, document, encoded, refused, with_field
 
 _INVALID = {
     "empty": "",
@@ -50,8 +50,11 @@ _INVALID_CUSTOMERS = ("x" * 255, "a\u202eb", "a\x1b[2J", "4111 1111 1111 1111")
 KEYS: list[Case] = [
     *(refused(f"order id: {name}", encoded(document(order_id=key)), "order_id") for name, key in _INVALID.items()),
     *(accepted(f"order id: {name}", encoded(document(order_id=key))) for name, key in _VALID.items()),
-    *(refused(f"SKU: {name}", encoded(place("lines[0].sku", key)), "lines[0].sku") for name, key in _INVALID.items()),
-    *(accepted(f"SKU: {name}", encoded(place("lines[0].sku", key))) for name, key in _VALID.items()),
+    *(
+        refused(f"SKU: {name}", encoded(with_field("lines[0].sku", key)), "lines[0].sku")
+        for name, key in _INVALID.items()
+    ),
+    *(accepted(f"SKU: {name}", encoded(with_field("lines[0].sku", key))) for name, key in _VALID.items()),
     *(accepted(f"customer id: {text!a}", encoded(document(customer_id=text))) for text in _CUSTOMERS),
     *(
         refused(f"customer id: {text[:9]!a}", encoded(document(customer_id=text)), "customer_id")

@@ -20,7 +20,7 @@ BIG = 300_000_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Odd:
+class MessageCase:
     """A test message. `labels` holds the AMQP properties other than content type, encoding and headers."""
 
     id: str
@@ -51,11 +51,11 @@ def _nested(depth: int) -> dict[str, Any]:
     return table
 
 
-def _dead_letter(case_id: str, body: bytes, **changes: Any) -> Odd:
-    return Odd(id=case_id, verdict="letter", body=body, **changes)
+def _dead_letter(case_id: str, body: bytes, **changes: Any) -> MessageCase:
+    return MessageCase(id=case_id, verdict="letter", body=body, **changes)
 
 
-def _bodies() -> Iterator[Odd]:
+def _bodies() -> Iterator[MessageCase]:
     bodies = {
         "empty body": b"",
         "no JSON at all": b"\x00\xff\xfe not JSON",
@@ -80,7 +80,7 @@ def _bodies() -> Iterator[Odd]:
         yield _dead_letter(name, body)
 
 
-def _content_types() -> Iterator[Odd]:
+def _content_types() -> Iterator[MessageCase]:
     for kind in ("application/x-python-serialize", "application/x-yaml", "application/x-msgpack", "text/plain", None):
         yield _dead_letter(f"content type {kind}", b"\x80\x04K\x01.", content_type=kind)
     for code in ("zlib", "bz2", "hex", "rot13", "idna", "punycode", "nobody_knows"):
@@ -90,7 +90,7 @@ def _content_types() -> Iterator[Odd]:
         yield _dead_letter(f"compressed by {name}", body, headers={"compression": label})
 
 
-def _wake_ups() -> Iterator[Odd]:
+def _wake_ups() -> Iterator[MessageCase]:
     for version in ("0", "-1", "999", '"1"', "null", "1.0", "true"):
         body = b'{"v":%s,"step":"risk","orders":["A-1"]}' % version.encode()
         yield _dead_letter(f"version {version}", body, queue=RISK)
@@ -98,7 +98,7 @@ def _wake_ups() -> Iterator[Odd]:
     yield _dead_letter("an order in the queue of a step", order_line(2), queue=RISK)
 
 
-def _unusual_properties() -> Iterator[Odd]:
+def _unusual_properties() -> Iterator[MessageCase]:
     death = [{"count": 999, "queue": "ow_dead", "reason": "rejected", "time": 1}]
     cases: dict[str, dict[str, Any]] = {
         "no message id": {},
@@ -117,11 +117,13 @@ def _unusual_properties() -> Iterator[Odd]:
         "headers 100 tables deep": {"headers": _nested(100)},
     }
     for number, (name, options) in enumerate(cases.items(), start=100):
-        yield Odd(id=name, verdict="taken", body=order_line(number), **options)
-    yield Odd(id="expires after abc", verdict="either", body=order_line(201), labels={"expiration": "abc"})
-    yield Odd(id="a megabyte of headers", verdict="either", body=order_line(202), headers={"h": "x" * 1_000_000})
+        yield MessageCase(id=name, verdict="taken", body=order_line(number), **options)
+    yield MessageCase(id="expires after abc", verdict="either", body=order_line(201), labels={"expiration": "abc"})
+    yield MessageCase(
+        id="a megabyte of headers", verdict="either", body=order_line(202), headers={"h": "x" * 1_000_000}
+    )
 
 
-def messages() -> list[Odd]:
+def messages() -> list[MessageCase]:
     """Build all test messages. Generating the compression bombs is slow."""
     return [*_bodies(), *_content_types(), *_wake_ups(), *_unusual_properties()]

@@ -2,7 +2,7 @@
 
 # ruff: noqa: RUF001 - lookalike characters are intentional
 
-from tests.corpus.case import Case, accepted, document, encoded, literally, place, refused
+from tests.corpus.case import Case, accepted, document, encoded, refused, with_field, with_raw_json
 
 _LINE = {"sku": "A", "quantity": 1, "amount": 10**12}
 _INVALID_QUANTITIES = {
@@ -67,17 +67,20 @@ _VALID_TIMESTAMPS = (
 
 NUMBERS: list[Case] = [
     *(
-        refused(f"quantity {name}", literally("lines[0].quantity", text), "lines[0].quantity")
+        refused(f"quantity {name}", with_raw_json("lines[0].quantity", text), "lines[0].quantity")
         for name, text in _INVALID_QUANTITIES.items()
     ),
-    *(refused(f"quantity {name}", literally("lines[0].quantity", text)) for name, text in _INVALID_JSON.items()),
+    *(refused(f"quantity {name}", with_raw_json("lines[0].quantity", text)) for name, text in _INVALID_JSON.items()),
     *(
-        refused(f"amount {name}", literally("lines[0].amount", text), "lines[0].amount")
+        refused(f"amount {name}", with_raw_json("lines[0].amount", text), "lines[0].amount")
         for name, text in _INVALID_AMOUNTS.items()
     ),
-    *(refused(f"shipping {name}", literally("shipping", text), "shipping") for name, text in _INVALID_AMOUNTS.items()),
+    *(
+        refused(f"shipping {name}", with_raw_json("shipping", text), "shipping")
+        for name, text in _INVALID_AMOUNTS.items()
+    ),
     accepted("amount -0 is 0", encoded(document(total=490)).replace(b"2590", b"-0")),
-    accepted("a million units", encoded(place("lines[0].quantity", 1_000_000))),
+    accepted("a million units", encoded(with_field("lines[0].quantity", 1_000_000))),
     accepted("the largest amount", encoded(document(lines=[_LINE], total=10**12 + 490))),
     refused("total is 1 too much", encoded(document(total=3_081)), "total"),
     refused("total is 1 too little", encoded(document(total=3_079)), "total"),
@@ -89,8 +92,8 @@ NUMBERS: list[Case] = [
     accepted("sum at the largest total", encoded(document(lines=[_LINE] * 1_000, shipping=0, total=10**15))),
     *(refused(f"currency {code!a}", encoded(document(currency=code)), "currency") for code in _INVALID_CURRENCIES),
     *(accepted(f"currency {code}", encoded(document(currency=code))) for code in ("JPY", "KWD", "EUR", "ZWG")),
-    refused("a currency of its own for a line", encoded(place("lines[0].currency", "USD")), "lines[0]"),
-    refused("a discount in a text", encoded(place("lines[0].discount", "1.5")), "lines[0].discount"),
+    refused("a currency of its own for a line", encoded(with_field("lines[0].currency", "USD")), "lines[0]"),
+    refused("a discount in a text", encoded(with_field("lines[0].discount", "1.5")), "lines[0].discount"),
     refused("a negative tax", encoded(document(tax=-1)), "tax"),
     refused("a tax that is in the amounts already", encoded(document(tax=500)), "total"),
     refused("a discount that is off the amounts already", encoded(document(discount=500)), "total"),
@@ -103,7 +106,7 @@ NUMBERS: list[Case] = [
     accepted("settled elsewhere", encoded(document(settled=[{"by": "Marketplace", "amount": 3_080}], payment=None))),
     refused("settled in part", encoded(document(settled=[{"by": "Voucher", "amount": 80}], payment=None)), "payment"),
     refused("settled twice", encoded(document(settled=[{"by": "Voucher", "amount": 3_080}] * 2)), "settled"),
-    refused("a weight in kilograms", encoded(place("lines[0].weight_g", 0.5)), "lines[0].weight_g"),
+    refused("a weight in kilograms", encoded(with_field("lines[0].weight_g", 0.5)), "lines[0].weight_g"),
     *(
         refused(f"{value!a} as a time", encoded(document(not_before=value)), "not_before")
         for value in _INVALID_TIMESTAMPS

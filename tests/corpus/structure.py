@@ -2,10 +2,10 @@
 
 import gzip
 
-from tests.corpus.case import GOOD, Case, accepted, document, encoded, literally, place, refused
+from tests.corpus.case import VALID_ORDER, Case, accepted, document, encoded, refused, with_field, with_raw_json
 
-_GOOD = encoded(GOOD)
-_LINE = GOOD["lines"][0]
+_GOOD = encoded(VALID_ORDER)
+_LINE = VALID_ORDER["lines"][0]
 _TEXT_FIELDS = (
     "order_id",
     "customer_id",
@@ -30,7 +30,7 @@ def _sized(size: int) -> bytes:
 
 
 def _many_lines(count: int) -> bytes:
-    return encoded(document(lines=[_LINE] * count, total=_LINE["amount"] * count + GOOD["shipping"]))
+    return encoded(document(lines=[_LINE] * count, total=_LINE["amount"] * count + VALID_ORDER["shipping"]))
 
 
 def _tiny_lines(count: int) -> bytes:
@@ -55,7 +55,7 @@ STRUCTURE: list[Case] = [
     refused("S11 overlong UTF-8", _GOOD.replace(b"Ada", b"\xc0\x80")),
     refused("S12 lone surrogate, escaped", _GOOD.replace(b"Ada", b"\\ud800")),
     refused("S12 lone surrogate, encoded", _GOOD.replace(b"Ada", b"\xed\xa0\x80")),
-    *(refused(f"S13 NUL in {field}", encoded(place(field, "A\0B")), field) for field in _TEXT_FIELDS),
+    *(refused(f"S13 NUL in {field}", encoded(with_field(field, "A\0B")), field) for field in _TEXT_FIELDS),
     refused("S14 total twice", _GOOD.replace(b'"total": 3080', b'"total": 1, "total": 3080')),
     refused("S14 amount twice", _GOOD.replace(b'"amount": 2590', b'"amount": 1, "amount": 2590')),
     refused(
@@ -63,11 +63,11 @@ STRUCTURE: list[Case] = [
     ),
     refused(
         "S14 token twice beside a colon in a text",
-        literally("note", '"at: 9"').replace(b'{"token"', b'{"token": "tok_0", "token"'),
+        with_raw_json("note", '"at: 9"').replace(b'{"token"', b'{"token": "tok_0", "token"'),
     ),
     refused(
         "S14 note twice, the first nested deeply and the last empty",
-        literally("note", '""').replace(b'"note"', b'"note": ' + b"[" * 900 + b"]" * 900 + b', "note"'),
+        with_raw_json("note", '""').replace(b'"note"', b'"note": ' + b"[" * 900 + b"]" * 900 + b', "note"'),
     ),
     accepted("S14 a colon in a text is no field", encoded(document(note="Deliver at: 9:00"))),
     refused("S15 unknown field", encoded(document(colour="red"))),
@@ -78,11 +78,11 @@ STRUCTURE: list[Case] = [
     refused("S17 hook shape as the document", b'{"__type__": "uuid", "__value__": "x"}', "order_id"),
     refused(
         "S17 hook shape as an amount",
-        literally("total", '{"__type__": "decimal", "__value__": "1E+1000000000"}'),
+        with_raw_json("total", '{"__type__": "decimal", "__value__": "1E+1000000000"}'),
         "total",
     ),
     *(
-        refused(f"S18 nesting {depth}", literally("note", "[" * depth + "]" * depth), field)
+        refused(f"S18 nesting {depth}", with_raw_json("note", "[" * depth + "]" * depth), field)
         for depth, field in (
             (150, "note"),
             (199, "note"),
@@ -92,7 +92,7 @@ STRUCTURE: list[Case] = [
             (100_000, "order"),
         )
     ),
-    refused("S18 objects nested 20,000", literally("note", '{"a":' * 20_000 + "1" + "}" * 20_000)),
+    refused("S18 objects nested 20,000", with_raw_json("note", '{"a":' * 20_000 + "1" + "}" * 20_000)),
     refused("S19 80,000 empty lines", _tiny_lines(80_000)),
     refused("S20 10,001 lines", _many_lines(10_001), "lines"),
     accepted("S20 10,000 lines, all alike", _many_lines(10_000)),
@@ -101,15 +101,15 @@ STRUCTURE: list[Case] = [
     refused("S21 10 MB", _sized(10_000_000)),
     refused("S24 compressed", gzip.compress(_GOOD)),
     *(
-        refused(f"S5 {field} is null", literally(field, "null"), field)
+        refused(f"S5 {field} is null", with_raw_json(field, "null"), field)
         for field in (*_ENTRY_FIELDS, "lines", "order_id", "total")
     ),
     *(
-        refused(f"S5 {field} is a list", literally(field, "[]"), field)
+        refused(f"S5 {field} is a list", with_raw_json(field, "[]"), field)
         for field in (*_ENTRY_FIELDS, "lines", "order_id", "total")
     ),
     *(
-        accepted(f"S5 {field} may be null", literally(field, "null"))
+        accepted(f"S5 {field} may be null", with_raw_json(field, "null"))
         for field in ("note", "ship_to.region", "lines[0].name")
     ),
 ]

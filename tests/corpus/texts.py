@@ -2,7 +2,7 @@
 
 # ruff: noqa: RUF001 - lookalike characters are intentional
 
-from tests.corpus.case import Case, accepted, encoded, place, refused
+from tests.corpus.case import Case, accepted, encoded, refused, with_field
 
 _VALID = {
     "script": "<script>alert(1)</script>",
@@ -60,25 +60,27 @@ _FIELDS = ("ship_to.name", "ship_to.street", "ship_to.city", *_OPTIONAL)
 
 TEXTS: list[Case] = [
     *(
-        accepted(f"{name} in {field}", encoded(place(field, text)))
+        accepted(f"{name} in {field}", encoded(with_field(field, text)))
         for name, text in (_VALID | _MULTILINE).items()
         for field in _FIELDS
     ),
     *(
-        accepted(f"{name} in {field}", encoded(place(field, text)))
+        accepted(f"{name} in {field}", encoded(with_field(field, text)))
         if field in _OPTIONAL
-        else refused(f"{name} in {field}", encoded(place(field, text)), field)
+        else refused(f"{name} in {field}", encoded(with_field(field, text)), field)
         for name, text in _EMPTY.items()
         for field in (*_FIELDS, "ship_to.country", "payment.token", "order_id")
     ),
     *(
-        refused(f"{name} in {field}", encoded(place(field, text)), field)
+        refused(f"{name} in {field}", encoded(with_field(field, text)), field)
         for name, text in _INVALID.items()
         for field in _FIELDS
     ),
-    accepted("a note of 1,000 characters", encoded(place("note", "x" * 1_000))),
-    refused("a note of 1,001 characters", encoded(place("note", "x" * 1_001)), "note"),
+    accepted("a note of 1,000 characters", encoded(with_field("note", "x" * 1_000))),
+    refused("a note of 1,001 characters", encoded(with_field("note", "x" * 1_001)), "note"),
     refused(
-        "a postal code of 33 characters", encoded(place("ship_to.postal_code", "1" + "x" * 32)), "ship_to.postal_code"
+        "a postal code of 33 characters",
+        encoded(with_field("ship_to.postal_code", "1" + "x" * 32)),
+        "ship_to.postal_code",
     ),
 ]

@@ -90,7 +90,7 @@ def prepare(sandbox: Sandbox) -> str:
 
 def run_section(sandbox: Sandbox, title: str, version: str) -> None:
     """Run the commands in one section of the guide."""
-    for block in GUIDE.chapter(title):
+    for block in GUIDE.shell_blocks_under(title):
         sandbox.run_script(re.sub(r"\b15(?=[- /]main)", version, block).replace("https://YOUR-GATEWAY", GATEWAY))
 
 

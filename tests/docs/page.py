@@ -6,7 +6,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.servers.postgres import FORGETFUL
+from tests.servers.postgres import ACCEPT_DATA_LOSS_ENV
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -26,7 +26,7 @@ class Page:
         for name, text in re.findall(r"<!-- file: ([\w.]+) -->\n```\w+\n(.*?)```", self.text, re.DOTALL):
             (directory / name).write_text(text, encoding="utf-8")
 
-    def chapter(self, title: str) -> list[str]:
+    def shell_blocks_under(self, title: str) -> list[str]:
         """Return the shell blocks under this heading."""
         text = self.text.split(f"\n## {title}\n")[1].split("\n## ")[0]
         blocks = re.findall(r"```sh\n(.*?)```", text, re.DOTALL)
@@ -34,7 +34,7 @@ class Page:
         return blocks
 
 
-def type_in(
+def run_script(
     script: str, directory: Path, *, within_s: float = 120, **environment: str
 ) -> subprocess.CompletedProcess[str]:
     """Run a script with this checkout's `orderwright` on the PATH, and assert that it succeeds."""
@@ -50,7 +50,7 @@ def type_in(
             "PYTHONPATH": str(ROOT / "src"),
             "HOME": str(directory),
             "NO_COLOR": "1",
-            **FORGETFUL,
+            **ACCEPT_DATA_LOSS_ENV,
             **environment,
         },
         capture_output=True,

@@ -10,9 +10,9 @@ import pytest
 import orderwright
 from orderwright import OrderProducer, OrderwrightError, Transient
 from tests.corpus import document
+from tests.docs.command_runner import command_runner
 from tests.docs.page import Page
-from tests.docs.reader import reader
-from tests.servers.ports import lasting_port
+from tests.servers.ports import reserve_port
 
 PAGE = Page("docs/how-to/submit-from-python.md")
 
@@ -55,16 +55,16 @@ def submit(url: str | None = None, **changes: object) -> None:
 
 
 def submit_to_a_closed_intake(directory: Path, database: str) -> None:
-    with reader(directory, database) as runner:
-        runner.type("orderwright settings set intake_open=false --reason stocktaking")
+    with command_runner(directory, database) as runner:
+        runner.run("orderwright settings set intake_open=false --reason stocktaking")
         submit()
 
 
 TRIGGERS: Mapping[str, Callable[[Path, str], None]] = {
     "Refusal": lambda *_: submit(total=1),
     "IntakeClosed": submit_to_a_closed_intake,
-    "StoreUnavailable": lambda *_: submit(f"postgresql://shop@127.0.0.1:{lasting_port()}/shop"),
-    "BrokerUnavailable": lambda *_: submit(f"amqp://shop@127.0.0.1:{lasting_port()}//"),
+    "StoreUnavailable": lambda *_: submit(f"postgresql://shop@127.0.0.1:{reserve_port()}/shop"),
+    "BrokerUnavailable": lambda *_: submit(f"amqp://shop@127.0.0.1:{reserve_port()}//"),
     "OutcomeUnknown": lambda *_: submit("pgmq://"),
     "Misconfigured": lambda *_: submit("nonsense"),
 }

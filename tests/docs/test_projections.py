@@ -7,21 +7,21 @@ import pytest
 
 from orderwright.application.projections.read_models import ProjectionStatus
 from orderwright.infrastructure.postgres.projections import status, verify
-from tests.application.projections.histories import company, store_events
+from tests.application.projections.histories import generate_history, store_events
+from tests.docs.command_runner import command_runner
 from tests.docs.page import Page
-from tests.docs.reader import reader
-from tests.infrastructure.postgres.projections.read_side import execute
+from tests.infrastructure.postgres.projections.helpers import execute
 
 PAGE = Page("docs/operations/projections.md")
 
 
 @pytest.mark.e2e
 def test_examples_run_and_restore_the_initial_state(tmp_path: Path, database: str) -> None:
-    store_events(database, company(91, 100).appended)
-    with reader(tmp_path, database) as shell:
-        shell.type("orderwright replay")
-        with shell.leaves_all_as_it_was():
-            shell.read(PAGE)
+    store_events(database, generate_history(91, 100).appended)
+    with command_runner(tmp_path, database) as shell:
+        shell.run("orderwright replay")
+        with shell.assert_state_restored():
+            shell.run_pages(PAGE)
     assert verify(database) == []
     (query,) = PAGE.blocks("sql")
     assert execute(database, query) == [(status(database)[0].position,)]

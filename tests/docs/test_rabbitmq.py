@@ -9,7 +9,7 @@ import pytest
 from orderwright.application.settings.model import PREFIX, Settings
 from orderwright.entrypoints.bootstrap import broker_definitions
 from orderwright.entrypoints.bootstrap.broker_admin import read_passwords
-from tests.docs.page import Page, type_in
+from tests.docs.page import Page, run_script
 
 PAGE = Page("docs/operations/rabbitmq.md")
 
@@ -17,7 +17,7 @@ PAGE = Page("docs/operations/rabbitmq.md")
 @pytest.mark.e2e
 def test_examples_run_in_order(tmp_path: Path, database: str) -> None:
     """Run against pgmq. RabbitMQ-specific behavior is covered by the messaging tests."""
-    type_in("\n".join(PAGE.blocks("sh")), tmp_path, DATABASE_URL=database)
+    run_script("\n".join(PAGE.blocks("sh")), tmp_path, DATABASE_URL=database)
     definitions = json.loads((tmp_path / "definitions.json").read_text())
     assert len(definitions["users"]) == len(definitions["permissions"]) == 7
     passwords = read_passwords(

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.docs.page import ROOT, Page, type_in
+from tests.docs.page import ROOT, Page, run_script
 
 README = Page("README.md")
 TUTORIAL = Page("docs/tutorial.md")
@@ -27,7 +27,7 @@ def test_quick_start_and_tutorial_work_as_written(tmp_path: Path) -> None:
     [example] = README.blocks("python")
     (tmp_path / "first_order.py").write_text(example, encoding="utf-8")
     TUTORIAL.write_files(tmp_path)
-    _install, start, first_order = README.chapter("Quick start")
+    _install, start, first_order = README.shell_blocks_under("Quick start")
     tutorial_start, submit, cancel, receive, refund = TUTORIAL.blocks("sh")
     assert tutorial_start == start
     script = [
@@ -43,7 +43,7 @@ def test_quick_start_and_tutorial_work_as_written(tmp_path: Path) -> None:
         "await_event WEB-1002 OrderClosed",
         refund,
     ]
-    result = type_in("\n".join(script), tmp_path, within_s=240)
+    result = run_script("\n".join(script), tmp_path, within_s=240)
     assert "EUR 24.90" in result.stdout
     assert "EUR 4.90" in result.stdout
     assert (tmp_path / ".orderwright").is_dir()

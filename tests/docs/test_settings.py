@@ -4,8 +4,8 @@ import re
 from pathlib import Path
 
 from orderwright.application.settings.model import PREFIX, load
+from tests.docs.command_runner import command_runner
 from tests.docs.page import Page
-from tests.docs.reader import reader
 
 REFERENCE = Page("docs/reference/settings.md")
 LIVE = Page("docs/operations/settings.md")
@@ -28,10 +28,10 @@ def test_reference_lists_every_setting_with_its_default() -> None:
 
 
 def test_live_settings_commands_succeed_and_restore_the_state(tmp_path: Path, database: str) -> None:
-    with reader(tmp_path, database) as runner:
-        runner.type('orderwright settings set sweep_s=1 rates.mail=50 --reason "set before"')
-        with runner.leaves_all_as_it_was():
-            output = runner.read(LIVE)
+    with command_runner(tmp_path, database) as runner:
+        runner.run('orderwright settings set sweep_s=1 rates.mail=50 --reason "set before"')
+        with runner.assert_state_restored():
+            output = runner.run_pages(LIVE)
         [console] = LIVE.blocks("console")
         command, answer = console.removeprefix("$ orderwright ").split("\n", 1)
         assert runner.call(*command.split()) == (3, "", answer)
@@ -40,7 +40,7 @@ def test_live_settings_commands_succeed_and_restore_the_state(tmp_path: Path, da
 
 
 def test_both_pages_list_all_live_settings(tmp_path: Path, database: str) -> None:
-    with reader(tmp_path, database) as runner:
+    with command_runner(tmp_path, database) as runner:
         live = {row["setting"] for row in runner.json("settings", "get")}
     listed = set(re.findall(r"`([a-z_]+)(?:=false)?\*?`", LIVE.text))
     assert {name for name in live if name not in listed and not name.startswith("breaker_")} == set()

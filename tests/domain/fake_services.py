@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from orderwright.domain import outside
 from orderwright.domain.values import Money, Units
-from orderwright.infrastructure.gateways.inprocess import InProcessWorld
+from orderwright.infrastructure.gateways.inprocess import InProcessServices
 from orderwright.infrastructure.simulator.calls import Call, Mutation
 from tests.support.service_faults import authorize_and_capture
 
@@ -40,7 +40,7 @@ class FakeServices:
         self.short: dict[str, outside.PickStatus] = {}
         self.voided: set[str] = set()
         self._now: datetime
-        self._services = InProcessWorld(clock=lambda: self._now)
+        self._services = InProcessServices(clock=lambda: self._now)
         self._services.simulator.intercept = self._intercept
         self.sql = self._services.simulator.ledger.sql
 
@@ -142,7 +142,7 @@ class FakeServices:
     def _pay(self, request: outside.PaymentRequest, now: datetime) -> outside.Answer:
         self._now = now
         self._services.behave(one_capture=self.one_capture, one_use=self.one_use)
-        response = self._services.outside().call(request, inquire_first=False)
+        response = self._services.gateways().call(request, inquire_first=False)
         if isinstance(response, outside.Refused):
             assert response.code in {"authorization_voided", "authorization_expired"}, f"{request}: {response.code}"
         if isinstance(request, outside.CapturePayment):

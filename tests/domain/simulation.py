@@ -20,7 +20,7 @@ from orderwright.domain.process.routing import Warehouse
 from orderwright.domain.process.runs import DesiredRun, Run, RunKey, Step
 from orderwright.domain.process.steps import refunds, stock_losses, unpaid_parcels
 from orderwright.domain.process.steps.context import on_payment
-from orderwright.domain.process.steps.manual_resolution import refused_refund
+from orderwright.domain.process.steps.manual_resolution import is_rejected_refund
 from orderwright.domain.values import Units
 from tests.domain.examples import ada
 from tests.domain.fake_services import WITHOUT_INTENT, FakeServices
@@ -105,13 +105,13 @@ class Pipeline:
         """Complete a call, or lose its response. Dead-letter the run if its key has expired and the lookup fails."""
         call = self.calls.pop(key)
         response = self.services.inquire(call.request, self.now) if call.result.inquire else None
-        if response is None and not call.result.act:
+        if response is None and not call.result.may_resend:
             self.dead_letter(key)
             return
         response = response or self.services.send(call.request, self.rng, self.now)
         view = self.views[key.order_id]
         if lost:
-            self._append(key.order_id, steps.unknown(view, call.run, "timed out", self.now))
+            self._append(key.order_id, steps.record_unknown_outcome(view, call.run, "timed out", self.now))
             return
         needed = steps.stock_to_conclude(view, key)
         result = steps.conclude(view, call.run, response, self._context(needed))
@@ -128,7 +128,7 @@ class Pipeline:
         """Kill all workers. Each in-flight request may or may not have reached its service."""
         for call in self.calls.values():
             status = self.services.inquire(call.request, self.now) if call.result.inquire else None
-            if status is None and call.result.act and self.rng.random() < 0.5:
+            if status is None and call.result.may_resend and self.rng.random() < 0.5:
                 self.services.send(call.request, self.rng, self.now)
         self.calls.clear()
 
@@ -167,11 +167,11 @@ class Pipeline:
     def resolve_manually(self, key: RunKey) -> None:
         """Resolve a run from the service's permanent records, as an operator would."""
         view = self.views[key.order_id]
-        if refused_refund(view, key):
-            self._append(key.order_id, steps.by_hand(view, key, True, "by bank", self._context(set())))
+        if is_rejected_refund(view, key):
+            self._append(key.order_id, steps.resolve_manually(view, key, True, "by bank", self._context(set())))
             self.dead.discard(key)
             return
-        if not steps.can_conclude(view, key) or key.step is Step.DELIVER:
+        if not steps.can_resolve(view, key) or key.step is Step.DELIVER:
             return
         response = self.services.by_key.get(open_key(view, key))
         happened = response is not None and not isinstance(
@@ -179,7 +179,7 @@ class Pipeline:
         )
         needed = steps.stock_to_conclude(view, key)
         taken = key.step is Step.AUTHORIZE and isinstance(response, outside.PaymentCaptured)
-        result = steps.by_hand(view, key, happened, reference_of(response), self._context(needed), taken=taken)
+        result = steps.resolve_manually(view, key, happened, reference_of(response), self._context(needed), taken=taken)
         self._append(key.order_id, result)
         self._assert_finished_or_deferred(key, steps.StepResult())
         self.dead.discard(key)
@@ -191,15 +191,15 @@ class Pipeline:
         assert result.request is not None
         assert not isinstance(result.request, WITHOUT_INTENT)
         assert result.inquire or result.request.key not in self.services.by_key, f"{key} is resent without a lookup"
-        assert result.inquire or result.act, f"{key}: neither sent nor looked up"
+        assert result.inquire or result.may_resend, f"{key}: neither sent nor looked up"
         if lost is not None:
             assert result.inquire, f"{key}: the previous owner may have sent the request"
         view = self.views[key.order_id]
         repeated = steps.begin(view, Run(key, 2, 2), self._context(set()))
         assert repeated == steps.StepResult(
-            request=result.request, inquire=True, act=result.act, act_within=repeated.act_within
+            request=result.request, inquire=True, may_resend=result.may_resend, resend_within=repeated.resend_within
         )
-        assert (repeated.act_within is not None) == result.act, f"{key}: resend without a deadline"
+        assert (repeated.resend_within is not None) == result.may_resend, f"{key}: resend without a deadline"
         assert key in {desired.key for desired in self.desired_runs(key.order_id)}, (
             f"{key}: a recorded intent is not scheduled"
         )
@@ -290,14 +290,14 @@ class Pipeline:
         """Settle unpaid parcels as `how`, or reauthorize if it is None."""
         view, by = self.views[order_id], {"by": "ann", "note": "", "now": self.now}
         try:
-            changes = unpaid_parcels.ask_again(view, **by) if how is None else unpaid_parcels.settle(view, how, **by)
+            changes = unpaid_parcels.reauthorize(view, **by) if how is None else unpaid_parcels.settle(view, how, **by)
         except CommandRefused:
             return
         self._append(order_id, steps.StepResult(changes=changes))
 
     def refund(self, order_id: str, **options: object) -> None:
         try:
-            changes = refunds.promise(
+            changes = refunds.approve_refund(
                 self.views[order_id], reason="goodwill", by="ann", note="", now=self.now, **options
             )
         except CommandRefused:
@@ -326,9 +326,11 @@ class Pipeline:
         """Write off stock, removing allocations if necessary."""
         loss = stocks.Adjust(quantity=-quantity, reason="fire", by="eve", at=self.now)
         stock = self.stock(stream)
-        spared = {parcel_id for parcel_id in stock.allocations if stock_losses.is_spared(*self._parcel(parcel_id))}
+        spared = {
+            parcel_id for parcel_id in stock.allocations if stock_losses.is_parcel_locked(*self._parcel(parcel_id))
+        }
         try:
-            removed = stock_losses.losers(stock, loss, spared)
+            removed = stock_losses.allocations_to_remove(stock, loss, spared)
         except CommandRefused:
             return
         context = self._context({stream})

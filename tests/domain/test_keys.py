@@ -18,7 +18,7 @@ plain_ids = st.from_regex(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}", fullmatch=True)
 
 def is_valid_id(text: str) -> bool:
     try:
-        return keys.checked(text) == text
+        return keys.validate_id(text) == text
     except CommandRefused:
         return False
 
@@ -43,7 +43,7 @@ def test_encoding_round_trips(text: str) -> None:
     encoded = keys.encode_id(text)
     assert keys.decode_id(encoded) == text
     assert ENCODED.fullmatch(encoded)
-    assert len(encoded) <= keys.LONGEST_INSIDE
+    assert len(encoded) <= keys.MAX_ENCODED_ID_LENGTH
 
 
 @given(valid_ids(), valid_ids())
@@ -56,25 +56,25 @@ def test_distinct_ids_have_distinct_encodings(first: str, second: str) -> None:
 @given(plain_ids)
 @example("A2F")
 def test_first_release_ids_encode_as_themselves(key: str) -> None:
-    assert keys.encode_id(keys.checked(key)) == key == keys.decode_id(key)
+    assert keys.encode_id(keys.validate_id(key)) == key == keys.decode_id(key)
 
 
 @given(st.text())
 def test_any_text_is_normalized_or_rejected(text: str) -> None:
     if is_valid_id(normalize("NFC", text)):
-        assert keys.checked(text) == normalize("NFC", text)
+        assert keys.validate_id(text) == normalize("NFC", text)
         return
-    with pytest.raises(CommandRefused, match=re.escape(f"order_id: {keys.RULE}")):
-        keys.checked(text, "order_id")
+    with pytest.raises(CommandRefused, match=re.escape(f"order_id: {keys.ID_RULE}")):
+        keys.validate_id(text, "order_id")
 
 
 def test_composed_and_decomposed_unicode_are_the_same_id() -> None:
-    assert keys.checked("LO\u0308F-1") == keys.checked("L\u00d6F-1")
+    assert keys.validate_id("LO\u0308F-1") == keys.validate_id("L\u00d6F-1")
 
 
 def test_long_run_of_combining_marks_is_rejected() -> None:
     with pytest.raises(CommandRefused):
-        keys.checked("a" + "\u0301\u0323" * 1_000_000)
+        keys.validate_id("a" + "\u0301\u0323" * 1_000_000)
 
 
 def test_ids_in_stream_names_are_decoded() -> None:
@@ -83,10 +83,10 @@ def test_ids_in_stream_names_are_decoded() -> None:
 
 @given(valid_ids())
 def test_a_key_can_be_copied_into_a_shell(text: str) -> None:
-    assert shlex.split(keys.in_a_shell(keys.encode_id(text))) == [text]
+    assert shlex.split(keys.shell_quote_id(keys.encode_id(text))) == [text]
 
 
 @given(valid_ids(), st.integers(1, 64))
 def test_encoding_preserves_prefixes_and_substrings(text: str, length: int) -> None:
     assert keys.encode_id(text).startswith(keys.encode_id(text[:length]))
-    assert keys.amid(text[length:]) in keys.encode_id(text)
+    assert keys.encode_fragment(text[length:]) in keys.encode_id(text)

@@ -18,15 +18,15 @@ from types import FrameType
 
 import pytest
 
+from tests.chaos.deployment import format_violations
 from tests.chaos.processes import Supervisor
-from tests.chaos.shop import broken
 from tests.chaos.verification import judge_shop
 from tests.checker.sources import record
 from tests.drill.drill import Drill, all_faults
 from tests.drill.environment import ClusterEnvironment, start_environment
 from tests.drill.report import HEADER, activity, line, markdown, print_line
 from tests.drill.schedule import Fault
-from tests.faults.nursery import ROOT
+from tests.faults.fork_server import ROOT
 
 EVIDENCE = ROOT / "drill-evidence"
 ERRORS = ("broker", "Connection", "coordination", "etcd", "lease", "database")
@@ -109,7 +109,7 @@ def check_invariants(environment: ClusterEnvironment, orders: int) -> bool:
     print_line("\n" + "\n".join(f"{name:14}{count:>9,}" for name, count in verdict.counts.items()))
     print_line(f"valid? {verdict.valid}")
     if not verdict.valid:
-        print_line(broken(verdict))
+        print_line(format_violations(verdict))
         (shop.folder / "evidence.jsonl").write_text("\n".join(record(evidence)) + "\n", encoding="utf-8")
     return verdict.valid is True and verdict.counts["closed"] == orders
 

@@ -70,7 +70,7 @@ class Drill:
         """Run a baseline batch without a fault, then one batch per fault."""
         environment, shop = self._environment, self._environment.shop
         shop.stock_up(orders=2 * self._orders, rare=4 * self._orders)
-        orders = make_orders(self._orders, prefix="D", chance=shop.chance)
+        orders = make_orders(self._orders, prefix="D", rng=shop.chance)
         batches = 1 + len(faults)
         stream = OrderStream(
             shop, orders, batches=batches, rate=min(self._rate, len(orders) / batches / (self._hold_s + EXTRA_LOAD_S))
@@ -84,7 +84,7 @@ class Drill:
             for monitor in monitors.values():
                 monitor.stop()
         shop.history.mark("calm", datetime.now(UTC).isoformat())
-        await_that(shop.is_quiet, within_s=IDLE_TIMEOUT_S + self._orders / 5)
+        await_that(shop.is_idle, within_s=IDLE_TIMEOUT_S + self._orders / 5)
         return [self._with_activity(result) for result in results]
 
     def _perform(
@@ -133,7 +133,7 @@ class Drill:
 
     def _with_activity(self, result: FaultResult) -> FaultResult:
         query = ACTIVITY.format(begin=result.began, end=result.healed)
-        rows = self._environment.shop.observer.ask(query) or [()]
+        rows = self._environment.shop.observer.query(query) or [()]
         return replace(result, activity=rows[0])
 
 

@@ -8,14 +8,14 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
-from tests.chaos.groups import FAST, QUIET
+from tests.chaos.deployment import Deployment, DeploymentConfig
+from tests.chaos.groups import NO_FAULTS, SHORT_TIMEOUTS
 from tests.chaos.processes import Role
-from tests.chaos.shop import Plan, Shop
 from tests.drill import probes
 from tests.drill.postgres import FailOver, Server, is_streaming
 from tests.drill.progress_monitor import Probe, ProgressMonitor
 from tests.drill.targets import Node, Process, Target
-from tests.faults.nursery import nursery
+from tests.faults.fork_server import fork_server
 from tests.faults.proxy import Proxy
 from tests.servers.etcd import EtcdCluster, EtcdMember
 from tests.servers.postgres_pair import PrimaryAndReplica
@@ -29,7 +29,7 @@ PARTITIONED_ROLES = ("relay", "projector")
 PARTITIONS = 4
 PROXIED_WORKER = "worker-3"
 QUEUE = "ow_authorize"
-UNRELIABLE: dict[str, Any] = {**QUIET, "faults": {"drop_before": 0.005, "drop_after": 0.01}}
+UNRELIABLE: dict[str, Any] = {**NO_FAULTS, "faults": {"drop_before": 0.005, "drop_after": 0.01}}
 ADDRESSES = (
     "DATABASE_URL",
     "ORDERWRIGHT_BROKER_URL",
@@ -38,7 +38,7 @@ ADDRESSES = (
 )
 
 
-class ClusterShop(Shop):
+class ClusterDeployment(Deployment):
     """A deployment in which one role makes all its connections through proxies."""
 
     ports: tuple[int, ...] = ()
@@ -64,7 +64,7 @@ class ClusterShop(Shop):
 class ClusterEnvironment:
     """The drill's servers and roles. If `rabbit` is None, the broker is pgmq."""
 
-    shop: Shop
+    shop: Deployment
     rabbit: RabbitCluster | None
     etcd: EtcdCluster
     pair: PrimaryAndReplica
@@ -129,7 +129,7 @@ def _rabbit_node(cluster: RabbitCluster, number: int) -> Target:
         member,
         restart=cluster.start,
         cluster_role=lambda: f"leader of {QUEUE}" if cluster.leader_of(QUEUE) is member else "",
-        is_healthy=lambda: cluster.whole,
+        is_healthy=lambda: cluster.is_formed,
     )
 
 
@@ -144,7 +144,7 @@ def start_environment(
     directory: Path, rng: Random, *, coordination: str = "etcd", broker: str = "rabbitmq"
 ) -> Iterator[ClusterEnvironment]:
     """Start a new clustered deployment, and stop all its processes on exit."""
-    nursery()
+    fork_server()
     with ExitStack() as stack:
         pair = PrimaryAndReplica(directory / "postgres")
         stack.callback(pair.stop)
@@ -156,16 +156,19 @@ def start_environment(
         if rabbit is not None:
             stack.callback(rabbit.stop)
             rabbit.start()
-        plan = Plan(
+        plan = DeploymentConfig(
             dsn=pair.dsn,
             broker_url=rabbit.url if rabbit else "pgmq://",
             roles=ROLES,
-            settings={**FAST, **({"ORDERWRIGHT_COORDINATION_URL": etcd.url} if coordination == "etcd" else {})},
+            settings={
+                **SHORT_TIMEOUTS,
+                **({"ORDERWRIGHT_COORDINATION_URL": etcd.url} if coordination == "etcd" else {}),
+            },
             behaviour=UNRELIABLE,
             behind_proxy=[PROXIED_WORKER],
         )
         (directory / "shop").mkdir()
-        shop = ClusterShop(directory / "shop", pair.primary, rng, plan)
+        shop = ClusterDeployment(directory / "shop", pair.primary, rng, plan)
         members = [*(rabbit.members if rabbit else ()), *etcd.members]
         shop.ports = (pair.primary.port, pair.replica.port, *(member.port for member in members))
         stack.callback(shop.close)

@@ -9,8 +9,8 @@ from contextlib import suppress
 
 import pytest
 
+from tests.chaos.deployment import Deployment
 from tests.chaos.load import Order, Submission
-from tests.chaos.shop import Shop
 
 FINISH_S = 600.0
 
@@ -18,7 +18,7 @@ FINISH_S = 600.0
 class OrderStream:
     """Submit orders from a background thread. `check` and `finish` re-raise its errors."""
 
-    def __init__(self, shop: Shop, orders: Sequence[Order], *, batches: int, rate: float) -> None:
+    def __init__(self, shop: Deployment, orders: Sequence[Order], *, batches: int, rate: float) -> None:
         self._shop = shop
         self._rate = rate
         size = -(-len(orders) // batches)

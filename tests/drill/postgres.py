@@ -80,7 +80,7 @@ class FailOver:
 def is_streaming(pair: PrimaryAndReplica, *, synchronously: bool = False) -> bool:
     """Return whether the primary is reachable and its replica is streaming."""
     try:
-        with pair.primary.ask() as connection:
+        with pair.primary.connect() as connection:
             query = STREAMING_REPLICAS.format(sync="true" if synchronously else "false")
             return connection.execute(query.encode()).fetchone() == (1,)
     except psycopg.OperationalError:

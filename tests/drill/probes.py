@@ -42,7 +42,7 @@ class PositionProbe:
         self._last: object = None
 
     def __call__(self) -> bool:
-        rows = self._observer.ask(self._query)
+        rows = self._observer.query(self._query)
         if not rows:
             return False
         before, (self._last, is_behind) = self._last, rows[0]
@@ -60,7 +60,7 @@ class CommitProbe:
 
     def __call__(self) -> bool:
         try:
-            return self._observer.ask(COMMIT) is not None
+            return self._observer.query(COMMIT) is not None
         except psycopg.Error:
             return False
 
@@ -121,7 +121,7 @@ class EtcdProbe:
     def __call__(self) -> bool:
         body = {"key": b64encode(b"drill/probe").decode(), "value": b64encode(b"x").decode()}
         try:
-            self._cluster.ask(self._member(self._cluster.members), "/v3/kv/put", body)
+            self._cluster.request(self._member(self._cluster.members), "/v3/kv/put", body)
         except (OSError, ValueError):
             self._node_index += 1
             return False

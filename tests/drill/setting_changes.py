@@ -4,8 +4,8 @@ import json
 from collections import Counter
 from subprocess import TimeoutExpired
 
-from tests.chaos.shop import Shop
-from tests.faults.nursery import Child
+from tests.chaos.deployment import Deployment
+from tests.faults.fork_server import Child
 
 TIMEOUT_S = 60.0
 
@@ -13,7 +13,7 @@ TIMEOUT_S = 60.0
 class SettingChanges:
     """Setting changes made and verified through the CLI."""
 
-    def __init__(self, shop: Shop) -> None:
+    def __init__(self, shop: Deployment) -> None:
         self._shop = shop
         self._commands: dict[str, Child] = {}
 
@@ -21,7 +21,7 @@ class SettingChanges:
         """Start a change without waiting for it."""
         reason = f"drill {number}"
         command = ("settings", "set", f"batch={150 + number}", "--reason", reason)
-        self._commands[reason] = self._shop.command_line.begin(*command, log="settings.log")
+        self._commands[reason] = self._shop.command_line.start(*command, log="settings.log")
 
     def acknowledged(self) -> set[str]:
         return {reason for reason, process in self._commands.items() if _exit_code(process) == 0}

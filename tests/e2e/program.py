@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from tests.faults.nursery import Child, nursery
+from tests.faults.fork_server import Child, fork_server
 from tests.waiting import await_that
 
 ROOT = Path(__file__).parents[2]
@@ -28,7 +28,7 @@ STARTUP_VARIABLES = ("PYTHON", "LC_", "LANG", "TERMINAL_WIDTH", "FORCE_COLOR", "
 
 
 @dataclass(frozen=True, slots=True)
-class Ended:
+class ProcessResult:
     """The exit code and output of a finished command."""
 
     code: int
@@ -48,11 +48,11 @@ class Program:
         self.environment = {**os.environ, "PYTHONPATH": SOURCE, **environment}
         self._started = 0
 
-    def call(self, *arguments: str | bytes | Path, stdin: bytes = b"", **environment: str) -> Ended:
+    def call(self, *arguments: str | bytes | Path, stdin: bytes = b"", **environment: str) -> ProcessResult:
         """Run a command and wait for it to exit."""
         process_env = {**self.environment, **environment}
         if not stdin and self._can_fork(process_env) and all(isinstance(argument, str) for argument in arguments):
-            return checked(self._call_forked([str(argument) for argument in arguments], process_env))
+            return assert_no_traceback(self._call_forked([str(argument) for argument in arguments], process_env))
         completed = subprocess.run(
             [*self._command, *arguments],
             cwd=self.folder,
@@ -62,16 +62,18 @@ class Program:
             timeout=TIMEOUT_S,
             check=False,
         )
-        return checked(Ended(completed.returncode, completed.stdout.decode(), completed.stderr.decode()))
+        return assert_no_traceback(
+            ProcessResult(completed.returncode, completed.stdout.decode(), completed.stderr.decode())
+        )
 
     @contextmanager
-    def running(self, *arguments: str, **environment: str) -> Iterator["Running"]:
+    def running(self, *arguments: str, **environment: str) -> Iterator["BackgroundProcess"]:
         """Run a command in the background, and kill it if it outlives the block."""
         self._started += 1
         log = self.folder / f"{arguments[0]}-{self._started}.log"
         process = self._start(arguments, {**self.environment, **environment}, log)
         try:
-            yield Running(process, log)
+            yield BackgroundProcess(process, log)
         finally:
             if process.poll() is None:
                 process.kill()
@@ -83,7 +85,7 @@ class Program:
         log.write_bytes(b"")
         process_env = {**environment, "PYTHONFAULTHANDLER": "1"}
         if self._can_fork(environment):
-            return nursery().start(arguments, environment=process_env, folder=self.folder, log=log)
+            return fork_server().start(arguments, environment=process_env, folder=self.folder, log=log)
         with log.open("ab") as file:
             return subprocess.Popen(
                 [*self._command, *arguments],
@@ -100,32 +102,32 @@ class Program:
         changed = {name for name, _ in environment.items() ^ default_env.items()}
         return self._command is COMMAND and not any(name.startswith(STARTUP_VARIABLES) for name in changed)
 
-    def _call_forked(self, arguments: Sequence[str], environment: Mapping[str, str]) -> Ended:
+    def _call_forked(self, arguments: Sequence[str], environment: Mapping[str, str]) -> ProcessResult:
         with tempfile.TemporaryDirectory() as directory:
             out, err = Path(directory, "out"), Path(directory, "err")
-            child = nursery().start(arguments, environment=environment, folder=self.folder, log=out, errors=err)
+            child = fork_server().start(arguments, environment=environment, folder=self.folder, log=out, errors=err)
             try:
                 code = child.wait(TIMEOUT_S)
             finally:
                 child.kill()
-            return Ended(code, out.read_bytes().decode(), err.read_bytes().decode())
+            return ProcessResult(code, out.read_bytes().decode(), err.read_bytes().decode())
 
 
 @dataclass(frozen=True, slots=True)
-class Running:
+class BackgroundProcess:
     """A background command and its log file."""
 
     process: "subprocess.Popen[bytes] | Child"
     log: Path
 
-    def says(self, text: str) -> bool:
+    def has_output(self, text: str) -> bool:
         return text in self.log.read_text(encoding="utf-8", errors="replace")
 
-    def await_word(self, text: str) -> None:
-        await_that(lambda: self.says(text) or self.process.poll() is not None, within_s=TIMEOUT_S)
-        assert self.says(text), self.log.read_text(encoding="utf-8", errors="replace")
+    def await_output(self, text: str) -> None:
+        await_that(lambda: self.has_output(text) or self.process.poll() is not None, within_s=TIMEOUT_S)
+        assert self.has_output(text), self.log.read_text(encoding="utf-8", errors="replace")
 
-    def end(self, number: signal.Signals = signal.SIGTERM) -> Ended:
+    def stop(self, number: signal.Signals = signal.SIGTERM) -> ProcessResult:
         """Send a signal and wait for the exit. On timeout, fail with the process's stack dump."""
         self.process.send_signal(number)
         try:
@@ -134,10 +136,10 @@ class Running:
             self.process.send_signal(signal.SIGABRT)
             self.process.wait(TIMEOUT_S)
             raise AssertionError(f"did not exit: {self.log.read_text(encoding='utf-8', errors='replace')}") from None
-        return checked(Ended(code, "", self.log.read_text(encoding="utf-8", errors="replace")))
+        return assert_no_traceback(ProcessResult(code, "", self.log.read_text(encoding="utf-8", errors="replace")))
 
 
-def checked(result: Ended) -> Ended:
+def assert_no_traceback(result: ProcessResult) -> ProcessResult:
     assert "Traceback" not in result.err, result.err
     return result
 

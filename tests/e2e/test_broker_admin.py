@@ -18,11 +18,11 @@ from orderwright.entrypoints.bootstrap import Runtime, broker_definitions
 from orderwright.entrypoints.bootstrap.broker_admin import STEP_QUEUES, read_passwords
 from orderwright.infrastructure.messaging.amqp_connection import AmqpConnection
 from orderwright.infrastructure.messaging.broker import Broker, connect
-from orderwright.infrastructure.messaging.hardening import anything
-from orderwright.infrastructure.messaging.inspection import Checked
+from orderwright.infrastructure.messaging.hardening import accept_all
+from orderwright.infrastructure.messaging.inspection import CheckResult
 from orderwright.infrastructure.messaging.settings import BrokerSettings
-from orderwright.infrastructure.messaging.topology import rights
-from tests.contracts.inbox import PATIENCE_S, Inbox
+from orderwright.infrastructure.messaging.topology import role_permissions
+from tests.contracts.inbox import TIMEOUT_S, Inbox
 from tests.e2e.program import Program
 from tests.faults.rabbitmq import control
 from tests.servers.closed_port import CLOSED_ADDRESS
@@ -58,7 +58,7 @@ def admin(url: str) -> Iterator[Runtime]:
         yield runtime
 
 
-def run_check(url: str) -> dict[str, Checked]:
+def run_check(url: str) -> dict[str, CheckResult]:
     """Run the broker check and return the results by subject."""
     with admin(url) as runtime:
         return {entry.what: entry for entry in runtime.broker_admin.check()}
@@ -98,7 +98,7 @@ def channel_of(node: RabbitNode, role: str) -> Any:
         userid=f"orderwright-{role}",
         password=password(role),
         virtual_host=VHOST,
-        read_timeout=PATIENCE_S,
+        read_timeout=TIMEOUT_S,
     )
     connection.connect()
     return connection.channel()
@@ -116,7 +116,7 @@ def consume(queue: str) -> Callable[[Any], object]:
 
 def send(queue: str) -> Callable[[Any], object]:
     return lambda channel: channel.basic_publish_confirm(
-        amqp.Message(b"{}"), routing_key=queue, confirm_timeout=PATIENCE_S
+        amqp.Message(b"{}"), routing_key=queue, confirm_timeout=TIMEOUT_S
     )
 
 
@@ -160,7 +160,7 @@ def version(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> 
     The rules come from the release notes of 4.2.6, 4.2.7, 4.3.0 and 4.3.1. The test node is older and requires none.
     """
     new_channel = AmqpConnection.new_channel
-    granted = rights(BrokerSettings(url="amqp://localhost"), STEP_QUEUES, "ow_orders")
+    granted = role_permissions(BrokerSettings(url="amqp://localhost"), STEP_QUEUES, "ow_orders")
 
     def may_inspect(role: str, queue: str) -> bool:
         permissions = granted[role]
@@ -200,36 +200,36 @@ def test_the_roles_work_together_with_their_own_users(configured_node: RabbitNod
     def reply(inbound: Inbound) -> None:
         intake.publish([Outbound(queue=str(inbound.reply_to), body=b'"answer"')])
         intake.publish([Outbound(queue="ow_risk", body=b'"frame"')])
-        inbound.settle()
+        inbound.ack()
 
     def dead_letter(inbound: Inbound) -> None:
         worker.publish([Outbound(queue="ow_dead", body=inbound.body)])
-        wakeups.take(inbound)
+        wakeups.accept(inbound)
 
     consumers = [
         (
-            broker_of(configured_node, "producer").consumer(["ow_reply_tmp_x"], on_unreadable=replies.refuse),
-            replies.take,
+            broker_of(configured_node, "producer").consumer(["ow_reply_tmp_x"], on_unreadable=replies.reject),
+            replies.accept,
         ),
-        (broker_of(configured_node, "intake").consumer(["ow_orders"], on_unreadable=replies.refuse), reply),
-        (broker_of(configured_node, "worker").consumer(STEP_QUEUES, on_unreadable=wakeups.refuse), dead_letter),
+        (broker_of(configured_node, "intake").consumer(["ow_orders"], on_unreadable=replies.reject), reply),
+        (broker_of(configured_node, "worker").consumer(STEP_QUEUES, on_unreadable=wakeups.reject), dead_letter),
         (
             broker_of(configured_node, "keeper").consumer(
-                ["ow_dead"], on_unreadable=dead_letters.refuse, check=anything
+                ["ow_dead"], on_unreadable=dead_letters.reject, check=accept_all
             ),
-            dead_letters.take,
+            dead_letters.accept,
         ),
     ]
     for consumer, on_message in consumers:
         consumer.start(on_message)
     producer.declare(["ow_orders", "ow_reply_tmp_x"])
     producer.publish([Outbound(queue="ow_orders", body=b'"order"', reply_to="ow_reply_tmp_x")])
-    assert replies.has(1)
-    assert wakeups.has(1)
-    await_that(lambda: b'"frame"' in dead_letters.bodies(), within_s=PATIENCE_S)
+    assert replies.wait_for(1)
+    assert wakeups.wait_for(1)
+    await_that(lambda: b'"frame"' in dead_letters.bodies(), within_s=TIMEOUT_S)
     producer.drop("ow_reply_tmp_x")
     for consumer, _ in consumers:
-        assert consumer.stop(PATIENCE_S)
+        assert consumer.stop(TIMEOUT_S)
     for publisher in (producer, intake, worker):
         publisher.close()
 

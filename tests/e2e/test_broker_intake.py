@@ -16,7 +16,7 @@ from orderwright.infrastructure.postgres.store import PostgresStore
 from tests.corpus import REFUSED
 from tests.e2e.program import Program, order_line
 from tests.e2e.raw_clients import INTAKE, RawClient, Reply, amqp_client, amqp_connection, sql_client
-from tests.infrastructure.postgres.stores import letters_of
+from tests.infrastructure.postgres.stores import make_dead_letter_store
 from tests.waiting import await_that
 
 pytestmark = pytest.mark.e2e
@@ -62,7 +62,7 @@ class IntakeHarness:
         await_that(lambda: len(self.query(DEAD_LETTERS)) >= count, within_s=TIMEOUT_S)
         store = PostgresStore(self.dsn)
         try:
-            return list(letters_of(store).get([letter_id for (letter_id,) in self.query(DEAD_LETTERS)]))
+            return list(make_dead_letter_store(store).get([letter_id for (letter_id,) in self.query(DEAD_LETTERS)]))
         finally:
             store.close()
 
@@ -104,7 +104,7 @@ def harness(amqp_url: str | None, tmp_path: Path, database: str) -> Iterator[Int
         harness = IntakeHarness(program=program, client=connected, dsn=database, observer=observer)
         await_that(harness.has_queue, within_s=TIMEOUT_S)
         yield harness
-        assert dlq_consumer.end().code == 0
+        assert dlq_consumer.stop().code == 0
 
 
 def statuses(replies: list[Reply]) -> dict[str, list[str]]:
@@ -126,7 +126,7 @@ def test_producer_receives_a_result_for_each_order(harness: IntakeHarness) -> No
         }
         assert replies["three"][1]["errors"][0]["field"] == "total"
         assert "different content" in replies["changed"][0]["errors"][0]["reason"]
-        assert intake.end().code == 0
+        assert intake.stop().code == 0
     assert harness.placed() == {"A-1": 1, "A-2": 1}
     assert harness.query(DEAD_LETTERS) == []
 
@@ -142,7 +142,7 @@ def test_largest_order_and_custom_order_id_are_accepted(harness: IntakeHarness) 
             correlation_id: [(outcome["order_id"], outcome["status"]) for outcome in outcomes]
             for correlation_id, outcomes in harness.replies(2)
         }
-        assert intake.end().code == 0
+        assert intake.stop().code == 0
     assert results == {"largest": [("A-1", "accepted")], "named": [("#2047", "accepted")]}
 
 
@@ -152,7 +152,7 @@ def test_common_content_types_are_accepted(harness: IntakeHarness) -> None:
         for number, kind in enumerate(kinds):
             harness.client.send(order_line(number), str(kind), content_type=kind)
         assert statuses(harness.replies(4)) == {str(kind): ["accepted"] for kind in kinds}
-        assert intake.end().code == 0
+        assert intake.stop().code == 0
     assert harness.query(DEAD_LETTERS) == []
 
 
@@ -170,7 +170,7 @@ def test_invalid_orders_are_rejected_or_dead_lettered(harness: IntakeHarness) ->
             return "good" in statuses(replies)
 
         await_that(has_final_reply, within_s=TIMEOUT_S)
-        assert intake.end().code == 0
+        assert intake.stop().code == 0
     by_id = statuses(replies)
     assert by_id.pop("good") == ["accepted"]
     results = {REFUSED[int(correlation_id)].id: values for correlation_id, values in by_id.items()}
@@ -186,7 +186,7 @@ def test_invalid_message_is_dead_lettered_with_reason_and_body(harness: IntakeHa
         for body in bodies:
             harness.client.send(body, content_type="text/xml" if body == bodies[0] else "application/json")
         dead_letters = {dead_letter.body: dead_letter for dead_letter in harness.dead_letters(len(bodies))}
-        assert intake.end().code == 0
+        assert intake.stop().code == 0
     assert dead_letters.keys() == {body[:STORED_BODY_LIMIT] for body in bodies}
     assert "JSON" in dead_letters[bodies[0]].reason
     assert "text/xml" in dead_letters[bodies[0]].headers["ow-content-type"]
@@ -203,7 +203,7 @@ def test_only_the_invalid_order_of_a_batch_is_dead_lettered(harness: IntakeHarne
     with harness.program.running("intake") as intake:
         harness.client.send(b"\n".join(orders))
         [dead_letter] = harness.dead_letters(1)
-        assert intake.end().code == 0
+        assert intake.stop().code == 0
     assert (dead_letter.body, dead_letter.reason.partition(":")[0]) == (orders[90], "total")
     assert len(harness.placed()) == 99
 
@@ -224,7 +224,7 @@ def test_every_producer_gets_a_reply_after_an_intake_crash(harness: IntakeHarnes
     with harness.program.running("intake") as last:
         await_that(lambda: has_replies(1000), within_s=TIMEOUT_S)
         await_that(lambda: harness.client.waiting() == 0, within_s=TIMEOUT_S)
-        assert last.end().code == 0
+        assert last.stop().code == 0
     assert {outcomes[0]["status"] for _, outcomes in received} <= {"accepted", "already_known"}
     assert set(harness.placed().values()) == {1}
     assert len(harness.placed()) == 1000
@@ -237,7 +237,7 @@ def test_intake_crash_during_a_write_stores_each_order_once(harness: IntakeHarne
     kill_while_it_writes(harness, range(500, 1000), roll_back=False)
     with harness.program.running("intake") as third:
         await_that(lambda: len(harness.placed()) == 1000 and harness.client.waiting() == 0, within_s=TIMEOUT_S)
-        assert third.end().code == 0
+        assert third.stop().code == 0
     assert set(harness.placed().values()) == {1}
     received = harness.client.read_replies()
     accepted = Counter(correlation_id for correlation_id, outcomes in received if outcomes[0]["status"] == "accepted")
@@ -246,7 +246,7 @@ def test_intake_crash_during_a_write_stores_each_order_once(harness: IntakeHarne
     with harness.program.running("intake") as fourth:
         send(harness.client, range(1000))
         again = harness.replies(1000)
-        assert fourth.end().code == 0
+        assert fourth.stop().code == 0
     assert statuses(again) == {str(number): ["already_known"] for number in range(1000)}
     assert set(harness.placed().values()) == {1}
 

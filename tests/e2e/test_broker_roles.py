@@ -29,7 +29,7 @@ def test_valid_order_is_accepted_and_invalid_messages_are_dead_lettered(program:
         await_that(lambda: len(program.call("dlq", "list", "--json").json()) == 2)
         await_that(lambda: len(program.call("jobs", "list", "--json").json()) == 1)
         listing = program.call("dlq", "list").out
-        assert [role.end().code for role in (intake, dlq_consumer)] == [0, 0]
+        assert [role.stop().code for role in (intake, dlq_consumer)] == [0, 0]
     assert "ow_orders" in listing
     assert "\x1b" not in listing
     doctor = {entry["check"]: entry for entry in program.call("doctor", "--json").json()}

@@ -14,9 +14,9 @@ import pytest
 
 from tests.e2e.program import ROOT, Program
 from tests.e2e.test_corrections import order, place, receive
-from tests.servers.ports import lasting_port
-from tests.servers.postbox import postbox
+from tests.servers.ports import reserve_port
 from tests.servers.simulator import Simulator
+from tests.servers.smtp import smtp_server as postbox
 from tests.waiting import await_that
 
 pytestmark = pytest.mark.e2e
@@ -40,7 +40,7 @@ def is_reachable(url: str) -> bool:
 @contextmanager
 def warehouse(program: Program, mode: str, **environment: str) -> Iterator[str]:
     """Run the example warehouse service and yield its URL."""
-    port = lasting_port()
+    port = reserve_port()
     with (program.folder / f"warehouse-{mode}.log").open("ab") as log:
         process = subprocess.Popen(
             [sys.executable, EXAMPLES / "warehouse_service.py", str(port), mode],
@@ -72,7 +72,7 @@ def test_example_warehouse_ships_a_scanned_parcel(program: Program, simulator: S
     simulator.behave(drop_offs=True)
     receive(program, "TEA", 3)
     receive(program, "CUP", 1)
-    webhook_port = lasting_port()
+    webhook_port = reserve_port()
     token_env = {"ORDERWRIGHT_SERVICE_TOKEN": TOKEN}
     with (
         warehouse(program, "live", HOOK=f"http://127.0.0.1:{webhook_port}/webhooks/services") as url,
@@ -148,7 +148,7 @@ def test_mail_check_requires_sandbox_and_emails_only_the_given_address(program: 
             "ORDERWRIGHT_MAIL_SERVICE": f"smtp://127.0.0.1:{smtp_server.port}",
         }
         assert "pass --sandbox" in program.call("services", "check", "mail", **service_env).err
-        assert not smtp_server.taken
+        assert not smtp_server.messages
         issues = conformance_issues(program, "mail", "--sandbox", "--email", "me@shop.example", **service_env)
         assert issues == {"skip": ["Requests with an invalid token are rejected"]}
         assert set(smtp_server.recipients) == {"me@shop.example"}

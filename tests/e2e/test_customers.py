@@ -10,7 +10,7 @@ import psycopg
 import pytest
 
 from orderwright.infrastructure.embedded.binaries import find_binaries
-from tests.e2e.program import Ended, Program, order_line
+from tests.e2e.program import ProcessResult, Program, order_line
 from tests.e2e.raw_clients import SqlClient
 from tests.servers.simulator import Simulator
 from tests.waiting import await_that
@@ -40,14 +40,14 @@ def find_leaks(data: bytes) -> list[str]:
 
 
 def dump(dsn: str) -> bytes:
-    return subprocess.run([find_binaries().folder / "pg_dump", dsn], capture_output=True, check=True).stdout
+    return subprocess.run([find_binaries().directory / "pg_dump", dsn], capture_output=True, check=True).stdout
 
 
 def closed(program: Program) -> int:
     return len(program.call("orders", "list", "--stage", "closed", "--json").json())
 
 
-def erase(program: Program) -> Ended:
+def erase(program: Program) -> ProcessResult:
     return program.call("customers", "erase", ADA["customer_id"], "--reason", "asked for it", "--yes")
 
 
@@ -74,7 +74,7 @@ def test_erasure_removes_personal_data_and_keeps_records_consistent(
         assert "no personal data found" in erase(program).err
         exported = program.call("customers", "export", "C-1").out + program.call("dlq", "export", "state=any").out
         for role in roles:
-            role.end()
+            role.stop()
     logs = b"".join(role.log.read_bytes() for role in roles)
     erasure_log = (tmp_path / ".orderwright" / "forgotten.jsonl").read_bytes()
     assert find_leaks(dump(database) + exported.encode() + logs + erasure_log) == []

@@ -63,9 +63,9 @@ def test_demo_rejects_a_database_url(standalone: Program) -> None:
 
 def test_second_demo_is_rejected_and_interrupt_stops_all_processes(standalone: Program) -> None:
     with standalone.running("demo", "--data-dir", "d") as demo:
-        demo.await_word("two warehouses")
+        demo.await_output("two warehouses")
         second = standalone.call("demo", "--data-dir", "d")
         assert second.code == 3
         assert "a demo is already running in" in second.err
-        assert demo.end(signal.SIGINT).code == 130
+        assert demo.stop(signal.SIGINT).code == 130
     assert not list((standalone.folder / "d").rglob("postmaster.pid"))

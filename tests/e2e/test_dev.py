@@ -38,7 +38,7 @@ def roles(pid: int) -> dict[str, int]:
 def test_dev_restarts_a_killed_worker_and_stops_all_children(standalone: Program, tmp_path: Path) -> None:
     data_dir = ("--data-dir", "data")
     with standalone.running("dev", "--workers", "1", *data_dir) as dev:
-        dev.await_word("Press Ctrl-C to stop")
+        dev.await_output("Press Ctrl-C to stop")
         order_file(tmp_path / "o.jsonl", 5)
         standalone.call("stock", "receive", "MAIN", "TEA", "10", "--delivery", "D-1", *data_dir)
         all_roles = {"simulator", "worker", "relay", "intake", "projector", "dlq-consumer", "web"}
@@ -50,7 +50,7 @@ def test_dev_restarts_a_killed_worker_and_stops_all_children(standalone: Program
         list_closed = ("orders", "list", "--stage", "closed", "--json", *data_dir)
         await_that(lambda: len(standalone.call(*list_closed).json()) == 5, within_s=60)
         all_children = children(dev.process.pid)
-        assert dev.end(signal.SIGINT).code == 0
+        assert dev.stop(signal.SIGINT).code == 0
     assert not [line for pid, line in all_children.items() if Path(f"/proc/{pid}").exists()]
 
 

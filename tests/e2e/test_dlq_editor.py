@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from orderwright.infrastructure.postgres.store import PostgresStore
-from tests.contracts.letters import message
+from tests.contracts.dead_letters import message
 from tests.e2e.program import COMMAND, TIMEOUT_S, Program, order_line
-from tests.infrastructure.postgres.stores import letters_of
+from tests.infrastructure.postgres.stores import make_dead_letter_store
 
 pytestmark = pytest.mark.e2e
 
@@ -47,8 +47,8 @@ def test_edit_is_saved_only_if_the_editor_changes_the_file_and_succeeds(
     editor.write_text(f'#!/bin/sh\ntest "$1" = --wait || exit 9\n{script}\n', encoding="utf-8")
     editor.chmod(0o755)
     store = PostgresStore(database)
-    repository = letters_of(store)
-    repository.keep(message(body=order_line(1)[:-1], origin="ow_orders"))
+    repository = make_dead_letter_store(store)
+    repository.add(message(body=order_line(1)[:-1], origin="ow_orders"))
     result = edit(program, editor)
     records = repository.get([dead_letter.id for dead_letter in store.dead_letters()])
     store.close()

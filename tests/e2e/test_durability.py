@@ -9,7 +9,7 @@ from psycopg.conninfo import make_conninfo
 from structlog.testing import capture_logs
 
 from orderwright.domain.errors import Misconfigured
-from orderwright.entrypoints.bootstrap.durability import require_durability, tell
+from orderwright.entrypoints.bootstrap.durability import log_durability, require_durability
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.postgres.store import PostgresStore
 from tests.e2e.program import Program, order_line
@@ -47,7 +47,7 @@ def test_durability_is_checked_through_a_pooler(pooled: str) -> None:
 @pytest.mark.parametrize(("value", "level"), [("on", "info"), ("off", "warning")])
 def test_durability_settings_are_logged_once(value: str, level: str) -> None:
     with capture_logs() as logs:
-        tell({**DURABLE, "fsync": value})
+        log_durability({**DURABLE, "fsync": value})
     [line] = logs
     assert (line["log_level"], line["found"].split(", ")[0]) == (level, f"fsync={value}")
 
@@ -62,5 +62,5 @@ def test_writers_do_not_start_without_fsync(program: Program, arguments: list[st
 
 def test_intake_warns_once_about_possible_data_loss(program: Program) -> None:
     with program.running("intake") as intake:
-        intake.await_word("may lose accepted orders")
-        assert intake.end().err.count("may lose accepted orders") == 1
+        intake.await_output("may lose accepted orders")
+        assert intake.stop().err.count("may lose accepted orders") == 1

@@ -12,7 +12,7 @@ import pytest
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.postgres import migrate
 from orderwright.infrastructure.postgres.settings_store import PostgresSettings
-from tests.e2e.program import Program, Running, order_file
+from tests.e2e.program import BackgroundProcess, Program, order_file
 from tests.servers.simulator import Simulator
 from tests.waiting import await_that
 
@@ -43,26 +43,28 @@ def replace_settings(database: str, **values: Any) -> None:
 
 
 @pytest.fixture
-def roles(program: Program, simulator: Simulator, tmp_path: Path) -> Iterator[tuple[Running, Running]]:
+def roles(
+    program: Program, simulator: Simulator, tmp_path: Path
+) -> Iterator[tuple[BackgroundProcess, BackgroundProcess]]:
     """A running worker and relay, with stock and a file of ten orders."""
     program.call("stock", "receive", "MAIN", "TEA", "100", "--delivery", "D-1")
     order_file(tmp_path / "o.jsonl", 10)
     with ExitStack() as stack:
         worker = stack.enter_context(program.running("worker", "--gateway-url", simulator.url, "--threads", "2"))
         relay = stack.enter_context(program.running("relay"))
-        worker.await_word("registered")
+        worker.await_output("registered")
         yield worker, relay
 
 
 def test_paused_step_does_not_run_until_resumed(
-    program: Program, simulator: Simulator, database: str, roles: tuple[Running, Running]
+    program: Program, simulator: Simulator, database: str, roles: tuple[BackgroundProcess, BackgroundProcess]
 ) -> None:
     def captures() -> int:
         return int(simulator.rows("SELECT count(*) FROM captures")[0][0])
 
     assert program.call("settings", "set", "paused=capture", "--reason", "the bank is down").code == 0
     for role in roles:
-        role.await_word(SETTINGS_APPLIED)
+        role.await_output(SETTINGS_APPLIED)
     program.call("submit", "o.jsonl")
     await_that(lambda: ready(database, "capture", attempts=0) == 10)
     assert captures() == 0
@@ -75,13 +77,13 @@ def test_paused_step_does_not_run_until_resumed(
 
 
 def test_pausing_a_step_releases_queued_calls_without_using_attempts(
-    program: Program, simulator: Simulator, database: str, roles: tuple[Running, Running]
+    program: Program, simulator: Simulator, database: str, roles: tuple[BackgroundProcess, BackgroundProcess]
 ) -> None:
     simulator.behave(latency_of={"authorize": {"fixed_ms": 2000}})
     program.call("submit", "o.jsonl")
     await_that(lambda: simulator.rows("SELECT count(*) FROM calls WHERE operation = 'authorize'") != [(0,)])
     replace_settings(database, paused=["authorize"])
-    roles[0].await_word(SETTINGS_APPLIED)
+    roles[0].await_output(SETTINGS_APPLIED)
     await_that(lambda: not running(database, "authorize"))
     waiting = ready(database, "authorize", attempts=0)
     assert waiting > 0
@@ -97,10 +99,10 @@ def running(database: str, step: str) -> int:
 
 
 def test_thresholds_and_threads_change_under_a_running_worker(
-    program: Program, simulator: Simulator, database: str, roles: tuple[Running, Running]
+    program: Program, simulator: Simulator, database: str, roles: tuple[BackgroundProcess, BackgroundProcess]
 ) -> None:
     replace_settings(database, breaker_minimum_calls=2, breaker_failure_rate=1.0, call_threads=8)
-    roles[0].await_word(SETTINGS_APPLIED)
+    roles[0].await_output(SETTINGS_APPLIED)
     simulator.behave(faults={"error_before": 1.0})
     program.call("submit", "o.jsonl")
     await_that(lambda: breaker_state(database, "risk") in {"open", "half_open"})
@@ -109,12 +111,12 @@ def test_thresholds_and_threads_change_under_a_running_worker(
 
 
 def test_rate_limit_is_shared_by_all_workers(
-    program: Program, simulator: Simulator, database: str, roles: tuple[Running, Running]
+    program: Program, simulator: Simulator, database: str, roles: tuple[BackgroundProcess, BackgroundProcess]
 ) -> None:
     replace_settings(database, rates={"risk": 0.1})
     with program.running("worker", "--gateway-url", simulator.url) as second:
         for worker in (roles[0], second):
-            worker.await_word(SETTINGS_APPLIED)
+            worker.await_output(SETTINGS_APPLIED)
         program.call("submit", "o.jsonl")
         await_that(lambda: simulator.rows("SELECT count(*) FROM calls") != [(0,)])
         assert ready(database, "risk", attempts=0) >= 5
@@ -150,13 +152,13 @@ def test_worker_keeps_its_settings_while_the_store_is_unavailable(
     program = Program(tmp_path, {"DATABASE_URL": database})
     replace_settings(database, paused=["risk"])
     with program.running("worker", "--gateway-url", simulator.url) as worker:
-        worker.await_word("registered")
+        worker.await_output("registered")
         server.stop()
-        worker.await_word("the settings store is unavailable")
+        worker.await_output("the settings store is unavailable")
         server.start()
-        worker.await_word("the settings store is available again")
-        assert worker.says(SETTINGS_APPLIED)
-        assert worker.end().code == 0
+        worker.await_output("the settings store is available again")
+        assert worker.has_output(SETTINGS_APPLIED)
+        assert worker.stop().code == 0
 
 
 def test_worker_starts_with_cached_settings_if_the_store_is_unavailable(
@@ -164,14 +166,14 @@ def test_worker_starts_with_cached_settings_if_the_store_is_unavailable(
 ) -> None:
     replace_settings(database, paused=["risk"])
     with program.running("worker", "--gateway-url", simulator.url) as worker:
-        worker.await_word(SETTINGS_APPLIED)
+        worker.await_output(SETTINGS_APPLIED)
     rename(database, "settings_changes", "nowhere")
     with program.running("worker", "--gateway-url", simulator.url) as worker:
-        worker.await_word("the settings store is unavailable")
-        worker.await_word("registered")
+        worker.await_output("the settings store is unavailable")
+        worker.await_output("registered")
         order_file(tmp_path / "o.jsonl", 3)
         program.call("submit", "o.jsonl")
-        worker.await_word(SETTINGS_APPLIED)
+        worker.await_output(SETTINGS_APPLIED)
         assert ready(database, "risk", attempts=0) == 3
         rename(database, "nowhere", "settings_changes")
         replace_settings(database)

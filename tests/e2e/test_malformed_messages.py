@@ -16,8 +16,8 @@ from psycopg.types.json import Jsonb
 
 from orderwright.domain.process.runs import Step
 from orderwright.infrastructure.encryption.person_key import OVERHEAD
-from tests.corpus.messages import ORDERS, RISK, Odd, messages
-from tests.e2e.program import Program, Running, order_line
+from tests.corpus.messages import ORDERS, RISK, MessageCase, messages
+from tests.e2e.program import BackgroundProcess, Program, order_line
 from tests.e2e.raw_clients import amqp_connection
 from tests.infrastructure.messaging.test_pgmq_broker import malformed_rows
 from tests.servers.closed_port import CLOSED_ADDRESS
@@ -32,10 +32,10 @@ DEAD_LETTERS = (
     "FROM dead_letters WHERE kind = 'message'"
 )
 PLACED = "SELECT substr(stream, 7) FROM events WHERE type = 'OrderPlaced'"
-Send = Callable[[Odd], bool]
+Send = Callable[[MessageCase], bool]
 
 
-def peak_memory(process: Running) -> int:
+def peak_memory(process: BackgroundProcess) -> int:
     """Return the process's peak resident memory in bytes."""
     status = Path(f"/proc/{process.process.pid}/status").read_text(encoding="ascii")
     return int(re.findall(r"VmHWM:\s+(\d+) kB", status)[0]) * 1024
@@ -44,7 +44,7 @@ def peak_memory(process: Running) -> int:
 def over_amqp(url: str) -> Send:
     """Return a function that publishes over AMQP and reports whether the broker accepted the message."""
 
-    def send(case: Odd) -> bool:
+    def send(case: MessageCase) -> bool:
         labels = {"message_id": f"id {case.id}", "delivery_mode": 2, **case.labels}
         if case.id == "no message id":
             del labels["message_id"]
@@ -70,7 +70,7 @@ def over_amqp(url: str) -> Send:
 def over_sql(observer: psycopg.Connection[Any]) -> Send:
     """Return a function that publishes to PGMQ with SQL."""
 
-    def send(case: Odd) -> bool:
+    def send(case: MessageCase) -> bool:
         properties = {"body_encoding": "base64", "message_id": f"id {case.id}", **case.labels}
         if case.id == "no message id":
             del properties["message_id"]
@@ -110,7 +110,7 @@ class Consumers:
         return {message_id for message_id, *_ in self.query(DEAD_LETTERS)}
 
     def place(self, number: int) -> None:
-        good = Odd(id=f"good {number}", verdict="taken", body=order_line(number))
+        good = MessageCase(id=f"good {number}", verdict="taken", body=order_line(number))
         await_that(lambda: self.send(good), within_s=60)
         await_that(lambda: (f"A-{number}",) in self.query(PLACED), within_s=60)
 

@@ -7,9 +7,9 @@ from contextlib import ExitStack
 import pytest
 
 from orderwright.infrastructure.postgres.projections import partition, status, verify
-from tests.application.projections.histories import company, store_events
+from tests.application.projections.histories import generate_history, store_events
 from tests.e2e.program import Program, order_file
-from tests.infrastructure.postgres.projections.read_side import execute
+from tests.infrastructure.postgres.projections.helpers import execute
 from tests.servers.simulator import Simulator
 from tests.waiting import await_that
 
@@ -36,7 +36,7 @@ def are_caught_up(dsn: str, partitions: int) -> bool:
 
 
 def test_projectors_rebalance_after_a_crash_during_repartitioning(program: Program, database: str) -> None:
-    history = company(81, 500).appended
+    history = generate_history(81, 500).appended
     store_events(database, history[:300])
     with ExitStack() as stack:
         first = stack.enter_context(program.running("projector", "--partitions", "6"))
@@ -52,7 +52,7 @@ def test_projectors_rebalance_after_a_crash_during_repartitioning(program: Progr
         await_that(lambda: are_balanced(database, pids), lambda: lease_counts(database, "projector"))
         partition(database, 1)
         await_that(lambda: are_caught_up(database, 1))
-        assert [other.end(signal.SIGTERM).code for other in others] == [0, 0]
+        assert [other.stop(signal.SIGTERM).code for other in others] == [0, 0]
     assert verify(database) == []
     assert lease_counts(database, "projector") == {}
 
@@ -71,5 +71,5 @@ def test_surviving_relay_takes_over_all_partitions(program: Program, database: s
         await_that(lambda: lease_counts(database, "relay") == {second.process.pid: 6})
         closed = "SELECT count(*) FROM events WHERE type = 'OrderClosed'"
         await_that(lambda: execute(database, closed) == [(20,)])
-        assert second.end().code == 0
+        assert second.stop().code == 0
     assert Counter(simulator.summary()["captured"]) == {"EUR": 20 * 500}

@@ -93,10 +93,10 @@ def test_worker_shuts_down_in_time_without_its_database(
     standalone.call("submit", "o.jsonl", DATABASE_URL=dsn)
     arguments = ("worker", "--gateway-url", simulator.url, "--drain-timeout", "3")
     with standalone.running(*arguments, DATABASE_URL=dsn) as worker:
-        worker.await_word("registered")
+        worker.await_output("registered")
         server.stop()
-        worker.await_word("store unavailable")
-        result = worker.end()
+        worker.await_output("store unavailable")
+        result = worker.stop()
     assert result.code in (0, 1)
     assert "drained" in result.err or "grace period expired" in result.err  # it may be waiting for a connection
 
@@ -115,12 +115,12 @@ def test_second_signal_exits_immediately(
     with standalone.running(
         "worker", "--gateway-url", simulator.url, "--drain-timeout", "600", DATABASE_URL=dsn
     ) as worker:
-        worker.await_word("registered")
+        worker.await_output("registered")
         server.stop()
-        worker.await_word("store unavailable")
+        worker.await_output("store unavailable")
         worker.process.send_signal(number)
-        worker.await_word("draining")
-        assert worker.end(number).code == code
+        worker.await_output("draining")
+        assert worker.stop(number).code == code
 
 
 def test_worker_requires_a_gateway_url(program: Program) -> None:

@@ -32,8 +32,8 @@ def test_orders_go_from_submission_to_delivery_behind_a_pooler(
         assert program.call("submit", "o.jsonl").code == 0
         with psycopg.connect(database, autocommit=True) as observer:
             await_that(lambda: observer.execute(CLOSED).fetchone() == (5,))
-        assert [role.end().code for role in roles] == [0, 0, 0]
-        assert all(role.says("behind a connection pooler") for role in roles)
+        assert [role.stop().code for role in roles] == [0, 0, 0]
+        assert all(role.has_output("behind a connection pooler") for role in roles)
     assert simulator.summary()["captured"] == {"EUR": 2500}
     with psycopg.connect(database) as observer:
         assert observer.execute(ADVISORY_LOCKS).fetchone() == (0,)

@@ -77,7 +77,7 @@ def intake_for(url: str, program: Program) -> Iterator[None]:
         return
     with program.running("intake", ORDERWRIGHT_BROKER_URL=url) as intake:
         yield
-        assert intake.end().code == 0
+        assert intake.stop().code == 0
 
 
 def reply_queue_exists(queue: str | None, url: str, dsn: str) -> bool:

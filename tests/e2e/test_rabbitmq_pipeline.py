@@ -11,7 +11,7 @@ from orderwright.domain.process.runs import Step
 from tests.e2e.program import Program, order_line
 from tests.e2e.raw_clients import INTAKE, amqp_client
 from tests.faults import rabbitmq
-from tests.servers.choice import Node
+from tests.servers.selection import Node
 from tests.servers.simulator import Simulator
 from tests.waiting import await_that
 
@@ -44,7 +44,7 @@ class Pipeline:
                 for role in ("intake", "worker", "worker", "relay")
             ]
             yield
-            assert [role.end().code for role in roles] == [0] * len(roles)
+            assert [role.stop().code for role in roles] == [0] * len(roles)
 
     def submit(self) -> None:
         with amqp_client(self.broker_url) as client:

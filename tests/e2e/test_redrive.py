@@ -31,7 +31,7 @@ def test_interrupted_retry_can_be_resumed_with_the_printed_command(program: Prog
         arguments = ("dlq", "retry", "--all-matching", "reason~gone", "--reason", "it's back", "--rate", "8/s", "--yes")
         with program.running(*arguments) as running:
             await_that(lambda: retried() > 0, within_s=60)
-            result = running.end(signal.SIGINT)
+            result = running.stop(signal.SIGINT)
         assert result.code == 130
         progress = re.search(r"retry: (\d+) of 60 dead letters processed, 0 skipped", result.err)
         assert progress is not None, result.err

@@ -46,7 +46,7 @@ def test_setting_change_reaches_every_running_worker(installation: Program) -> N
             stack.enter_context(installation.running("worker", "--gateway-url", UNUSED_GATEWAY)) for _ in range(2)
         ]
         for worker in workers:
-            worker.await_word("registered")
+            worker.await_output("registered")
         result = installation.call("settings", "set", "batch=7", "--reason", "a test", "--json")
         assert result.json()["version"] == 1, result.err
-        await_that(lambda: all(worker.says(SETTINGS_APPLIED) for worker in workers), within_s=BOUND_S)
+        await_that(lambda: all(worker.has_output(SETTINGS_APPLIED) for worker in workers), within_s=BOUND_S)

@@ -27,7 +27,7 @@ def test_an_order_goes_from_submission_to_delivery(program: Program, simulator: 
         await_that(lambda: outcome(program, "A-2") == "delivered")
         await_that(lambda: len(program.call("orders", "list", "--stage", "closed", "--json").json()) == 3)
         shown = program.call("orders", "show", "A-2").out
-        assert [role.end().code for role in (worker, *roles)] == [0] * 5
+        assert [role.stop().code for role in (worker, *roles)] == [0] * 5
     assert "HandedOver" in shown
     assert shown.index("OrderPlaced") < shown.index("HandedOver") < shown.index("OrderClosed")
     assert simulator.summary()["captured"] == {"EUR": 1500}

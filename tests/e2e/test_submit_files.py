@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.program import COMMAND, Ended, Program, checked, order_file, order_line
+from tests.e2e.program import COMMAND, ProcessResult, Program, assert_no_traceback, order_file, order_line
 from tests.waiting import await_that
 
 pytestmark = pytest.mark.e2e
@@ -116,7 +116,7 @@ def test_closed_standard_input_is_reported(program: Program) -> None:
         timeout=60,
         check=False,
     )
-    result = checked(Ended(shell.returncode, shell.stdout.decode(), shell.stderr.decode()))
+    result = assert_no_traceback(ProcessResult(shell.returncode, shell.stdout.decode(), shell.stderr.decode()))
     assert result.code != 0
     assert "standard input" in result.err
 
@@ -143,7 +143,7 @@ def test_an_interrupted_submission_says_how_many_were_accepted(
     order_file(tmp_path / "o.jsonl", 5_000)
     with program.running("submit", "o.jsonl", "--rate", "20", "--json") as submit:
         await_that(lambda: bool(program.call("jobs", "list", "--json").json()))
-        result = submit.end(number)
+        result = submit.stop(number)
     assert result.code == 130
     report = json.loads(result.err.strip().splitlines()[-1])
     assert 0 < report["accepted"] < 5_000

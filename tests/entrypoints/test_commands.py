@@ -15,7 +15,7 @@ from orderwright.entrypoints.cli.actor import current_actor
 from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard import application
 from tests.entrypoints.web.dashboard.browser import Browser
-from tests.infrastructure.postgres.projections.read_side import catch_up
+from tests.infrastructure.postgres.projections.helpers import catch_up
 from tests.support.shop import drive
 
 KEY = "a" * 32
@@ -51,9 +51,9 @@ def prepare(shop, stage, *order_ids):
     shop.place(*order_ids)
     shop.worker()
     if stage == "closed":
-        drive(shop, lambda: shop.closed(*order_ids) and shop.at_rest(), woken=True)
+        drive(shop, lambda: shop.closed(*order_ids) and shop.is_idle(), woken=True)
     elif stage in {"picking", "shipped"}:
-        drive(shop, lambda: all("PickAccepted" in shop.names(order_id) for order_id in order_ids), woken=True)
+        drive(shop, lambda: all("PickAccepted" in shop.event_types(order_id) for order_id in order_ids), woken=True)
     if command := {"held": c.HoldOrder, "shipped": c.ShipParcel}.get(stage):
         for order_id in order_ids:
             shop.handler.execute(command(order_id), actor="test")
@@ -197,7 +197,7 @@ def test_a_refund_key_cannot_be_reused_for_another_amount(shop, desk, cli):
     for other in ("--amount 6.00", "--all", "--shipping", "--line 1:1"):
         result = cli(f"payments refund o1 {other} --key t1")
         assert (result.exit_code, "different refund request" in result.stderr) == (3, True)
-    assert shop.names("o1").count("RefundPromised") == 1
+    assert shop.event_types("o1").count("RefundPromised") == 1
     assert "withdraw EUR 5.00" in cli("payments withdraw o1 1").stderr
 
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from orderwright.infrastructure.embedded.binaries import Binaries, find_binaries
 from tests.waiting import await_that
 
-CLOCK = "TEST_CLOCK"
+CLOCK_ENV = "TEST_CLOCK"
 POLL_INTERVAL_S = 0.02
 LIBRARIES = (
     "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1",
@@ -33,14 +33,14 @@ class Clock:
     @property
     def environment(self) -> dict[str, str]:
         """Environment variables that make a fork server child use this clock."""
-        return {CLOCK: str(self._file)}
+        return {CLOCK_ENV: str(self._file)}
 
     def jump(self, to_s: float) -> None:
         """Set the offset in seconds and wait until the process has applied it."""
         _write(self._file, str(to_s))
-        await_that(lambda: abs(self.seen_s() - to_s) < 60, within_s=10)
+        await_that(lambda: abs(self.observed_offset_s() - to_s) < 60, within_s=10)
 
-    def seen_s(self) -> float:
+    def observed_offset_s(self) -> float:
         """Return the offset that the process reports."""
         try:
             return float(self._ack_file.read_text(encoding="ascii"))
@@ -76,7 +76,7 @@ def _write(file: Path, text: str) -> None:
     temporary.replace(file)
 
 
-def why_no_server_clock() -> str:
+def server_clock_skip_reason() -> str:
     """Return the reason a server's clock cannot be changed here, or an empty string."""
     return "" if _library() else "libfaketime is not installed"
 
@@ -89,9 +89,9 @@ class ServerClock:
         self._file = folder / "offset"
         self.jump(0)
         real = find_binaries()
-        self.binaries = Binaries(folder=folder, major=real.major)
+        self.binaries = Binaries(directory=folder, major=real.major)
         library = _library()
-        assert library is not None, why_no_server_clock()
+        assert library is not None, server_clock_skip_reason()
         settings = f"LD_PRELOAD={library} FAKETIME_TIMESTAMP_FILE={self._file} FAKETIME_NO_CACHE=1"
         _write_script(folder / "postgres", f'exec env {settings} FAKETIME_DONT_FAKE_MONOTONIC=1 {real.postgres} "$@"')
         _write_script(folder / "initdb", f'exec {real.initdb} "$@"')

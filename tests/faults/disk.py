@@ -12,7 +12,7 @@ CHUNK = b"\0" * 65536
 RETRY_INTERVAL_S = 0.02
 
 
-def why_not() -> str:
+def skip_reason() -> str:
     """Return the reason a tmpfs cannot be mounted here, or an empty string."""
     return "" if os.geteuid() == 0 else "only root can mount a disk to fill"
 

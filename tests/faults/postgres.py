@@ -21,7 +21,7 @@ from psycopg.conninfo import make_conninfo
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.embedded.binaries import Binaries
 from tests.faults import signals
-from tests.servers.ports import lasting_port
+from tests.servers.ports import reserve_port
 from tests.waiting import await_that
 
 
@@ -36,7 +36,7 @@ class Cluster:
         port: int | None = None,
         binaries: Binaries | None = None,
     ) -> None:
-        self.port = port or lasting_port()
+        self.port = port or reserve_port()
         self._server = EmbeddedPostgres(folder, listen_tcp=True, port=self.port, settings=settings, binaries=binaries)
         self.dsn = self._server.start().tcp_dsn
         self.folder = folder
@@ -47,7 +47,7 @@ class Cluster:
         assert pid is not None, "the server is not running"
         return pid
 
-    def runs(self) -> bool:
+    def is_running(self) -> bool:
         return self._server.status().running
 
     def start(self) -> None:
@@ -87,7 +87,7 @@ class Cluster:
 
     def kill_backend(self, application: str = "orderwright%") -> int:
         """Send SIGKILL to one backend, which restarts the whole server. Return the number killed (0 or 1)."""
-        with self.ask() as connection:
+        with self.connect() as connection:
             rows = connection.execute(
                 "SELECT pid FROM pg_stat_activity WHERE application_name LIKE %s AND pid <> pg_backend_pid()",
                 [application],
@@ -99,7 +99,7 @@ class Cluster:
 
     def terminate_backends(self, application: str = "orderwright%") -> int:
         """Call `pg_terminate_backend` on all matching backends and return their number."""
-        with self.ask() as connection:
+        with self.connect() as connection:
             return len(
                 connection.execute(
                     "SELECT pg_terminate_backend(pid) FROM pg_stat_activity"
@@ -108,14 +108,14 @@ class Cluster:
                 ).fetchall()
             )
 
-    def ask(self, database: str | None = None) -> psycopg.Connection[tuple[Any, ...]]:
+    def connect(self, database: str | None = None) -> psycopg.Connection[tuple[Any, ...]]:
         """Open a superuser connection with a connect timeout."""
         dsn = make_conninfo(self.dsn, **({"dbname": database} if database else {}), application_name="the test")
         return psycopg.connect(dsn, autocommit=True, connect_timeout=5)
 
     def alter(self, **settings: str) -> None:
         """Run `ALTER SYSTEM` and reload. An empty value resets the setting."""
-        with self.ask() as connection:
+        with self.connect() as connection:
             for name, value in settings.items():
                 statement = "ALTER SYSTEM SET {} = {}" if value else "ALTER SYSTEM RESET {}"
                 parts = [sql.Identifier(name), *([sql.Literal(value)] if value else [])]
@@ -123,13 +123,13 @@ class Cluster:
             connection.execute("SELECT pg_reload_conf()")
 
     @contextmanager
-    def crowded(self) -> Iterator[int]:
+    def connections_exhausted(self) -> Iterator[int]:
         """Occupy all free connection slots, including reserved ones, and yield their number."""
         with ExitStack() as stack:
             taken = 0
             while taken < 1000:
                 try:
-                    stack.enter_context(self.ask())
+                    stack.enter_context(self.connect())
                 except psycopg.OperationalError:
                     break
                 taken += 1
@@ -138,7 +138,7 @@ class Cluster:
     @contextmanager
     def idle_writer(self, database: str) -> Iterator[None]:
         """Keep an unrelated write transaction open."""
-        with self.ask(database) as connection:
+        with self.connect(database) as connection:
             connection.execute("CREATE TABLE IF NOT EXISTS unrelated_table (x int)")
             with connection.transaction(force_rollback=True):
                 connection.execute("INSERT INTO unrelated_table VALUES (1)")
@@ -147,7 +147,7 @@ class Cluster:
     @contextmanager
     def long_reader(self) -> Iterator[None]:
         """Keep a read-only transaction and its snapshot open."""
-        with self.ask() as connection, connection.transaction():
+        with self.connect() as connection, connection.transaction():
             connection.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ READ ONLY")
             connection.execute("SELECT count(*) FROM events")
             yield

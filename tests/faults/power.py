@@ -22,7 +22,7 @@ OPTIONS = "loop,commit=300"
 UNMOUNT_TIMEOUT_S = 30.0
 
 
-def why_not() -> str:
+def skip_reason() -> str:
     """Return the reason a power failure cannot be simulated here, or an empty string."""
     if os.geteuid() != 0:
         return "only root can mount a disk that loses power"

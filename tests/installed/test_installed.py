@@ -7,7 +7,7 @@ import pytest
 from hatchling.builders.sdist import SdistBuilder
 from hatchling.builders.wheel import WheelBuilder
 
-from tests.installed import shops
+from tests.installed import sample_projects
 from tests.installed.environment import Environment, write
 
 ROOT = Path(__file__).parents[2]
@@ -68,14 +68,16 @@ def test_sdist_builds_a_wheel_with_the_same_files(wheel: Path, tmp_path: Path) -
 
 
 def test_user_packages_with_the_same_names_do_not_conflict(installed: Environment, tmp_path: Path) -> None:
-    shop = write(tmp_path, shops.REGULAR_PACKAGES)
+    shop = write(tmp_path, sample_projects.REGULAR_PACKAGES)
     assert installed.run("python", "shop.py", at=shop) == "domain.order OrderProducer its own its own its own\n"
     assert "Usage: orderwright" in installed.run("orderwright", "--help", at=shop)
     assert "Usage: orderwright" in installed.run("python", "-m", "orderwright", "--help", at=shop)
 
 
 def test_user_namespace_packages_take_precedence(installed: Environment, tmp_path: Path) -> None:
-    assert installed.run("python", "app.py", at=write(tmp_path, shops.NAMESPACE_PACKAGES)) == "19.90 the shop\n"
+    assert (
+        installed.run("python", "app.py", at=write(tmp_path, sample_projects.NAMESPACE_PACKAGES)) == "19.90 the shop\n"
+    )
 
 
 def test_legacy_imports_resolve_to_the_same_objects(installed: Environment) -> None:
@@ -103,7 +105,7 @@ def test_importing_the_package_loads_no_submodules(installed: Environment) -> No
 
 def test_uninstall_preserves_user_packages(wheel: Path, tmp_path: Path) -> None:
     environment = Environment(tmp_path)
-    (shop,) = WheelBuilder(str(write(tmp_path / "source", shops.INSTALLED))).build(directory=str(tmp_path))
+    (shop,) = WheelBuilder(str(write(tmp_path / "source", sample_projects.INSTALLED))).build(directory=str(tmp_path))
     for package in (wheel, shop):
         environment.install(package)
     assert environment.run("python", "-m", "teashop.sell") == "domain.order\n"

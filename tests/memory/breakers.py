@@ -17,10 +17,10 @@ class MemoryBreakers:
     """A thread-safe `BreakerStore`. `waiting` counts the due, unclaimed runs of the given steps."""
 
     def __init__(
-        self, clock: Callable[[], datetime], waiting: Callable[[Sequence[Step], int], int] = lambda _, __: 0
+        self, clock: Callable[[], datetime], count_waiting: Callable[[Sequence[Step], int], int] = lambda _, __: 0
     ) -> None:
         self._clock = clock
-        self._waiting = waiting
+        self._waiting = count_waiting
         self._lock = threading.Lock()
         self._breakers: dict[str, Breaker] = {}
         self._transitions: list[Transition] = []
@@ -30,7 +30,7 @@ class MemoryBreakers:
         with self._lock:
             return self._clock(), dict(self._breakers)
 
-    def change(self, after: Breaker, changes: Sequence[Changed], *, process: str) -> bool:
+    def compare_and_set(self, after: Breaker, changes: Sequence[Changed], *, process: str) -> bool:
         name = after.dependency
         with self._lock:
             current = self._breakers.get(name)
@@ -51,7 +51,7 @@ class MemoryBreakers:
             ]
             return True
 
-    def count(self, calls: Mapping[tuple[str, int], int], *, slot_s: float) -> None:
+    def add_call_counts(self, calls: Mapping[tuple[str, int], int], *, slot_s: float) -> None:
         with self._lock:
             self._calls.update(calls)
 
@@ -67,7 +67,7 @@ class MemoryBreakers:
             return 0.0
         return counts[(len(counts) - 1) // 2] / slot_s
 
-    def waiting(self, steps: Sequence[Step], limit: int) -> int:
+    def count_waiting(self, steps: Sequence[Step], limit: int) -> int:
         return min(self._waiting(steps, limit), limit)
 
     def transitions(self, dependency: str | None = None, limit: int = 100) -> Sequence[Transition]:

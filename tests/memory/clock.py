@@ -2,7 +2,7 @@
 
 from datetime import datetime, timedelta
 
-from tests.contracts.stores import AT
+from tests.contracts.store_helpers import AT
 
 
 class Clock:

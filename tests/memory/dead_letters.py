@@ -4,7 +4,14 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 
-from orderwright.application.ports.dead_letters import DeadLetterRecord, Filter, Group, Message, Note, matches
+from orderwright.application.ports.dead_letters import (
+    DeadLetterGroup,
+    DeadLetterRecord,
+    Filter,
+    RejectedMessage,
+    Resolution,
+    matches,
+)
 from tests.memory.store import MemoryStore, MemoryTransaction
 
 
@@ -13,11 +20,11 @@ class MemoryDeadLetters:
 
     def __init__(self, store: MemoryStore) -> None:
         self._store = store
-        self._table = store.letters
+        self._table = store.dead_letter_table
 
-    def keep(self, message: Message) -> int:
+    def add(self, message: RejectedMessage) -> int:
         with self._store.transaction():
-            return self._table.keep(message)
+            return self._table.add_message(message)
 
     def page(
         self, wanted: Filter, *, after: int = 0, limit: int = 100, newest: bool = False
@@ -29,7 +36,7 @@ class MemoryDeadLetters:
     def count(self, wanted: Filter) -> int:
         return len(list(self._matching(wanted)))
 
-    def groups(self, wanted: Filter, *, limit: int = 100) -> Sequence[Group]:
+    def groups(self, wanted: Filter, *, limit: int = 100) -> Sequence[DeadLetterGroup]:
         members: dict[str, list[DeadLetterRecord]] = {}
         for record in self._matching(wanted):
             members.setdefault(record.group, []).append(record)
@@ -41,37 +48,37 @@ class MemoryDeadLetters:
             return self._table.get(ids)
 
     @contextmanager
-    def deciding(self) -> Iterator["MemoryDecision"]:
+    def transaction(self) -> Iterator["MemoryDeadLetterTransaction"]:
         with self._store.transaction():
-            yield MemoryDecision(self._store)
+            yield MemoryDeadLetterTransaction(self._store)
 
     def _matching(self, wanted: Filter) -> Iterable[DeadLetterRecord]:
         with self._store.transaction():
             return [record for record in self._table.all() if matches(wanted, record)]
 
 
-class MemoryDecision(MemoryTransaction):
+class MemoryDeadLetterTransaction(MemoryTransaction):
     """A transaction that can also update dead letters."""
 
-    def take(self, ids: Sequence[int]) -> Mapping[int, DeadLetterRecord]:
-        return {record.id: _without_body(record) for record in self._store.letters.get(ids)}
+    def get_for_update(self, ids: Sequence[int]) -> Mapping[int, DeadLetterRecord]:
+        return {record.id: _without_body(record) for record in self._store.dead_letter_table.get(ids)}
 
-    def note(self, notes: Sequence[Note]) -> None:
-        self._store.letters.note(notes)
+    def resolve(self, notes: Sequence[Resolution]) -> None:
+        self._store.dead_letter_table.resolve(notes)
 
-    def copy(self, original: DeadLetterRecord, body: bytes, sha256: str, note: Note) -> int:
-        return self._store.letters.copy(original, body, sha256, note)
+    def copy(self, original: DeadLetterRecord, body: bytes, sha256: str, note: Resolution) -> int:
+        return self._store.dead_letter_table.copy(original, body, sha256, note)
 
 
 def _without_body(record: DeadLetterRecord) -> DeadLetterRecord:
     return replace(record, body=None)
 
 
-def _group(records: Sequence[DeadLetterRecord]) -> Group:
+def _group(records: Sequence[DeadLetterRecord]) -> DeadLetterGroup:
     newest = max(records, key=lambda record: record.id)
-    return Group(
+    return DeadLetterGroup(
         group=newest.group,
-        place=newest.place,
+        place=newest.location,
         cause=newest.cause,
         example=newest.reason,
         letters=len(records),

@@ -7,13 +7,13 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 
 from orderwright.application.ports.store import NO_STREAM, Meta, RecordedEvent
-from tests.memory.changes import Changes
+from tests.memory.undo_log import UndoLog
 
 
 class EventLog:
     """An append-only log. Only a rollback removes events."""
 
-    def __init__(self, changes: Changes, clock: Callable[[], datetime]) -> None:
+    def __init__(self, changes: UndoLog, clock: Callable[[], datetime]) -> None:
         self._changes = changes
         self._clock = clock
         self._events: list[RecordedEvent] = []
@@ -34,7 +34,7 @@ class EventLog:
             meta=meta,
             recorded_at=self._clock(),
         )
-        self._changes.note(lambda: (self._events.pop(), self._streams[stream].pop()))
+        self._changes.on_rollback(lambda: (self._events.pop(), self._streams[stream].pop()))
         self._events.append(recorded)
         self._streams.setdefault(stream, []).append(recorded)
         if order_id := _order_of(stream):
@@ -44,7 +44,7 @@ class EventLog:
         return command_id in self._commands
 
     def mark_done(self, command_id: str) -> None:
-        self._changes.note(lambda: self._commands.discard(command_id))
+        self._changes.on_rollback(lambda: self._commands.discard(command_id))
         self._commands.add(command_id)
 
     def read(self, streams: Mapping[str, int]) -> list[RecordedEvent]:

@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 from itertools import count
 
 from orderwright.application.ports.leases import Grant, LeaseLost, LeaseRow
-from orderwright.application.ports.store import Holder
+from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
 
 
@@ -34,13 +34,13 @@ class MemoryLeases:
         self._holders: dict[int, tuple[str, datetime]] = {}
         self._leases: dict[str, _Lease] = {}
 
-    def enter(self, name: str, time: timedelta) -> Holder:
+    def register(self, name: str, time: timedelta) -> LeaseOwner:
         with self._lock:
             number = next(self._numbers)
             self._holders[number] = name, self._clock() + time
-            return Holder(id=number, epoch=next(self._numbers))
+            return LeaseOwner(id=number, epoch=next(self._numbers))
 
-    def take(self, name: str, holder: Holder, time: timedelta, *, outside: bool = False) -> Grant | None:
+    def acquire(self, name: str, holder: LeaseOwner, time: timedelta, *, outside: bool = False) -> Grant | None:
         with self._lock:
             if holder.id not in self._holders:
                 raise StoreUnavailable("the lease owner is no longer registered")
@@ -50,7 +50,7 @@ class MemoryLeases:
             self._leases[name] = _Lease(grant=grant, since=now, expires_at=now + time, outside=outside)
             return grant
 
-    def renew(self, holder: Holder, time: timedelta) -> frozenset[int] | None:
+    def renew(self, holder: LeaseOwner, time: timedelta) -> frozenset[int] | None:
         with self._lock:
             now = self._clock()
             name, expires_at = self._holders.get(holder.id, ("", now))
@@ -63,7 +63,7 @@ class MemoryLeases:
             self._leases |= {lease.grant.name: replace(lease, expires_at=now + time) for lease in active}
             return frozenset(lease.grant.epoch for lease in active)
 
-    def is_lit(self, holder: Holder) -> bool:
+    def is_connected(self, holder: LeaseOwner) -> bool:
         return holder.id in self._holders
 
     @contextmanager
@@ -86,12 +86,12 @@ class MemoryLeases:
             del self._leases[grant.name]
             return True
 
-    def leave(self, holder: Holder) -> None:
+    def unregister(self, holder: LeaseOwner) -> None:
         with self._lock:
             self._leases = {name: lease for name, lease in self._leases.items() if lease.grant.holder != holder.id}
-            self.forget(holder)
+            self.abandon(holder)
 
-    def forget(self, holder: Holder) -> None:
+    def abandon(self, holder: LeaseOwner) -> None:
         with self._lock:
             self._holders.pop(holder.id, None)
 

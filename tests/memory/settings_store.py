@@ -7,7 +7,7 @@ from copy import deepcopy
 from datetime import datetime
 from time import monotonic
 
-from orderwright.application.ports.settings_store import Change, Revision, StaleVersion, Value, document
+from orderwright.application.ports.settings_store import Change, Revision, StaleVersion, Value, serialize_settings
 
 
 class MemorySettings:
@@ -25,7 +25,7 @@ class MemorySettings:
             return self._revision(len(self._changes))
 
     def change(self, expected: int, values: Mapping[str, Value], *, who: str, why: str, request: str) -> Revision:
-        copy = json.loads(document(values, who=who, why=why, request=request))
+        copy = json.loads(serialize_settings(values, who=who, why=why, request=request))
         with self._changed:
             if request in self._requests:
                 return self._revision(self._requests[request])

@@ -22,14 +22,14 @@ class MemoryStock:
             if self._read({stream: version - 1})
         }
 
-    def keep(self, stocks: Mapping[str, tuple[Stock, int]]) -> None:
+    def save_snapshots(self, stocks: Mapping[str, tuple[Stock, int]]) -> None:
         self._snapshots |= {
             stream: (stock_snapshot.encode(stock), version) for stream, (stock, version) in stocks.items()
         }
 
-    def events(self, after: Mapping[str, int], most: int) -> Mapping[str, Sequence[StockEvent]]:
+    def events(self, after: Mapping[str, int], limit: int) -> Mapping[str, Sequence[StockEvent]]:
         by_stream: dict[str, list[StockEvent]] = {}
         for recorded in self._read(after):
-            if recorded.version <= after[recorded.stream] + most:
+            if recorded.version <= after[recorded.stream] + limit:
                 by_stream.setdefault(recorded.stream, []).append(recorded.event)
         return by_stream

@@ -9,34 +9,36 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import datetime
 
-from orderwright.application.ports.store import AppendRequest, AppendResult, Holder, RecordedEvent
-from orderwright.application.support.randomness import chance
+from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner, RecordedEvent
+from orderwright.application.support.randomness import default_rng
 from orderwright.domain.errors import Poison
 from orderwright.infrastructure.serialization import codec
-from tests.memory.changes import Changes
+from tests.memory.append_results import StoreLookups, compute_results
 from tests.memory.event_log import EventLog
+from tests.memory.job_queue import MemoryJobQueue
 from tests.memory.stock import MemoryStock
-from tests.memory.verdicts import Facts, judge
-from tests.memory.work_list import MemoryWorkList
+from tests.memory.undo_log import UndoLog
 
 _UNSTORABLE = re.compile("[\x00\ud800-\udfff]")
 _NUL = re.compile(rb"(?<!\\)(?:\\\\)*\\u0000")  # matches an escaped NUL, but not the literal text
 
 
-class MemoryStore(MemoryWorkList):
+class MemoryStore(MemoryJobQueue):
     """A thread-safe event store and job queue."""
 
-    def __init__(self, clock: Callable[[], datetime], random: Callable[[], float] = chance.random) -> None:
-        changes = Changes()
+    def __init__(self, clock: Callable[[], datetime], random: Callable[[], float] = default_rng.random) -> None:
+        changes = UndoLog()
         super().__init__(changes, clock, random)
         self._log = EventLog(changes, clock)
         self.stock = MemoryStock(self.read)
 
-    def append(self, units: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
+    def append(self, units: Sequence[AppendRequest], *, holder: LeaseOwner | None = None) -> Sequence[AppendResult]:
         _validate(units, holder)
-        lookups = Facts(version=self._log.version, is_done=self._log.is_done, is_ours=self._work.is_ours)
-        with self._changes.block():
-            results = judge(units, lookups)
+        lookups = StoreLookups(
+            version=self._log.version, is_done=self._log.is_done, has_valid_token=self._work.has_valid_token
+        )
+        with self._changes.atomic():
+            results = compute_results(units, lookups)
             accepted = [request for request, result in zip(units, results, strict=True) if result.outcome == "appended"]
             for request in accepted:
                 self._write(request)
@@ -46,25 +48,25 @@ class MemoryStore(MemoryWorkList):
     @contextmanager
     def transaction(self) -> Iterator["MemoryTransaction"]:
         """Open a transaction that commits when the block exits and rolls back if it raises."""
-        with self._changes.block():
+        with self._changes.atomic():
             yield MemoryTransaction(self)
 
     def read(self, streams: Mapping[str, int]) -> Sequence[RecordedEvent]:
-        with self._changes.block():
+        with self._changes.atomic():
             return self._log.read(streams)
 
     def read_orders(self, order_ids: Sequence[str]) -> Sequence[RecordedEvent]:
-        with self._changes.block():
+        with self._changes.atomic():
             return self._log.read_orders(order_ids)
 
     def read_all(
         self, *, after: int, up_to: int | None = None, limit: int = 1000, category: str | None = None
     ) -> Sequence[RecordedEvent]:
-        with self._changes.block():
+        with self._changes.atomic():
             return self._log.read_all(after, up_to, limit, category)
 
     def low_water_mark(self) -> int:
-        with self._changes.block():
+        with self._changes.atomic():
             return self._log.last_position()
 
     def head(self) -> int:
@@ -75,7 +77,7 @@ class MemoryStore(MemoryWorkList):
 
     def close(self) -> None:
         """End all leases, so unreleased runs become orphans immediately."""
-        self.forget_all()
+        self.end_all_leases()
 
     def _write(self, request: AppendRequest) -> None:
         for stream, event in request.events:
@@ -99,12 +101,12 @@ class MemoryTransaction:
         """Read events, including those appended in this transaction."""
         return self._store.read(streams)
 
-    def append(self, units: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
+    def append(self, units: Sequence[AppendRequest], *, holder: LeaseOwner | None = None) -> Sequence[AppendResult]:
         """Append events as part of this transaction."""
         return self._store.append(units, holder=holder)
 
 
-def _validate(units: Sequence[AppendRequest], holder: Holder | None) -> None:
+def _validate(units: Sequence[AppendRequest], holder: LeaseOwner | None) -> None:
     for request in units:
         if request.carried and holder is None:
             raise ValueError("`holder` is required when a request has `carried` runs")

@@ -15,11 +15,11 @@ def board() -> MemoryBreakers:
     return MemoryBreakers(lambda: datetime.now(UTC))
 
 
-class TestBoard(breakers.BoardContract):
+class TestBoard(breakers.BreakerStoreContract):
     pass
 
 
-class TestFleet(breakers.FleetContract):
+class TestFleet(breakers.SharedBreakerContract):
     pass
 
 
@@ -29,5 +29,5 @@ def test_waiting_uses_the_callback_and_applies_the_limit() -> None:
         return {Step.CAPTURE: 7, Step.NOTIFY: 3}[steps[0]]
 
     board = MemoryBreakers(lambda: datetime.now(UTC), waiting)
-    assert board.waiting([Step.CAPTURE], 5) == 5
-    assert board.waiting([Step.NOTIFY], 5) == 3
+    assert board.count_waiting([Step.CAPTURE], 5) == 5
+    assert board.count_waiting([Step.NOTIFY], 5) == 3

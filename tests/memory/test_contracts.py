@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.contracts import event_store, settling, stock, suspects, transactions, work_list
-from tests.contracts.stores import Advance
+from tests.contracts import event_store, job_queue, poison_runs, run_disposition, stock, transactions
+from tests.contracts.store_helpers import Advance
 from tests.memory.clock import Clock
 from tests.memory.store import MemoryStore
 
@@ -27,7 +27,7 @@ class TestAppending(event_store.AppendingContract):
     pass
 
 
-class TestBatchAppend(event_store.TogetherContract):
+class TestBatchAppend(event_store.BatchAppendContract):
     pass
 
 
@@ -39,27 +39,27 @@ class TestTransaction(transactions.TransactionContract):
     pass
 
 
-class TestClaiming(work_list.ClaimingContract):
+class TestClaiming(job_queue.ClaimingContract):
     pass
 
 
-class TestRunDisposition(settling.SettlingContract):
+class TestRunDisposition(run_disposition.RunDispositionContract):
     pass
 
 
-class TestWakeups(work_list.AnnouncingContract):
+class TestWakeups(job_queue.WakeupContract):
     pass
 
 
-class TestWorkerLeases(work_list.HoldingContract):
+class TestWorkerLeases(job_queue.WorkerLeaseContract):
     pass
 
 
-class TestPoisonRuns(suspects.SuspectContract):
+class TestPoisonRuns(poison_runs.PoisonRunContract):
     pass
 
 
-class TestRebuild(suspects.MendingContract):
+class TestRebuild(poison_runs.RebuildContract):
     pass
 
 

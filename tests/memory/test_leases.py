@@ -6,8 +6,8 @@ import pytest
 
 from orderwright.application.ports.leases import Grant
 from tests.contracts import leases
-from tests.contracts.leases import Write
-from tests.contracts.stores import Advance
+from tests.contracts.leases import FencedWrite
+from tests.contracts.store_helpers import Advance
 from tests.memory.clock import Clock
 from tests.memory.leases import MemoryLeases
 
@@ -28,7 +28,7 @@ def advance(clock: Clock) -> Advance:
 
 
 @pytest.fixture
-def write(table: MemoryLeases) -> Write:
+def write(table: MemoryLeases) -> FencedWrite:
     def write(grant: Grant, meanwhile: Callable[[], object] = lambda: None) -> None:
         with table.transaction() as transaction:
             table.guard(transaction, grant)
@@ -40,13 +40,13 @@ def write(table: MemoryLeases) -> Write:
 holder, rival, vanish = leases.holder, leases.rival, leases.vanish
 
 
-class TestAcquisition(leases.TakingContract):
+class TestAcquisition(leases.AcquisitionContract):
     pass
 
 
-class TestRenewal(leases.KeepingContract):
+class TestRenewal(leases.RenewalContract):
     pass
 
 
-class TestFencing(leases.GuardingContract):
+class TestFencing(leases.FencingContract):
     pass

@@ -6,7 +6,7 @@ import pytest
 
 from orderwright.application.ports.settings_store import SettingsStore
 from tests.contracts import settings
-from tests.contracts.settings_machine import run_settings_machine
+from tests.contracts.settings_state_machine import run_settings_machine
 from tests.memory.settings_store import MemorySettings
 
 
@@ -20,7 +20,7 @@ def other(store: SettingsStore) -> SettingsStore:
     return store
 
 
-class TestChanging(settings.ChangingContract):
+class TestChanging(settings.UpdateContract):
     pass
 
 
@@ -28,7 +28,7 @@ class TestHistory(settings.HistoryContract):
     pass
 
 
-class TestWaiting(settings.WaitingContract):
+class TestWaiting(settings.WatchContract):
     pass
 
 

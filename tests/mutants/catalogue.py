@@ -19,7 +19,7 @@ MUTANTS: tuple[Mutant, ...] = (
         Edit(
             "workers/step_worker/claims.py",
             "        self._pending.append((self._deps.clock(), wakeup))",
-            "        self._pending.append((self._deps.clock(), wakeup))\n        wakeup.settle()",
+            "        self._pending.append((self._deps.clock(), wakeup))\n        wakeup.ack()",
         ),
     ),
     _mutant(
@@ -61,8 +61,8 @@ MUTANTS: tuple[Mutant, ...] = (
         *("M7", "a publisher confirm timeout counts as success", "confirm_timeout", "K18 K22 K35"),
         Edit(
             "infrastructure/messaging/publisher.py",
-            "            timed_out = isinstance(error, (Silent, TimeoutError, BlockingIOError))",
-            "            timed_out = isinstance(error, (Silent, TimeoutError, BlockingIOError))\n"
+            "            timed_out = isinstance(error, (BrokerTimeout, TimeoutError, BlockingIOError))",
+            "            timed_out = isinstance(error, (BrokerTimeout, TimeoutError, BlockingIOError))\n"
             "            if timed_out:\n                return None",
         ),
     ),
@@ -159,8 +159,8 @@ MUTANTS: tuple[Mutant, ...] = (
         ),
         Edit(
             "application/breakers/fleet.py",
-            "not self._store.change(after, changes, process=self._process):",
-            "self._store.change(after, changes, process=self._process) is None:",
+            "not self._store.compare_and_set(after, changes, process=self._process):",
+            "self._store.compare_and_set(after, changes, process=self._process) is None:",
         ),
     ),
     _mutant(
@@ -194,8 +194,8 @@ MUTANTS: tuple[Mutant, ...] = (
         *("M21", "personal data is stored in plain text", "cancelled", "K38"),
         Edit(
             "application/submission/to_event.py",
-            "person=key.seal_person(person) if key else unsealed(person),",
-            "person=unsealed(person),",
+            "person=key.encrypt_person(person) if key else wrap_unencrypted(person),",
+            "person=wrap_unencrypted(person),",
         ),
     ),
     _mutant(
@@ -218,8 +218,8 @@ MUTANTS: tuple[Mutant, ...] = (
         *("M24", "a refund is retried with a new key after a timeout", "flaky_refunds", "K40"),
         Edit(
             "domain/process/steps/refunds.py",
-            "key=intent(changes, pending.key if pending else None),",
-            "key=intent(changes, f'{pending.key}:{context.now.timestamp()}' if pending else None),",
+            "key=idempotency_key(changes, pending.key if pending else None),",
+            "key=idempotency_key(changes, f'{pending.key}:{context.now.timestamp()}' if pending else None),",
         ),
     ),
     _mutant(
@@ -235,7 +235,7 @@ MUTANTS: tuple[Mutant, ...] = (
         Edit(
             "domain/process/steps/__init__.py",
             "return StepResult(again_after=min(max(response.after, _MIN_POLL_DELAY), _MAX_POLL_DELAY))",
-            "return by_hand(view, run.key, True, response.reference, context)",
+            "return resolve_manually(view, run.key, True, response.reference, context)",
         ),
     ),
     _mutant(
@@ -253,8 +253,8 @@ MUTANTS: tuple[Mutant, ...] = (
         *("M28", "a pick request uses a new key for every attempt", "sent_by_a_warehouse", "K41"),
         Edit(
             "domain/process/steps/picking.py",
-            "        key=intent(changes, parcel.open_key),\n        fulfillment_id",
-            "        key=intent(changes, f'{parcel.open_key}:{context.now.timestamp()}'),\n        fulfillment_id",
+            "        key=idempotency_key(changes, parcel.open_key),\n        fulfillment_id",
+            "        key=idempotency_key(changes, f'{parcel.open_key}:{context.now.timestamp()}'),\n        fulfillment_id",
         ),
     ),
     _mutant(

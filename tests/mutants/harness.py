@@ -12,11 +12,11 @@ from typing import Any
 
 import psycopg
 
+from tests.checker.api import collect_evidence
 from tests.checker.evidence import Evidence
-from tests.checker.judging import gather
 from tests.mutants.patch import ROOT
 from tests.mutants.processes import ForkServer, Process
-from tests.servers.postgres import FORGETFUL
+from tests.servers.postgres import ACCEPT_DATA_LOSS_ENV
 from tests.servers.simulator import Simulator
 from tests.waiting import comes_true
 
@@ -49,7 +49,7 @@ class Harness:
         self.dsn = dsn
         self.settings = {
             **SETTINGS,
-            **FORGETFUL,
+            **ACCEPT_DATA_LOSS_ENV,
             "DATABASE_URL": dsn,
             "ORDERWRIGHT_BROKER_URL": broker_url,
             "ORDERWRIGHT_CONFIG": str(directory / "orderwright.toml"),
@@ -87,7 +87,7 @@ class Harness:
         watch = [
             sys.executable,
             "-m",
-            "tests.checker.watch",
+            "tests.checker.observer",
             "--dsn",
             self.dsn,
             "--out",
@@ -240,7 +240,7 @@ class Harness:
             self._observer.terminate()
             self._observer.wait(20)
         assert self.simulator is not None
-        return gather(
+        return collect_evidence(
             self.dsn,
             ledger=self.simulator.ledger,
             history=self.history,

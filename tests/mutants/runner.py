@@ -14,7 +14,7 @@ import kombu
 import psycopg
 
 from orderwright.domain.process.runs import Step
-from tests.checker.judging import judge
+from tests.checker.api import check_invariants
 from tests.checker.sources import record
 from tests.checker.verdict import Verdict
 from tests.mutants.harness import Harness
@@ -60,7 +60,7 @@ class Outcome:
             return []
         findings = [
             (result.name, *finding)
-            for result in self.verdict.judgements
+            for result in self.verdict.results
             for finding in result.findings
             if result.state != "kept"
         ]
@@ -113,7 +113,7 @@ class Runner:
                 expect = SCENARIOS[scenario](harness)
                 evidence = harness.evidence()
                 (directory / "evidence.jsonl").write_text("\n".join(record(evidence)) + "\n", encoding="utf-8")
-                return judge(evidence, expect=expect)
+                return check_invariants(evidence, expect=expect)
             finally:
                 harness.close()
 

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from tests.faults.nursery import ROOT
+from tests.faults.fork_server import ROOT
 
 pytestmark = pytest.mark.slow
 

@@ -31,7 +31,7 @@ INTEGRATION_PATHS = (
     "tests/infrastructure/embedded/",
     "tests/infrastructure/gateways/",
     "tests/infrastructure/postgres/",
-    "tests/memory/test_machine.py",
+    "tests/memory/test_state_machine.py",
     "tests/scale/",
     "tests/servers/",
     "tests/simulation/",

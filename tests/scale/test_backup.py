@@ -19,11 +19,11 @@ from orderwright.infrastructure.embedded.binaries import find_binaries
 from orderwright.infrastructure.messaging.broker import connect as connect_broker
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.messaging.wakeups import WakeUps
+from tests.chaos.deployment import NO_MANUAL_REVIEW, Deployment, DeploymentConfig, format_violations
 from tests.chaos.load import Submission, make_orders
-from tests.chaos.shop import NO_PERSON_NEEDED, Plan, Shop, broken
+from tests.checker.api import check_invariants, collect_evidence
+from tests.checker.decryption import MASTER_KEY
 from tests.checker.expect import Expect
-from tests.checker.judging import gather, judge
-from tests.checker.opening import MASTER_KEY
 from tests.checker.verdict import Verdict
 from tests.docs.page import Page
 from tests.faults.postgres import Cluster
@@ -33,7 +33,7 @@ ROOT = Path(__file__).parents[2]
 RUNBOOK = Page("docs/operations/postgres.md")
 SERVER_GUIDE = Page("docs/operations/one-server.md")
 ORDERS = 30
-PLAN = Plan(behaviour={**NO_PERSON_NEEDED, "faults": {}})
+PLAN = DeploymentConfig(behaviour={**NO_MANUAL_REVIEW, "faults": {}})
 
 pytestmark = [pytest.mark.night, pytest.mark.xdist_group("cluster"), pytest.mark.timeout(300)]
 
@@ -44,7 +44,7 @@ def run_script(script: str, directory: Path, **environment: str) -> str:
     shim.parent.mkdir(exist_ok=True)
     shim.write_text(f'#!/bin/sh\nexec "{sys.executable}" -m orderwright "$@"\n')
     shim.chmod(0o755)
-    path = os.pathsep.join([str(shim.parent), str(find_binaries().folder), os.environ["PATH"]])
+    path = os.pathsep.join([str(shim.parent), str(find_binaries().directory), os.environ["PATH"]])
     variables = {"PATH": path, "PYTHONPATH": str(ROOT / "src"), "HOME": str(directory), "NO_COLOR": "1", **environment}
     command = ["bash", "-euc", script]
     result = subprocess.run(
@@ -61,11 +61,11 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
     cluster.close()
 
 
-def backup_while_running(shop: Shop, cluster: Cluster, directory: Path) -> Path:
+def backup_while_running(shop: Deployment, cluster: Cluster, directory: Path) -> Path:
     """Take a backup under load. Only orders accepted before it are recorded as acknowledged."""
     early, late = (
-        make_orders(ORDERS, prefix="EARLY", chance=Random(1)),
-        make_orders(ORDERS, prefix="LATE", chance=Random(2)),
+        make_orders(ORDERS, prefix="EARLY", rng=Random(1)),
+        make_orders(ORDERS, prefix="LATE", rng=Random(2)),
     )
     submission = Submission(shop.command_line, shop.history, early, directory, rate=500)
     submission.finish()
@@ -74,9 +74,11 @@ def backup_while_running(shop: Shop, cluster: Cluster, directory: Path) -> Path:
     backup.parent.mkdir(mode=0o700)
     account = choose_account(backup)
     assert account.owner is None, "needs user namespaces, or an ordinary user"
-    run_script(RUNBOOK.chapter("Backup")[0], directory, PRIMARY=_without_database(cluster.dsn), BACKUP=str(backup))
+    run_script(
+        RUNBOOK.shell_blocks_under("Backup")[0], directory, PRIMARY=_without_database(cluster.dsn), BACKUP=str(backup)
+    )
     assert late_submission.code() == 0
-    shop.history.tell(late, "unknown")
+    shop.history.record(late, "unknown")
     shop.await_progress(placed=2 * ORDERS, closed=ORDERS // 2)
     return backup
 
@@ -86,7 +88,7 @@ def _without_database(dsn: str) -> str:
 
 
 def test_backup_under_load_is_consistent_and_resumes_after_restore(tmp_path: Path, cluster: Cluster) -> None:
-    shop = Shop(tmp_path, cluster, Random(5), PLAN)
+    shop = Deployment(tmp_path, cluster, Random(5), PLAN)
     try:
         shop.start()
         shop.stock_up(orders=2 * ORDERS, rare=500)
@@ -94,7 +96,7 @@ def test_backup_under_load_is_consistent_and_resumes_after_restore(tmp_path: Pat
         for role in shop.roles:
             role.kill()
         cluster.close()
-        run_script(RUNBOOK.chapter("Restore")[0], tmp_path, BACKUP=str(backup))
+        run_script(RUNBOOK.shell_blocks_under("Restore")[0], tmp_path, BACKUP=str(backup))
         shutil.copy2(cluster.folder / "password", backup.parent / "password")
         restored = Cluster(backup.parent, port=cluster.port)
         try:
@@ -105,12 +107,12 @@ def test_backup_under_load_is_consistent_and_resumes_after_restore(tmp_path: Pat
         shop.close()
 
 
-def check_restored(shop: Shop, restored: Cluster, directory: Path) -> None:
+def check_restored(shop: Deployment, restored: Cluster, directory: Path) -> None:
     assert restored.dsn == shop.dsn
-    snapshot = replace(gather(restored.dsn, history=shop.history.path), whole=False)
-    verdict = judge(snapshot, expect=Expect(required=frozenset({"history"}), letters=True))
+    snapshot = replace(collect_evidence(restored.dsn, history=shop.history.path), whole=False)
+    verdict = check_invariants(snapshot, expect=Expect(required=frozenset({"history"}), letters=True))
     assert not unexpected_violations(verdict), (
-        "the backup must be consistent and contain all orders accepted before it: " + broken(verdict)
+        "the backup must be consistent and contain all orders accepted before it: " + format_violations(verdict)
     )
 
     environment = {
@@ -118,22 +120,22 @@ def check_restored(shop: Shop, restored: Cluster, directory: Path) -> None:
         "ORDERWRIGHT_GATEWAY_URL": shop.gateway_url,
         "ORDERWRIGHT_MASTER_KEY": MASTER_KEY,
     }
-    compare = SERVER_GUIDE.chapter("After a restore")[0].replace("sudo -u orderwright ", "")
+    compare = SERVER_GUIDE.shell_blocks_under("After a restore")[0].replace("sudo -u orderwright ", "")
     run_script(compare, directory, **environment)
-    send_wake_ups_for_unknown_orders(restored.dsn)
+    send_wakeups_for_unknown_orders(restored.dsn)
     for role in shop.roles:
         role.start()
     await_that(lambda: has_recovered(restored.dsn), within_s=60)
-    shop.settle(within_s=90)
+    shop.run_until_idle(within_s=90)
     assert all(role.is_running() for role in shop.roles), "messages newer than the backup must not crash a process"
 
-    late = make_orders(ORDERS, prefix="LATE", chance=Random(2))
+    late = make_orders(ORDERS, prefix="LATE", rng=Random(2))
     Submission(shop.command_line, shop.history, late, directory).finish()
-    shop.settle(within_s=90)
-    evidence, verdict = shop.judge()
-    assert verdict.valid, broken(verdict)
+    shop.run_until_idle(within_s=90)
+    evidence, verdict = shop.run_checker()
+    assert verdict.valid, format_violations(verdict)
     assert verdict.counts["closed"] == 2 * ORDERS
-    assert len({row["key"] for row in evidence.books("captures")}) == len(evidence.books("captures"))
+    assert len({row["key"] for row in evidence.ledger_rows("captures")}) == len(evidence.ledger_rows("captures"))
 
 
 def unexpected_violations(verdict: Verdict) -> list[tuple[str, str, str]]:
@@ -143,7 +145,7 @@ def unexpected_violations(verdict: Verdict) -> list[tuple[str, str, str]]:
     the test allows no such exception.
     """
     violations = [
-        (item.name, *finding) for item in verdict.judgements if item.state == "broken" for finding in item.findings
+        (item.name, *finding) for item in verdict.results if item.state == "broken" for finding in item.findings
     ]
     return [item for item in violations if not is_email_in_flight(*item)]
 
@@ -160,8 +162,8 @@ def has_recovered(dsn: str) -> bool:
     return (detected, dead_letters) == ((True,), (len(Step),))
 
 
-def send_wake_ups_for_unknown_orders(dsn: str) -> None:
+def send_wakeups_for_unknown_orders(dsn: str) -> None:
     """Send the wake-ups that a broker would still hold if only the database was restored."""
     broker = connect_broker(BrokerSettings(url="pgmq://", dsn=dsn))
     with broker.publisher() as publisher:
-        WakeUps(publisher).announce([(step, f"NEWER-{number}") for number in range(5) for step in Step])
+        WakeUps(publisher).send([(step, f"NEWER-{number}") for number in range(5) for step in Step])

@@ -15,14 +15,14 @@ from random import Random
 
 import pytest
 
+from tests.chaos.deployment import NO_MANUAL_REVIEW, Deployment, DeploymentConfig
 from tests.chaos.load import Order, Submission, make_orders
-from tests.chaos.shop import NO_PERSON_NEEDED, Plan, Shop
 from tests.checker.evidence import Evidence
 from tests.checker.verdict import Verdict
 from tests.servers.postgres_pair import PrimaryAndReplica
 
 ORDERS = 40
-BEHAVIOR = {**NO_PERSON_NEEDED, "reject_share": 0.0, "hard_decline_share": 0.0, "faults": {"drop_after": 0.03}}
+BEHAVIOR = {**NO_MANUAL_REVIEW, "reject_share": 0.0, "hard_decline_share": 0.0, "faults": {"drop_after": 0.03}}
 SETTLE_S = 90
 PROGRESS = r"reading (payments|events): \d+ of \d+\n"
 """Progress lines on stderr, which can be interleaved anywhere in the JSON output."""
@@ -32,18 +32,18 @@ pytestmark = [pytest.mark.night, pytest.mark.xdist_group("cluster"), pytest.mark
 
 def plain_orders(prefix: str) -> list[Order]:
     """Return orders without the scarce SKU, so that shipments do not depend on processing order."""
-    orders = make_orders(3 * ORDERS, prefix=prefix, chance=Random(7))
+    orders = make_orders(3 * ORDERS, prefix=prefix, rng=Random(7))
     return [order for order in orders if all(line["sku"] != "RARE" for line in order["lines"])][:ORDERS]
 
 
-def submit(shop: Shop, orders: list[Order]) -> None:
+def submit(shop: Deployment, orders: list[Order]) -> None:
     Submission(shop.command_line, shop.history, orders, shop.folder, rate=500).finish()
 
 
 @contextmanager
-def open_pair_shop(directory: Path, pair: PrimaryAndReplica) -> Iterator[Shop]:
-    plan = Plan(dsn=pair.dsn, settings={"ORDERWRIGHT_LEASE_S": "3"}, behaviour=BEHAVIOR)
-    shop = Shop(directory, pair.primary, Random(3), plan)
+def open_pair_shop(directory: Path, pair: PrimaryAndReplica) -> Iterator[Deployment]:
+    plan = DeploymentConfig(dsn=pair.dsn, settings={"ORDERWRIGHT_LEASE_S": "3"}, behaviour=BEHAVIOR)
+    shop = Deployment(directory, pair.primary, Random(3), plan)
     try:
         shop.start()
         shop.stock_up(orders=3 * ORDERS)
@@ -56,21 +56,21 @@ def open_pair_shop(directory: Path, pair: PrimaryAndReplica) -> Iterator[Shop]:
 
 
 def captures(evidence: Evidence) -> Counter[str]:
-    return Counter(row["key"] for row in evidence.books("captures"))
+    return Counter(row["key"] for row in evidence.ledger_rows("captures"))
 
 
 def lost_orders(verdict: Verdict) -> set[str]:
-    [findings] = [judgement.findings for judgement in verdict.judgements if judgement.name == "K1"]
+    [findings] = [judgement.findings for judgement in verdict.results if judgement.name == "K1"]
     return {order_id for order_id, _ in findings}
 
 
-def differences(shop: Shop) -> list[dict[str, str]]:
+def differences(shop: Deployment) -> list[dict[str, str]]:
     """Return the discrepancies that `orderwright reconcile` lists."""
     output = re.sub(PROGRESS, "", shop.command_line.read("reconcile", "--json", "--patience", "0"))
     return list(json.loads(output[output.index("[") : output.rindex("]") + 1]))
 
 
-def fail_over(shop: Shop, pair: PrimaryAndReplica, orders: Sequence[Order]) -> None:
+def fail_over(shop: Deployment, pair: PrimaryAndReplica, orders: Sequence[Order]) -> None:
     """Fail over while orders are in progress and after some have been paid."""
     shop.await_progress(placed=len(orders), closed=len(orders) - ORDERS + ORDERS // 4)
     pair.kill_primary()
@@ -89,21 +89,21 @@ def test_asynchronous_failover_reports_lost_orders_and_never_captures_twice(
         submit(shop, lost)
         fail_over(shop, pair, [*kept, *lost])
         submit(shop, after)
-        shop.settle(within_s=SETTLE_S)
+        shop.run_until_idle(within_s=SETTLE_S)
         check_data_loss(shop, {order["order_id"] for order in lost})
 
         submit(shop, lost)
-        shop.settle(within_s=SETTLE_S)
-        _, verdict = shop.judge()
+        shop.run_until_idle(within_s=SETTLE_S)
+        _, verdict = shop.run_checker()
         assert verdict.valid, verdict.as_text()
         assert differences(shop) == [], "resubmitted orders must match their existing payments"
 
 
-def check_data_loss(shop: Shop, missing: set[str]) -> None:
-    evidence, verdict = shop.judge()
+def check_data_loss(shop: Deployment, missing: set[str]) -> None:
+    evidence, verdict = shop.run_checker()
     assert lost_orders(verdict) == missing, "exactly the orders accepted after replication stopped are lost"
     assert verdict.counts["closed"] == 2 * ORDERS, "all other orders must close"
-    charged = {row["order_id"] for row in evidence.books("captures")} & missing
+    charged = {row["order_id"] for row in evidence.ledger_rows("captures")} & missing
     assert charged, "the test requires a capture among the lost commits"
     listed = differences(shop)
     assert charged <= {difference["order_id"] for difference in listed if difference["kind"] == "unknown here"}
@@ -119,8 +119,8 @@ def test_synchronous_failover_loses_no_acknowledged_order(tmp_path: Path, pair: 
     with open_pair_shop(tmp_path, pair) as shop:
         submit(shop, orders)
         fail_over(shop, pair, orders)
-        shop.settle(within_s=SETTLE_S)
-        _, verdict = shop.judge()
+        shop.run_until_idle(within_s=SETTLE_S)
+        _, verdict = shop.run_checker()
         assert verdict.valid, verdict.as_text()
         assert verdict.counts["closed"] == ORDERS
         assert differences(shop) == []

@@ -10,7 +10,7 @@ import pytest
 from psycopg.conninfo import make_conninfo
 
 from orderwright.application.ports.messaging import Outbound
-from orderwright.application.ports.store import Holder
+from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.messaging.broker import connect as connect_broker
 from orderwright.infrastructure.messaging.settings import BrokerSettings
@@ -20,7 +20,7 @@ from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.projections.projector import PostgresProjector
 from orderwright.infrastructure.postgres.settings_store import PostgresSettings
 from orderwright.infrastructure.postgres.store import PostgresStore
-from tests.contracts.stores import unit
+from tests.contracts.store_helpers import append_request
 from tests.servers.pgbouncer import PgBouncer
 from tests.servers.postgres_pair import PrimaryAndReplica
 from tests.waiting import await_that
@@ -71,7 +71,7 @@ def test_all_writers_switch_to_the_promoted_replica(pair: PrimaryAndReplica, sto
     await_that(lambda: connects_to(database, pair.primary.port))
     await_that(lambda: is_available(store))
     broker.declare(["ow_after"])
-    store.append([unit({}, ("after", "x"))])
+    store.append([append_request({}, ("after", "x"))])
     assert [migration.name for migration in migrate.status(pair.dsn) if migration.state == "pending"] == []
     database.close()
 
@@ -82,7 +82,7 @@ def test_resumed_old_primary_is_rejected_once_the_new_one_is_known(
     former = pair.primary
     old = Database(pair.dsn)
     leases = PostgresLeases(former.dsn)
-    holder = leases.enter("old", LEASE_DURATION)
+    holder = leases.register("old", LEASE_DURATION)
     assert port_of(old) == former.port
     with former.frozen():
         pair.promote()
@@ -92,7 +92,7 @@ def test_resumed_old_primary_is_rejected_once_the_new_one_is_known(
         assert alive.execute("SELECT pg_is_in_recovery()").fetchone() == (False,)
     await_that(lambda: connects_to(old, pair.primary.port))
     assert leases.renew(holder, LEASE_DURATION) is None
-    leases.forget(holder)
+    leases.abandon(holder)
     with pytest.raises(StoreUnavailable):
         connect(former.dsn, application="test")
     old.close()
@@ -114,7 +114,7 @@ def test_idle_connections_leave_the_old_primary(pair: PrimaryAndReplica, store: 
             connect(pair.dsn, application="test").close()
         publisher.publish([Outbound(queue="ow_after", body=b"1")])
         changed = settings.change(settings.read().version, {"batch": 7}, who="ada", why="a test", request="r")
-        store.append([unit({}, ("after", "x"))])
+        store.append([append_request({}, ("after", "x"))])
         projector.advance()
     with closing(connect(pair.dsn, application="test")) as promoted, psycopg.connect(former.dsn) as alive:
         for connection, messages, versions in ((promoted, 2, [(changed.version,)]), (alive, 1, [])):
@@ -192,8 +192,8 @@ def test_clone_does_not_mark_its_original_as_stale(pair: PrimaryAndReplica) -> N
 def register_owner(dsn: str) -> tuple[int, int]:
     """Register a lease owner and return its ID and fencing token."""
     leases = PostgresLeases(dsn)
-    holder = leases.enter("test", LEASE_DURATION)
-    leases.forget(holder)
+    holder = leases.register("test", LEASE_DURATION)
+    leases.abandon(holder)
     return holder.id, holder.epoch
 
 
@@ -227,10 +227,10 @@ def test_lost_settings_change_is_reverted_with_a_newer_version(pair: PrimaryAndR
 
 
 def test_low_water_mark_resets_after_lossy_failover(pair: PrimaryAndReplica, store: PostgresStore) -> None:
-    store.append([unit({}, ("kept", "x"))])
+    store.append([append_request({}, ("kept", "x"))])
     pair.await_replica()
     pair.cut_replica()
-    store.append([unit({}, (f"lost-{number}", "x")) for number in range(50)])
+    store.append([append_request({}, (f"lost-{number}", "x")) for number in range(50)])
     before = store.low_water_mark()
     fail_over(pair)
     await_that(lambda: is_available(store))
@@ -246,4 +246,4 @@ def test_lease_lost_in_failover_cannot_be_renewed(pair: PrimaryAndReplica, store
         assert not store.renew(holder, LEASE_DURATION)
     fresh = store.register("worker", LEASE_DURATION)
     assert fresh.id != holder.id
-    assert isinstance(fresh, Holder)
+    assert isinstance(fresh, LeaseOwner)

@@ -33,7 +33,7 @@ def project(pair: PrimaryAndReplica) -> int:
     while projector.advance().events:
         pass
     projector.close()
-    with pair.primary.ask() as connection:
+    with pair.primary.connect() as connection:
         row = connection.execute("SELECT max(position) FROM events").fetchone()
     assert row is not None
     return int(row[0])
@@ -48,7 +48,7 @@ def list_orders(program: Program, *args: str, **environment: str) -> tuple[int, 
 
 def test_order_lists_are_read_from_the_replica(program: Program, pair: PrimaryAndReplica) -> None:
     pair.cut_replica()
-    with pair.primary.ask() as connection:
+    with pair.primary.connect() as connection:
         connection.execute("DELETE FROM order_summary_v1")
     assert list_orders(program, ORDERWRIGHT_REPLICA_LAG_S="1000") == (3, "")
 
@@ -69,7 +69,7 @@ def test_at_least_waits_for_the_replica(program: Program, pair: PrimaryAndReplic
 
 
 def _is_waiting_on_replica(pair: PrimaryAndReplica) -> bool:
-    with pair.replica.ask() as connection:
+    with pair.replica.connect() as connection:
         query = "SELECT count(*) > 0 FROM pg_stat_activity WHERE application_name = 'orderwright replica'"
         return connection.execute(query).fetchone() == (True,)
 

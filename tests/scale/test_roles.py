@@ -18,10 +18,10 @@ from orderwright.infrastructure.postgres.diagnosis import Diagnosis
 from orderwright.infrastructure.postgres.projections import PostgresRebuild, verify
 from orderwright.infrastructure.postgres.store import PostgresStore
 from orderwright.workers.projector.replay import Replay
-from tests.application.projections.histories import company, store_events
+from tests.application.projections.histories import generate_history, store_events
 from tests.e2e.program import Program, order_file
-from tests.infrastructure.postgres.projections.read_side import catch_up, execute, row_versions
-from tests.infrastructure.postgres.stores import safe_of
+from tests.infrastructure.postgres.projections.helpers import catch_up, execute, row_versions
+from tests.infrastructure.postgres.stores import make_key_store
 from tests.servers.simulator import Simulator
 from tests.waiting import await_that
 
@@ -150,7 +150,7 @@ def test_writer_can_read_encryption_keys_if_there_is_no_keys_role(logins: Logins
 @contextmanager
 def _key_store(dsn: str) -> Iterator[EnvelopeKeyStore]:
     store = PostgresStore(dsn)
-    yield safe_of(store)
+    yield make_key_store(store)
     store.close()
 
 
@@ -183,13 +183,13 @@ def test_security_definer_functions_set_their_search_path(database: str) -> None
 
 def test_doctor_reports_logins_that_can_modify_events(database: str, logins: Logins) -> None:
     reader, owner = Diagnosis(logins["reader"]), str(conninfo_to_dict(database)["user"])
-    assert reader.unbound() == {}
+    assert reader.overprivileged_roles() == {}
     with psycopg.connect(database, application_name="orderwright"):
-        assert reader.unbound() == {owner: ["orderwright"]}
+        assert reader.overprivileged_roles() == {owner: ["orderwright"]}
     with psycopg.connect(database, autocommit=True) as connection:
         writer = str(conninfo_to_dict(logins["writer"])["user"])
         connection.execute(sql.SQL("GRANT TRUNCATE ON events TO {}").format(sql.Identifier(writer)))
-    assert Diagnosis(logins["writer"]).unbound() == {writer: ["orderwright doctor"]}
+    assert Diagnosis(logins["writer"]).overprivileged_roles() == {writer: ["orderwright doctor"]}
 
 
 def test_the_search_path_of_every_role_is_fixed(shared_logins: Logins) -> None:
@@ -230,7 +230,7 @@ def test_orders_complete_with_a_separate_login_per_process(
     ):
         assert writer.call("submit", "o.jsonl").code == 0
         await_that(lambda: _closed(reader) == 3, within_s=60)
-        results = [role.end() for role in (worker, relay, projecting, intake, dlq_consumer)]
+        results = [role.stop() for role in (worker, relay, projecting, intake, dlq_consumer)]
     assert [result.code for result in results] == [0] * 5
     assert not [
         result.err for result in results if "permission denied" in result.err or "InsufficientPrivilege" in result.err
@@ -245,7 +245,7 @@ def test_orders_complete_with_a_separate_login_per_process(
 
 @pytest.mark.parametrize("kind", ["projector", "writer", "reader"])
 def test_verification_is_read_only_and_works_with_every_login(kind: str, logins: Logins, database: str) -> None:
-    store_events(database, company(35, 60).appended)
+    store_events(database, generate_history(35, 60).appended)
     catch_up(logins["projector"])
     versions = row_versions(database)
     assert verify(logins[kind]) == []

@@ -14,7 +14,7 @@ from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure import tls_warning
 from orderwright.infrastructure.embedded.account import choose_account
 from orderwright.infrastructure.embedded.binaries import Binaries, inspect
-from orderwright.infrastructure.postgres.database import Database, connect, readable
+from orderwright.infrastructure.postgres.database import Database, connect, validate_dsn
 from tests.faults.postgres import Cluster
 from tests.servers.certificates import Certificates, find_openssl
 
@@ -44,7 +44,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory, certificates: Certificates
     binaries = server_with_tls()
     certificate, key = certificates.server("postgres")
     directory = tmp_path_factory.mktemp("tls") / "server"
-    choose_account(directory / "data").hand_over(key)
+    choose_account(directory / "data").chown(key)
     settings = {"ssl": "on", "ssl_cert_file": str(certificate), "ssl_key_file": str(key)}
     cluster = Cluster(directory, settings, binaries=binaries)
     yield cluster
@@ -62,7 +62,7 @@ def test_certificate_from_a_trusted_ca_is_accepted(cluster: Cluster, certificate
 
 def test_certificate_from_another_ca_is_rejected(cluster: Cluster, certificates: Certificates) -> None:
     with pytest.raises(StoreUnavailable):
-        connect(verified(cluster.dsn, certificates.impostor().ca), application="test")
+        connect(verified(cluster.dsn, certificates.untrusted_ca().ca), application="test")
 
 
 def test_hostname_mismatch_is_rejected(cluster: Cluster, certificates: Certificates) -> None:
@@ -74,11 +74,11 @@ def test_hostname_mismatch_is_rejected(cluster: Cluster, certificates: Certifica
 def test_a_changed_password_file_is_used_from_the_next_connection_on(cluster: Cluster, tmp_path: Path) -> None:
     secret = tmp_path / "database"
     secret.write_text(cluster.dsn.replace("user=postgres", "user=rotating") + " password=first")
-    with cluster.ask() as connection:
+    with cluster.connect() as connection:
         connection.execute("CREATE ROLE rotating LOGIN PASSWORD 'first'")
     database = Database(FileText.read(secret))
     assert _user(database) == "rotating"
-    with cluster.ask() as connection:
+    with cluster.connect() as connection:
         connection.execute("ALTER ROLE rotating PASSWORD 'second'")
         connection.execute("SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE usename = 'rotating'")
     secret.write_text(secret.read_text().replace("password=first", "password=second"))
@@ -109,8 +109,8 @@ def _user(database: Database) -> str:
 def test_remote_connection_without_verified_tls_warns_once(dsn: str, *, warns: bool) -> None:
     tls_warning._warn.cache_clear()
     with capture_logs() as logs:
-        readable(dsn)
-        readable(dsn)
+        validate_dsn(dsn)
+        validate_dsn(dsn)
     assert len(logs) == int(warns)
     assert not logs or logs[0]["log_level"] == "warning"
 

@@ -50,12 +50,12 @@ class Certificates:
         """Issue a client certificate without a common name, as etcd's gateway requires with authentication on."""
         return self._signed("nameless", "clientAuth", (), subject="/O=orderwright")
 
-    def stranger(self, name: str = "stranger") -> Pair:
+    def self_signed(self, name: str = "stranger") -> Pair:
         """Create an untrusted, self-signed certificate for localhost."""
         extensions = (*LEAF, "extendedKeyUsage=serverAuth,clientAuth", _subject_alt_names(LOOPBACK))
         return self._self_signed(name, "localhost", extensions)
 
-    def impostor(self) -> "Certificates":
+    def untrusted_ca(self) -> "Certificates":
         """Create a different CA with the same name."""
         return Certificates(self._folder / "impostor", authority=self._authority)
 

@@ -15,7 +15,7 @@ import amqp
 
 from orderwright.infrastructure.embedded.server import NOT_DURABLE
 from tests.failures import ServerStartError
-from tests.servers.ports import lasting_port
+from tests.servers.ports import reserve_port
 from tests.servers.postgres import PostgresServer
 from tests.servers.rabbitmq import START_TIMEOUT_S
 from tests.waiting import comes_true
@@ -105,7 +105,7 @@ class RabbitContainer:
         _configure_reaper()
         from testcontainers.core.container import DockerContainer
 
-        self.port = lasting_port()
+        self.port = reserve_port()
         self._password = secrets.token_hex(12)
         self._started = False
         self._container = DockerContainer(RABBITMQ_IMAGE, hostname="rabbitmq")

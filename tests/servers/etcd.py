@@ -31,7 +31,7 @@ from tests.failures import ServerStartError
 from tests.faults import signals
 from tests.faults.links import Links
 from tests.servers.certificates import Certificates
-from tests.servers.ports import lasting_port
+from tests.servers.ports import reserve_port
 from tests.waiting import comes_true
 
 START_TIMEOUT_S = 60.0
@@ -82,7 +82,7 @@ class EtcdMember:
         self.number = number
         self.name = f"member{number}"
         self._data = cluster.data / self.name
-        self.port, self.peer_port = lasting_port(), lasting_port()
+        self.port, self.peer_port = reserve_port(), reserve_port()
         self.process: subprocess.Popen[bytes] | None = None
 
     @property
@@ -136,20 +136,20 @@ class EtcdMember:
     def heal(self) -> None:
         self._cluster.links.heal(self.number)
 
-    def forget(self) -> None:
+    def delete_data(self) -> None:
         """Delete the data of a stopped member."""
         shutil.rmtree(self._data, ignore_errors=True)
 
     def restore(self, snapshot: Path) -> None:
         """Replace the data of a stopped member with a snapshot."""
-        self.forget()
+        self.delete_data()
         prefixes = ("--name=", "--data-dir=", "--initial-")
         _etcdctl("snapshot", "restore", str(snapshot), *(arg for arg in self._arguments() if arg.startswith(prefixes)))
 
     def status(self) -> dict[str, Any] | None:
         """Return the member's status, or None if it does not respond in time."""
         try:
-            return self._cluster.ask(self, "/v3/maintenance/status", {})
+            return self._cluster.request(self, "/v3/maintenance/status", {})
         except (OSError, ValueError):
             return None
 
@@ -241,7 +241,7 @@ class EtcdCluster:
         """Restart the cluster without data."""
         self._kill_all()
         for member in self.members:
-            member.forget()
+            member.delete_data()
         self.start()
 
     def snapshot(self, file: Path) -> None:
@@ -275,7 +275,7 @@ class EtcdCluster:
             "--peer-client-cert-auth=true",
         ]
 
-    def ask(self, member: EtcdMember, path: str, body: dict[str, Any]) -> dict[str, Any]:
+    def request(self, member: EtcdMember, path: str, body: dict[str, Any]) -> dict[str, Any]:
         """Send a request to one member without the product's client. Raise `OSError` or `ValueError` on failure."""
         request = urllib.request.Request(f"{self.scheme}://{member.address}{path}", data=json.dumps(body).encode())
         with urllib.request.urlopen(request, timeout=REQUEST_TIMEOUT_S, context=self._context()) as response:

@@ -14,7 +14,7 @@ from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from orderwright.infrastructure.embedded.account import choose_account
 from tests.failures import ServerStartError
-from tests.servers.ports import lasting_port
+from tests.servers.ports import reserve_port
 from tests.waiting import comes_true
 
 START_TIMEOUT_S = 20.0
@@ -50,7 +50,7 @@ class PgBouncer:
     ) -> None:
         self._folder = folder
         self._program = program
-        self.port = lasting_port()
+        self.port = reserve_port()
         parameters = {name: str(value) for name, value in conninfo_to_dict(server).items()}
         host = parameters.get("host", "")
         self._configuration = CONFIGURATION.format(
@@ -76,7 +76,7 @@ class PgBouncer:
         configuration = self._folder / "pgbouncer.ini"
         configuration.write_text(self._configuration)
         account = choose_account(self._folder)
-        account.hand_over(self._folder)
+        account.chown(self._folder)
         self._process = subprocess.Popen(
             account.command(self._program, "-q", configuration),
             stdin=subprocess.DEVNULL,

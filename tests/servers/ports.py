@@ -20,7 +20,7 @@ ATTEMPTS = 1_000
 _lock_files: list[int] = []  # descriptors that stay open and locked until the process exits
 
 
-def lasting_port() -> int:
+def reserve_port() -> int:
     """Reserve and return a free port on 127.0.0.1."""
     for _ in range(ATTEMPTS):
         port = MIN_PORT + secrets.randbelow(_port_limit() - MIN_PORT)

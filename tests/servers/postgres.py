@@ -17,8 +17,8 @@ from psycopg.conninfo import make_conninfo
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.postgres import migrate
 
-GIVEN_SERVER = "ORDERWRIGHT_TEST_DATABASE_URL"
-FORGETFUL = {"ORDERWRIGHT_ACCEPT_DATA_LOSS": "true"}
+DATABASE_URL_ENV = "ORDERWRIGHT_TEST_DATABASE_URL"
+ACCEPT_DATA_LOSS_ENV = {"ORDERWRIGHT_ACCEPT_DATA_LOSS": "true"}
 """Test servers are not durable, so Orderwright does not write orders to them without this setting."""
 
 
@@ -82,9 +82,9 @@ class PostgresServer:
 
 
 @contextmanager
-def given_server() -> Iterator[PostgresServer]:
+def external_server() -> Iterator[PostgresServer]:
     """Use the server in ORDERWRIGHT_TEST_DATABASE_URL."""
-    server = PostgresServer(os.environ[GIVEN_SERVER])
+    server = PostgresServer(os.environ[DATABASE_URL_ENV])
     yield server
     server.drop_template()
 
@@ -92,8 +92,8 @@ def given_server() -> Iterator[PostgresServer]:
 @contextmanager
 def postgres_server_in(folder: Path) -> Iterator[PostgresServer]:
     """Use the server in ORDERWRIGHT_TEST_DATABASE_URL, or else start a non-durable one in the directory."""
-    if os.environ.get(GIVEN_SERVER):
-        with given_server() as server:
+    if os.environ.get(DATABASE_URL_ENV):
+        with external_server() as server:
             yield server
         return
     with EmbeddedPostgres(folder, durable=False, listen_tcp=True) as address:

@@ -24,7 +24,7 @@ from psycopg.conninfo import conninfo_to_dict, make_conninfo
 from orderwright.infrastructure.embedded.account import choose_account
 from orderwright.infrastructure.embedded.binaries import Binaries, find_binaries
 from tests.faults.postgres import Cluster
-from tests.servers.ports import lasting_port
+from tests.servers.ports import reserve_port
 from tests.waiting import await_that
 
 BACKUP_TIMEOUT_S = 120
@@ -96,7 +96,7 @@ class PrimaryAndReplica:
 
     def promote(self) -> None:
         """Promote the replica and swap `primary` and `replica`, even if the old primary is down."""
-        with self.replica.ask() as connection:
+        with self.replica.connect() as connection:
             assert connection.execute("SELECT pg_promote(true, 30)").fetchone() == (True,)
         self.primary, self.replica = self.replica, self.primary
 
@@ -116,17 +116,17 @@ class PrimaryAndReplica:
 
     def pause_replay(self) -> None:
         """Pause WAL replay. The replica still receives and stores WAL."""
-        with self.replica.ask() as connection:
+        with self.replica.connect() as connection:
             connection.execute("SELECT pg_wal_replay_pause()")
         await_that(lambda: self._check_replica("SELECT pg_get_wal_replay_pause_state() = 'paused'"), within_s=TIMEOUT_S)
 
     def resume_replay(self) -> None:
-        with self.replica.ask() as connection:
+        with self.replica.connect() as connection:
             connection.execute("SELECT pg_wal_replay_resume()")
 
     def await_replica(self) -> None:
         """Wait until the replica has replayed all transactions committed so far."""
-        with self.primary.ask() as connection:
+        with self.primary.connect() as connection:
             # Use the insert LSN: a projector's asynchronous commits may not have been written yet.
             row = connection.execute("SELECT pg_current_wal_insert_lsn()::text").fetchone()
         assert row is not None
@@ -140,7 +140,7 @@ class PrimaryAndReplica:
         self.replica = self._create_replica(self.primary, folder, port=port)
 
     def _server(self, folder: Path, *, port: int | None = None) -> Cluster:
-        return Cluster(folder, self._settings, port=port or lasting_port(), binaries=self._binaries)
+        return Cluster(folder, self._settings, port=port or reserve_port(), binaries=self._binaries)
 
     def _create_replica(self, origin: Cluster, folder: Path, *, port: int | None = None) -> Cluster:
         folder.mkdir(mode=0o700, parents=True)
@@ -156,7 +156,7 @@ class PrimaryAndReplica:
 
     def _check_replica(self, query: str) -> bool:
         try:
-            with self.replica.ask() as connection:
+            with self.replica.connect() as connection:
                 return connection.execute(query.encode()).fetchone() == (True,)
         except psycopg.OperationalError:
             return False
@@ -165,9 +165,9 @@ class PrimaryAndReplica:
 def base_backup(dsn: str, data: Path, binaries: Binaries, *, streaming: bool = False) -> None:
     """Copy a running server with `pg_basebackup`, including the required WAL."""
     account = choose_account(data)
-    account.hand_over(data.parent)
+    account.chown(data.parent)
     command = [
-        binaries.folder / "pg_basebackup",
+        binaries.directory / "pg_basebackup",
         "-d",
         _replication_dsn(dsn),
         "-D",

@@ -21,7 +21,7 @@ import pytest
 from tests.failures import ServerStartError
 from tests.faults import signals
 from tests.servers.certificates import Certificates
-from tests.servers.ports import lasting_port
+from tests.servers.ports import reserve_port
 from tests.waiting import comes_true
 
 REQUIRE_RABBITMQ = "ORDERWRIGHT_REQUIRE_RABBITMQ"
@@ -64,7 +64,7 @@ class Epmd:
     """Erlang's name server, for one node or for a cluster."""
 
     def __init__(self) -> None:
-        self.port = lasting_port()
+        self.port = reserve_port()
         self._process: subprocess.Popen[bytes] | None = None
 
     def start(self) -> None:
@@ -98,7 +98,7 @@ class RabbitNode:
         self._name = f"orderwright-{os.getpid()}-{secrets.token_hex(4)}@localhost"
         self._extra_config: tuple[str, ...] = ()
         self._kernel_args = ""
-        self.port, self._dist_port = lasting_port(), lasting_port()
+        self.port, self._dist_port = reserve_port(), reserve_port()
         self._epmd = Epmd()
         self._node: subprocess.Popen[bytes] | None = None
 
@@ -110,7 +110,7 @@ class RabbitNode:
     def start(self) -> str:
         """Start the node, wait until it accepts AMQP connections and return its URL."""
         self.launch()
-        return self.settled()
+        return self.wait_until_ready()
 
     def launch(self) -> None:
         """Start the node without waiting for it."""
@@ -127,7 +127,7 @@ class RabbitNode:
                 start_new_session=True,
             )
 
-    def settled(self) -> str:
+    def wait_until_ready(self) -> str:
         """Wait until the launched node accepts connections and return its URL."""
         running = comes_true(self._is_ready_or_exited, within_s=START_TIMEOUT_S) and self.is_running
         if not running:
@@ -175,9 +175,9 @@ class RabbitNode:
 
     def _is_ready_or_exited(self) -> bool:
         """Return whether the node is listening, which is its last startup step, or has exited."""
-        return not self.is_running or self.answers()
+        return not self.is_running or self.accepts_connections()
 
-    def answers(self) -> bool:
+    def accepts_connections(self) -> bool:
         """Return whether the node accepts AMQP connections."""
         tls: Any = (
             {"ca_certs": str(self._certificates.ca), "server_hostname": "localhost"} if self._certificates else False

@@ -92,7 +92,7 @@ class RabbitMember(RabbitNode):
     def heal(self) -> None:
         self.evaluate(HEAL % (self._cookie, self._peer_names))
 
-    def forget(self) -> None:
+    def delete_data(self) -> None:
         shutil.rmtree(self._folder / "data", ignore_errors=True)
 
     @property
@@ -155,7 +155,7 @@ class RabbitCluster:
     def start(self) -> str:
         """Start all stopped nodes, wait until the cluster has formed and return its URL."""
         self._launch()
-        self.await_whole()
+        self.wait_until_formed()
         return self.url
 
     def _launch(self) -> None:
@@ -164,7 +164,7 @@ class RabbitCluster:
         for member in launched:
             member.launch()
         for member in launched:
-            member.settled()
+            member.wait_until_ready()
 
     def stop(self) -> None:
         """Kill all nodes, including suspended ones. Their data is no longer needed."""
@@ -176,7 +176,7 @@ class RabbitCluster:
         """Delete all queues, messages, users and policies, and restart on the same addresses."""
         for member in self.members:
             member.kill()
-            member.forget()
+            member.delete_data()
         self.start()
 
     def recover(self) -> None:
@@ -186,17 +186,17 @@ class RabbitCluster:
         self._launch()
         for member in self.members:
             member.heal()
-        self.await_whole()
+        self.wait_until_formed()
 
-    def await_whole(self) -> None:
+    def wait_until_formed(self) -> None:
         """Wait until every node sees every other."""
-        if not comes_true(lambda: self.whole, within_s=SETTLE_S):
+        if not comes_true(lambda: self.is_formed, within_s=SETTLE_S):
             raise ServerStartError(
                 f"cluster did not form; visible nodes: {[self._visible_nodes(member) for member in self.members]}"
             )
 
     @property
-    def whole(self) -> bool:
+    def is_formed(self) -> bool:
         return all(self._visible_nodes(member) == len(self.members) for member in self.members)
 
     def leader_of(self, queue: str) -> RabbitMember:
@@ -217,7 +217,7 @@ class RabbitCluster:
     def _visible_nodes(self, member: RabbitMember) -> int:
         """Count the running nodes that `member` sees. Return 0 if it does not accept clients."""
         response = self._try_evaluate(member, RUNNING)
-        return int(response) if re.fullmatch(r"\d+", response) and member.answers() else 0
+        return int(response) if re.fullmatch(r"\d+", response) and member.accepts_connections() else 0
 
     @staticmethod
     def _try_evaluate(member: RabbitMember, expression: str) -> str:

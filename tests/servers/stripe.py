@@ -22,7 +22,7 @@ import pytest
 import stripe
 
 from orderwright.domain.errors import OutcomeUnknown
-from orderwright.infrastructure.gateways.connection import HttpAnswer
+from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.stripe import StripeGateway
 from orderwright.infrastructure.gateways.stripe.client import Client
 from orderwright.infrastructure.simulator.stripe.idempotency import Reply
@@ -47,20 +47,20 @@ class _InProcessPool:
     def __init__(self, handler: RequestHandler, secret_key: str) -> None:
         self._handler, self._secret_key = handler, secret_key
 
-    def get(self, path: str) -> HttpAnswer:
+    def get(self, path: str) -> HttpResponse:
         return self.request("GET", path)
 
-    def post(self, path: str, *, key: str, body: bytes) -> HttpAnswer:
+    def post(self, path: str, *, key: str, body: bytes) -> HttpResponse:
         return self.request("POST", path, body.decode(), key)
 
-    def request(self, method: str, target: str, body: str = "", key: str = "") -> HttpAnswer:
+    def request(self, method: str, target: str, body: str = "", key: str = "") -> HttpResponse:
         path, _, query = target.partition("?")
         headers = {"authorization": f"Bearer {self._secret_key}", "idempotency-key": key}
-        reply = self._handler.answer(Request(method=method, path=path, form=body or query, headers=headers))
+        reply = self._handler.handle(Request(method=method, path=path, form=body or query, headers=headers))
         if reply.lost:
             raise OutcomeUnknown("the response was lost")
         headers = {"content-type": "application/json", **{name.lower(): value for name, value in reply.headers}}
-        return HttpAnswer(status=reply.status, headers=headers, body=reply.body)
+        return HttpResponse(status=reply.status, headers=headers, body=reply.body)
 
     def close(self) -> None:
         """There are no connections to close."""
@@ -71,8 +71,8 @@ class StripeAccount:
 
     def __init__(self) -> None:
         self._server = StripeServer()
-        self.said = Counter[int]()
-        self._server.site.answer = self._counted(self._server.site.answer)  # type: ignore[method-assign]
+        self.status_counts = Counter[int]()
+        self._server.handler.handle = self._counted(self._server.handler.handle)  # type: ignore[method-assign]
         self.url = self._server.url
         self._thread = Thread(target=self._server.serve_forever, kwargs={"poll_interval": 0.01}, daemon=True)
         self._thread.start()
@@ -85,7 +85,7 @@ class StripeAccount:
     def _counted(self, handle: Callable[[Any], Reply]) -> Callable[[Any], Reply]:
         def counted(request: Any) -> Reply:
             reply = handle(request)
-            self.said[reply.status] += 1
+            self.status_counts[reply.status] += 1
             return reply
 
         return counted
@@ -93,14 +93,14 @@ class StripeAccount:
     def behave(self, **changes: Any) -> dict[str, Any]:
         return self._request("/control", "PUT", json.dumps(changes))
 
-    def later(self, **duration: float) -> None:
+    def advance_clock(self, **duration: float) -> None:
         """Advance the fake's clock. Takes `timedelta` arguments."""
         ahead_s = self._request("/control", "GET")["ahead_s"]
         self.behave(ahead_s=ahead_s + timedelta(**duration).total_seconds())
 
     def now(self) -> datetime:
         """Return the time on the fake's clock."""
-        return datetime.fromtimestamp(self._server.site._store.clock(), UTC)
+        return datetime.fromtimestamp(self._server.handler._store.clock(), UTC)
 
     def get(self, path: str, **fields: Any) -> dict[str, Any]:
         return self._request(f"/v1/{path}?{urlencode(fields)}", "GET")
@@ -125,7 +125,7 @@ class StripeAccount:
     def customer(self) -> str:
         return str(self.post("customers")["id"])
 
-    def acts(self, identity: str, card: str = "pm_card_visa") -> dict[str, Any]:
+    def complete_customer_action(self, identity: str, card: str = "pm_card_visa") -> dict[str, Any]:
         """Complete a Checkout Session or 3D Secure authentication as the customer."""
         return self._request(f"/customers/{identity}", "POST", json.dumps({"payment_method": card}))
 
@@ -141,15 +141,15 @@ class StripeAccount:
         """Return a real gateway that uses this account and its clock without sockets."""
         client = Client(secret_key, base_url=self.url, threads=1, deadline_s=10)
         client.close()
-        client._pool = _InProcessPool(self._server.site, secret_key)  # type: ignore[assignment]
+        client._pool = _InProcessPool(self._server.handler, secret_key)  # type: ignore[assignment]
         return StripeGateway(client, now=self.now)
 
     def all(self, kind: str) -> list[dict[str, Any]]:
         """Return all objects of a type, oldest first."""
-        return self._server.site.all(kind)
+        return self._server.handler.all(kind)
 
     def _request(self, path: str, method: str, body: str | None = None) -> dict[str, Any]:
-        response = _InProcessPool(self._server.site, SECRET_KEY).request(method, path, body or "")
+        response = _InProcessPool(self._server.handler, SECRET_KEY).request(method, path, body or "")
         if response.status != 200:
             raise HTTPError(path, response.status, response.body.decode(), Message(), BytesIO(response.body))
         return dict(json.loads(response.body))

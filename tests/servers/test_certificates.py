@@ -23,12 +23,12 @@ def test_a_server_is_not_trusted_under_another_name(certificates: Certificates) 
 
 def test_a_self_signed_server_is_not_trusted(certificates: Certificates) -> None:
     with pytest.raises(ssl.SSLCertVerificationError, match="self.signed"):
-        _handshake(certificates, certificates.stranger(), host="localhost")
+        _handshake(certificates, certificates.self_signed(), host="localhost")
 
 
 def test_an_authority_of_the_same_name_is_not_trusted(certificates: Certificates) -> None:
     with pytest.raises(ssl.SSLCertVerificationError):
-        _handshake(certificates, certificates.impostor().server(), host="localhost")
+        _handshake(certificates, certificates.untrusted_ca().server(), host="localhost")
 
 
 def _handshake(certificates: Certificates, pair: Pair, *, host: str) -> str:

@@ -12,7 +12,7 @@ from orderwright.domain.errors import Unavailable
 from orderwright.domain.outside import Answer, Request
 from orderwright.domain.process.runs import Run
 from orderwright.domain.process.steps.definitions import DEPENDENCY
-from orderwright.workers.step_worker.calls import CallThreads
+from orderwright.workers.step_worker.calls import CallDispatcher
 from tests.memory.breakers import MemoryBreakers
 from tests.simulation.database import Connection, Killed
 
@@ -37,9 +37,9 @@ class SimulatedCallPool:
     def __init__(self, worker: "Worker") -> None:
         self._worker = worker
         self._incarnation = worker.incarnation
-        self._threads = CallThreads(self, self._deliver, threads=0, breakers=worker.breakers, clock=worker.monotonic)
+        self._threads = CallDispatcher(self, self._deliver, threads=0, breakers=worker.breakers, clock=worker.monotonic)
 
-    def make(self, call: Call) -> None:
+    def submit(self, call: Call) -> None:
         delay = self._worker.rng.uniform(0.001, 0.05)
         self._schedule(delay, lambda: self._call(call))
 
@@ -49,7 +49,7 @@ class SimulatedCallPool:
     def close(self) -> None:
         """Do nothing: the pool holds no resources."""
 
-    def look_after(self) -> None:
+    def poll(self) -> None:
         """Do nothing: simulated calls never hang."""
 
     def call(
@@ -69,7 +69,7 @@ class SimulatedCallPool:
 
     def _lease(self) -> int | None:
         worker = self._worker
-        return worker.lease.in_force() if worker.alive and worker.incarnation == self._incarnation else None
+        return worker.lease.current_epoch() if worker.alive and worker.incarnation == self._incarnation else None
 
     def _schedule(self, delay: float, action: Callable[[], None]) -> None:
         world = self._worker.world
@@ -96,8 +96,8 @@ class SimulatedCallPool:
     def _make(self, call: Call) -> None:
         """Run the call in its own iteration of the pool."""
         self._step = call.run.key.step
-        self._threads.look_after()
-        self._threads.make(call)
+        self._threads.poll()
+        self._threads.submit(call)
 
     def _deliver(self, run: Run, response: Answer | Exception) -> None:
         incarnation, worker = self._incarnation, self._worker

@@ -12,7 +12,7 @@ from operator import attrgetter
 from random import Random
 from typing import Any, Protocol, TypeVar
 
-from orderwright.application.ports.store import AppendRequest, AppendResult, Holder, Transaction
+from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner, Transaction
 from orderwright.domain.errors import OrderwrightError, StoreUnavailable
 from orderwright.domain.process.runs import Run
 from tests.memory.store import MemoryStore
@@ -44,7 +44,7 @@ class RecordingStore(MemoryStore):
         super().__init__(clock, random)
         self.appends: list[tuple[AppendRequest, AppendResult]] = []
 
-    def append(self, units: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
+    def append(self, units: Sequence[AppendRequest], *, holder: LeaseOwner | None = None) -> Sequence[AppendResult]:
         results = super().append(units, holder=holder)
         self.appends += zip(units, results, strict=True)
         return results

@@ -11,9 +11,9 @@ from types import SimpleNamespace
 from typing import Any, NoReturn
 
 from orderwright.domain.errors import OutcomeUnknown, Poison, RateLimited, Unavailable
-from orderwright.infrastructure.gateways.inprocess import InProcessWorld
+from orderwright.infrastructure.gateways.inprocess import InProcessServices
 from orderwright.infrastructure.gateways.router import GatewayRouter
-from orderwright.infrastructure.simulator import Behaviour, carrier
+from orderwright.infrastructure.simulator import Behavior, carrier
 from orderwright.infrastructure.simulator.request_bodies import HandOver, Label, Recipient
 from orderwright.infrastructure.simulator.request_context import RequestContext
 from tests.simulation.database import START
@@ -40,7 +40,7 @@ class ExternalServices:
     def __init__(
         self, scheduler: Scheduler, trace: Trace, rng: Random, should_inject: Callable[[str], bool], scenario: Scenario
     ) -> None:
-        behaviour = Behaviour(
+        behaviour = Behavior(
             review_share=scenario.declines / 2,
             reject_share=scenario.declines / 2,
             refused_mail_share=scenario.declines,
@@ -53,7 +53,7 @@ class ExternalServices:
             one_use=scenario.one_capture == "single-use token",
             key_ttl_s=scenario.key_window_s,
         )
-        self._services = InProcessWorld(
+        self._services = InProcessServices(
             behaviour, seed=scenario.seed, clock=lambda: START + timedelta(seconds=scheduler.now)
         )
         self._simulator = self._services.simulator

@@ -12,11 +12,11 @@ from orderwright.domain.payment import Payment
 from orderwright.domain.process import manager, scheduling
 from orderwright.domain.process.runs import DesiredRun, Step
 from orderwright.infrastructure.gateways.router import GatewayRouter
-from orderwright.workers.step_worker.calls import CallThreads
+from orderwright.workers.step_worker.calls import CallDispatcher
 from tests.memory import store
+from tests.memory.append_results import StoreLookups
 from tests.memory.event_log import EventLog
-from tests.memory.verdicts import Facts
-from tests.memory.work_table import WorkTable
+from tests.memory.job_table import JobTable
 from tests.simulation.run import Outcome, simulate
 from tests.simulation.scenario import (
     LONG_WINDOW_S,
@@ -43,7 +43,7 @@ class Mutation:
 
 
 def _key_for_every_attempt(call_service: Any) -> Any:
-    def with_fresh_key(self: CallThreads, submitted: Any) -> Any:
+    def with_fresh_key(self: CallDispatcher, submitted: Any) -> Any:
         call = submitted.call
         if hasattr(call.request, "key"):
             fresh = structs.replace(call.request, key=f"{call.request.key}~{call.run.epoch}")
@@ -71,7 +71,7 @@ def _without(*steps: Step) -> Callable[[Any], Any]:
 
 
 def _no_versions(judge: Any) -> Any:
-    def lenient(units: Any, facts: Facts) -> Any:
+    def lenient(units: Any, facts: StoreLookups) -> Any:
         expected: dict[str, int] = {}
         for request in units:
             expected = {**dict(request.expected), **expected}
@@ -82,11 +82,11 @@ def _no_versions(judge: Any) -> Any:
 
 MUTATIONS: Mapping[str, Mutation] = {
     "new idempotency key on every attempt": Mutation(
-        ((CallThreads, "_call_service", _key_for_every_attempt),),
+        ((CallDispatcher, "_call_service", _key_for_every_attempt),),
         frozenset({"response lost"}),
     ),
     "no fencing": Mutation(
-        ((WorkTable, "is_ours", lambda _: lambda *_: True),),
+        ((JobTable, "has_valid_token", lambda _: lambda *_: True),),
         frozenset({"freeze", "store slow", "late commit", "interleaving"}),
     ),
     "retry without a status lookup": Mutation(
@@ -107,7 +107,7 @@ MUTATIONS: Mapping[str, Mutation] = {
         frozenset({"commit response lost", "delivery"}),
     ),
     "no check of versions": Mutation(
-        ((store, "judge", _no_versions),),
+        ((store, "compute_results", _no_versions),),
         frozenset({"cancel", "hold", "release", "interleaving", "delivery"}),
     ),
     "dead-lettered run does not block the order": Mutation(

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from orderwright.application.dead_letters import DeadLetterManager
 from orderwright.application.dead_letters.decision import Operator
-from orderwright.application.dead_letters.message_decisions import Messages
+from orderwright.application.dead_letters.message_decisions import MessageRetrier
 from orderwright.application.ports.dead_letters import DeadLetterRecord, Filter
 from orderwright.domain.errors import KeyExpired
 from orderwright.domain.process.runs import RunKey, Step
@@ -34,8 +34,8 @@ class FlakyDeadLetters:
     def __getattr__(self, name: str) -> Any:
         return self._connection.wrap(getattr(self._dead_letters, name))
 
-    def deciding(self) -> Any:
-        return self._connection.wrap_transaction(self._dead_letters.deciding)
+    def transaction(self) -> Any:
+        return self._connection.wrap_transaction(self._dead_letters.transaction)
 
 
 class Operators:
@@ -47,12 +47,12 @@ class Operators:
         self._dead_letters = MemoryDeadLetters(world.database.store)
         self._manager = DeadLetterManager(
             store=connection,
-            letters=FlakyDeadLetters(self._dead_letters, connection),
+            dead_letters=FlakyDeadLetters(self._dead_letters, connection),
             publisher=world.broker,  # type: ignore[arg-type]
-            announce=world.ignore_broker_errors(WakeUps(world.broker).announce),  # type: ignore[arg-type]
+            send_wakeups=world.ignore_broker_errors(WakeUps(world.broker).send),  # type: ignore[arg-type]
             policy=world.policy,
             warehouses=world.warehouses,
-            messages=Messages(queues=frozenset(), judge=lambda _: ""),
+            messages=MessageRetrier(queues=frozenset(), validator=lambda _: ""),
         )
 
     def dead_letters(self) -> Sequence[DeadLetterRecord]:
@@ -70,13 +70,13 @@ class Operators:
         assert run is not None
         if dead_letter.reason.startswith(KeyExpired.__name__):
             reference = self._provider_reference(run)
-            self._manager.conclude(dead_letter.id, bool(reference), reference, OPERATOR)
+            self._manager.resolve(dead_letter.id, bool(reference), reference, OPERATOR)
         elif (
             run.step is Step.REFUND
             and not self._world.oracle.orders[run.order_id].pending_payment_key
             and self._world.services.is_sampled(0.3, "paid elsewhere", dead_letter.id)
         ):
-            self._manager.conclude(dead_letter.id, True, "by bank transfer", OPERATOR)
+            self._manager.resolve(dead_letter.id, True, "by bank transfer", OPERATOR)
         else:
             self._manager.retry([dead_letter.id], OPERATOR)
 

@@ -10,7 +10,7 @@ from random import Random
 from typing import TYPE_CHECKING
 
 from orderwright.application.breakers.fleet import FleetBreakers
-from orderwright.application.engine.wakeups import patiently
+from orderwright.application.engine.wakeups import best_effort
 from orderwright.application.support.backoff import Backoff
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
 from orderwright.domain.outside import Answer
@@ -20,7 +20,7 @@ from orderwright.workers.relay.relay import Relay, RelaySettings
 from orderwright.workers.step_worker.dependencies import Dependencies
 from orderwright.workers.step_worker.lease import WorkerLease
 from orderwright.workers.step_worker.loop import WorkerLoop
-from orderwright.workers.step_worker.mailbox import Answered, Mailbox, Nudge, WakeUp
+from orderwright.workers.step_worker.mailbox import CallResult, Interrupt, Mailbox, WakeUp
 from orderwright.workers.step_worker.settings import WorkerSettings
 from tests.simulation.call_pool import FlakyBreakerStore, SimulatedCallPool
 from tests.simulation.database import Connection, Killed
@@ -115,22 +115,22 @@ class Worker(Process):
             warehouses=world.warehouses,
         )
         self.mailbox = Mailbox()
-        on_lease_lost = lambda: self.mailbox.put(Nudge())  # noqa: E731
+        on_lease_lost = lambda: self.mailbox.put(Interrupt())  # noqa: E731
         self.lease = WorkerLease(self.connection, self.name, settings.lease, on_lease_lost, self.monotonic)
         self.breakers = FleetBreakers(
             FlakyBreakerStore(world.breaker_store, self.connection),
             process=f"{self.name}.{self.incarnation}",
-            forgive=self.connection.wrap(world.database.store.forgive),
-            overlook=self.connection.wrap(world.database.store.overlook),
+            restore_attempts=self.connection.wrap(world.database.store.restore_attempts),
+            exclude_outage_time=self.connection.wrap(world.database.store.exclude_outage_time),
             clock=self.monotonic,
             random=self.rng.random,
         )
         dependencies = Dependencies(
             store=self.connection,
             calls=SimulatedCallPool(self),
-            announce=patiently(WakeUps(world.broker).announce, self.monotonic),  # type: ignore[arg-type]
+            send_wakeups=best_effort(WakeUps(world.broker).send, self.monotonic),  # type: ignore[arg-type]
             mailbox=self.mailbox,
-            holding=self.lease,
+            lease=self.lease,
             breakers=self.breakers,
             grants=self.breakers,
             clock=self.monotonic,
@@ -151,7 +151,7 @@ class Worker(Process):
     def receive_response(self, incarnation: int, run: Run, response: Answer | Exception) -> None:
         """Deliver a response, if the incarnation that made the call is still running."""
         if self.alive and self.incarnation == incarnation:
-            self.mailbox.put(Answered(run, response))
+            self.mailbox.put(CallResult(run, response))
             self.schedule_iteration()
 
     def schedule_iteration(self) -> None:
@@ -167,11 +167,11 @@ class Worker(Process):
     def _iterate(self) -> None:
         self._iteration_scheduled = False
         try:
-            self.loop.once(timeout_s=0.0)
+            self.loop.run_once(timeout_s=0.0)
             self._backoff.reset()
         except StoreUnavailable:
             self._iteration_scheduled = True
-            self.schedule(self._backoff.next_pause(), "", self._iterate)
+            self.schedule(self._backoff.next_delay(), "", self._iterate)
             return
         if self.loop.is_busy():
             self.schedule_iteration()
@@ -188,14 +188,14 @@ class RelayProcess(Process):
         wakeups = WakeUps(self.world.broker)  # type: ignore[arg-type]
         self._backoff = Backoff(random=self.rng.random, clock=self.monotonic)
         self._settings = RelaySettings(interval_s=1.0)
-        self.relay = Relay(self.connection, wakeups.announce, wakeups.backlog, self._settings, clock=self.monotonic)
+        self.relay = Relay(self.connection, wakeups.send, wakeups.backlog, self._settings, clock=self.monotonic)
         self.schedule(self.rng.uniform(0, 0.5), "poll", self._poll, idle=True)
 
     def _poll(self) -> None:
         try:
-            busy = self.relay.look()
+            busy = self.relay.poll()
             self._backoff.reset()
             pause_s = 0.001 if busy else self._settings.interval_s * self.rng.uniform(0.75, 1.25)
         except (StoreUnavailable, BrokerUnavailable):
-            pause_s = self._backoff.next_pause()
+            pause_s = self._backoff.next_delay()
         self.schedule(pause_s, "poll", self._poll, idle=True)

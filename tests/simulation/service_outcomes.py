@@ -6,8 +6,14 @@ from typing import TYPE_CHECKING
 from orderwright.domain.outside import MUST_ACT
 from orderwright.infrastructure.simulator import carrier, payments, warehouse
 from orderwright.infrastructure.simulator import request_bodies as bodies
-from orderwright.infrastructure.simulator.calls import Call, Inquiry
-from orderwright.infrastructure.simulator.request_context import Answer, RequestContext, done, moment, refused
+from orderwright.infrastructure.simulator.calls import Call, StatusLookup
+from orderwright.infrastructure.simulator.request_context import (
+    OperationResult,
+    RequestContext,
+    iso_timestamp,
+    rejection,
+    success,
+)
 from tests.support.service_faults import authorize_and_capture, with_behaviour
 
 if TYPE_CHECKING:
@@ -28,50 +34,52 @@ class Outcomes:
 
     def intercept(self, call: Call) -> Call:
         wrapper = getattr(self, call.operation, None)
-        return call if wrapper is None or isinstance(call, Inquiry) else replace(call, perform=wrapper)
+        return call if wrapper is None or isinstance(call, StatusLookup) else replace(call, perform=wrapper)
 
-    def authorize(self, context: RequestContext, body: bodies.Authorization) -> Answer:
+    def authorize(self, context: RequestContext, body: bodies.Authorization) -> OperationResult:
         services = self._services
         if services.faults_stopped:  # the customer has supplied a card again
             context.ledger.sql("DELETE FROM used_tokens")
         if services.rejects("decline", context.key):
             hard = services.is_sampled(0.3, "hard", body.order_id)
             code = "stolen_card" if hard else MUST_ACT
-            return Answer(status=402, body={"result": "declined", "code": code, "hard": hard})
+            return OperationResult(status=402, body={"result": "declined", "code": code, "hard": hard})
         held = self._records.held(body.order_id)
         response = (authorize_and_capture if services.is_prepaid(body.order_id) else payments.authorize)(context, body)
         if held and response.status == 200:
             services.report(body.order_id, "is authorized twice")
-        return replace(response, body=response.body | {"one_capture": context.behaviour.one_capture})
+        return replace(response, body=response.body | {"one_capture": context.behavior.one_capture})
 
-    def capture(self, context: RequestContext, body: bodies.Capture) -> Answer:
+    def capture(self, context: RequestContext, body: bodies.Capture) -> OperationResult:
         response, parcel = payments.capture(context, body), context.key.partition(":")[0]
         if sum(transfer.key.startswith(f"{parcel}:") for transfer in self._records.captures) > 1:
             self._services.report(parcel, "is captured twice")
         return response
 
-    def refund(self, context: RequestContext, body: bodies.Refund) -> Answer:
+    def refund(self, context: RequestContext, body: bodies.Refund) -> OperationResult:
         response, refund = payments.refund(context, body), context.key.rpartition(":")[0]
-        if response == refused("amount_exceeds_captured"):
+        if response == rejection("amount_exceeds_captured"):
             self._services.report(context.key, "more is refunded than was captured")
         if sum(transfer.key.startswith(f"{refund}:") for transfer in self._records.refunds) > 1:
             self._services.report(context.key, "is refunded twice")
         return response
 
-    def label(self, context: RequestContext, body: bodies.Label) -> Answer:
+    def label(self, context: RequestContext, body: bodies.Label) -> OperationResult:
         if self._services.rejects("label", context.key):
             context = with_behaviour(context, refused_label_share=1.0)
         return carrier.buy_label(context, body)
 
-    def hand_over(self, context: RequestContext, body: bodies.HandOver) -> Answer:
+    def hand_over(self, context: RequestContext, body: bodies.HandOver) -> OperationResult:
         return (
-            refused("badly_packed") if self._services.rejects("scan", context.key) else carrier.hand_over(context, body)
+            rejection("badly_packed")
+            if self._services.rejects("scan", context.key)
+            else carrier.hand_over(context, body)
         )
 
-    def pick(self, context: RequestContext, body: bodies.Pick) -> Answer:
+    def pick(self, context: RequestContext, body: bodies.Pick) -> OperationResult:
         services = self._services
         if services.rejects("pick", context.key):
-            return refused("too_heavy")
+            return rejection("too_heavy")
         short = services.rejects("shelf", context.key) or services.rejects("missing", context.key)
         response = warehouse.pick(with_behaviour(context, short_share=float(short)), body)
         if response.body["result"] == "accepted":
@@ -87,16 +95,16 @@ class Outcomes:
             )
         return response
 
-    def stand_down(self, context: RequestContext, body: bodies.StandDown) -> Answer:
-        response = refused("too_late") if body.reference in self._packed else warehouse.stand_down(context, body)
+    def stand_down(self, context: RequestContext, body: bodies.StandDown) -> OperationResult:
+        response = rejection("too_late") if body.reference in self._packed else warehouse.stand_down(context, body)
         if response.status == 200:
             self._active_picks.pop(body.reference, None)
         return response
 
-    def follow(self, context: RequestContext, reference: str) -> Answer:
-        response = warehouse.follow(context, reference)
+    def follow(self, context: RequestContext, reference: str) -> OperationResult:
+        response = warehouse.pick_status(context, reference)
         if response.body.get("error") == "stood_down":  # a stale status
-            return done("picking", at=moment(context.now_ms))
+            return success("picking", at=iso_timestamp(context.now_ms))
         if tracking := self._own_tracking.get(reference):
             return replace(response, body=response.body | {"tracking": tracking, "carrier": "van"})
         return response
@@ -116,4 +124,4 @@ class Outcomes:
         context.ledger.sql(
             "UPDATE picks SET ready_at = ?, tracking = ? WHERE reference = ?", context.now_ms, tracking, reference
         )
-        warehouse.follow(context, reference)
+        warehouse.pick_status(context, reference)

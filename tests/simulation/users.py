@@ -73,10 +73,10 @@ class Users:
         wakeups = WakeUps(world.broker)  # type: ignore[arg-type]
         self._store = connection
         self.handler = CommandHandler(
-            store=connection, announce=world.ignore_broker_errors(wakeups.announce), policy=world.policy
+            store=connection, send_wakeups=world.ignore_broker_errors(wakeups.send), policy=world.policy
         )
         clock = lambda: world.scheduler.active_s  # noqa: E731
-        self._intake = Intake(connection, wakeups.announce, world.policy, safe=world.key_store, clock=clock)
+        self._intake = Intake(connection, wakeups.send, world.policy, key_store=world.key_store, clock=clock)
         self._commands = 0
 
     def die(self) -> None:

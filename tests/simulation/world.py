@@ -14,7 +14,7 @@ from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingG
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
 from tests.memory.breakers import MemoryBreakers
-from tests.memory.person_keys import MemoryPersonKeys
+from tests.memory.customer_keys import MemoryPersonKeys
 from tests.simulation.breaker_checks import BreakerChecker
 from tests.simulation.broker import Broker
 from tests.simulation.database import Database, Killed
@@ -155,7 +155,7 @@ class World:
     def _is_held(self, row: RunRow) -> bool:
         """Return whether a live worker is tracking this claim."""
         for worker in self.workers:
-            held = worker.alive and worker.loop.desk.held.get(row.key)
+            held = worker.alive and worker.loop.in_flight.held.get(row.key)
             if held and held.epoch == row.epoch:
                 return True
         return False

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import psycopg
 
-from orderwright.application.ports.store import AppendRequest, AppendResult, Holder
+from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process.runs import Run, RunKey, Step
 from orderwright.infrastructure.postgres.store import PostgresStore
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from threading import Event
 
 BEFORE, AFTER = "before", "after"
-PATIENCE_S = 30.0
+STORE_TIMEOUT_S = 30.0
 
 
 class Faults:
@@ -32,17 +32,17 @@ class Faults:
     """
 
     def __init__(self) -> None:
-        self.of: dict[str, list[str | None]] = defaultdict(list)
-        self.silence: dict[str, Event] = {}
+        self.queued: dict[str, list[str | None]] = defaultdict(list)
+        self.blocked: dict[str, Event] = {}
         self.calls: dict[str, int] = defaultdict(int)
         self.down = False
 
     @contextmanager
     def around(self, name: str) -> Iterator[None]:
         self.calls[name] += 1
-        if name in self.silence:
-            self.silence[name].wait(PATIENCE_S)
-        fault = self.of[name].pop(0) if self.of[name] else None
+        if name in self.blocked:
+            self.blocked[name].wait(STORE_TIMEOUT_S)
+        fault = self.queued[name].pop(0) if self.queued[name] else None
         if self.down or fault == BEFORE:
             raise StoreUnavailable(f"{name} did not reach the store")
         yield
@@ -55,29 +55,29 @@ class _FaultMixin:
 
     faults: Faults
 
-    def append(self, units: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
+    def append(self, units: Sequence[AppendRequest], *, holder: LeaseOwner | None = None) -> Sequence[AppendResult]:
         with self.faults.around("append"):
             return super().append(units, holder=holder)  # type: ignore[misc, no-any-return]
 
-    def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: Holder) -> Sequence[Run]:
+    def claim(self, order_ids: Sequence[str], steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
         with self.faults.around("claim"):
             return super().claim(order_ids, steps, holder)  # type: ignore[misc, no-any-return]
 
-    def claim_due(self, limit: int, steps: Sequence[Step], holder: Holder) -> Sequence[Run]:
+    def claim_due(self, limit: int, steps: Sequence[Step], holder: LeaseOwner) -> Sequence[Run]:
         with self.faults.around("claim_due"):
             return super().claim_due(limit, steps, holder)  # type: ignore[misc, no-any-return]
 
-    def register(self, name: str, lease: timedelta) -> Holder:
+    def register(self, name: str, lease: timedelta) -> LeaseOwner:
         with self.faults.around("register"):
             return super().register(name, lease)  # type: ignore[misc, no-any-return]
 
-    def release(self, holder: Holder) -> int:
+    def release(self, holder: LeaseOwner) -> int:
         with self.faults.around("release"):
             return super().release(holder)  # type: ignore[misc, no-any-return]
 
-    def disown(self, holder: int, held: Iterable[tuple[RunKey, int]]) -> int:
-        with self.faults.around("disown"):
-            return super().disown(holder, held)  # type: ignore[misc, no-any-return]
+    def release_untracked(self, holder: int, held: Iterable[tuple[RunKey, int]]) -> int:
+        with self.faults.around("release_untracked"):
+            return super().release_untracked(holder, held)  # type: ignore[misc, no-any-return]
 
     @contextmanager
     def transaction(self) -> Iterator[Any]:

@@ -5,12 +5,12 @@ from collections.abc import Iterator
 import pytest
 
 from tests.support.faulty_stores import FaultyPostgres
-from tests.support.shop import PostgresShop, Shop, WatchedWorld
+from tests.support.shop import PostgresShop, RecordingGateway, Shop
 
 
 @pytest.fixture
 def shop(database: str) -> Iterator[PostgresShop]:
-    shop = Shop(FaultyPostgres(database), WatchedWorld())
+    shop = Shop(FaultyPostgres(database), RecordingGateway())
     yield shop
     shop.close()
     shop.store.close()

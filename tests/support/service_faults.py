@@ -7,7 +7,7 @@ from orderwright.domain.errors import Unavailable
 from orderwright.infrastructure.simulator import payments
 from orderwright.infrastructure.simulator.calls import Call
 from orderwright.infrastructure.simulator.request_bodies import Authorization, Capture
-from orderwright.infrastructure.simulator.request_context import Answer, RequestContext, done
+from orderwright.infrastructure.simulator.request_context import OperationResult, RequestContext, success
 
 
 def unreachable(call: Call) -> NoReturn:
@@ -16,10 +16,10 @@ def unreachable(call: Call) -> NoReturn:
 
 def with_behaviour(context: RequestContext, **changes: object) -> RequestContext:
     """Override settings for one call."""
-    return replace(context, behaviour=context.behaviour.model_copy(update=changes))
+    return replace(context, behavior=context.behavior.model_copy(update=changes))
 
 
-def authorize_and_capture(context: RequestContext, body: Authorization) -> Answer:
+def authorize_and_capture(context: RequestContext, body: Authorization) -> OperationResult:
     """Simulate a payment that was captured at checkout. Authorization and capture share one reference."""
     response = payments.authorize(context, body)
     if response.body["result"] != "authorized":
@@ -27,4 +27,4 @@ def authorize_and_capture(context: RequestContext, body: Authorization) -> Answe
     reference = str(response.body["reference"])
     payments.capture(context, Capture(authorization=reference, amount=body.amount, currency=body.currency))
     context.ledger.sql("UPDATE captures SET reference = authorization WHERE authorization = ?", reference)
-    return done("captured", reference=reference, amount=body.amount, currency=body.currency)
+    return success("captured", reference=reference, amount=body.amount, currency=body.currency)

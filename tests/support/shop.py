@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from orderwright.application.breakers.interfaces import Breakers, Grants
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.commands.stock import ReceiveStock
-from orderwright.application.engine.batch import Batch
+from orderwright.application.engine.batch import BatchProcessor
 from orderwright.application.engine.retry import RetryPolicy
 from orderwright.application.ports.store import AppendRequest, EventStore, Meta
 from orderwright.application.support.health import HeartbeatPort
@@ -34,46 +34,46 @@ from orderwright.domain.values import OrderLine
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
-from orderwright.infrastructure.gateways.inprocess import InProcessWorld
+from orderwright.infrastructure.gateways.inprocess import InProcessServices
 from orderwright.workers.relay.relay import Relay
 from orderwright.workers.step_worker.mailbox import WakeUp
 from orderwright.workers.step_worker.settings import WorkerSettings
 from orderwright.workers.step_worker.wakeup_queues import WakeUpSource
 from orderwright.workers.step_worker.worker import StepWorker
 from tests.domain.examples import an_order
-from tests.memory.person_keys import MemoryPersonKeys
-from tests.support.faulty_stores import PATIENCE_S, FaultyMemory, FaultyPostgres
+from tests.memory.customer_keys import MemoryPersonKeys
+from tests.support.faulty_stores import STORE_TIMEOUT_S, FaultyMemory, FaultyPostgres
 
 S = TypeVar("S", FaultyPostgres, FaultyMemory)
-W = TypeVar("W", bound="WatchedWorld")
+W = TypeVar("W", bound="RecordingGateway")
 AnyStore = FaultyPostgres | FaultyMemory
 WAREHOUSES = (Warehouse(id="north"),)
-EAGER = RetryPolicy(attempts=3, base_s=0.001, cap_s=0.001)
+FAST_RETRIES = RetryPolicy(attempts=3, base_s=0.001, cap_s=0.001)
 
 
-class WatchedWorld:
+class RecordingGateway:
     """Record calls and forward them to the simulator, after raising any `faults` queued for the request type."""
 
     def __init__(self) -> None:
-        self.inside = InProcessWorld()
+        self.services = InProcessServices()
         self.calls: list[tuple[Request, bool]] = []
         self.faults: dict[type[Request], list[Exception]] = defaultdict(list)
-        self.meanwhile: dict[type[Request], Callable[[], object]] = {}
-        self.safe = EnvelopeKeyStore(MemoryPersonKeys(), MasterKeys([]))
-        self._outside = DecryptingGateway(self.inside.outside(), self.safe)
+        self.after_call: dict[type[Request], Callable[[], object]] = {}
+        self.key_store = EnvelopeKeyStore(MemoryPersonKeys(), MasterKeys([]))
+        self._outside = DecryptingGateway(self.services.gateways(), self.key_store)
 
     def call(self, request: Request, *, inquire_first: bool, act: bool = True, **options: Any) -> Answer:
         self.calls.append((request, inquire_first))
         if self.faults[type(request)]:
             raise self.faults[type(request)].pop(0)
         response = self._outside.call(request, inquire_first=inquire_first, act=act, **options)
-        self.meanwhile.pop(type(request), lambda: None)()
+        self.after_call.pop(type(request), lambda: None)()
         return response
 
     def captures(self) -> dict[str, int]:
         """Count the captures per parcel."""
         count: dict[str, int] = defaultdict(int)
-        for (key,) in self.inside.simulator.ledger.sql("SELECT key FROM captures"):
+        for (key,) in self.services.simulator.ledger.sql("SELECT key FROM captures"):
             count[key.partition(":")[0]] += 1
         return dict(count)
 
@@ -91,7 +91,7 @@ class Shop(Generic[S, W]):
         self.workers: list[StepWorker] = []
         self.settled: list[str] = []
         self.relay = Relay(self.store, self.announce, lambda _step: None)
-        self.handler = CommandHandler(store=self.store, announce=self.announce, policy=self.policy)
+        self.handler = CommandHandler(store=self.store, send_wakeups=self.announce, policy=self.policy)
 
     def announce(self, pairs: Iterable[tuple[str, str]]) -> None:
         """Send wake-ups for the (step, order ID) pairs to every worker."""
@@ -113,7 +113,12 @@ class Shop(Generic[S, W]):
         pulse: HeartbeatPort | None = None,
         **settings: Any,
     ) -> StepWorker:
-        values: dict[str, Any] = {"name": f"w{len(self.workers)}", "threads": 0, "retry": EAGER, "policy": self.policy}
+        values: dict[str, Any] = {
+            "name": f"w{len(self.workers)}",
+            "threads": 0,
+            "retry": FAST_RETRIES,
+            "policy": self.policy,
+        }
         values |= {"warehouses": WAREHOUSES, "grace": timedelta(seconds=10), **settings}
         worker_settings = WorkerSettings(**values)
         worker = StepWorker(
@@ -123,8 +128,8 @@ class Shop(Generic[S, W]):
             worker_settings,
             breakers=breakers,
             grants=grants,
-            frames=frames,
-            pulse=pulse,
+            wakeups=frames,
+            heartbeat=pulse,
         )
         self.workers.append(worker)
         return worker
@@ -136,56 +141,61 @@ class Shop(Generic[S, W]):
     def place(self, *order_ids: str, **changes: Any) -> None:
         """Store new orders without sending wake-ups."""
         self.store.append(
-            [_placing(an_order(order_id=order_id, **changes), self.store, self.policy) for order_id in order_ids]
+            [
+                order_placed_request(an_order(order_id=order_id, **changes), self.store, self.policy)
+                for order_id in order_ids
+            ]
         )
 
     def place_lines(self, order_id: str, *lines: OrderLine, **changes: Any) -> None:
-        self.store.append([_placing(an_order(*lines, order_id=order_id, **changes), self.store, self.policy)])
+        self.store.append(
+            [order_placed_request(an_order(*lines, order_id=order_id, **changes), self.store, self.policy)]
+        )
 
     def view(self, order_id: str) -> OrderView:
-        return Batch(self.store, self.policy, ()).look(order_id).view
+        return BatchProcessor(self.store, self.policy, ()).reload(order_id).view
 
     def stock(self, sku: str = "cup", warehouse: str = "north") -> stocks.Stock:
         events = self.store.read({processes.stock_stream(warehouse, sku): 0})
         return stocks.fold([recorded.event for recorded in events])
 
-    def names(self, order_id: str) -> list[str]:
+    def event_types(self, order_id: str) -> list[str]:
         """Return the type names of the order's events."""
         return [type(recorded.event).__name__ for recorded in self.store.read_orders([order_id])]
 
     def closed(self, *order_ids: str) -> bool:
         return all(self.view(order_id).order.closed for order_id in order_ids)
 
-    def at_rest(self) -> bool:
+    def is_idle(self) -> bool:
         """Return whether the job queue is empty."""
         return not self.store.runs()
 
-    def unknown_runs(self, worker: StepWorker) -> list[RunRow]:
+    def untracked_runs(self, worker: StepWorker) -> list[RunRow]:
         """Return the runs that the job queue assigns to the worker but the worker is not tracking."""
-        tracked = {(run.key, run.epoch) for run in worker.conductor.desk.held.values()}
-        owned = [row for row in self.store.runs() if row.holder == worker.holding.current.id]
+        tracked = {(run.key, run.epoch) for run in worker.loop.in_flight.held.values()}
+        owned = [row for row in self.store.runs() if row.holder == worker.lease.current.id]
         return [row for row in owned if (row.key, row.epoch) not in tracked]
 
     def close(self) -> None:
         for worker in self.workers:
-            worker.holding.stop()
+            worker.lease.stop()
             worker.calls.close()
 
 
-PostgresShop = Shop[FaultyPostgres, WatchedWorld]
+PostgresShop = Shop[FaultyPostgres, RecordingGateway]
 
 
-def hasten(shop: PostgresShop) -> None:
+def expedite_runs(shop: PostgresShop) -> None:
     """Make all queued runs due one hour earlier. Leases are not affected."""
     shop.store.sql("UPDATE step_runs SET due_at = due_at - interval '1 h', wake_at = wake_at - interval '1 h'")
 
 
-def placing(order_id: str, store: EventStore) -> AppendRequest:
+def new_order_request(order_id: str, store: EventStore) -> AppendRequest:
     """Build the append request that places a new order."""
-    return _placing(an_order(order_id=order_id), store, Policy())
+    return order_placed_request(an_order(order_id=order_id), store, Policy())
 
 
-def _placing(placed: OrderPlaced, store: EventStore, policy: Policy) -> AppendRequest:
+def order_placed_request(placed: OrderPlaced, store: EventStore, policy: Policy) -> AppendRequest:
     placed = replace(placed, placed_at=store.now())
     stream = processes.order_stream(placed.order_id)
     view = processes.extend(OrderView(order_id=placed.order_id), stream, [placed])
@@ -198,11 +208,11 @@ def _placing(placed: OrderPlaced, store: EventStore, policy: Policy) -> AppendRe
     )
 
 
-def round_of(worker: StepWorker) -> None:
+def step_once(worker: StepWorker) -> None:
     """Run one iteration of the worker loop."""
     with suppress(StoreUnavailable):
         worker._apply_settings()
-        worker.conductor.once(timeout_s=0.0)
+        worker.loop.run_once(timeout_s=0.0)
 
 
 def drive(shop: Shop[Any, Any], until: Callable[[], bool], *workers: StepWorker, woken: bool = False) -> None:
@@ -212,17 +222,17 @@ def drive(shop: Shop[Any, Any], until: Callable[[], bool], *workers: StepWorker,
     """
     if woken and not shop.store.faults.down:
         shop.announce([(run.key.step, run.key.order_id) for run in shop.store.runs() if run.state == "ready"])
-    should_continue = rounds_until(until)
+    should_continue = loop_until(until)
     while should_continue():
         if not shop.store.faults.down:
-            shop.relay.look()
+            shop.relay.poll()
         for worker in workers or shop.workers:
-            round_of(worker)
+            step_once(worker)
 
 
-def rounds_until(condition: Callable[[], bool]) -> Callable[[], bool]:
+def loop_until(condition: Callable[[], bool]) -> Callable[[], bool]:
     """Return a `while` predicate that is true until `condition` holds, and fails the test on timeout."""
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + STORE_TIMEOUT_S
 
     def should_continue() -> bool:
         if condition():
@@ -234,7 +244,7 @@ def rounds_until(condition: Callable[[], bool]) -> Callable[[], bool]:
 
 
 @contextmanager
-def working(*workers: StepWorker) -> Iterator[list[bool]]:
+def running_workers(*workers: StepWorker) -> Iterator[list[bool]]:
     """Run the workers in threads and stop them on exit. The yielded list records whether each drained in time."""
     drained: list[bool] = []
     threads = [threading.Thread(target=lambda w=worker: drained.append(w.run()), daemon=True) for worker in workers]
@@ -246,5 +256,5 @@ def working(*workers: StepWorker) -> Iterator[list[bool]]:
         for worker in workers:
             worker.stop()
         for thread in threads:
-            thread.join(PATIENCE_S)
+            thread.join(STORE_TIMEOUT_S)
     assert len(drained) == len(workers), "a worker did not stop, or raised an error"

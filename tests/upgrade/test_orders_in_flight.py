@@ -4,7 +4,7 @@ import psycopg
 import pytest
 
 from tests.e2e.program import Program, order_line
-from tests.upgrade.former import SECOND_RELEASE, former_release
+from tests.upgrade.releases import SECOND_RELEASE, checkout_release
 from tests.waiting import await_that
 
 pytestmark = pytest.mark.e2e
@@ -24,7 +24,7 @@ def count_events(dsn, event_type):
 def test_unfinished_orders_finish_and_are_charged_once(empty_database, simulator, tmp_path):
     """A-0 is killed during its capture, A-1 is on hold, A-2 is backordered, and A-3 has not started."""
     environment = {"DATABASE_URL": empty_database, "ORDERWRIGHT_GATEWAY_URL": simulator.url}
-    old, new = former_release(SECOND_RELEASE, tmp_path / "old", environment), Program(tmp_path, environment)
+    old, new = checkout_release(SECOND_RELEASE, tmp_path / "old", environment), Program(tmp_path, environment)
     backordered = order_line(2, lines=[{"sku": "CUP", "quantity": 5, "amount": 500}])
     cancel_one_unit = "orders cancel A-2 --line 1:1 --note duplicate --command-id ticket-1"
     run(old, "migrate up")

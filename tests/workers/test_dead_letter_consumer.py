@@ -8,13 +8,13 @@ from collections.abc import Iterator
 
 import pytest
 
-from orderwright.application.ports.dead_letters import Message
+from orderwright.application.ports.dead_letters import RejectedMessage
 from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.domain.errors import Poison, StoreUnavailable
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.dead_letter_sender import DeadLetterSender
 from orderwright.infrastructure.messaging.settings import BrokerSettings
-from orderwright.workers.dead_letter_consumer import DeadLetterConsumer, leave, message_of
+from orderwright.workers.dead_letter_consumer import DeadLetterConsumer, requeue, to_stored_message
 from tests.waiting import await_that
 
 DEAD_LETTER_QUEUE = "ow_dead"
@@ -24,10 +24,10 @@ class FakeDeadLetterStore:
     """In-memory store that raises the errors in `failures` first."""
 
     def __init__(self) -> None:
-        self.messages: list[Message] = []
+        self.messages: list[RejectedMessage] = []
         self.failures: list[Exception] = []
 
-    def __call__(self, message: Message) -> int:
+    def __call__(self, message: RejectedMessage) -> int:
         if self.failures:
             raise self.failures.pop()
         self.messages.append(message)
@@ -43,7 +43,9 @@ def broker() -> Broker:
 def store(broker: Broker) -> Iterator[FakeDeadLetterStore]:
     store = FakeDeadLetterStore()
     broker.declare([DEAD_LETTER_QUEUE])
-    service = DeadLetterConsumer(broker.consumer([DEAD_LETTER_QUEUE], on_unreadable=leave, check=lambda _: None), store)
+    service = DeadLetterConsumer(
+        broker.consumer([DEAD_LETTER_QUEUE], on_unreadable=requeue, check=lambda _: None), store
+    )
     thread = threading.Thread(target=service.run)
     thread.start()
     yield store
@@ -57,7 +59,7 @@ def test_rejected_message_is_stored_with_reason_and_origin(broker: Broker, store
     with broker.publisher() as publisher:
         dead_letter = DeadLetterSender(publisher=publisher, queue=DEAD_LETTER_QUEUE)
         consumer = broker.consumer(["ow_risk"], on_unreadable=dead_letter, check=lambda _: "too odd")
-        consumer.start(lambda inbound: inbound.settle())
+        consumer.start(lambda inbound: inbound.ack())
         publisher.publish([Outbound(queue="ow_risk", body=b"\x80\x04pickle")])
         await_that(lambda: bool(store.messages))
         consumer.stop(3.0)
@@ -80,7 +82,7 @@ def test_message_rejected_on_first_delivery_is_truncated(
 def test_rejected_orders_are_stored_separately_and_in_full(broker: Broker, store: FakeDeadLetterStore) -> None:
     orders = {b"a" * 200_000: "total: wrong", b"b": "note: too long"}
     acked: list[bool] = []
-    message = Inbound(queue="ow_orders", body=b"all of it", message_id="m", settle=lambda: acked.append(True))
+    message = Inbound(queue="ow_orders", body=b"all of it", message_id="m", ack=lambda: acked.append(True))
     with broker.publisher() as publisher:
         DeadLetterSender(publisher=publisher, queue=DEAD_LETTER_QUEUE).refused(message, orders)
         await_that(lambda: len(store.messages) == 2)
@@ -93,8 +95,8 @@ def test_rejected_orders_are_stored_separately_and_in_full(broker: Broker, store
 def test_invalid_signature_is_prefixed_to_reason(broker: Broker) -> None:
     store = FakeDeadLetterStore()
     broker.declare([DEAD_LETTER_QUEUE])
-    consumer = broker.consumer([DEAD_LETTER_QUEUE], on_unreadable=leave, check=lambda _: None)
-    service = DeadLetterConsumer(consumer, store, doubt=lambda _inbound: "not signed")
+    consumer = broker.consumer([DEAD_LETTER_QUEUE], on_unreadable=requeue, check=lambda _: None)
+    service = DeadLetterConsumer(consumer, store, check_signature=lambda _inbound: "not signed")
     thread = threading.Thread(target=service.run)
     thread.start()
     with broker.publisher() as publisher:
@@ -124,7 +126,7 @@ def test_message_is_stored_without_unstorable_headers(broker: Broker, store: Fak
 
 def test_stored_message_size_is_bounded() -> None:
     headers: dict[str, object] = {f"{n}\0" * 1_000: "\udc80\0" * 9_000 for n in range(500)}
-    kept = message_of(
+    kept = to_stored_message(
         Inbound(queue="ow_dead", body=b"x" * 3_000_000, headers={**headers, "n": 2**70}, message_id="a\0b")
     )
     assert len(json.dumps(dict(kept.headers), ensure_ascii=False).encode()) < 256 * 1024
@@ -134,10 +136,10 @@ def test_stored_message_size_is_bounded() -> None:
 @pytest.mark.parametrize(("declared", "size"), [(70_000, 70_000), (5, 10), ("70000", 10), (-1, 10)])
 def test_truncated_message_keeps_original_size(declared: object, size: int) -> None:
     headers = {"ow-size": declared, "ow-sha256": "f" * 64}
-    assert message_of(Inbound(queue="ow_dead", body=b"x" * 10, headers=headers)).size == size
+    assert to_stored_message(Inbound(queue="ow_dead", body=b"x" * 10, headers=headers)).size == size
 
 
 def test_redelivery_without_copy_id_gets_no_new_id() -> None:
-    assert message_of(Inbound(queue="ow_dead", body=b"x", deliveries=2)).copy_id == ""
-    first, second = (message_of(Inbound(queue="ow_dead", body=b"x")).copy_id for _ in range(2))
+    assert to_stored_message(Inbound(queue="ow_dead", body=b"x", deliveries=2)).copy_id == ""
+    first, second = (to_stored_message(Inbound(queue="ow_dead", body=b"x")).copy_id for _ in range(2))
     assert first != second

@@ -11,7 +11,7 @@ SUFFICIENT_FREE_BYTES = 10 * 1024**3
 """This much free space never raises an alert, however large the disk is."""
 
 
-def disks(directories: Iterable[Path]) -> Iterator[Finding]:
+def check_disks(directories: Iterable[Path]) -> Iterator[Finding]:
     """Yield one finding per disk, named after the first of the directories on it."""
     devices = set()
     for directory in directories:
@@ -21,10 +21,10 @@ def disks(directories: Iterable[Path]) -> Iterator[Finding]:
             continue
         if device not in devices:
             devices.add(device)
-            yield judge(directory, total=usage.total, free=usage.free)
+            yield check_free_space(directory, total=usage.total, free=usage.free)
 
 
-def judge(directory: Path, *, total: int, free: int) -> Finding:
+def check_free_space(directory: Path, *, total: int, free: int) -> Finding:
     """Evaluate one disk. `free` is the number of bytes available to non-root users."""
     why = f"{free / 1024**3:.1f} of {total / 1024**3:.1f} GB are free"
     if free >= min(MIN_FREE_FRACTION * total, SUFFICIENT_FREE_BYTES):

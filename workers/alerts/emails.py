@@ -13,24 +13,24 @@ MAX_SUBJECT_NAMES_LENGTH = 40
 """Keeps the subject header on one line and readable on a phone."""
 
 
-def write(email: AlertEmail, state: AlertState, stats: DailyStats | None, now: datetime) -> tuple[str, str]:
+def render_email(email: AlertEmail, state: AlertState, stats: DailyStats | None, now: datetime) -> tuple[str, str]:
     """Return the subject and body."""
     parts = [
-        _alert_lines("New:" if email.day else "", email.news, state.known, now),
-        _alert_lines("Open:", email.lasting, state.known, now),
-        _resolved_lines(email.over, state.known),
+        _alert_lines("New:" if email.period else "", email.new, state.known, now),
+        _alert_lines("Open:", email.ongoing, state.known, now),
+        _resolved_lines(email.resolved, state.known),
     ]
-    if email.day and stats:
-        parts = [*(parts if any(parts) else [["No action is needed."]]), _summary_lines(stats, email.day, now)]
+    if email.period and stats:
+        parts = [*(parts if any(parts) else [["No action is needed."]]), _summary_lines(stats, email.period, now)]
     return _subject(email), "\n\n".join("\n".join(part) for part in parts if part) + "\n"
 
 
 def _subject(email: AlertEmail) -> str:
     names = shorten(
-        "; ".join(map(check_title, [*email.news, *email.lasting])), MAX_SUBJECT_NAMES_LENGTH, placeholder=" ..."
+        "; ".join(map(check_title, [*email.new, *email.ongoing])), MAX_SUBJECT_NAMES_LENGTH, placeholder=" ..."
     )
-    if email.day:
-        return f"Orderwright, {email.day[1]:%Y-%m-%d}: {names or 'no alerts'}"
+    if email.period:
+        return f"Orderwright, {email.period[1]:%Y-%m-%d}: {names or 'no alerts'}"
     return f"Orderwright alert: {names}"
 
 

@@ -25,7 +25,7 @@ PREREQUISITE_CHECKS = frozenset({"database", "migrations"})
 """If one of these fails, the remaining checks are skipped."""
 
 
-def troubles(findings: Iterable[Finding]) -> Mapping[str, Alert]:
+def select_alerts(findings: Iterable[Finding]) -> Mapping[str, Alert]:
     """Return the alerts by check name. Escapes line breaks and bidirectional controls in untrusted text."""
     return {
         finding.check: Alert(why=printable(finding.why), fix=printable(finding.fix))
@@ -34,7 +34,7 @@ def troubles(findings: Iterable[Finding]) -> Mapping[str, Alert]:
     }
 
 
-def saw_all(findings: Iterable[Finding]) -> bool:
+def all_checks_ran(findings: Iterable[Finding]) -> bool:
     """Return whether all checks ran, so that a missing alert means that the problem is absent."""
     return not any(finding.state == "fail" and finding.check in PREREQUISITE_CHECKS for finding in findings)
 

@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 from orderwright.application.doctor import Checks, examine
 from orderwright.domain.errors import StoreUnavailable
-from orderwright.workers.alerts.disk_usage import disks
-from orderwright.workers.alerts.rules import saw_all, troubles
+from orderwright.workers.alerts.disk_usage import check_disks
+from orderwright.workers.alerts.rules import all_checks_ran, select_alerts
 from orderwright.workers.alerts.state import Alert
 
 
@@ -17,15 +17,15 @@ from orderwright.workers.alerts.state import Alert
 class ScanResult:
     """The active alerts, and whether all checks could run."""
 
-    troubles: Mapping[str, Alert]
-    all: bool
+    alerts: Mapping[str, Alert]
+    complete: bool
 
 
 class ScanTarget(NamedTuple):
     """The health checks, and a function that finds the database's data directory if it is on this host."""
 
     checks: Checks
-    server_folder: Callable[[], Path | None]
+    database_directory: Callable[[], Path | None]
 
 
 class HealthScanner:
@@ -36,12 +36,14 @@ class HealthScanner:
         self._data_dir = data_dir
         self._database_dir: Path | None = None
 
-    def look(self) -> ScanResult:
+    def scan(self) -> ScanResult:
         """Run one scan on new connections and close them afterwards."""
         with self._connect() as target:
             findings = list(examine(target.checks))
-            if saw_all(findings):
+            if all_checks_ran(findings):
                 with suppress(StoreUnavailable):
-                    self._database_dir = target.server_folder()
+                    self._database_dir = target.database_directory()
         directories = filter(None, (self._data_dir, self._database_dir))
-        return ScanResult(troubles=troubles([*findings, *disks(directories)]), all=saw_all(findings))
+        return ScanResult(
+            alerts=select_alerts([*findings, *check_disks(directories)]), complete=all_checks_ran(findings)
+        )

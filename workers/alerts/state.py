@@ -70,16 +70,16 @@ class AlertState(Struct, frozen=True, kw_only=True, omit_defaults=True):
 class AlertEmail(Struct, frozen=True, kw_only=True):
     """The names of the new, ongoing and resolved alerts to report. A daily summary also has a period."""
 
-    news: Sequence[str]
-    lasting: Sequence[str]
-    over: Sequence[str]
-    day: tuple[datetime, datetime] | None = None
+    new: Sequence[str]
+    ongoing: Sequence[str]
+    resolved: Sequence[str]
+    period: tuple[datetime, datetime] | None = None
 
 
-def looked(state: AlertState, active: Mapping[str, Alert], now: datetime, *, saw_all: bool = True) -> AlertState:
+def record_scan(state: AlertState, active: Mapping[str, Alert], now: datetime, *, complete: bool = True) -> AlertState:
     """Return the state after a scan. An incomplete scan clears no alerts."""
     tracked = {
-        name: _mark_cleared(entry, now) if saw_all else entry
+        name: _mark_cleared(entry, now) if complete else entry
         for name, entry in state.known.items()
         if name not in active
     }
@@ -87,9 +87,9 @@ def looked(state: AlertState, active: Mapping[str, Alert], now: datetime, *, saw
     return replace(state, known={name: entry for name, entry in sorted(tracked.items()) if not _is_expired(entry, now)})
 
 
-def due(state: AlertState, now: datetime, *, hour: int, daily: bool = True) -> AlertEmail | None:
+def due_email(state: AlertState, now: datetime, *, hour: int, daily: bool = True) -> AlertEmail | None:
     """Return the email that is due now, if any."""
-    until = last_hour(now, hour)
+    until = last_summary_time(now, hour)
     if daily and state.day is not None and state.day < until:
         return _build_email(state, now, day=(state.day, until))
     sent_times = [entry.told for entry in state.known.values() if entry.told is not None]
@@ -101,19 +101,19 @@ def due(state: AlertState, now: datetime, *, hour: int, daily: bool = True) -> A
     )
 
 
-def told(state: AlertState, email: AlertEmail, now: datetime) -> AlertState:
+def record_sent(state: AlertState, email: AlertEmail, now: datetime) -> AlertState:
     """Return the state after the email was sent."""
-    names = {*email.news, *email.lasting, *email.over}
+    names = {*email.new, *email.ongoing, *email.resolved}
     tracked = {name: replace(entry, told=now) if name in names else entry for name, entry in state.known.items()}
-    return replace(state, known=tracked, day=email.day[1] if email.day else state.day)
+    return replace(state, known=tracked, day=email.period[1] if email.period else state.day)
 
 
-def begun(state: AlertState, now: datetime, *, hour: int) -> AlertState:
+def start_schedule(state: AlertState, now: datetime, *, hour: int) -> AlertState:
     """Initialize the schedule so that the first daily summary is sent at the next `hour` and covers a full day."""
-    return state if state.day is not None else replace(state, day=last_hour(now, hour))
+    return state if state.day is not None else replace(state, day=last_summary_time(now, hour))
 
 
-def last_hour(now: datetime, hour: int) -> datetime:
+def last_summary_time(now: datetime, hour: int) -> datetime:
     """Return the most recent scheduled time of the daily summary."""
     today = now.astimezone(UTC).replace(hour=hour, minute=0, second=0, microsecond=0)
     return today if today <= now else today - DAY
@@ -124,7 +124,7 @@ def _build_email(state: AlertState, now: datetime, day: tuple[datetime, datetime
     new = [name for name, entry in tracked if entry.is_new(now)]
     ongoing = [name for name, entry in tracked if day and entry.gone is None and name not in new]
     return AlertEmail(
-        news=new, lasting=ongoing, over=[name for name, entry in tracked if entry.is_newly_resolved(now)], day=day
+        new=new, ongoing=ongoing, resolved=[name for name, entry in tracked if entry.is_newly_resolved(now)], period=day
     )
 
 

@@ -17,12 +17,12 @@ import structlog
 from orderwright.application.ports.alerts import AlertChannel
 from orderwright.application.support.health import HeartbeatPort, NullHeartbeat
 from orderwright.domain.errors import StoreUnavailable, Transient
-from orderwright.workers.alerts.emails import write
+from orderwright.workers.alerts.emails import render_email
 from orderwright.workers.alerts.scanner import ScanResult
-from orderwright.workers.alerts.state import AlertEmail, AlertState, begun, due, looked, told
+from orderwright.workers.alerts.state import AlertEmail, AlertState, due_email, record_scan, record_sent, start_schedule
 
 if TYPE_CHECKING:
-    from orderwright.application.leases.manager import Lease, Leases
+    from orderwright.application.leases.manager import Lease, LeaseManager
 
 log = structlog.get_logger()
 
@@ -41,22 +41,22 @@ class AlertWorker:
     def __init__(
         self,
         channel: AlertChannel,
-        leases: Callable[[str], "Leases"],
+        leases: Callable[[str], "LeaseManager"],
         *,
         hour: int,
-        look: Callable[[], ScanResult],
+        run_scan: Callable[[], ScanResult],
         clock: Callable[[], datetime] = _now,
-        pulse: HeartbeatPort | None = None,
+        heartbeat: HeartbeatPort | None = None,
     ) -> None:
         self._channel = channel
-        self._mail = channel.mail()
+        self._mail = channel.mailer()
         self._hour = hour
         self._open_leases = leases
-        self._scan = look
+        self._scan = run_scan
         self._clock = clock
-        self._heartbeat = pulse or NullHeartbeat()
+        self._heartbeat = heartbeat or NullHeartbeat()
         self._stop = threading.Event()
-        self._leases: Leases | None = None
+        self._leases: LeaseManager | None = None
         self._lease: Lease | None = None
         self._is_leader = True
         self._store_reachable = False
@@ -71,26 +71,28 @@ class AlertWorker:
         next_scan_at = time.monotonic()
         while not self._stop.is_set():
             if time.monotonic() >= next_scan_at:
-                self.turn()
+                self.run_once()
                 next_scan_at = time.monotonic() + SCAN_INTERVAL_S
             self._heartbeat.beat(reached=self._store_reachable)
             self._stop.wait(HEARTBEAT_INTERVAL_S)
 
-    def turn(self) -> None:
+    def run_once(self) -> None:
         """Run one scan and send an email if one is due."""
         if not self._check_leadership():
             return
         scan, now = self._scan(), self._clock()
         if not self._check_leadership():  # the lease may have expired during the scan
             return
-        state = looked(begun(self._load_state(), now, hour=self._hour), scan.troubles, now, saw_all=scan.all)
-        email = due(state, now, hour=self._hour, daily=scan.all)
+        state = record_scan(
+            start_schedule(self._load_state(), now, hour=self._hour), scan.alerts, now, complete=scan.complete
+        )
+        email = due_email(state, now, hour=self._hour, daily=scan.complete)
         self._save_state(state if email is None else self._send(email, state, now))
 
     def _check_leadership(self) -> bool:
         try:
             self._leases = self._leases or self._open_leases(LEASE)
-            if self._lease is None or self._lease.is_over():
+            if self._lease is None or self._lease.has_ended():
                 self._lease = self._leases.take(LEASE, outside=True)
             self._is_leader, self._store_reachable = self._lease is not None, True
         except StoreUnavailable:
@@ -100,19 +102,19 @@ class AlertWorker:
     def _send(self, email: AlertEmail, state: AlertState, now: datetime) -> AlertState:
         """Send the email and return the new state, which is unchanged if sending failed."""
         try:
-            stats = self._channel.day(*email.day) if email.day else None
-            subject, text = write(email, state, stats, now)
+            stats = self._channel.daily_stats(*email.period) if email.period else None
+            subject, text = render_email(email, state, stats, now)
             self._mail.send(subject, text, key=_idempotency_key(email, state))
         except Transient as error:
             log.warning("could not send the alert email; will retry", reason=error.reason)
             return state
         log.info("alert email sent", subject=subject)
-        return told(state, email, now)
+        return record_sent(state, email, now)
 
     def _load_state(self) -> AlertState:
         """Return the stored state if another worker changed it, else the local state, which may be newer."""
         try:
-            text = self._channel.notes().read()
+            text = self._channel.state_store().read()
         except StoreUnavailable:
             return self._state
         stored = msgspec.json.decode(text, type=AlertState) if text else AlertState()
@@ -125,7 +127,7 @@ class AlertWorker:
         if state == self._stored or self._lease is None:
             return
         try:
-            self._channel.notes().write(msgspec.json.encode(state).decode(), self._lease.guard)
+            self._channel.state_store().write(msgspec.json.encode(state).decode(), self._lease.guard)
             self._stored = state
         except Transient as error:
             log.warning("could not save the alert state; will retry", reason=error.reason)
@@ -133,5 +135,5 @@ class AlertWorker:
 
 def _idempotency_key(email: AlertEmail, state: AlertState) -> str:
     """Return a key that is equal for emails that report the same changes."""
-    alerts = [(name, state.known[name].since.isoformat()) for name in (*email.news, *email.over)]
-    return f"watch:{email.day and email.day[1].isoformat()}:{alerts}"
+    alerts = [(name, state.known[name].since.isoformat()) for name in (*email.new, *email.resolved)]
+    return f"watch:{email.period and email.period[1].isoformat()}:{alerts}"

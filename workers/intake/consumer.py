@@ -25,17 +25,17 @@ from orderwright.application.submission import (
     MAX_BYTES,
     OrderSubmission,
     Refusal,
-    holds_card_number,
+    contains_card_number,
+    mask_digits,
     parse_order,
     unreadable,
-    without_digits,
 )
 from orderwright.application.support.backoff import Backoff
 from orderwright.application.support.failpoints import reach
 from orderwright.application.support.health import HeartbeatPort, NullHeartbeat
-from orderwright.application.support.text_files import UnreadableTextError, decoded
+from orderwright.application.support.text_files import UnreadableTextError, decode_text
 from orderwright.domain.errors import BrokerUnavailable, IntakeClosed, StoreUnavailable
-from orderwright.workers.intake.replies import Replies, can_answer
+from orderwright.workers.intake.replies import ReplySender, can_reply
 
 log = structlog.get_logger()
 
@@ -45,7 +45,7 @@ BATCH_BYTES = 4_000_000
 POLL_INTERVAL_S = 0.2
 PAUSE_S = 0.5
 STOP_TIMEOUT_S = 3.0
-HELD_S = 1_500.0
+MAX_HOLD_S = 1_500.0
 """Maximum time to hold a message. RabbitMQ requeues it after 30 minutes and, up to 4.2, counts a failed delivery."""
 
 _DECODER = json.JSONDecoder()
@@ -61,7 +61,7 @@ class DeadLetters(Protocol):
     def refused(self, inbound: Inbound, parts: Mapping[bytes, str]) -> None:
         """Dead-letter the given documents of a message, each with its rejection reason."""
 
-    def afresh(self, inbound: Inbound) -> None:
+    def republish(self, inbound: Inbound) -> None:
         """Republish the message to its queue, resetting its delivery count."""
 
 
@@ -94,11 +94,11 @@ class IntakeConsumer:
         self,
         consumer: Consumer,
         intake: Acceptor,
-        replies: Replies,
+        replies: ReplySender,
         dead_letters: DeadLetters,
         *,
         is_open: Callable[[], bool] = lambda: True,
-        pulse: HeartbeatPort | None = None,
+        heartbeat: HeartbeatPort | None = None,
     ) -> None:
         self._consumer = consumer
         self._intake = intake
@@ -108,7 +108,7 @@ class IntakeConsumer:
         self._is_open = is_open
         self._is_paused = False
         self._stop = threading.Event()
-        self._heartbeat = pulse or NullHeartbeat()
+        self._heartbeat = heartbeat or NullHeartbeat()
 
     def stop(self) -> None:
         """Request shutdown. Safe to call from a signal handler."""
@@ -120,21 +120,21 @@ class IntakeConsumer:
         self._replies.start()
         while not self._stop.is_set():
             self._sync_pause_state()
-            self._process([open_message(inbound) for inbound in self._next_batch()])
+            self._process([parse_message(inbound) for inbound in self._next_batch()])
             self._beat(reached=True)
         replies_flushed = self._replies.stop(STOP_TIMEOUT_S)
         for inbound in self._drain_inbox():
             inbound.release()
         return self._consumer.stop(STOP_TIMEOUT_S) and replies_flushed
 
-    def refuse(self, inbound: Inbound, reason: str) -> None:
+    def reject(self, inbound: Inbound, reason: str) -> None:
         """Dead-letter a message without parsing it, and send the rejection to its sender."""
         message = _unreadable_message(inbound, reason)
         self._reply(message, [_refused(part) for part in message.parts if isinstance(part, Refusal)])
 
     def _beat(self, *, reached: bool) -> None:
         """Record a heartbeat with the consumer thread's last activity, so that a hung consumer does not appear idle."""
-        self._heartbeat.beat(reached=reached and self._consumer.connected, at=self._consumer.turned_at)
+        self._heartbeat.beat(reached=reached and self._consumer.connected, at=self._consumer.last_loop_at)
 
     def _sync_pause_state(self) -> None:
         """Pause consumption while the intake is closed, leaving orders in the queue, and resume when it reopens."""
@@ -162,11 +162,11 @@ class IntakeConsumer:
                 yield self._inbox.get_nowait()
 
     def _process(self, messages: Sequence[ParsedMessage]) -> None:
-        backoff = Backoff(within_s=HELD_S)
+        backoff = Backoff(within_s=MAX_HOLD_S)
         outcomes = self._accept([order for message in messages for order in message.orders()], backoff)
         if outcomes is None:
             held = [message.inbound for message in messages]
-            if backoff.is_over():
+            if backoff.is_expired():
                 held += self._drain_inbox()
                 self._republish(held)
             for inbound in held:
@@ -194,19 +194,19 @@ class IntakeConsumer:
             except StoreUnavailable as error:
                 log.warning("database unavailable; retrying order intake", orders=len(orders), reason=error.reason)
                 self._beat(reached=False)
-            if backoff.is_over() or self._stop.wait(backoff.next_pause()):
+            if backoff.is_expired() or self._stop.wait(backoff.next_delay()):
                 return None
 
     def _republish(self, held: Iterable[Inbound]) -> None:
         """Republish messages, so that redeliveries during a database outage do not mark them as poison messages."""
         try:
             for inbound in held:
-                self._dead_letters.afresh(inbound)
+                self._dead_letters.republish(inbound)
         except BrokerUnavailable as error:
             log.warning("could not republish waiting orders; requeuing the original messages", reason=error.reason)
 
     def _reply(self, message: ParsedMessage, outcomes: Sequence[Outcome]) -> None:
-        self._replies.answer(message.inbound, outcomes, partial(self._acknowledge, message, outcomes))
+        self._replies.reply(message.inbound, outcomes, partial(self._acknowledge, message, outcomes))
 
     def _acknowledge(self, message: ParsedMessage, outcomes: Sequence[Outcome]) -> None:
         """Acknowledge or dead-letter the message after any reply has been sent."""
@@ -216,10 +216,10 @@ class IntakeConsumer:
         if message.is_unreadable():
             reason = "; ".join(_reason(outcome) for _, outcome in refused)
             self._dead_letter(inbound, partial(self._dead_letters, inbound, reason))
-        elif refused and not can_answer(inbound):
+        elif refused and not can_reply(inbound):
             self._dead_letter(inbound, partial(self._dead_letters.refused, inbound, _redact_card_data(refused)))
         else:
-            inbound.settle()
+            inbound.ack()
 
     def _dead_letter(self, inbound: Inbound, publish: Callable[[], None]) -> None:
         try:
@@ -230,7 +230,7 @@ class IntakeConsumer:
             inbound.release()
 
 
-def open_message(inbound: Inbound) -> ParsedMessage:
+def parse_message(inbound: Inbound) -> ParsedMessage:
     """Parse a message. An invalid order does not affect the others."""
     if len(inbound.body) > MAX_BYTES:
         return _unreadable_message(inbound, f"is longer than {MAX_BYTES} bytes")
@@ -254,7 +254,7 @@ def _split_documents(body: bytes) -> Sequence[bytes]:
     if not body.strip():
         return []
     try:
-        text = decoded(body).strip()
+        text = decode_text(body).strip()
     except UnreadableTextError:
         text = ""  # only one of the lines may be undecodable
     first, _, rest = (text.encode() or body.strip()).partition(b"\n")
@@ -291,10 +291,9 @@ def _redact_card_data(refused: Sequence[tuple[bytes, Refused]]) -> dict[bytes, s
     """
     with_card = {document for document, outcome in refused if _has_card(outcome)}
     if with_card:
-        with_card |= {document for document, _ in refused if holds_card_number(document.decode(errors="replace"))}
+        with_card |= {document for document, _ in refused if contains_card_number(document.decode(errors="replace"))}
     return {
-        without_digits(document) if document in with_card else document: _reason(outcome)
-        for document, outcome in refused
+        mask_digits(document) if document in with_card else document: _reason(outcome) for document, outcome in refused
     }
 
 

@@ -16,16 +16,16 @@ import structlog
 
 from orderwright.application.intake.accept import Outcome
 from orderwright.application.intake.outcomes import encode_outcome
-from orderwright.application.ports.messaging import OURS, REPLIES, Inbound, Outbound, Publisher
+from orderwright.application.ports.messaging import QUEUE_PREFIX, REPLY_QUEUE_PREFIX, Inbound, Outbound, Publisher
 from orderwright.application.support.backoff import Backoff
 from orderwright.application.support.failpoints import reach
 
 log = structlog.get_logger()
 
-WAITING = 10_000
+MAX_PENDING = 10_000
 BATCH_SIZE = 100
 POLL_INTERVAL_S = 0.2
-PATIENCE_S = 10.0
+RETRY_TIMEOUT_S = 10.0
 """How long to retry a reply. Matches the timeout of `OrderProducer`."""
 
 
@@ -36,18 +36,18 @@ class PendingReply(NamedTuple):
     on_done: Callable[[], None]
 
 
-def can_answer(inbound: Inbound) -> bool:
+def can_reply(inbound: Inbound) -> bool:
     """Return whether the message names a permitted reply queue."""
     name = inbound.reply_to or ""
-    return bool(name) and (name.startswith(REPLIES) or not name.startswith(OURS))
+    return bool(name) and (name.startswith(REPLY_QUEUE_PREFIX) or not name.startswith(QUEUE_PREFIX))
 
 
-class Replies:
+class ReplySender:
     """Send replies from a background thread."""
 
     def __init__(self, publisher: Publisher) -> None:
         self._publisher = publisher
-        self._pending: Queue[PendingReply] = Queue(maxsize=WAITING)
+        self._pending: Queue[PendingReply] = Queue(maxsize=MAX_PENDING)
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._run, name="replies", daemon=True)
         self._broker_unavailable = False
@@ -62,14 +62,14 @@ class Replies:
         self._thread.join(timeout_s)
         return not self._thread.is_alive()
 
-    def answer(self, inbound: Inbound, outcomes: Sequence[Outcome], on_done: Callable[[], None] | None = None) -> None:
+    def reply(self, inbound: Inbound, outcomes: Sequence[Outcome], on_done: Callable[[], None] | None = None) -> None:
         """Queue a reply with one JSON line per order, in message order. Never blocks.
 
         `on_done` runs after the reply is sent or dropped, or immediately if there is no reply queue. By default it
         acknowledges the message.
         """
-        on_done = on_done or inbound.settle
-        if not can_answer(inbound) or inbound.reply_to is None:
+        on_done = on_done or inbound.ack
+        if not can_reply(inbound) or inbound.reply_to is None:
             on_done()
             return
         body = b"\n".join(map(encode_outcome, outcomes))
@@ -102,12 +102,12 @@ class Replies:
 
     def _send(self, replies: Sequence[Outbound]) -> None:
         """Publish replies, retrying until the client's timeout. Try only once during a known broker outage."""
-        backoff = Backoff(within_s=0.0 if self._broker_unavailable else PATIENCE_S)
+        backoff = Backoff(within_s=0.0 if self._broker_unavailable else RETRY_TIMEOUT_S)
         while True:
             try:
-                undeliverable = self._publisher.answer(replies)
+                undeliverable = self._publisher.reply(replies)
             except Exception as error:  # noqa: BLE001 - later messages depend on this thread staying alive
-                if backoff.is_over() or self._stop.wait(backoff.next_pause()):
+                if backoff.is_expired() or self._stop.wait(backoff.next_delay()):
                     self._broker_unavailable = True
                     self._drop(replies, str(error))
                     return

@@ -19,7 +19,7 @@ from typing import Protocol
 import structlog
 
 from orderwright.application.leases.balancer import PartitionBalancer
-from orderwright.application.ports.append_listener import SLEEP_S, AppendListener, NullAppendListener
+from orderwright.application.ports.append_listener import MAX_SLEEP_S, AppendListener, NullAppendListener
 from orderwright.application.ports.leases import Grant
 from orderwright.application.support.backoff import Backoff
 from orderwright.application.support.health import HeartbeatPort, NullHeartbeat
@@ -27,8 +27,8 @@ from orderwright.domain.errors import Transient
 
 log = structlog.get_logger()
 
-BUSY_S = 0.01
-IDLE_S = 0.25
+MIN_PAUSE_S = 0.01
+MAX_PAUSE_S = 0.25
 HEALTHY_AFTER_S = 2.0  # longer than the interval between database queries, even on standby
 
 
@@ -45,7 +45,7 @@ class StoppedProjection(Protocol):
     def reason(self) -> str: ...
 
 
-class Round(Protocol):
+class IterationResult(Protocol):
     """The result of one projector iteration.
 
     - `more`: more events can be applied immediately.
@@ -76,7 +76,7 @@ class Round(Protocol):
 class Projections(Protocol):
     """A set of read models that advance one page of events at a time."""
 
-    def advance(self, held: Mapping[str, Grant] | None = None) -> Round:
+    def advance(self, held: Mapping[str, Grant] | None = None) -> IterationResult:
         """Apply the next page to all projections, or only to the `held` ones, fenced by their leases.
 
         Raises `Transient` if the store is unavailable. The call can then be retried.
@@ -96,19 +96,19 @@ class Projector:
     def __init__(
         self,
         projections: Projections,
-        shares: PartitionBalancer | None = None,
-        pulse: HeartbeatPort | None = None,
-        bell: AppendListener | None = None,
+        balancer: PartitionBalancer | None = None,
+        heartbeat: HeartbeatPort | None = None,
+        listener: AppendListener | None = None,
     ) -> None:
         self._projections = projections
-        self._balancer = shares
+        self._balancer = balancer
         self._stopping = False
-        self._listener = bell or NullAppendListener()
+        self._listener = listener or NullAppendListener()
         self._woken: SimpleQueue[None] = SimpleQueue()  # unlike an Event, safe to use from a signal handler
-        self._pause_s = BUSY_S
+        self._pause_s = MIN_PAUSE_S
         self._backoff = Backoff()
         self._failed_at = float("-inf")
-        self._heartbeat = pulse or NullHeartbeat()
+        self._heartbeat = heartbeat or NullHeartbeat()
 
     def run(self) -> None:
         """Run until stopped."""
@@ -149,7 +149,7 @@ class Projector:
         if self._balancer is not None:
             self._balancer.drop(result.lost)
             if result.changed:
-                self._balancer.look_soon()
+                self._balancer.request_rebalance()
         if self._backoff.failures:
             log.info("projector.recovered", failures=self._backoff.failures)
             self._backoff.reset()
@@ -157,22 +157,22 @@ class Projector:
             log.error("projection.stopped", projection=stop.name, position=stop.position, reason=stop.reason)
         return self._next_pause_s(result, time.monotonic() - started)
 
-    def _next_pause_s(self, result: Round, elapsed_s: float) -> float:
+    def _next_pause_s(self, result: IterationResult, elapsed_s: float) -> float:
         if result.more:
             return 0.0
         if result.events:
-            self._pause_s = BUSY_S
-            return min(max(BUSY_S, elapsed_s), IDLE_S)
-        self._pause_s = min(self._pause_s * 2, IDLE_S)
-        return self._pause_s if self._pause_s < IDLE_S or result.held_back else self._idle_pause_s()
+            self._pause_s = MIN_PAUSE_S
+            return min(max(MIN_PAUSE_S, elapsed_s), MAX_PAUSE_S)
+        self._pause_s = min(self._pause_s * 2, MAX_PAUSE_S)
+        return self._pause_s if self._pause_s < MAX_PAUSE_S or result.held_back else self._idle_pause_s()
 
     def _idle_pause_s(self) -> float:
         """Return how long to sleep after a period without events."""
-        return SLEEP_S if self._listener.is_quiet() else IDLE_S
+        return MAX_SLEEP_S if self._listener.can_sleep() else MAX_PAUSE_S
 
     def _back_off(self, error: Transient) -> float:
         self._failed_at = time.monotonic()
-        pause_s = self._backoff.next_pause()
+        pause_s = self._backoff.next_delay()
         if self._backoff.failures == 1:
             log.warning("projector.waiting", reason=error.reason)
         return pause_s

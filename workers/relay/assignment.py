@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from orderwright.application.leases.balancer import PartitionBalancer
-from orderwright.application.leases.manager import Leases
+from orderwright.application.leases.manager import LeaseManager
 from orderwright.application.ports.partitions import PartitionSet
 from orderwright.domain.errors import StoreUnavailable
 
@@ -25,16 +25,16 @@ SWEEP = "sweep"
 class Assignment:
     """A relay's partitions (None means all), and whether it is responsible for the sweep."""
 
-    portion: PartitionSet | None = None
+    partitions: PartitionSet | None = None
     sweeps: bool = True
 
     @property
-    def stands_by(self) -> bool:
+    def is_standby(self) -> bool:
         """Whether the relay owns no partitions."""
-        return self.portion is not None and not self.portion.mine
+        return self.partitions is not None and not self.partitions.owned
 
 
-def everything() -> Assignment:
+def full_assignment() -> Assignment:
     """Return the assignment of a relay that runs without leases: all partitions and the sweep."""
     return Assignment()
 
@@ -42,23 +42,27 @@ def everything() -> Assignment:
 class RelayAssigner:
     """Track one relay's assignment. `partitions` returns the current partition count. Not thread-safe."""
 
-    def __init__(self, leases: Leases, partitions: Callable[[], int], *, look_every_s: float = 0.5) -> None:
+    def __init__(
+        self, leases: LeaseManager, partitions: Callable[[], int], *, rebalance_interval_s: float = 0.5
+    ) -> None:
         self._takeover_after = leases.time
         self._partitions = partitions
         self._partition_count = 1
-        self._balancer = PartitionBalancer(leases, "relay", self._lease_names, look_every_s=look_every_s)
+        self._balancer = PartitionBalancer(
+            leases, "relay", self._lease_names, rebalance_interval_s=rebalance_interval_s
+        )
 
     def __call__(self) -> Assignment:
         """Return the current assignment."""
         try:
             held = self._balancer.held()
         except StoreUnavailable:
-            return everything()
+            return full_assignment()
         owned = frozenset(int(name) for name in held if name != SWEEP)
         if len(owned) >= self._partition_count:
             return Assignment(sweeps=SWEEP in held)
-        portion = PartitionSet(partitions=self._partition_count, mine=owned, patience=self._takeover_after)
-        return Assignment(portion=portion, sweeps=SWEEP in held)
+        portion = PartitionSet(partitions=self._partition_count, owned=owned, takeover_after=self._takeover_after)
+        return Assignment(partitions=portion, sweeps=SWEEP in held)
 
     def close(self) -> None:
         """Release all leases."""

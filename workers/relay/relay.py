@@ -19,27 +19,27 @@ from typing import Protocol
 
 import structlog
 
-from orderwright.application.breakers.interfaces import AllClosed, Breakers, without
+from orderwright.application.breakers.interfaces import AllClosed, Breakers, steps_not_calling
 from orderwright.application.engine.wakeups import SendWakeUps
-from orderwright.application.ports.append_listener import SLEEP_S, AppendListener, NullAppendListener
-from orderwright.application.ports.store import WorkList
+from orderwright.application.ports.append_listener import MAX_SLEEP_S, AppendListener, NullAppendListener
+from orderwright.application.ports.store import JobQueue
 from orderwright.application.support.backoff import Backoff
 from orderwright.application.support.failpoints import reach
 from orderwright.application.support.health import HeartbeatPort, NullHeartbeat
-from orderwright.application.support.randomness import chance
+from orderwright.application.support.randomness import default_rng
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
 from orderwright.domain.process.runs import Step
-from orderwright.workers.relay.assignment import Assignment, everything
+from orderwright.workers.relay.assignment import Assignment, full_assignment
 
 log = structlog.get_logger()
 
 
-class RelayStore(WorkList, Protocol):
+class RelayStore(JobQueue, Protocol):
     """The store operations that the relay uses."""
 
-    def forget_holders(self) -> int: ...
+    def delete_expired_owners(self) -> int: ...
 
-    def calm_s(self) -> float: ...
+    def seconds_until_due(self) -> float: ...
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -53,10 +53,10 @@ class RelaySettings:
 
     interval_s: float = 0.25
     orphans_every_s: float = 0.25
-    tidy_every_s: float = 60.0
+    cleanup_interval_s: float = 60.0
     limit: int = 2000
-    full_at: int = 50
-    spare_every_s: float = 5.0
+    backlog_threshold: int = 50
+    fallback_interval_s: float = 5.0
 
 
 class Relay:
@@ -65,18 +65,18 @@ class Relay:
     def __init__(  # noqa: PLR0913 - only three arguments are required
         self,
         store: RelayStore,
-        announce: SendWakeUps,
+        send_wakeups: SendWakeUps,
         backlog: Callable[[str], int | None],
         settings: RelaySettings | None = None,
         *,
         breakers: Breakers | None = None,
-        share: Callable[[], Assignment] = everything,
-        bell: AppendListener | None = None,
-        pulse: HeartbeatPort | None = None,
+        assignment: Callable[[], Assignment] = full_assignment,
+        listener: AppendListener | None = None,
+        heartbeat: HeartbeatPort | None = None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._store = store
-        self._send_wakeups = announce
+        self._send_wakeups = send_wakeups
         self._backlog = backlog
         self._busy = True  # queue depths are checked only while there are wake-ups to send
         self._settings = settings or RelaySettings()
@@ -84,13 +84,13 @@ class Relay:
         self._clock = clock
         self._stopping = False
         self._woken = threading.Event()
-        self._listener = bell or NullAppendListener()
+        self._listener = listener or NullAppendListener()
         self._orphans_checked_at = float("-inf")
         self._cleaned_up_at = float("-inf")
         self._standby_polled_at = float("-inf")
-        self.announced = 0
-        self._heartbeat = pulse or NullHeartbeat()
-        self._assignment = share
+        self.wakeups_sent = 0
+        self._heartbeat = heartbeat or NullHeartbeat()
+        self._assignment = assignment
         self._paused: frozenset[Step] = frozenset()
 
     def pause(self, steps: frozenset[Step]) -> None:
@@ -118,58 +118,62 @@ class Relay:
         backoff = Backoff()
         while not self._stopping:
             try:
-                pause_s = 0.0 if self.look() else self._next_pause_s()
+                pause_s = 0.0 if self.poll() else self._next_pause_s()
                 backoff.reset()
             except (StoreUnavailable, BrokerUnavailable) as error:
-                pause_s = backoff.next_pause()
+                pause_s = backoff.next_delay()
                 log.warning("relay poll failed; will retry", reason=error.reason, failures=backoff.failures)
             self._heartbeat.beat(reached=not backoff.failures)
             self._woken.wait(pause_s)
             self._woken.clear()
 
     def _next_pause_s(self) -> float:
-        interval_s = self._settings.interval_s * chance.uniform(0.75, 1.25)
-        return max(interval_s, min(SLEEP_S, self._store.calm_s())) if self._listener.is_quiet() else interval_s
+        interval_s = self._settings.interval_s * default_rng.uniform(0.75, 1.25)
+        return (
+            max(interval_s, min(MAX_SLEEP_S, self._store.seconds_until_due()))
+            if self._listener.can_sleep()
+            else interval_s
+        )
 
-    def look(self) -> bool:
+    def poll(self) -> bool:
         """Poll once. Return True if the batch was full and the caller should poll again immediately."""
         assignment = self._assignment()
         self._sweep(assignment)
         self._breakers.refresh()
         if self._skip_standby_poll(assignment):
             return False
-        open_steps = without(frozenset(Step) - self._paused, self._breakers.limited())
+        open_steps = steps_not_calling(frozenset(Step) - self._paused, self._breakers.limited())
         eligible_steps = [step for step in Step if step in open_steps and not (self._busy and self._has_backlog(step))]
-        due = self._store.wake(self._settings.limit, eligible_steps, portion=assignment.portion)
+        due = self._store.take_due_wakeups(self._settings.limit, eligible_steps, portion=assignment.partitions)
         reach("after_wake_before_publish")
         self._send_wakeups(due)
         reach("after_publish_before_next")
-        self.announced += len(due)
+        self.wakeups_sent += len(due)
         self._busy = bool(due) or len(eligible_steps) < len(open_steps)
         return len(due) == self._settings.limit
 
     def _sweep(self, assignment: Assignment) -> None:
         """Requeue orphaned runs. Periodically do a thorough scan and delete long-expired lease owners."""
-        now, min_interval_s = self._clock(), 0.0 if assignment.sweeps else self._settings.spare_every_s
-        cleanup_due = now - self._cleaned_up_at >= max(self._settings.tidy_every_s, 12 * min_interval_s)
+        now, min_interval_s = self._clock(), 0.0 if assignment.sweeps else self._settings.fallback_interval_s
+        cleanup_due = now - self._cleaned_up_at >= max(self._settings.cleanup_interval_s, 12 * min_interval_s)
         if cleanup_due or now - self._orphans_checked_at >= max(self._settings.orphans_every_s, min_interval_s):
             self._orphans_checked_at = now
             reach("before_orphans")
-            orphans = self._store.orphans(thorough=cleanup_due)
+            orphans = self._store.requeue_orphans(thorough=cleanup_due)
             if orphans:
                 log.warning("requeued runs of dead workers", runs=orphans)
         if cleanup_due:
             self._cleaned_up_at = now
-            self._store.forget_holders()
+            self._store.delete_expired_owners()
 
     def _skip_standby_poll(self, assignment: Assignment) -> bool:
         """Return whether to skip this poll. A relay on standby only checks occasionally for neglected runs."""
-        if not assignment.stands_by:
+        if not assignment.is_standby:
             return False
-        if self._clock() - self._standby_polled_at < self._settings.spare_every_s:
+        if self._clock() - self._standby_polled_at < self._settings.fallback_interval_s:
             return True
         self._standby_polled_at = self._clock()
         return False
 
     def _has_backlog(self, step: Step) -> bool:
-        return (self._backlog(step) or 0) >= self._settings.full_at
+        return (self._backlog(step) or 0) >= self._settings.backlog_threshold

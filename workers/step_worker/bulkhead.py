@@ -16,17 +16,17 @@ class Bulkhead:
 
     def __init__(self, runs: InFlightRuns, capacity: int, inputs: dict[str, Inputs] | None = None) -> None:
         finishing = [run.key.step for order_inputs in inputs.values() for run in order_inputs.runs()] if inputs else ()
-        self._runs_by_service = dict(runs.calling)  # cheaper than a Counter; copied several times per iteration
+        self._runs_by_service = dict(runs.runs_by_service)  # cheaper than a Counter; copied several times per iteration
         for dependency in filter(None, map(DEPENDENCY.get, finishing)):
             self._runs_by_service[dependency] = self._runs_by_service.get(dependency, 0) - 1
         self.free = max(0, capacity - len(runs) + len(finishing))
-        self.refused: set[str] = set()
+        self.rejected: set[str] = set()
 
     def full(self) -> frozenset[str]:
         """Return the services that have reached their limit."""
         return frozenset(name for name, count in self._runs_by_service.items() if count > 0 and count >= 2 * self.free)
 
-    def is_roomy(self, dependency: str) -> bool:
+    def has_spare_capacity(self, dependency: str) -> bool:
         """Return whether the service uses few enough slots to justify claiming another batch."""
         return self._runs_by_service.get(dependency, 0) < self.free
 
@@ -37,7 +37,7 @@ class Bulkhead:
             return True
         count = self._runs_by_service.get(dependency, 0)
         if count >= 2 * self.free:
-            self.refused.add(dependency)
+            self.rejected.add(dependency)
             return False
         self._runs_by_service[dependency] = count + 1
         self.free -= 1

@@ -28,12 +28,12 @@ from orderwright.workers.step_worker.call_pools import Caller, CallPool, Greenle
 
 log = structlog.get_logger()
 
-LOST_FOR_EACH = 4  # hung calls per pool slot at which the worker exits
+MAX_HUNG_PER_SLOT = 4  # hung calls per pool slot at which the worker exits
 TIMEOUT_CHECK_INTERVAL_S = 0.5
-SPOT_S = 0.5
+INLINE_BUDGET_S = 0.5
 
 
-class World(Protocol):
+class ExternalServices(Protocol):
     """A single entry point for calls to all external services."""
 
     def call(
@@ -41,14 +41,14 @@ class World(Protocol):
     ) -> Answer: ...
 
 
-class CallsNeverEnd(Exception):
+class HungCalls(Exception):
     """Hung calls have left this process unable to call a service."""
 
 
 Deliver = Callable[[Run, "Answer | Exception"], None]
 
 
-class CallThreads:
+class CallDispatcher:
     """Dispatcher of external calls to per-service pools.
 
     - `threads`: the size of each pool; 0 executes calls inline.
@@ -60,23 +60,23 @@ class CallThreads:
 
     def __init__(  # noqa: PLR0913 - most arguments are optional
         self,
-        gateways: World,
+        gateways: ExternalServices,
         deliver: Deliver,
         *,
         threads: int,
         breakers: Gate | None = None,
         paused: frozenset[Step] = frozenset(),
-        limit_s: float = float("inf"),
+        timeout_s: float = float("inf"),
         clock: Callable[[], float] = time.monotonic,
         fail: Callable[[BaseException], None] = log.error,
         lease: Callable[[], int | None] = lambda: 0,
-        together: frozenset[str] = frozenset(),
+        cooperative_services: frozenset[str] = frozenset(),
     ) -> None:
         self._gateways = gateways
         self._deliver = deliver
         self._breakers = breakers or AllClosed()
         self._paused = paused
-        self._timeout_s = limit_s
+        self._timeout_s = timeout_s
         self._clock = clock
         self._fail = fail
         self._lease = lease
@@ -85,8 +85,8 @@ class CallThreads:
         self._inline_elapsed_s = 0.0
         self._checked_at = float("-inf")
         self._was_stuck = False
-        self._scheduler = GreenletScheduler(fail) if together else None
-        self._pools = {name: self._create_pool(name, together) for name in sorted(set(DEPENDENCY.values()))}
+        self._scheduler = GreenletScheduler(fail) if cooperative_services else None
+        self._pools = {name: self._create_pool(name, cooperative_services) for name in sorted(set(DEPENDENCY.values()))}
         self.resize(threads)
 
     def resize(self, threads: int) -> None:
@@ -99,7 +99,7 @@ class CallThreads:
         """Replace the set of paused steps, whose calls are not started. Thread-safe."""
         self._paused = steps
 
-    def make(self, call: Call) -> None:
+    def submit(self, call: Call) -> None:
         """Submit a call to its service's pool. The response is passed to `deliver`."""
         if self._pool_size:
             self._pools[DEPENDENCY[call.run.key.step]].put(self._queued_call(call))
@@ -113,7 +113,7 @@ class CallThreads:
         self._inline_queue.clear()
         return inline + [call for pool in self._pools.values() for call in pool.cancel()]
 
-    def look_after(self) -> None:
+    def poll(self) -> None:
         """Continue queued inline calls and abandon hung ones. Raises `HungCalls`."""
         self._inline_elapsed_s = 0.0
         self._execute_inline()
@@ -135,13 +135,13 @@ class CallThreads:
 
     def _execute_inline(self) -> None:
         """Execute queued calls in order within a time budget, leaving the rest for later worker loop iterations."""
-        while self._inline_queue and self._inline_elapsed_s < SPOT_S:
+        while self._inline_queue and self._inline_elapsed_s < INLINE_BUDGET_S:
             started_at = self._clock()
             self._execute(self._inline_queue.popleft(), Caller())
             self._inline_elapsed_s += self._clock() - started_at
 
-    def _create_pool(self, dependency: str, together: frozenset[str]) -> CallPool:
-        if self._scheduler and dependency in together:
+    def _create_pool(self, dependency: str, cooperative_services: frozenset[str]) -> CallPool:
+        if self._scheduler and dependency in cooperative_services:
             return GreenletCallPool(dependency, self._caller_loop, self._scheduler)
         return ThreadCallPool(dependency, self._caller_loop)
 
@@ -156,7 +156,7 @@ class CallThreads:
         """Raise if a greenlet blocks the scheduler. Check twice, since the process may just have been suspended."""
         is_stuck = self._scheduler is not None and self._scheduler.busy_s() > self._timeout_s
         if is_stuck and self._was_stuck:
-            raise CallsNeverEnd("an external call is blocking all other calls; restart the worker")
+            raise HungCalls("an external call is blocking all other calls; restart the worker")
         self._was_stuck = is_stuck
 
     def _queued_call(self, call: Call) -> QueuedCall:
@@ -224,5 +224,5 @@ class CallThreads:
         pool.abandon(caller)
         log.error("abandoned a hung call", run=str(call.run.key), elapsed_s=round(elapsed_s, 1), lost=pool.lost)
         self._report(pool.dependency, call.run, OutcomeUnknown(f"no response within {elapsed_s:.0f} s"), elapsed_s)
-        if pool.lost >= LOST_FOR_EACH * max(1, self._pool_size):
-            raise CallsNeverEnd(f"{pool.lost} calls to {pool.dependency} never returned; restart the worker")
+        if pool.lost >= MAX_HUNG_PER_SLOT * max(1, self._pool_size):
+            raise HungCalls(f"{pool.lost} calls to {pool.dependency} never returned; restart the worker")

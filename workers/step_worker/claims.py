@@ -12,7 +12,7 @@ Otherwise a broker with a visibility timeout (pgmq) would keep redelivering it a
 from collections import Counter, deque
 from collections.abc import Callable, Sequence
 
-from orderwright.application.breakers.interfaces import steps_of, without
+from orderwright.application.breakers.interfaces import steps_calling, steps_not_calling
 from orderwright.application.engine.order_runner import Inputs
 from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import StoreUnavailable
@@ -24,9 +24,9 @@ from orderwright.workers.step_worker.mailbox import WakeUp
 from orderwright.workers.step_worker.poison_runs import SuspectedPoisonRuns
 from orderwright.workers.step_worker.settings import Counters, WorkerSettings
 
-ASK_AGAIN_S = 0.1
+GRANT_INTERVAL_S = 0.1
 IDLE_GRANT_INTERVAL_S = 1.0
-KEEP_FRAMES_S = 10.0
+MAX_WAKEUP_WAIT_S = 10.0
 
 
 class Claims:
@@ -50,45 +50,45 @@ class Claims:
         self._swept_at = float("-inf")
         self._more_is_due = True  # assumed until a sweep returns fewer runs than requested
 
-    def adopt(self, settings: WorkerSettings) -> None:
+    def apply_settings(self, settings: WorkerSettings) -> None:
         """Apply new settings."""
         self._settings = settings
-        self._poison_runs.adopt(settings)
+        self._poison_runs.apply_settings(settings)
 
-    def woken(self, wakeup: WakeUp) -> None:
+    def add_wakeup(self, wakeup: WakeUp) -> None:
         """Queue a wake-up, so that its orders' runs are claimed when there is capacity."""
         self._pending.append((self._deps.clock(), wakeup))
 
-    def is_hungry(self) -> bool:
+    def can_claim(self) -> bool:
         """Return whether there are runs to claim and capacity for them."""
-        if self._poison_runs.are_alone:
+        if self._poison_runs.isolating:
             return not len(self._in_flight)
         return (bool(self._pending) or self._more_is_due) and self._claim_limit() > 0
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Claim runs up to the available capacity. Raises `StoreUnavailable`."""
         self._ack_stale_wakeups()
-        if self._poison_runs.look(self._claimable_steps()):
+        if self._poison_runs.poll(self._claimable_steps()):
             return
         self._sweep()  # before new work, so that a backlog cannot keep retries and timers waiting
         self._claim_granted()
-        if self._poison_runs.are_alone:
+        if self._poison_runs.isolating:
             return
         self._claim_deferred()
         self._claim_for_wakeups()
 
-    def may_carry(self) -> bool:
+    def may_continue_orders(self) -> bool:
         """Return whether orders may continue with their next step here. Not while a poison run is being isolated."""
-        return not self._poison_runs.are_alone
+        return not self._poison_runs.isolating
 
-    def steps_to_carry(self) -> frozenset[Step]:
+    def continuable_steps(self) -> frozenset[Step]:
         """Return the steps that may start directly after the previous step, without a separate claim."""
-        return without(self._active_steps(), self._deps.grants.limited())
+        return steps_not_calling(self._active_steps(), self._deps.grants.limited())
 
-    def room_beside(self, inputs: dict[str, Inputs]) -> Callable[[Step], bool]:
+    def slot_allocator(self, inputs: dict[str, Inputs]) -> Callable[[Step], bool]:
         """Return a function that reserves slots for the runs that follow these inputs."""
         bulkhead = self._bulkhead(inputs)
-        bulkhead.refused = self._saturated
+        bulkhead.rejected = self._saturated
         return bulkhead.take
 
     def _bulkhead(self, inputs: dict[str, Inputs] | None = None) -> Bulkhead:
@@ -109,13 +109,13 @@ class Claims:
         """Return the steps that have capacity and need no grant."""
         full = self._bulkhead().full()
         self._saturated |= full
-        return sorted(without(self._active_steps(), self._deps.grants.limited() | full))
+        return sorted(steps_not_calling(self._active_steps(), self._deps.grants.limited() | full))
 
     def _ack_stale_wakeups(self) -> None:
         """Acknowledge wake-ups that have waited too long for capacity."""
-        if self.is_hungry():
+        if self.can_claim():
             return
-        while self._pending and self._deps.clock() - self._pending[0][0] > KEEP_FRAMES_S:
+        while self._pending and self._deps.clock() - self._pending[0][0] > MAX_WAKEUP_WAIT_S:
             self._ack(self._pending.popleft()[1])
 
     def _claim_for_wakeups(self) -> None:
@@ -131,7 +131,7 @@ class Claims:
         reach("before_claim")
         try:
             self._claim_and_track(
-                lambda: self._deps.store.claim(orders, self._claimable_steps(), self._deps.holding.current)
+                lambda: self._deps.store.claim(orders, self._claimable_steps(), self._deps.lease.current)
             )
         except StoreUnavailable:
             self._pending.extendleft(reversed(wakeups))
@@ -142,9 +142,9 @@ class Claims:
         reach("after_ack")
 
     def _ack(self, wakeup: WakeUp) -> None:
-        wakeup.settle()
+        wakeup.ack()
         if not any(order_id in self._in_flight.waiting for order_id in wakeup.orders):
-            wakeup.in_vain()
+            wakeup.on_nothing_claimed()
 
     def _sweep(self) -> None:
         """Claim overdue runs, so that a lost wake-up only causes a delay.
@@ -158,9 +158,9 @@ class Claims:
         if limit <= 0 or too_soon:
             return
         self._swept_at = now
-        store, holder = self._deps.store, self._deps.holding.current
-        store.orphans()  # a relay, if one is running, does this more often
-        claim = store.claim_due if self._deps.frames.can_come() else store.claim_oldest
+        store, holder = self._deps.store, self._deps.lease.current
+        store.requeue_orphans()  # a relay, if one is running, does this more often
+        claim = store.claim_due if self._deps.wakeups.is_connected() else store.claim_oldest
         claimed = self._claim_and_track(lambda: claim(limit, self._claimable_steps(), holder))
         reach("after_sweep")
         self._counters.swept += claimed
@@ -170,16 +170,18 @@ class Claims:
         """Claim as many runs of limited services as the shared grants allow."""
         now, grants = self._deps.clock(), self._deps.grants
         for dependency in sorted(grants.limited()):
-            steps = steps_of(dependency, self._active_steps())
+            steps = steps_calling(dependency, self._active_steps())
             limit = self._claim_limit()
-            if self._poison_runs.are_alone or not steps or limit <= 0 or now < self._next_grant_at.get(dependency, now):
+            if self._poison_runs.isolating or not steps or limit <= 0 or now < self._next_grant_at.get(dependency, now):
                 continue
             granted = grants.grant(dependency, limit)
             claimed = self._claim_round_robin(dependency, granted, steps)
             if granted and not claimed:
                 claimed = self._poison_runs.probe(steps)
-            grants.give_back(dependency, granted - claimed)
-            self._next_grant_at[dependency] = now + (IDLE_GRANT_INTERVAL_S if granted and not claimed else ASK_AGAIN_S)
+            grants.return_unused(dependency, granted - claimed)
+            self._next_grant_at[dependency] = now + (
+                IDLE_GRANT_INTERVAL_S if granted and not claimed else GRANT_INTERVAL_S
+            )
 
     def _claim_round_robin(self, dependency: str, granted: int, steps: Sequence[Step]) -> int:
         """Distribute grants round-robin over the steps that have due runs.
@@ -198,22 +200,22 @@ class Claims:
         """Claim runs of services that were at their bulkhead limit when woken and now have capacity."""
         for dependency in sorted(self._saturated - self._deps.grants.limited()):
             bulkhead = self._bulkhead()
-            if not bulkhead.is_roomy(dependency):
+            if not bulkhead.has_spare_capacity(dependency):
                 continue
             limit = self._claim_limit()
-            if self._claim_oldest(limit, steps_of(dependency, self._active_steps())) < limit:
+            if self._claim_oldest(limit, steps_calling(dependency, self._active_steps())) < limit:
                 self._saturated.discard(dependency)
 
     def _claim_oldest(self, limit: int, steps: Sequence[Step]) -> int:
         if not limit or not steps:
             return 0
-        return self._claim_and_track(lambda: self._deps.store.claim_oldest(limit, steps, self._deps.holding.current))
+        return self._claim_and_track(lambda: self._deps.store.claim_oldest(limit, steps, self._deps.lease.current))
 
     def _claim_and_track(self, claim: Callable[[], Sequence[Run]]) -> int:
         try:
             claimed = claim()
         except StoreUnavailable:
-            self._in_flight.unsure = True
+            self._in_flight.needs_resync = True
             raise
         self._in_flight.begin(claimed)
         return len(claimed)

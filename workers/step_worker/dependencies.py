@@ -9,30 +9,30 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from orderwright.application.breakers.interfaces import Breakers, Grants
-from orderwright.application.engine.batch import Store
+from orderwright.application.engine.batch import TransactionalStore
 from orderwright.application.engine.order_runner import Call
 from orderwright.application.engine.wakeups import SendWakeUps
-from orderwright.application.ports.store import WorkList
-from orderwright.application.support.randomness import chance
+from orderwright.application.ports.store import JobQueue
+from orderwright.application.support.randomness import default_rng
 from orderwright.domain.outside import Request
 from orderwright.domain.process.runs import RunKey
-from orderwright.workers.step_worker.lease import Holders, WorkerLease
+from orderwright.workers.step_worker.lease import LeaseOwnerRegistry, WorkerLease
 from orderwright.workers.step_worker.mailbox import Mailbox
 from orderwright.workers.step_worker.wakeup_queues import UnfilteredWakeUps, WakeUpSource
 
 
-class WorkerStore(Store, WorkList, Holders, Protocol):
+class WorkerStore(TransactionalStore, JobQueue, LeaseOwnerRegistry, Protocol):
     """The store operations that a step worker uses."""
 
-    def disown(self, holder: int, held: Iterable[tuple[RunKey, int]]) -> int: ...
+    def release_untracked(self, holder: int, held: Iterable[tuple[RunKey, int]]) -> int: ...
 
 
 class Calls(Protocol):
     """Executor of external calls. Responses are delivered to the worker's mailbox."""
 
-    def make(self, call: Call) -> None: ...
+    def submit(self, call: Call) -> None: ...
 
-    def look_after(self) -> None:
+    def poll(self) -> None:
         """Abandon calls that have exceeded the timeout."""
         ...
 
@@ -51,12 +51,12 @@ class Dependencies:
 
     store: WorkerStore
     calls: Calls
-    announce: SendWakeUps
+    send_wakeups: SendWakeUps
     mailbox: Mailbox
-    holding: WorkerLease
+    lease: WorkerLease
     breakers: Breakers
     grants: Grants
-    frames: WakeUpSource = field(default_factory=UnfilteredWakeUps)
+    wakeups: WakeUpSource = field(default_factory=UnfilteredWakeUps)
     prepare: Callable[[Iterable[Request]], object] = lambda _requests: None
     clock: Callable[[], float] = time.monotonic
-    random: Callable[[], float] = chance.random
+    random: Callable[[], float] = default_rng.random

@@ -22,10 +22,10 @@ class InFlightRuns:
 
     def __init__(self) -> None:
         self.held: dict[RunKey, Run] = {}
-        self.calling: Counter[str] = Counter()
+        self.runs_by_service: Counter[str] = Counter()
         self.waiting: dict[str, Inputs] = {}
         self.conflicts: Counter[str] = Counter()
-        self.unsure = False
+        self.needs_resync = False
 
     def __len__(self) -> int:
         return len(self.held)
@@ -34,20 +34,20 @@ class InFlightRuns:
         """Track a claimed run."""
         dependency = DEPENDENCY.get(run.key.step)
         if dependency is not None and run.key not in self.held:
-            self.calling[dependency] += 1
+            self.runs_by_service[dependency] += 1
         self.held[run.key] = run
 
     def begin(self, runs: Iterable[Run]) -> None:
         """Track claimed runs and queue them to start."""
         for run in runs:
             self.hold(run)
-            self._inputs_of(run).begin.append(run)
+            self._inputs_of(run).to_start.append(run)
 
-    def conclude(self, run: Run, response: Answer | Exception) -> None:
+    def add_response(self, run: Run, response: Answer | Exception) -> None:
         """Queue a response. Discard it if the run was lost since the call; the new owner queries the service again."""
         held = self.held.get(run.key)
         if held is not None and held.epoch == run.epoch:
-            self._inputs_of(run).answers.append((run, response))
+            self._inputs_of(run).responses.append((run, response))
 
     def take(self, limit: int) -> dict[str, Inputs]:
         """Remove and return the oldest inputs, for up to `limit` orders."""
@@ -57,8 +57,8 @@ class InFlightRuns:
         """Requeue inputs behind other orders, but ahead of newer inputs for the same order."""
         for order_id, order_inputs in inputs.items():
             waiting = self.waiting.setdefault(order_id, Inputs())
-            waiting.begin[:0] = order_inputs.begin
-            waiting.answers[:0] = order_inputs.answers
+            waiting.to_start[:0] = order_inputs.to_start
+            waiting.responses[:0] = order_inputs.responses
 
     def put_first(self, inputs: Mapping[str, Inputs]) -> None:
         """Requeue inputs at the front."""
@@ -69,7 +69,7 @@ class InFlightRuns:
         for key in keys:
             dependency = DEPENDENCY.get(key.step)
             if self.held.pop(key, None) is not None and dependency is not None:
-                self.calling[dependency] -= 1
+                self.runs_by_service[dependency] -= 1
 
     def drop(self, order_id: str) -> list[Run]:
         """Remove all state for an order and return its runs."""
@@ -79,21 +79,21 @@ class InFlightRuns:
         self.conflicts.pop(order_id, None)
         return runs
 
-    def drop_unbegun(self) -> None:
+    def drop_unstarted(self) -> None:
         """Remove runs that have not started, keeping queued responses."""
         for order_id, order_inputs in list(self.waiting.items()):
-            self.finish(run.key for run in order_inputs.begin)
-            order_inputs.begin.clear()
-            if not order_inputs.answers:
+            self.finish(run.key for run in order_inputs.to_start)
+            order_inputs.to_start.clear()
+            if not order_inputs.responses:
                 del self.waiting[order_id]
 
     def clear(self) -> None:
         """Remove all runs and inputs."""
         self.held.clear()
-        self.calling.clear()
+        self.runs_by_service.clear()
         self.waiting.clear()
         self.conflicts.clear()
-        self.unsure = False
+        self.needs_resync = False
 
     def _inputs_of(self, run: Run) -> Inputs:
         return self.waiting.setdefault(run.key.order_id, Inputs())

@@ -11,26 +11,26 @@ from typing import Protocol
 
 import structlog
 
-from orderwright.application.leases.manager import steady
-from orderwright.application.ports.store import Holder
+from orderwright.application.leases.manager import boot_clock
+from orderwright.application.ports.store import LeaseOwner
 from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import StoreUnavailable
 
 log = structlog.get_logger()
 
 
-class Holders(Protocol):
+class LeaseOwnerRegistry(Protocol):
     """The job queue operations that manage lease owners."""
 
-    def register(self, name: str, lease: timedelta) -> Holder: ...
+    def register(self, name: str, lease: timedelta) -> LeaseOwner: ...
 
-    def renew(self, holder: Holder, lease: timedelta) -> bool: ...
+    def renew(self, holder: LeaseOwner, lease: timedelta) -> bool: ...
 
-    def release(self, holder: Holder) -> int: ...
+    def release(self, holder: LeaseOwner) -> int: ...
 
-    def forget(self, holder: Holder) -> None: ...
+    def abandon(self, holder: LeaseOwner) -> None: ...
 
-    def excuse(self, former: Holder) -> int: ...
+    def clear_false_crashes(self, former: LeaseOwner) -> int: ...
 
 
 class WorkerLease:
@@ -38,11 +38,11 @@ class WorkerLease:
 
     def __init__(
         self,
-        registry: Holders,
+        registry: LeaseOwnerRegistry,
         name: str,
         lease: timedelta,
         on_lost: Callable[[], None],
-        clock: Callable[[], float] = steady,
+        clock: Callable[[], float] = boot_clock,
     ) -> None:
         self._registry = registry
         self._name = name
@@ -53,24 +53,24 @@ class WorkerLease:
         self._stop = threading.Event()
         self._lock = threading.Lock()
         self._renewed_at = float("-inf")
-        self._current: Holder | None = None
-        self._former: list[Holder] = []
+        self._current: LeaseOwner | None = None
+        self._former: list[LeaseOwner] = []
         self._clearing_lock = threading.Lock()
 
     @property
-    def current(self) -> Holder:
+    def current(self) -> LeaseOwner:
         """The current registration. Raises `StoreUnavailable` if the worker is not registered."""
         holder = self._current
         if holder is None:
             raise StoreUnavailable("the worker is not registered as a lease owner")
         return holder
 
-    def acquire(self) -> Holder:
+    def acquire(self) -> LeaseOwner:
         """Register as a new lease owner, replacing any previous registration. Raises `StoreUnavailable`."""
         if self._current is not None:
             former, self._current = self._current, None
             self._former.append(former)
-            self._registry.forget(former)
+            self._registry.abandon(former)
         requested_at = self._clock()
         reach("before_register")
         holder = self._registry.register(self._name, self._lease)
@@ -83,12 +83,12 @@ class WorkerLease:
         """Return whether the lease may have expired, in which case the worker must assume that it owns no runs."""
         return self._current is None or self._clock() - self._renewed_at > self._lease_s
 
-    def in_force(self) -> int | None:
+    def current_epoch(self) -> int | None:
         """Return the fencing token of the current lease, or None if there is no valid lease."""
         holder = self._current
         return None if holder is None or self.is_lost() else holder.epoch
 
-    def leave(self) -> None:
+    def release(self) -> None:
         """Release all runs and deregister, unless the lease is already lost. Raises `StoreUnavailable`."""
         self._stop.set()
         reach("before_release")
@@ -99,7 +99,7 @@ class WorkerLease:
         """Stop renewing. The registration remains until it is released or expires."""
         self._stop.set()
 
-    def keep(self) -> None:
+    def renew_until_stopped(self) -> None:
         """Renew the lease three times per lease duration until stopped."""
         while not self._stop.wait(self._lease_s / 3):
             self.renew()
@@ -118,7 +118,7 @@ class WorkerLease:
             return
         try:
             while self._former:
-                released = self._registry.excuse(self._former[-1])
+                released = self._registry.clear_false_crashes(self._former[-1])
                 log.info("released runs of a previous lease", runs=released)
                 self._former.pop()
         except StoreUnavailable as error:
@@ -126,7 +126,7 @@ class WorkerLease:
         finally:
             self._clearing_lock.release()
 
-    def _renew(self, holder: Holder) -> tuple[bool, float]:
+    def _renew(self, holder: LeaseOwner) -> tuple[bool, float]:
         """Try to renew. Return whether the lease is presumed held, and when that was last confirmed."""
         requested_at = self._clock()
         try:
@@ -139,7 +139,7 @@ class WorkerLease:
             log.exception("lease not renewed")
             return False, requested_at
 
-    def _record_renewal(self, holder: Holder, renewed: bool, requested_at: float) -> None:  # noqa: FBT001 - unpacked from `_renew`
+    def _record_renewal(self, holder: LeaseOwner, renewed: bool, requested_at: float) -> None:  # noqa: FBT001 - unpacked from `_renew`
         with self._lock:
             if holder is not self._current:
                 return

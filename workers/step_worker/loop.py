@@ -17,8 +17,8 @@ from collections.abc import Iterable, Iterator
 
 import structlog
 
-from orderwright.application.engine.batch import Batch
-from orderwright.application.engine.order_runner import Inputs, Result, Rules
+from orderwright.application.engine.batch import BatchProcessor
+from orderwright.application.engine.order_runner import AdvanceResult, Inputs, RunnerOptions
 from orderwright.application.engine.retry import RetryDecider
 from orderwright.application.ports.store import AppendResult
 from orderwright.application.support.failpoints import reach
@@ -28,16 +28,16 @@ from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.workers.step_worker.claims import Claims
 from orderwright.workers.step_worker.dependencies import Dependencies
 from orderwright.workers.step_worker.in_flight import InFlightRuns
-from orderwright.workers.step_worker.mailbox import Answered, Nudge, WakeUp
+from orderwright.workers.step_worker.mailbox import CallResult, Interrupt, WakeUp
 from orderwright.workers.step_worker.quarantine import crashes_on_load, quarantine_request
 from orderwright.workers.step_worker.retry_budget import RetryBudget
 from orderwright.workers.step_worker.settings import Counters, WorkerSettings
 
 log = structlog.get_logger()
 
-CONFLICTS = 20
+MAX_CONFLICTS = 20
 MESSAGES_PER_ORDER = 4  # responses to read per order in a batch, so that they do not accumulate
-Outcome = list[tuple[Result, AppendResult]]
+Outcome = list[tuple[AdvanceResult, AppendResult]]
 
 
 class WorkerLoop:
@@ -46,18 +46,18 @@ class WorkerLoop:
     def __init__(self, deps: Dependencies, settings: WorkerSettings) -> None:
         self.settings = settings
         self.counters = Counters()
-        self.desk = InFlightRuns()
-        self.batch = Batch(deps.store, settings.policy, settings.warehouses)
+        self.in_flight = InFlightRuns()
+        self.batch = BatchProcessor(deps.store, settings.policy, settings.warehouses)
         self._deps = deps
-        self._lease = deps.holding
-        self._claims = Claims(deps, settings, self.desk, self.counters)
+        self._lease = deps.lease
+        self._claims = Claims(deps, settings, self.in_flight, self.counters)
         self._budget = RetryBudget(deps.clock, share=settings.retry_share, floor=settings.retry_floor)
         self.alive_at = deps.clock()
         self._isolating = 0
         self._draining = False
         self._resynced_at = float("-inf")
 
-    def once(self, *, timeout_s: float = 0.0) -> None:
+    def run_once(self, *, timeout_s: float = 0.0) -> None:
         """Run one iteration, waiting up to `timeout_s` for messages. Raises `StoreUnavailable`, keeping all inputs."""
         self._record_progress()
         if self._lease.is_lost():
@@ -65,17 +65,17 @@ class WorkerLoop:
         self._release_untracked()
         self._read_mailbox(timeout_s)
         self._deps.breakers.refresh()  # after the wait, which may have been long
-        self._deps.frames.keep_to(self._claims.steps_to_carry())
-        self._deps.calls.look_after()
+        self._deps.wakeups.restrict_to(self._claims.continuable_steps())
+        self._deps.calls.poll()
         self._record_progress()
-        self._claims.look()
+        self._claims.poll()
         self._process_batch()
 
-    def adopt(self, settings: WorkerSettings) -> None:
+    def apply_settings(self, settings: WorkerSettings) -> None:
         """Apply new settings. Runs that have already started are unaffected."""
         self.settings = settings
-        self._claims.adopt(settings)
-        self._budget.change(share=settings.retry_share)
+        self._claims.apply_settings(settings)
+        self._budget.set_share(share=settings.retry_share)
 
     def _record_progress(self) -> None:
         """Update the timestamp that the watchdog uses to detect a stuck loop."""
@@ -83,36 +83,36 @@ class WorkerLoop:
 
     def is_busy(self) -> bool:
         """Return whether there is work to do without waiting for a message."""
-        return bool(self.desk.waiting) or self._claims.is_hungry()
+        return bool(self.in_flight.waiting) or self._claims.can_claim()
 
     def drain(self) -> None:
         """Stop claiming and starting runs. Afterwards, call `drain_once` instead of `run_once`."""
         self._draining = True
-        self.desk.finish(call.run.key for call in self._deps.calls.cancel())
-        self.desk.drop_unbegun()
+        self.in_flight.finish(call.run.key for call in self._deps.calls.cancel())
+        self.in_flight.drop_unstarted()
 
-    def conclude(self, *, timeout_s: float) -> None:
+    def drain_once(self, *, timeout_s: float) -> None:
         """Run one iteration that only processes responses. Raises `StoreUnavailable`, keeping all inputs."""
         self._record_progress()
         self._read_mailbox(timeout_s)
-        self._deps.calls.look_after()
+        self._deps.calls.poll()
         self._process_batch()
 
     def _read_mailbox(self, timeout_s: float) -> None:
         for message in self._deps.mailbox.take(MESSAGES_PER_ORDER * self.settings.batch, timeout_s):
             match message:
-                case Answered(run=run, answer=response):
-                    self.desk.conclude(run, response)
+                case CallResult(run=run, response=response):
+                    self.in_flight.add_response(run, response)
                 case WakeUp():
-                    self._claims.woken(message)
-                case Nudge():
+                    self._claims.add_wakeup(message)
+                case Interrupt():
                     pass
 
     def _process_batch(self) -> None:
         """Decide and append up to one batch of queued inputs."""
         inputs = self._quarantine_poison_orders(self._next_inputs())
         rules = self._rules(inputs)
-        parts = self.batch.take(inputs, rules) if inputs else iter(())
+        parts = self.batch.process(inputs, rules) if inputs else iter(())
         authorizing: list[str] = []
         while (outcome := self._next_part(parts, inputs)) is not None:
             self._record_progress()
@@ -120,11 +120,13 @@ class WorkerLoop:
             reach("after_append_before_calls")
             self._deps.prepare([call.request for result, _ in outcome for call in result.calls])
             for result, append_result in outcome:
-                self._handle_append(result, append_result, inputs.pop(result.unit.lock))
+                self._handle_append(result, append_result, inputs.pop(result.append_request.lock))
             committed = [result for result, append_result in outcome if append_result.outcome == "appended"]
             self._send_wakeups(committed)
             authorizing += [
-                result.unit.lock for result in committed if any(c.run.key.step is Step.AUTHORIZE for c in result.calls)
+                result.append_request.lock
+                for result in committed
+                if any(c.run.key.step is Step.AUTHORIZE for c in result.calls)
             ]
         if authorizing and rules.carry and Step.ALLOCATE in rules.steps:
             self._prefetch_stock(authorizing)
@@ -132,9 +134,9 @@ class WorkerLoop:
     def _prefetch_stock(self, order_ids: Iterable[str]) -> None:
         """Prefetch stock for these orders. Errors in a stock stream are left for the allocation step to handle."""
         try:
-            self.batch.look_ahead(order_ids)
+            self.batch.prefetch_stock(order_ids)
         except StoreUnavailable:
-            self.batch.forget_all()
+            self.batch.clear_caches()
             raise
         except Exception as error:  # noqa: BLE001 - prefetching is optional
             log.info("failed to prefetch stock", reason=repr(error))
@@ -144,12 +146,12 @@ class WorkerLoop:
         try:
             return next(parts, None)
         except StoreUnavailable:
-            self.batch.forget_all()
-            self.desk.put_back(inputs)
-            self.desk.unsure = True
+            self.batch.clear_caches()
+            self.in_flight.put_back(inputs)
+            self.in_flight.needs_resync = True
             raise
         except Exception as error:  # noqa: BLE001 - one broken order must not stop the others
-            self.batch.forget(inputs)
+            self.batch.evict(inputs)
             self._isolate(inputs, error)
             return None
 
@@ -157,8 +159,8 @@ class WorkerLoop:
         """Take a batch of orders, or a single order while isolating a failure."""
         if self._isolating > 0:
             self._isolating -= 1
-            return self.desk.take(1)
-        return self.desk.take(self.settings.batch)
+            return self.in_flight.take(1)
+        return self.in_flight.take(self.settings.batch)
 
     def _quarantine_poison_orders(self, inputs: dict[str, Inputs]) -> dict[str, Inputs]:
         """Quarantine orders that crash the worker even while being dead-lettered. Return the remaining inputs."""
@@ -168,12 +170,12 @@ class WorkerLoop:
             try:
                 self._quarantine(order_id, order_inputs, Transient("another run of this order crashes workers"))
             except StoreUnavailable:
-                self.desk.put_back(inputs)
+                self.in_flight.put_back(inputs)
                 raise
         return inputs
 
-    def _handle_append(self, result: Result, append_result: AppendResult, inputs: Inputs) -> None:
-        order_id = result.unit.lock
+    def _handle_append(self, result: AdvanceResult, append_result: AppendResult, inputs: Inputs) -> None:
+        order_id = result.append_request.lock
         match append_result.outcome:
             case "appended":
                 self._on_committed(result)
@@ -185,43 +187,43 @@ class WorkerLoop:
     def _retry_conflict(self, order_id: str, inputs: Inputs) -> None:
         """Retry after a version conflict. Back off after too many, so that a bug cannot cause a busy loop."""
         self.counters.conflicts += 1
-        self.desk.conflicts[order_id] += 1
-        if self.desk.conflicts[order_id] < CONFLICTS:
-            self.desk.put_back({order_id: inputs})
+        self.in_flight.conflicts[order_id] += 1
+        if self.in_flight.conflicts[order_id] < MAX_CONFLICTS:
+            self.in_flight.put_back({order_id: inputs})
             return
         log.error("too many version conflicts for order", order_id=order_id)
-        self._quarantine(order_id, inputs, Transient(f"{CONFLICTS} conflicts in a row"))
+        self._quarantine(order_id, inputs, Transient(f"{MAX_CONFLICTS} conflicts in a row"))
 
-    def _send_wakeups(self, results: Iterable[Result]) -> None:
+    def _send_wakeups(self, results: Iterable[AdvanceResult]) -> None:
         """Send wake-ups for follow-up runs that this worker does not execute itself."""
         reach("before_announce")
         limited = self._deps.grants.limited()
-        pairs = [pair for result in results for pair in result.announce]
+        pairs = [pair for result in results for pair in result.wake_ups]
         paused = self.settings.paused
-        self._deps.announce(
+        self._deps.send_wakeups(
             [pair for pair in pairs if pair[0] not in paused and DEPENDENCY.get(pair[0]) not in limited]
         )
 
-    def _on_committed(self, result: Result) -> None:
+    def _on_committed(self, result: AdvanceResult) -> None:
         """Update in-memory state after a commit, and submit the resulting calls."""
-        self.counters.events += len(result.unit.events)
+        self.counters.events += len(result.append_request.events)
         self.counters.runs += len(result.finished)
         self._log_failures(result)
-        self.desk.conflicts.pop(result.unit.lock, None)
-        self.desk.finish(result.finished)
-        self.desk.begin(result.deferred)
+        self.in_flight.conflicts.pop(result.append_request.lock, None)
+        self.in_flight.finish(result.finished)
+        self.in_flight.begin(result.deferred)
         for call in result.calls:
-            self.desk.hold(call.run)
-        if not any(key in self.desk.held for key in result.known.wants):
-            self.batch.forget([result.unit.lock])
+            self.in_flight.hold(call.run)
+        if not any(key in self.in_flight.held for key in result.order.desired_runs):
+            self.batch.evict([result.append_request.lock])
         for call in result.calls:
-            self._budget.called(DEPENDENCY[call.run.key.step])
-            self._deps.calls.make(call)
+            self._budget.record_call(DEPENDENCY[call.run.key.step])
+            self._deps.calls.submit(call)
 
-    def _log_failures(self, result: Result) -> None:
-        meta = result.unit.meta
+    def _log_failures(self, result: AdvanceResult) -> None:
+        meta = result.append_request.meta
         ids = {"correlation_id": meta.correlation_id, "causation_id": meta.causation_id}
-        for settled in result.unit.settled:
+        for settled in result.append_request.settled:
             if settled.state not in {"dead", "ready"}:
                 continue
             context = {"order_id": settled.key.order_id, "run": str(settled.key), **ids}
@@ -236,15 +238,15 @@ class WorkerLoop:
     def _drop_fenced_order(self, order_id: str) -> None:
         """Drop an order after a fencing failure, so that its remaining runs are released for the new owner."""
         self.counters.fenced += 1
-        runs = self.desk.drop(order_id)
+        runs = self.in_flight.drop(order_id)
         log.warning("lost ownership of a run", order_id=order_id, runs=[str(run.key) for run in runs])
-        self.desk.unsure = True
+        self.in_flight.needs_resync = True
 
     def _isolate(self, inputs: dict[str, Inputs], error: Exception) -> None:
         """Retry a failed batch one order at a time, and quarantine the order that fails."""
         if len(inputs) > 1:
             log.warning("batch failed; retrying one order at a time", reason=repr(error), orders=len(inputs))
-            self.desk.put_first(inputs)
+            self.in_flight.put_first(inputs)
             self._isolating = len(inputs)
             return
         ((order_id, order_inputs),) = inputs.items()
@@ -254,46 +256,46 @@ class WorkerLoop:
     def _quarantine(self, order_id: str, inputs: Inputs, error: Exception) -> None:
         """Reschedule or dead-letter an order's runs without loading the order."""
         decider, store, now = self._retry_decider(), self._deps.store, self._deps.store.now()
-        decisions = [(run, decider.crashed(run) or decider.fate(error, run, now)) for run in inputs.runs()]
+        decisions = [(run, decider.crashed(run) or decider.decide(error, run, now)) for run in inputs.runs()]
         try:
             request = quarantine_request(store, order_id, decisions, now=now, actor=self.settings.name)
             append_result = store.append([request], holder=self._lease.current)[0]
         except StoreUnavailable:
-            self.desk.put_back({order_id: inputs})
-            self.desk.unsure = True
+            self.in_flight.put_back({order_id: inputs})
+            self.in_flight.needs_resync = True
             raise
         if append_result.outcome != "appended":
             self._drop_fenced_order(order_id)
             return
-        self.desk.conflicts.pop(order_id, None)
-        self.desk.finish(disposition.key for disposition in request.settled)
+        self.in_flight.conflicts.pop(order_id, None)
+        self.in_flight.finish(disposition.key for disposition in request.settled)
         self.counters.dead += sum(disposition.state == "dead" for disposition in request.settled)
 
-    def _rules(self, inputs: dict[str, Inputs]) -> Rules:
-        return Rules(
-            steps=self._claims.steps_to_carry(),
+    def _rules(self, inputs: dict[str, Inputs]) -> RunnerOptions:
+        return RunnerOptions(
+            steps=self._claims.continuable_steps(),
             holder=self._lease.current,
             actor=self.settings.name,
-            judge=self._retry_decider(),
-            carry=not self._draining and self._claims.may_carry(),
-            room=self._claims.room_beside(inputs),
+            retry_decider=self._retry_decider(),
+            carry=not self._draining and self._claims.may_continue_orders(),
+            has_capacity=self._claims.slot_allocator(inputs),
         )
 
     def _retry_decider(self) -> RetryDecider:
         return RetryDecider(
             retries=self.settings.retry,
             random=self._deps.random,
-            troubled=self._deps.breakers.troubled(),
+            unhealthy=self._deps.breakers.unhealthy(),
             outliers=self._deps.breakers.outliers(),
             may_retry=self._budget.may_retry,
         )
 
     def _reset_and_register(self) -> None:
         """Discard in-memory state and acquire a new lease, at startup or after losing the lease."""
-        if len(self.desk):
-            log.warning("lease lost, starting over", runs=len(self.desk))
-        self.desk.clear()
-        self.batch.forget_all()
+        if len(self.in_flight):
+            log.warning("lease lost, starting over", runs=len(self.in_flight))
+        self.in_flight.clear()
+        self.batch.clear_caches()
         holder = self._lease.acquire()
         log.info("registered", holder=holder.id, epoch=holder.epoch)
 
@@ -304,11 +306,11 @@ class WorkerLoop:
         commit a statement after the client has timed out.
         """
         now = self._deps.clock()
-        if not self.desk.unsure and now - self._resynced_at < self.settings.disown.total_seconds():
+        if not self.in_flight.needs_resync and now - self._resynced_at < self.settings.resync_interval.total_seconds():
             return
-        held = [(run.key, run.epoch) for run in self.desk.held.values()]
+        held = [(run.key, run.epoch) for run in self.in_flight.held.values()]
         reach("before_disown")
-        released = self._deps.store.disown(self._lease.current.id, held)
-        self.desk.unsure, self._resynced_at = False, now
+        released = self._deps.store.release_untracked(self._lease.current.id, held)
+        self.in_flight.needs_resync, self._resynced_at = False, now
         if released:
             log.warning("released untracked runs after a lost database response", runs=released)

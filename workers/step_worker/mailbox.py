@@ -20,39 +20,39 @@ class WakeUp:
     """
 
     orders: Sequence[str]
-    settle: Callable[[], None]
-    in_vain: Callable[[], None] = lambda: None
+    ack: Callable[[], None]
+    on_nothing_claimed: Callable[[], None] = lambda: None
 
 
 @dataclass(frozen=True, slots=True)
-class Answered:
+class CallResult:
     """The response or error from an external call."""
 
     run: Run
-    answer: Answer | Exception
+    response: Answer | Exception
 
 
 @dataclass(frozen=True, slots=True)
-class Nudge:
+class Interrupt:
     """A signal that interrupts the loop's wait, for example on shutdown or a lost lease."""
 
 
-Mail = WakeUp | Answered | Nudge
+MailboxMessage = WakeUp | CallResult | Interrupt
 
 
 class Mailbox:
     """A multi-producer, single-consumer queue."""
 
     def __init__(self) -> None:
-        self._queue: SimpleQueue[Mail] = SimpleQueue()
+        self._queue: SimpleQueue[MailboxMessage] = SimpleQueue()
 
-    def put(self, message: Mail) -> None:
+    def put(self, message: MailboxMessage) -> None:
         """Add a message without blocking."""
         self._queue.put(message)
 
-    def take(self, limit: int, timeout_s: float) -> list[Mail]:
+    def take(self, limit: int, timeout_s: float) -> list[MailboxMessage]:
         """Return up to `limit` messages, waiting up to `timeout_s` for the first one."""
-        messages: list[Mail] = []
+        messages: list[MailboxMessage] = []
         try:
             messages.append(self._queue.get(timeout=timeout_s) if timeout_s > 0 else self._queue.get_nowait())
             while len(messages) < limit:

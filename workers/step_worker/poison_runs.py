@@ -25,21 +25,21 @@ class SuspectedPoisonRuns:
         self._deps = deps
         self._settings = settings
         self._in_flight = in_flight
-        self.are_alone = False
+        self.isolating = False
         self._began_at = 0.0
         self._first_claim_at: float | None = None  # within the current session
         self._next_poll_at = float("-inf")
 
-    def adopt(self, settings: WorkerSettings) -> None:
+    def apply_settings(self, settings: WorkerSettings) -> None:
         """Apply new settings."""
         self._settings = settings
 
-    def look(self, steps: Sequence[Step]) -> bool:
+    def poll(self, steps: Sequence[Step]) -> bool:
         """Claim the next suspected run if due.
 
         Return True if nothing else may be claimed. Raises `StoreUnavailable`.
         """
-        if not self.are_alone and not self._start_session(steps):
+        if not self.isolating and not self._start_session(steps):
             return False
         if len(self._in_flight):
             return True
@@ -59,7 +59,7 @@ class SuspectedPoisonRuns:
         if len(self._in_flight) or not self._claim(steps):
             return 0
         now = self._deps.clock()
-        self.are_alone, self._began_at, self._first_claim_at = True, now, now
+        self.isolating, self._began_at, self._first_claim_at = True, now, now
         return 1
 
     def _start_session(self, steps: Sequence[Step]) -> bool:
@@ -69,20 +69,20 @@ class SuspectedPoisonRuns:
         sweep = self._settings.sweep
         self._next_poll_at = now + sweep.total_seconds()
         min_wait = sweep * (0.5 + self._deps.random()) if len(self._in_flight) else timedelta(0)
-        if self._deps.store.suspects_wait(steps, min_wait):
-            self.are_alone, self._began_at, self._first_claim_at = True, now, None
-        return self.are_alone
+        if self._deps.store.has_overdue_suspects(steps, min_wait):
+            self.isolating, self._began_at, self._first_claim_at = True, now, None
+        return self.isolating
 
     def _claim(self, steps: Sequence[Step]) -> bool:
         try:
-            run = self._deps.store.claim_suspect(steps, self._deps.holding.current)
+            run = self._deps.store.claim_suspect(steps, self._deps.lease.current)
         except StoreUnavailable:
-            self._in_flight.unsure = True
+            self._in_flight.needs_resync = True
             raise
         if run is not None:
             self._in_flight.begin([run])
         return run is not None
 
     def _end_session(self, now: float) -> None:
-        self.are_alone = False
+        self.isolating = False
         self._next_poll_at = now + max(self._settings.sweep.total_seconds(), COOLDOWN_FACTOR * (now - self._began_at))

@@ -7,23 +7,23 @@ process stops and `dlq` can retry it. The event is omitted only if that stream i
 from collections.abc import Iterable
 from datetime import datetime
 
-from orderwright.application.engine.order_runner import Inputs, settled_by
-from orderwright.application.engine.retry import CRASHES, GiveUp, Retry
-from orderwright.application.ports.store import AppendRequest, Meta, Reader
+from orderwright.application.engine.order_runner import Inputs, failure_disposition
+from orderwright.application.engine.retry import MAX_CRASHES, GiveUp, Retry
+from orderwright.application.ports.store import AppendRequest, EventReader, Meta
 from orderwright.domain.errors import Poison
 from orderwright.domain.process import StepFailed, process_stream
 from orderwright.domain.process.runs import Run
 
-LOOKS = 3
+MAX_DEAD_LETTER_CRASHES = 3
 
 
 def crashes_on_load(inputs: Inputs) -> bool:
     """Return whether several attempts to dead-letter a run in the normal way also crashed the worker."""
-    return any(run.crashes > CRASHES + LOOKS for run in inputs.begin)
+    return any(run.crashes > MAX_CRASHES + MAX_DEAD_LETTER_CRASHES for run in inputs.to_start)
 
 
 def quarantine_request(
-    reader: Reader, order_id: str, decisions: Iterable[tuple[Run, Retry | GiveUp]], *, now: datetime, actor: str
+    reader: EventReader, order_id: str, decisions: Iterable[tuple[Run, Retry | GiveUp]], *, now: datetime, actor: str
 ) -> AppendRequest:
     """Build the append request that reschedules or dead-letters these runs. Raises `StoreUnavailable`."""
     pairs = list(decisions)
@@ -36,7 +36,7 @@ def quarantine_request(
         expected={} if version is None else {stream: version},
         events=() if version is None else [(stream, event) for event in failed],
         meta=Meta(command_id=f"set aside:{cause.key}@{cause.epoch}", correlation_id=order_id, actor=actor),
-        settled=[settled_by(decision, run) for run, decision in pairs],
+        settled=[failure_disposition(decision, run) for run, decision in pairs],
     )
 
 
@@ -53,7 +53,7 @@ def _step_failed(run: Run, decision: GiveUp, now: datetime) -> StepFailed:
     )
 
 
-def _stream_version(reader: Reader, stream: str) -> int | None:
+def _stream_version(reader: EventReader, stream: str) -> int | None:
     try:
         return len(reader.read({stream: 0}))
     except Poison:

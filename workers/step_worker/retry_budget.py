@@ -21,11 +21,11 @@ class RetryBudget:
         self._calls: dict[str, _Window] = defaultdict(_Window)
         self._retries: dict[str, _Window] = defaultdict(_Window)
 
-    def change(self, *, share: float) -> None:
+    def set_share(self, *, share: float) -> None:
         """Set the fraction of calls that may be retries."""
         self._share = share
 
-    def called(self, dependency: str) -> None:
+    def record_call(self, dependency: str) -> None:
         """Record a call."""
         self._calls[dependency].add(self._slice())
 

@@ -32,7 +32,7 @@ class WorkerSettings:
     threads: int = 16
     lease: timedelta = timedelta(seconds=10)
     sweep: timedelta = timedelta(seconds=2)
-    disown: timedelta = timedelta(seconds=30)
+    resync_interval: timedelta = timedelta(seconds=30)
     grace: timedelta = timedelta(seconds=25)
     policy: Policy = field(default_factory=Policy)
     retry: Retries = field(default_factory=RetryPolicy)

@@ -15,7 +15,7 @@ from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable
 
 log = structlog.get_logger()
 
-WAITING = 100
+MAX_PENDING_CHECKS = 100
 POLL_INTERVAL_S = 0.5
 
 FindUnknown = Callable[[Sequence[str]], Sequence[str]]
@@ -28,7 +28,7 @@ class UnknownOrderHandler:
     def __init__(self, find_unknown: FindUnknown, dead_letter: SendToDeadLetters) -> None:
         self._find_unknown = find_unknown
         self._dead_letter = dead_letter
-        self._wakeups: Queue[tuple[Inbound, Sequence[str]]] = Queue(WAITING)
+        self._wakeups: Queue[tuple[Inbound, Sequence[str]]] = Queue(MAX_PENDING_CHECKS)
         self._stop = threading.Event()
         self._thread = threading.Thread(target=self._run, name="unknown-orders", daemon=True)
 
@@ -42,7 +42,7 @@ class UnknownOrderHandler:
         self._thread.join(timeout_s)
         return not self._thread.is_alive()
 
-    def came(self, inbound: Inbound, orders: Sequence[str]) -> None:
+    def submit(self, inbound: Inbound, orders: Sequence[str]) -> None:
         """Queue a check of an acknowledged wake-up for which no run was claimed. Never blocks."""
         try:
             self._wakeups.put_nowait((inbound, orders))

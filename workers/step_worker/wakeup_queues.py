@@ -13,11 +13,11 @@ from orderwright.domain.process.runs import Step
 class WakeUpSource(Protocol):
     """The source of a worker's wake-up messages."""
 
-    def can_come(self) -> bool:
+    def is_connected(self) -> bool:
         """Return whether wake-ups can currently reach the worker."""
         ...
 
-    def keep_to(self, steps: frozenset[Step]) -> None:
+    def restrict_to(self, steps: frozenset[Step]) -> None:
         """Deliver wake-ups for these steps only."""
         ...
 
@@ -25,11 +25,11 @@ class WakeUpSource(Protocol):
 class UnfilteredWakeUps:
     """Null `WakeUpSource` for callers that put wake-ups directly into the mailbox."""
 
-    def can_come(self) -> bool:
+    def is_connected(self) -> bool:
         """Return True; there is no connection to lose."""
         return True
 
-    def keep_to(self, steps: frozenset[Step]) -> None:
+    def restrict_to(self, steps: frozenset[Step]) -> None:
         """Do nothing; wake-ups are not filtered."""
 
 
@@ -52,11 +52,11 @@ class WakeUpQueues:
         self._queue_of = queue_of
         self._steps = self._active = steps
 
-    def can_come(self) -> bool:
+    def is_connected(self) -> bool:
         """Return whether the consumer is connected to the broker."""
         return self._consumer.connected
 
-    def keep_to(self, steps: frozenset[Step]) -> None:
+    def restrict_to(self, steps: frozenset[Step]) -> None:
         """Resume the queues of these steps and pause the others."""
         wanted = steps & self._steps
         if wanted != self._active:

@@ -22,23 +22,23 @@ from orderwright.application.support.backoff import Backoff
 from orderwright.application.support.health import HeartbeatPort, NullHeartbeat
 from orderwright.domain.errors import OrderwrightError, StoreUnavailable
 from orderwright.domain.outside import Request
-from orderwright.workers.step_worker.calls import CallThreads, World
-from orderwright.workers.step_worker.claims import ASK_AGAIN_S
+from orderwright.workers.step_worker.calls import CallDispatcher, ExternalServices
+from orderwright.workers.step_worker.claims import GRANT_INTERVAL_S
 from orderwright.workers.step_worker.dependencies import Dependencies, WorkerStore
 from orderwright.workers.step_worker.lease import WorkerLease
 from orderwright.workers.step_worker.loop import WorkerLoop
-from orderwright.workers.step_worker.mailbox import Answered, Mailbox, Nudge
+from orderwright.workers.step_worker.mailbox import CallResult, Interrupt, Mailbox
 from orderwright.workers.step_worker.settings import Counters, WorkerSettings
 from orderwright.workers.step_worker.wakeup_queues import UnfilteredWakeUps, WakeUpSource
 
 log = structlog.get_logger()
 
-WATCH_S = 1.0
+WATCHDOG_INTERVAL_S = 1.0
 IN_FLIGHT_WAIT_S = 0.5  # short enough to detect hung calls
 IDLE_WAIT_S = 5.0  # short enough to keep the heartbeat fresh
 
 
-class Stuck(OrderwrightError):
+class WorkerStuck(OrderwrightError):
     """An iteration of the worker loop exceeded its time limit."""
 
 
@@ -56,45 +56,45 @@ class StepWorker:
     def __init__(  # noqa: PLR0913 - the keyword arguments are optional
         self,
         store: WorkerStore,
-        world: World,
-        announce: SendWakeUps,
+        gateways: ExternalServices,
+        send_wakeups: SendWakeUps,
         settings: WorkerSettings,
         *,
         breakers: Breakers | None = None,
         grants: Grants | None = None,
-        frames: WakeUpSource | None = None,
-        pulse: HeartbeatPort | None = None,
+        wakeups: WakeUpSource | None = None,
+        heartbeat: HeartbeatPort | None = None,
         prepare: Callable[[Iterable[Request]], object] = lambda _requests: None,
-        together: frozenset[str] = frozenset(),
+        cooperative_services: frozenset[str] = frozenset(),
     ) -> None:
         breakers = breakers or AllClosed()
         self._grants = grants or breakers
-        self._heartbeat = pulse or NullHeartbeat()
+        self._heartbeat = heartbeat or NullHeartbeat()
         self.mailbox = Mailbox()
-        self.holding = WorkerLease(store, settings.name, settings.lease, lambda: self.mailbox.put(Nudge()))
-        self.calls = CallThreads(
-            world,
-            lambda run, response: self.mailbox.put(Answered(run, response)),
+        self.lease = WorkerLease(store, settings.name, settings.lease, lambda: self.mailbox.put(Interrupt()))
+        self.calls = CallDispatcher(
+            gateways,
+            lambda run, response: self.mailbox.put(CallResult(run, response)),
             threads=settings.threads,
             breakers=breakers,
             paused=settings.paused,
-            limit_s=settings.call_limit.total_seconds(),
+            timeout_s=settings.call_limit.total_seconds(),
             fail=self.fail,
-            lease=self.holding.in_force,
-            together=together,
+            lease=self.lease.current_epoch,
+            cooperative_services=cooperative_services,
         )
         deps = Dependencies(
             store=store,
             calls=self.calls,
-            announce=announce,
+            send_wakeups=send_wakeups,
             mailbox=self.mailbox,
-            holding=self.holding,
+            lease=self.lease,
             breakers=breakers,
             grants=self._grants,
-            frames=frames or UnfilteredWakeUps(),
+            wakeups=wakeups or UnfilteredWakeUps(),
             prepare=prepare,
         )
-        self.conductor = WorkerLoop(deps, settings)
+        self.loop = WorkerLoop(deps, settings)
         self._settings = settings
         self._latest_settings = settings
         self._result: Future[bool] = Future()
@@ -105,9 +105,9 @@ class StepWorker:
     @property
     def counters(self) -> Counters:
         """Totals since the worker started."""
-        return self.conductor.counters
+        return self.loop.counters
 
-    def adopt(self, settings: WorkerSettings) -> None:
+    def apply_settings(self, settings: WorkerSettings) -> None:
         """Apply new settings from the next iteration. Thread-safe.
 
         The name, steps, lease duration and shutdown timeouts stay the same. Pausing a step takes effect immediately for
@@ -115,13 +115,13 @@ class StepWorker:
         """
         self._latest_settings = settings
         self.calls.pause(settings.paused)
-        self.mailbox.put(Nudge())
+        self.mailbox.put(Interrupt())
 
     def stop(self) -> None:
         """Request a graceful shutdown. Thread-safe."""
         self._stop_deadline = min(self._stop_deadline, time.monotonic() + self._settings.grace.total_seconds())
         self._stop.set()
-        self.mailbox.put(Nudge())
+        self.mailbox.put(Interrupt())
 
     def run(self) -> bool:
         """Run until stopped. Return whether all runs were finished or released within the grace period.
@@ -129,13 +129,13 @@ class StepWorker:
         Re-raises the error of a failed thread. Raises `WorkerStuck` if the loop stops making progress.
         """
         loop_thread = self._start_thread(lambda: self._set_result(self._run_loop()), "worker-loop")
-        self._start_thread(self.holding.keep, "lease")
+        self._start_thread(self.lease.renew_until_stopped, "lease")
         try:
-            while not self._stop.wait(WATCH_S):
+            while not self._stop.wait(WATCHDOG_INTERVAL_S):
                 self._check_progress(loop_thread)
             return self._result.result(timeout=max(0.0, self._stop_deadline - time.monotonic()))
         except TimeoutError:
-            runs = len(self.conductor.desk)
+            runs = len(self.loop.in_flight)
             log.warning("shutdown grace period expired; another worker will take over the remaining runs", runs=runs)
             return False
         except BaseException:
@@ -144,7 +144,7 @@ class StepWorker:
             loop_thread.join(1.0)
             raise
         finally:
-            self.holding.stop()
+            self.lease.stop()
 
     def _start_thread(self, work: Callable[[], None], name: str) -> threading.Thread:
         def run() -> None:
@@ -171,22 +171,22 @@ class StepWorker:
         self.stop()
 
     def _check_progress(self, loop_thread: threading.Thread) -> None:
-        stalled_s = time.monotonic() - self.conductor.alive_at
+        stalled_s = time.monotonic() - self.loop.alive_at
         if stalled_s > self._settings.stuck_after.total_seconds():
             frame = sys._current_frames().get(loop_thread.ident or 0)  # noqa: SLF001 - no public API for this
             log.error("worker loop is stuck", exception="".join(traceback.format_stack(frame)))
-            raise Stuck(f"the worker has been stuck for {stalled_s:.0f} s; see the stack trace in the log")
+            raise WorkerStuck(f"the worker has been stuck for {stalled_s:.0f} s; see the stack trace in the log")
 
     def _run_loop(self) -> bool:
         backoff = Backoff()
         while not self._stop.is_set():
             try:
                 self._apply_settings()
-                self.conductor.once(timeout_s=self._mailbox_timeout_s())
-                self._heartbeat.beat(reached=self.holding.in_force() is not None)
+                self.loop.run_once(timeout_s=self._mailbox_timeout_s())
+                self._heartbeat.beat(reached=self.lease.current_epoch() is not None)
                 backoff.reset()
             except StoreUnavailable as error:
-                pause_s = backoff.next_pause()
+                pause_s = backoff.next_delay()
                 self._heartbeat.beat(reached=False)
                 log.warning("store unavailable", reason=error.reason, failures=backoff.failures)
                 self._stop.wait(pause_s)
@@ -197,35 +197,39 @@ class StepWorker:
         latest = self._latest_settings
         if latest is not self._settings:
             self._settings = latest
-            self.conductor.adopt(latest)
+            self.loop.apply_settings(latest)
             self.calls.resize(latest.threads)
 
     def _mailbox_timeout_s(self) -> float:
         """Return how long to wait for messages. Keep it short while a service is limited, to avoid bursts of calls."""
-        if self.conductor.is_busy():
+        if self.loop.is_busy():
             return 0.0
         longest_s = (
-            ASK_AGAIN_S if self._grants.limited() else IN_FLIGHT_WAIT_S if len(self.conductor.desk) else IDLE_WAIT_S
+            GRANT_INTERVAL_S
+            if self._grants.limited()
+            else IN_FLIGHT_WAIT_S
+            if len(self.loop.in_flight)
+            else IDLE_WAIT_S
         )
         return min(longest_s, self._settings.sweep.total_seconds())
 
     def _drain(self) -> bool:
         """Finish calls in progress and release all other runs. Return whether that ended within the grace period."""
         calls_deadline = self._stop_deadline - self._settings.grace.total_seconds() / 2
-        backoff = Backoff(longest_s=0.3)
-        self.conductor.drain()
-        log.info("draining", runs=len(self.conductor.desk))
+        backoff = Backoff(max_s=0.3)
+        self.loop.drain()
+        log.info("draining", runs=len(self.loop.in_flight))
         while time.monotonic() < self._stop_deadline:
             self._heartbeat.beat(reached=False)
             try:
-                if len(self.conductor.desk) and not self.holding.is_lost() and time.monotonic() < calls_deadline:
-                    self.conductor.conclude(timeout_s=0.1)
+                if len(self.loop.in_flight) and not self.lease.is_lost() and time.monotonic() < calls_deadline:
+                    self.loop.drain_once(timeout_s=0.1)
                     continue
-                self.holding.leave()
+                self.lease.release()
                 break
             except StoreUnavailable as error:
                 log.warning("store unavailable while draining", reason=error.reason)
-                time.sleep(backoff.next_pause())
+                time.sleep(backoff.next_delay())
         self.calls.close()
         log.info("drained", **asdict(self.counters))
         return time.monotonic() < self._stop_deadline

@@ -34,15 +34,15 @@ PAYMENT_STEPS = tuple(step for step, dependency in DEPENDENCY.items() if depende
 
 
 class WebhookInbox(Protocol):
-    def take(self, limit: int) -> Sequence[tuple[WebhookEvent, int]]: ...
+    def claim(self, limit: int) -> Sequence[tuple[WebhookEvent, int]]: ...
 
-    def settle(self, webhook: WebhookEvent, *, order_id: str = "", trouble: str = "") -> None: ...
+    def complete(self, webhook: WebhookEvent, *, order_id: str = "", error: str = "") -> None: ...
 
-    def put_off(self, webhook: WebhookEvent, pause: timedelta, trouble: str) -> None: ...
+    def postpone(self, webhook: WebhookEvent, pause: timedelta, error: str) -> None: ...
 
-    def forget(self) -> int: ...
+    def delete_expired(self) -> int: ...
 
-    def hasten(self, order_id: str, steps: Sequence[Step], part: int | None) -> tuple[Sequence[Step], bool]: ...
+    def expedite(self, order_id: str, steps: Sequence[Step], part: int | None) -> tuple[Sequence[Step], bool]: ...
 
 
 class _RetryLaterError(Exception):
@@ -65,7 +65,7 @@ class InboxProcessor:
         self._send_wakeups = send_wakeups
         self._woken = Event()
         self._stopping = Event()
-        self._backoff = Backoff(longest_s=POLL_INTERVAL_S)
+        self._backoff = Backoff(max_s=POLL_INTERVAL_S)
         self._thread = Thread(target=self._run, name="hints", daemon=True)
 
     def start(self) -> None:
@@ -92,30 +92,30 @@ class InboxProcessor:
             self._woken.clear()
             try:
                 if rounds % PRUNE_EVERY_ROUNDS == 0:
-                    self._inbox.forget()
-                processed = self.follow()
+                    self._inbox.delete_expired()
+                processed = self.process_batch()
                 self._backoff.reset()
                 rounds += 1
             except StoreUnavailable as error:
                 log.warning("webhook processing is waiting for the database", reason=error.reason)
-                self._stopping.wait(self._backoff.next_pause())
+                self._stopping.wait(self._backoff.next_delay())
                 continue
             if not processed:
                 self._woken.wait(POLL_INTERVAL_S)
 
-    def follow(self) -> int:
+    def process_batch(self) -> int:
         """Process one batch of due webhooks and return its size."""
-        batch = self._inbox.take(BATCH_SIZE)
+        batch = self._inbox.claim(BATCH_SIZE)
         for webhook, attempts in batch:
             try:
-                self._inbox.settle(webhook, order_id=self._process(webhook))
+                self._inbox.complete(webhook, order_id=self._process(webhook))
             except StoreUnavailable:
                 raise
             except (_RetryLaterError, Transient, VersionConflict) as error:
                 self._retry_later(webhook, attempts, str(error))
             except CommandRefused as error:  # the order has moved on or belongs to another installation
                 log.info("webhook ignored", service=webhook.service, hint=webhook.id, reason=str(error))
-                self._inbox.settle(webhook)
+                self._inbox.complete(webhook)
             except OrderwrightError as error:
                 self._give_up(webhook, str(error))
             except Exception as error:  # a bug triggered by one webhook must not block the others
@@ -127,13 +127,13 @@ class InboxProcessor:
         if attempts >= MAX_ATTEMPTS:
             self._give_up(webhook, reason)
         else:
-            self._inbox.put_off(webhook, timedelta(seconds=min(2**attempts, MAX_BACKOFF_S)), reason)
+            self._inbox.postpone(webhook, timedelta(seconds=min(2**attempts, MAX_BACKOFF_S)), reason)
 
     def _give_up(self, webhook: WebhookEvent, reason: str) -> None:
         log.warning(
             "giving up on a webhook", service=webhook.service, hint=webhook.id, kind=webhook.kind, reason=reason
         )
-        self._inbox.settle(webhook, trouble=reason)
+        self._inbox.complete(webhook, error=reason)
 
     def _process(self, webhook: WebhookEvent) -> str:
         """Process a webhook and return the affected order's ID, or "" if there is none."""
@@ -175,7 +175,7 @@ class InboxProcessor:
 
     def _expedite(self, order_id: str, steps: Sequence[Step], part: int | None) -> None:
         """Make the order's jobs due now. Retry later if one is running, since it may receive a stale status."""
-        expedited, is_running = self._inbox.hasten(order_id, steps, part)
+        expedited, is_running = self._inbox.expedite(order_id, steps, part)
         self._send_wakeups([(step, order_id) for step in expedited])
         if is_running:
             raise _RetryLaterError("a request for this order is in progress")

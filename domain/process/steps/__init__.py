@@ -27,7 +27,7 @@ from orderwright.domain.process.steps.context import (
     unexpected_response,
 )
 from orderwright.domain.process.steps.definitions import DEFINITIONS, is_payment
-from orderwright.domain.process.steps.manual_resolution import by_hand, can_conclude
+from orderwright.domain.process.steps.manual_resolution import can_resolve, resolve_manually
 from orderwright.domain.process.steps.parcels import tracking_interval
 
 __all__ = [
@@ -37,14 +37,14 @@ __all__ = [
     "StockBook",
     "StreamEvent",
     "begin",
-    "by_hand",
-    "can_conclude",
+    "can_resolve",
     "conclude",
-    "doubtful",
+    "may_have_taken_effect",
+    "record_unknown_outcome",
+    "resolve_manually",
     "stock_to_begin",
     "stock_to_conclude",
     "tracking_interval",
-    "unknown",
 ]
 
 
@@ -63,7 +63,7 @@ def conclude(view: OrderView, run: Run, response: outside.Answer, context: Conte
     return handler(view, run.key, response, context)
 
 
-def unknown(view: OrderView, run: Run, reason: str, now: datetime) -> StepResult:
+def record_unknown_outcome(view: OrderView, run: Run, reason: str, now: datetime) -> StepResult:
     """Record that the outcome of a payment call is unknown. Other steps record nothing."""
     if not is_payment(run.key.step):
         return StepResult()
@@ -71,7 +71,7 @@ def unknown(view: OrderView, run: Run, reason: str, now: datetime) -> StepResult
     return StepResult(changes=on_payment(view, command))
 
 
-def doubtful(view: OrderView, run: Run) -> bool:
+def may_have_taken_effect(view: OrderView, run: Run) -> bool:
     """Return whether the run's call may have taken effect, regardless of its latest error."""
     if not is_open(view, run.key):
         return False

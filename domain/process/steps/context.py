@@ -67,16 +67,16 @@ class StockBook:
         """Return a copy of each stream's state and version."""
         return {stream: (stocks.fold((), ledger.stock()), ledger.version) for stream, ledger in self._ledgers.items()}
 
-    def mark(self) -> int:
+    def savepoint(self) -> int:
         """Return a savepoint to roll back to or compare with."""
         return len(self._applied)
 
-    def go_back(self, mark: int) -> None:
+    def roll_back(self, mark: int) -> None:
         """Undo the events applied since the savepoint."""
         while len(self._applied) > mark:
             self._ledgers[self._applied.pop()].take_back()
 
-    def gainers(self, mark: int) -> list[str]:
+    def newly_fillable_orders(self, mark: int) -> list[str]:
         """Return the backordered orders that can get more units than at the savepoint, oldest first per stream."""
         if len(self._applied) == mark:
             return []
@@ -87,7 +87,7 @@ class StockBook:
         )
 
 
-def waiting_elsewhere(book: StockBook, stream: str, others: Sequence[str]) -> list[str]:
+def backordered_elsewhere(book: StockBook, stream: str, others: Sequence[str]) -> list[str]:
     """Return orders that backordered this SKU at other warehouses, as many as the stock in `stream` can serve."""
     remaining = book[stream].available()
     waiting: list[str] = []
@@ -123,13 +123,13 @@ class StepResult(Struct, frozen=True, kw_only=True):
     changes: Changes = ()
     request: outside.Request | None = None
     inquire: bool = False
-    act: bool = True
-    act_within: timedelta | None = None
+    may_resend: bool = True
+    resend_within: timedelta | None = None
     again_after: timedelta | None = None
     failed: str = ""
 
 
-def ask(changes: Changes, request: outside.Request, since: datetime | None, context: Context) -> StepResult:
+def external_call(changes: Changes, request: outside.Request, since: datetime | None, context: Context) -> StepResult:
     """Build the result for an external call.
 
     A new call, whose intent is in `changes`, is sent directly. A call started earlier, at `since`, needs a status
@@ -139,10 +139,10 @@ def ask(changes: Changes, request: outside.Request, since: datetime | None, cont
         return StepResult(changes=changes, request=request, inquire=not changes)
     remaining = context.policy.may_act_for(since, context.now)
     act = remaining > timedelta(0)
-    return StepResult(request=request, inquire=True, act=act, act_within=remaining if act else None)
+    return StepResult(request=request, inquire=True, may_resend=act, resend_within=remaining if act else None)
 
 
-def intent(changes: Changes, recorded: str | None) -> str:
+def idempotency_key(changes: Changes, recorded: str | None) -> str:
     """Return the idempotency key of the intent event in `changes`, or else the previously `recorded` key."""
     started: Any = changes[0][1][0] if changes else None
     key = started.key if started else recorded
@@ -152,18 +152,18 @@ def intent(changes: Changes, recorded: str | None) -> str:
 
 
 def on_order(view: OrderView, *commands: orders.OrderCommand) -> Changes:
-    events = orders.DECIDER.answer(commands, view.order)
+    events = orders.DECIDER.decide_all(commands, view.order)
     return ((order_stream(view.order_id), tuple(events)),) if events else ()
 
 
 def on_payment(view: OrderView, *commands: payments.PaymentCommand) -> Changes:
-    events = payments.DECIDER.answer(commands, view.payment)
+    events = payments.DECIDER.decide_all(commands, view.payment)
     return ((payment_stream(view.order_id), tuple(events)),) if events else ()
 
 
 def on_fulfillment(view: OrderView, number: int, *commands: fulfillments.FulfillmentCommand) -> Changes:
     parcel = view.fulfillments.get(number, fulfillments.DECIDER.initial)
-    events = tuple(fulfillments.DECIDER.answer(commands, parcel))
+    events = tuple(fulfillments.DECIDER.decide_all(commands, parcel))
     return ((fulfillment_stream(view.order_id, number), events),) if events else ()
 
 
@@ -176,7 +176,7 @@ def on_stock(context: Context, stream: str, *commands: stocks.StockCommand) -> C
     return ((stream, tuple(events)),) if events else ()
 
 
-def accepted(view: OrderView) -> orders.OrderPlaced:
+def require_placed(view: OrderView) -> orders.OrderPlaced:
     if view.order.placed is None:
         raise Poison(f"{view.order_id}: there is no such order")
     return view.order.placed
@@ -186,7 +186,7 @@ def unexpected_response(key: RunKey, response: outside.Answer) -> Poison:
     return Poison(f"{key}: {type(response).__name__} is not a valid response for this step")
 
 
-def held_by(view: OrderView, rejection: Changes, hold: orders.PlaceHold) -> Changes:
+def with_hold(view: OrderView, rejection: Changes, hold: orders.PlaceHold) -> Changes:
     """Add a hold to a rejection, unless the rejection is a duplicate or the order is being cancelled or is closed."""
     if not rejection or view.order.is_ending():
         return rejection

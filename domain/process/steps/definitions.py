@@ -8,7 +8,7 @@ from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.routing import Warehouse
 from orderwright.domain.process.runs import RunKey, Step
 from orderwright.domain.process.steps import (
-    manual_answers,
+    manual_responses,
     notifications,
     parcels,
     payments,
@@ -24,7 +24,7 @@ from orderwright.domain.process.steps.context import Context, StepResult, parcel
 class ManualResolution:
     """How an operator resolves a call whose outcome is unknown. `if_happened` and `if_not` explain the two cases."""
 
-    answer: Callable[[OrderView, RunKey, str, Context], Answer]
+    build_response: Callable[[OrderView, RunKey, str, Context], Answer]
     """Builds the service's response from the reference that the operator entered."""
     if_happened: str
     if_not: str
@@ -69,7 +69,7 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         conclude=payments.conclude_authorize,
         runs_while_blocked=False,
         manual=ManualResolution(
-            answer=manual_answers.authorized,
+            build_response=manual_responses.authorized,
             if_happened="the payment was authorized",
             if_not="the payment was not authorized",
         ),
@@ -87,7 +87,7 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         conclude=parcels.conclude_label,
         runs_while_blocked=False,
         manual=ManualResolution(
-            answer=manual_answers.label_bought,
+            build_response=manual_responses.label_bought,
             if_happened="the carrier sold a label and will bill it",
             if_not="no label was purchased",
         ),
@@ -100,7 +100,7 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         stock_to_conclude=parcel_stock,
         runs_while_blocked=False,
         manual=ManualResolution(
-            answer=manual_answers.pick_accepted,
+            build_response=manual_responses.pick_accepted,
             if_happened="the warehouse will ship the parcel",
             if_not="the warehouse did not receive the request",
         ),
@@ -120,7 +120,7 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         conclude=picking.conclude_stand_down,
         runs_while_blocked=True,
         manual=ManualResolution(
-            answer=manual_answers.stood_down,
+            build_response=manual_responses.stood_down,
             if_happened="the warehouse will not ship the parcel",
             if_not="the warehouse may still ship the parcel",
             needs_reference=False,
@@ -134,7 +134,7 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         stock_to_conclude=parcel_stock,
         runs_while_blocked=False,
         manual=ManualResolution(
-            answer=manual_answers.parcel_accepted,
+            build_response=manual_responses.parcel_accepted,
             if_happened="the carrier has the parcel",
             if_not="the parcel is still in the warehouse",
         ),
@@ -146,7 +146,7 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         conclude=payments.conclude_capture,
         runs_while_blocked=True,
         manual=ManualResolution(
-            answer=manual_answers.captured,
+            build_response=manual_responses.captured,
             if_happened="the customer was charged",
             if_not="the customer was not charged",
         ),
@@ -158,7 +158,7 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         conclude=parcels.conclude_deliver,
         runs_while_blocked=True,
         manual=ManualResolution(
-            answer=manual_answers.delivered,
+            build_response=manual_responses.delivered,
             if_happened="the parcel arrived",
             if_not="the parcel is still in transit",
             needs_reference=False,
@@ -185,7 +185,7 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         conclude=payments.conclude_void,
         runs_while_blocked=True,
         manual=ManualResolution(
-            answer=manual_answers.voided,
+            build_response=manual_responses.voided,
             if_happened="the authorization was voided",
             if_not="the authorization is still active",
         ),
@@ -198,7 +198,7 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         runs_while_blocked=True,
         failure_blocks_order=False,
         manual=ManualResolution(
-            answer=manual_answers.refunded,
+            build_response=manual_responses.refunded,
             if_happened="the customer was refunded",
             if_not="the customer is still owed the refund",
         ),
@@ -210,7 +210,7 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
         conclude=parcels.conclude_refund_label,
         runs_while_blocked=True,
         manual=ManualResolution(
-            answer=manual_answers.label_refunded,
+            build_response=manual_responses.label_refunded,
             if_happened="the label was refunded",
             if_not="the label was not refunded",
             needs_reference=False,

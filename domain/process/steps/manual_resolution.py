@@ -14,10 +14,10 @@ from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.runs import RunKey, Step
 from orderwright.domain.process.steps.context import Context, StepResult, on_fulfillment, on_payment
 from orderwright.domain.process.steps.definitions import DEFINITIONS, is_payment
-from orderwright.domain.process.steps.manual_answers import BY_HAND, captured
+from orderwright.domain.process.steps.manual_responses import MANUAL, captured
 
 
-def by_hand(
+def resolve_manually(
     view: OrderView,
     key: RunKey,
     happened: bool,  # noqa: FBT001 - the operator's yes/no decision
@@ -33,15 +33,15 @@ def by_hand(
     """
     if taken and key.step is not Step.AUTHORIZE:
         raise CommandRefused("only an authorization can be resolved as already captured", field="taken")
-    if refused_refund(view, key):
+    if is_rejected_refund(view, key):
         return _settle_refund(view, key, happened, reference, context)
     step = DEFINITIONS[key.step]
-    if step.manual is None or step.conclude is None or not can_conclude(view, key):
+    if step.manual is None or step.conclude is None or not can_resolve(view, key):
         raise CommandRefused(f"{key}: this step has no pending external call to resolve")
     if happened:
         if not reference.strip() and step.manual.needs_reference:
             raise CommandRefused("enter the external service's reference for the operation", field="reference")
-        build_response = captured if taken else step.manual.answer
+        build_response = captured if taken else step.manual.build_response
         return step.conclude(view, key, build_response(view, key, reference.strip(), context), context)
     if key.step is Step.DELIVER:
         return _record_undelivered(view, key, reference.strip(), context)
@@ -50,7 +50,7 @@ def by_hand(
     return StepResult(changes=on_fulfillment(view, key.part, fulfillments.RecordNotDone(at=context.now)))
 
 
-def refused_refund(view: OrderView, key: RunKey) -> bool:
+def is_rejected_refund(view: OrderView, key: RunKey) -> bool:
     """Return whether the run is for a refund that is still owed and has no pending call, as after a rejection."""
     if key.step is not Step.REFUND or is_open(view, key):
         return False
@@ -66,7 +66,7 @@ def _settle_refund(view: OrderView, key: RunKey, happened: bool, reference: str,
         raise CommandRefused("the gateway rejected the refund; retry the dead letter or withdraw the refund")
     number, parcel, _ = view.payment.share_of(key.ordinal)
     settle = payments.SettleRefund(
-        number=number, fulfillment_id=parcel, how="elsewhere", by=BY_HAND, note=reference, at=context.now
+        number=number, fulfillment_id=parcel, how="elsewhere", by=MANUAL, note=reference, at=context.now
     )
     return StepResult(changes=on_payment(view, settle))
 
@@ -80,7 +80,7 @@ def _record_undelivered(view: OrderView, key: RunKey, fate: str, context: Contex
     return StepResult(changes=on_fulfillment(view, key.part, command))
 
 
-def can_conclude(view: OrderView, key: RunKey) -> bool:
+def can_resolve(view: OrderView, key: RunKey) -> bool:
     """Return whether the run has a pending external call or tracks a parcel in transit."""
     parcel = view.fulfillments.get(key.part)
     return is_open(view, key) or (key.step is Step.DELIVER and parcel is not None and parcel.under_way())

@@ -8,8 +8,8 @@ from orderwright.domain.process.events import StepSucceeded
 from orderwright.domain.process.order_view import OrderView, process_stream
 from orderwright.domain.process.runs import RunKey
 from orderwright.domain.process.scheduling import Template
-from orderwright.domain.process.steps.context import Context, StepResult, accepted, unexpected_response
-from orderwright.domain.process.steps.manual_answers import BY_HAND
+from orderwright.domain.process.steps.context import Context, StepResult, require_placed, unexpected_response
+from orderwright.domain.process.steps.manual_responses import MANUAL
 from orderwright.domain.values import Units
 
 EmailContent = tuple[str, tuple[tuple[str, str], ...]]
@@ -21,12 +21,12 @@ _MAX_LISTED_LINES = 20
 def begin_notify(view: OrderView, key: RunKey, _context: Context) -> StepResult:
     """Build the email request. A retry has the same content even if the order has changed since."""
     template, variables = _email_content(view, key)
-    if accepted(view).language:
-        variables = (*variables, ("language", accepted(view).language))
+    if require_placed(view).language:
+        variables = (*variables, ("language", require_placed(view).language))
     request = outside.NotifyCustomer(
         key=f"{key.order_id}:notify:{key.part}:{key.ordinal}",
         order_id=key.order_id,
-        person=(*view.order.former_people, accepted(view).person)[0],
+        person=(*view.order.former_people, require_placed(view).person)[0],
         template=template,
         facts=variables,
     )
@@ -50,7 +50,7 @@ def _email_content(view: OrderView, key: RunKey) -> EmailContent:
         case Template.SHIPPED:
             return _shipped_email(view, key.part)
         case Template.PLACED:
-            placed = accepted(view)
+            placed = require_placed(view)
             ordered = [Units(line=line.number, sku=line.sku, quantity=line.quantity) for line in placed.lines]
             return "order_placed", (
                 _lines_variable(ordered),
@@ -60,7 +60,7 @@ def _email_content(view: OrderView, key: RunKey) -> EmailContent:
             return "order_delayed", (_lines_variable([backorder.units for backorder in view.order.backorders]),)
         case number if number > Template.REFUNDED:
             refund = view.payment.refunds[number - Template.REFUNDED]
-            return "refunded", _amount_variables(refund.amount(), accepted(view).total.currency)
+            return "refunded", _amount_variables(refund.amount(), require_placed(view).total.currency)
         case number if number > Template.CANCELLED:
             return _cancelled_email(view, number - Template.CANCELLED)
         case number:
@@ -71,7 +71,7 @@ def _email_content(view: OrderView, key: RunKey) -> EmailContent:
 def _shipped_email(view: OrderView, number: int) -> EmailContent:
     parcel = view.fulfillments[number]
     tracking = (parcel.tracking or "") if parcel.is_numbered else ""
-    has_carrier = tracking and parcel.carrier not in {"", BY_HAND}
+    has_carrier = tracking and parcel.carrier not in {"", MANUAL}
     return "parcel_shipped", (("tracking", tracking), *([("carrier", parcel.carrier)] if has_carrier else []))
 
 

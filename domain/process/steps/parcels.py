@@ -13,15 +13,15 @@ from orderwright.domain.process.scheduling import awaits_capture
 from orderwright.domain.process.steps.context import (
     Context,
     StepResult,
-    accepted,
-    ask,
-    held_by,
-    intent,
+    external_call,
+    idempotency_key,
     on_fulfillment,
     on_payment,
     on_stock,
     parcel_stock,
+    require_placed,
     unexpected_response,
+    with_hold,
 )
 from orderwright.domain.process.steps.payments import expires_too_soon
 
@@ -33,18 +33,18 @@ def _pending_since(view: OrderView, key: RunKey) -> datetime | None:
 
 def begin_label(view: OrderView, key: RunKey, context: Context) -> StepResult:
     """Request a label. A retry uses the same address as the first attempt."""
-    parcel, order, placed = view.fulfillments[key.part], view.order, accepted(view)
+    parcel, order, placed = view.fulfillments[key.part], view.order, require_placed(view)
     address = parcel.address if parcel.open else order.address
     changes = on_fulfillment(view, key.part, fulfillments.StartLabel(at=context.now, address=address))
     parcel_id = fulfillment_id(key.order_id, key.part)
     request = outside.BuyLabel(
-        key=intent(changes, parcel.open_key),
+        key=idempotency_key(changes, parcel.open_key),
         fulfillment_id=parcel_id,
         warehouse=parcel.created.warehouse if parcel.created else "",
         person=(*order.former_people, placed.person)[address],
         units=sum(units.quantity for units in parcel.units),
     )
-    return ask(changes, request, _pending_since(view, key), context)
+    return external_call(changes, request, _pending_since(view, key), context)
 
 
 def conclude_label(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
@@ -63,22 +63,23 @@ def conclude_label(view: OrderView, key: RunKey, response: outside.Answer, conte
             hold = PlaceHold(
                 reason=HoldReason.INCORRECT_ADDRESS, note=f"label refused ({code})", by="carrier", at=context.now
             )
-            return StepResult(changes=held_by(view, on_fulfillment(view, key.part, rejected), hold))
+            return StepResult(changes=with_hold(view, on_fulfillment(view, key.part, rejected), hold))
         case _:
             raise unexpected_response(key, response)
 
 
 def begin_hand_over(view: OrderView, key: RunKey, context: Context) -> StepResult:
-    if not view.fulfillments[key.part].open and (deferral := may_leave(view, context)) is not None:
+    if not view.fulfillments[key.part].open and (deferral := defer_until_payable(view, context)) is not None:
         return deferral
     changes = on_fulfillment(view, key.part, fulfillments.StartHandOver(at=context.now))
     request = outside.HandOverParcel(
-        key=intent(changes, view.fulfillments[key.part].open_key), tracking=view.fulfillments[key.part].tracking or ""
+        key=idempotency_key(changes, view.fulfillments[key.part].open_key),
+        tracking=view.fulfillments[key.part].tracking or "",
     )
-    return ask(changes, request, _pending_since(view, key), context)
+    return external_call(changes, request, _pending_since(view, key), context)
 
 
-def may_leave(view: OrderView, context: Context) -> StepResult | None:
+def defer_until_payable(view: OrderView, context: Context) -> StepResult | None:
     """Return a result that defers shipping if the authorization cannot pay for the parcel, otherwise None.
 
     The policy's `one_capture` is checked here because older authorizations lack `Authorized.one_capture`, so the
@@ -112,7 +113,7 @@ def conclude_hand_over(view: OrderView, key: RunKey, response: outside.Answer, c
         case outside.Refused(code=code):
             rejected = fulfillments.RecordHandOverRefused(code=code, at=context.now)
             hold = PlaceHold(reason=HoldReason.OTHER, note=f"hand-over refused ({code})", by="carrier", at=context.now)
-            return StepResult(changes=held_by(view, on_fulfillment(view, key.part, rejected), hold))
+            return StepResult(changes=with_hold(view, on_fulfillment(view, key.part, rejected), hold))
         case _:
             raise unexpected_response(key, response)
 
@@ -159,8 +160,10 @@ def begin_refund_label(view: OrderView, key: RunKey, context: Context) -> StepRe
     refund = fulfillments.StartLabelRefund(at=context.now, address=view.order.address)
     changes = on_fulfillment(view, key.part, refund)
     parcel = view.fulfillments[key.part]
-    request = outside.RefundLabel(key=intent(changes, parcel.open_key), tracking=parcel.spare or parcel.tracking or "")
-    return ask(changes, request, _pending_since(view, key), context)
+    request = outside.RefundLabel(
+        key=idempotency_key(changes, parcel.open_key), tracking=parcel.spare or parcel.tracking or ""
+    )
+    return external_call(changes, request, _pending_since(view, key), context)
 
 
 def conclude_refund_label(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:

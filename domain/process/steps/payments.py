@@ -12,26 +12,26 @@ from orderwright.domain import outside
 from orderwright.domain import payment as payments
 from orderwright.domain.order import CancelReason, HoldReason, PlaceHold
 from orderwright.domain.process.order_view import OrderView, fulfillment_id
-from orderwright.domain.process.pricing import parcel_value, value_handed_over, value_ordered, value_to_come
+from orderwright.domain.process.pricing import outstanding_value, parcel_value, value_handed_over, value_ordered
 from orderwright.domain.process.runs import RunKey
 from orderwright.domain.process.scheduling import ended_unseen, to_capture
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,
     StepResult,
-    accepted,
-    ask,
-    held_by,
-    intent,
+    external_call,
+    idempotency_key,
     on_order,
     on_payment,
+    require_placed,
     unexpected_response,
+    with_hold,
 )
 from orderwright.domain.values import Money
 
 
 def begin_risk(view: OrderView, key: RunKey, _context: Context) -> StepResult:
-    placed = accepted(view)
+    placed = require_placed(view)
     request = outside.AssessRisk(
         key=f"{key.order_id}:risk" + (f":{key.ordinal}" if key.ordinal > 1 else ""),
         order_id=key.order_id,
@@ -62,8 +62,8 @@ def _open_key(view: OrderView) -> str | None:
 
 
 def begin_authorize(view: OrderView, key: RunKey, context: Context) -> StepResult:
-    placed, pending = accepted(view), view.payment.open
-    amount = pending.amount if pending and pending.amount else value_to_come(view)
+    placed, pending = require_placed(view), view.payment.open
+    amount = pending.amount if pending and pending.amount else outstanding_value(view)
     if ended_unseen(view, context.policy):
         amount = value_ordered(view)
     token = pending.token if pending else view.order.payment_token
@@ -75,12 +75,12 @@ def begin_authorize(view: OrderView, key: RunKey, context: Context) -> StepResul
         return StepResult(changes=on_payment(view, command, zero_authorization))
     changes = on_payment(view, command)
     request = outside.AuthorizePayment(
-        key=intent(changes, _open_key(view)),
+        key=idempotency_key(changes, _open_key(view)),
         order_id=key.order_id,
         amount=amount,
         token=token or placed.payment_token,
     )
-    return ask(changes, request, _pending_since(view), context)
+    return external_call(changes, request, _pending_since(view), context)
 
 
 def conclude_authorize(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
@@ -176,9 +176,12 @@ def begin_capture(view: OrderView, key: RunKey, context: Context) -> StepResult:
         return StepResult(changes=on_payment(view, command, record))
     changes = on_payment(view, command)
     request = outside.CapturePayment(
-        key=intent(changes, _open_key(view)), authorization=view.payment.reference or "", amount=amount, last=last
+        key=idempotency_key(changes, _open_key(view)),
+        authorization=view.payment.reference or "",
+        amount=amount,
+        last=last,
     )
-    return ask(changes, request, _pending_since(view), context)
+    return external_call(changes, request, _pending_since(view), context)
 
 
 def _combined_shares(view: OrderView, number: int, amount: Money) -> tuple[payments.ParcelShare, ...]:
@@ -221,7 +224,7 @@ def conclude_capture(view: OrderView, key: RunKey, response: outside.Answer, con
             rejected = payments.RecordCaptureRefused(fulfillment_id=parcel_id, code=code, at=now)
             note = f"capture refused ({code}){_expiry_note(view, now)}"
             hold = PlaceHold(reason=HoldReason.AWAITING_PAYMENT, note=note, by="payment", at=now)
-            return StepResult(changes=held_by(view, on_payment(view, rejected), hold))
+            return StepResult(changes=with_hold(view, on_payment(view, rejected), hold))
         case _:
             raise unexpected_response(key, response)
 
@@ -245,13 +248,15 @@ def begin_void(view: OrderView, key: RunKey, context: Context) -> StepResult:
     if single_capture and view.payment.drawn_on and view.payment.open is None:
         return StepResult(changes=on_payment(view, start, payments.RecordVoided(reference="", at=context.now)))
     changes = on_payment(view, start)
-    request = outside.VoidPayment(key=intent(changes, _open_key(view)), authorization=view.payment.reference or "")
-    return ask(changes, request, _pending_since(view), context)
+    request = outside.VoidPayment(
+        key=idempotency_key(changes, _open_key(view)), authorization=view.payment.reference or ""
+    )
+    return external_call(changes, request, _pending_since(view), context)
 
 
 def _refund_unshipped(view: OrderView, context: Context) -> Changes:
     """Refund a prepayment for goods that will not ship. It belongs to no parcel, so it is booked as parcel 0."""
-    remainder = Money(amount=view.payment.remainder(), currency=accepted(view).total.currency)
+    remainder = Money(amount=view.payment.remainder(), currency=require_placed(view).total.currency)
     placeholder_id = fulfillment_id(view.order_id, 0)
     captured = payments.StartCapture(
         fulfillment_id=placeholder_id,

@@ -23,20 +23,20 @@ from orderwright.domain.process.steps.context import (
     Changes,
     Context,
     StepResult,
-    accepted,
-    ask,
     by_sku,
-    held_by,
-    intent,
+    external_call,
+    idempotency_key,
     on_fulfillment,
     on_order,
     on_payment,
     on_stock,
     parcel_stock,
     release,
+    require_placed,
     unexpected_response,
+    with_hold,
 )
-from orderwright.domain.process.steps.parcels import may_leave
+from orderwright.domain.process.steps.parcels import defer_until_payable
 from orderwright.domain.process.steps.payments import expires_too_soon
 from orderwright.domain.values import Units
 
@@ -46,8 +46,8 @@ POLL_INTERVALS = (timedelta(seconds=1), timedelta(seconds=10), timedelta(minutes
 
 def begin_pick(view: OrderView, key: RunKey, context: Context) -> StepResult:
     """Ask the warehouse service to ship the parcel, or add it to the pick list."""
-    parcel, placed = view.fulfillments[key.part], accepted(view)
-    if not parcel.open and (deferral := may_leave(view, context)) is not None:
+    parcel, placed = view.fulfillments[key.part], require_placed(view)
+    if not parcel.open and (deferral := defer_until_payable(view, context)) is not None:
         return deferral
     due = context.now + context.policy.pick_within
     start = fulfillments.StartPick(due=due, at=context.now)
@@ -55,7 +55,7 @@ def begin_pick(view: OrderView, key: RunKey, context: Context) -> StepResult:
         return StepResult(changes=on_fulfillment(view, key.part, start, fulfillments.RecordPick(at=context.now)))
     changes = on_fulfillment(view, key.part, start)
     request = outside.PickParcel(
-        key=intent(changes, parcel.open_key),
+        key=idempotency_key(changes, parcel.open_key),
         fulfillment_id=fulfillment_id(key.order_id, key.part),
         warehouse=parcel.created.warehouse if parcel.created else "",
         person=(*view.order.former_people, placed.person)[parcel.address],
@@ -64,7 +64,7 @@ def begin_pick(view: OrderView, key: RunKey, context: Context) -> StepResult:
         tracking=parcel.tracking or "",
         due=due if changes else parcel.due or due,
     )
-    return ask(changes, request, parcel.open_since, context)
+    return external_call(changes, request, parcel.open_since, context)
 
 
 def conclude_pick(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
@@ -78,7 +78,7 @@ def conclude_pick(view: OrderView, key: RunKey, response: outside.Answer, contex
         case outside.Refused(code=code):
             rejected = fulfillments.RecordPick(refused=code, at=context.now)
             hold = PlaceHold(reason=HoldReason.OTHER, note=f"pick refused ({code})", by=WAREHOUSE, at=context.now)
-            return StepResult(changes=held_by(view, on_fulfillment(view, key.part, rejected), hold))
+            return StepResult(changes=with_hold(view, on_fulfillment(view, key.part, rejected), hold))
         case _:
             raise unexpected_response(key, response)
 
@@ -125,8 +125,8 @@ def begin_stand_down(view: OrderView, key: RunKey, context: Context) -> StepResu
     if not parcel.pick:
         return StepResult(changes=on_fulfillment(view, key.part, start, fulfillments.RecordStandDown(at=context.now)))
     changes = on_fulfillment(view, key.part, start)
-    request = outside.StandDownPick(key=intent(changes, parcel.open_key), reference=parcel.pick)
-    return ask(changes, request, parcel.open_since if parcel.open else None, context)
+    request = outside.StandDownPick(key=idempotency_key(changes, parcel.open_key), reference=parcel.pick)
+    return external_call(changes, request, parcel.open_since if parcel.open else None, context)
 
 
 def conclude_stand_down(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
@@ -152,7 +152,7 @@ def record_shipped(view: OrderView, number: int, context: Context, *, by: str, t
     return changes
 
 
-def short(view: OrderView, number: int, missing: Sequence[Units], by: str, context: Context) -> Changes:
+def record_short_pick(view: OrderView, number: int, missing: Sequence[Units], by: str, context: Context) -> Changes:
     """Record a short pick, so that the order allocates the missing units again. Raises `CommandRefused`.
 
     An empty shelf means that the SKU's unallocated stock is missing too, so that is also written off.
@@ -185,7 +185,11 @@ def _apply_reported_shortage(
     still_missing = [
         replace(item, quantity=min(item.quantity, contents[item.line])) for item in missing if item.line in contents
     ]
-    return changes + short(view, number, still_missing, WAREHOUSE, context) if changes and still_missing else changes
+    return (
+        changes + record_short_pick(view, number, still_missing, WAREHOUSE, context)
+        if changes and still_missing
+        else changes
+    )
 
 
 def require_parcel(view: OrderView, number: int) -> fulfillments.Fulfillment:

@@ -19,18 +19,18 @@ from orderwright.domain.process.steps.context import (
     Changes,
     Context,
     StepResult,
-    accepted,
     by_sku,
     on_fulfillment,
     on_order,
     on_stock,
+    require_placed,
 )
 from orderwright.domain.values import Units
 
 
 def stock_to_allocate(view: OrderView, warehouses: Sequence[routing.Warehouse]) -> set[str]:
     """Return the stock streams of the order's backorders, and of its unplanned SKUs at every warehouse."""
-    skus = {units.sku for units in by_kind(view.order)[0]}
+    skus = {units.sku for units in split_physical_and_digital(view.order)[0]}
     return backordered_stock(view) | {stock_stream(warehouse.id, sku) for warehouse in warehouses for sku in skus}
 
 
@@ -40,11 +40,11 @@ def backordered_stock(view: OrderView) -> set[str]:
 
 
 def begin_allocate(view: OrderView, key: RunKey, context: Context) -> StepResult:
-    placed, order = accepted(view), view.order
+    placed, order = require_placed(view), view.order
     if order.holds:
         return _pause_backorders(view, context)
-    demand, digital = by_kind(order)
-    warehouses = routing.ranked(context.warehouses, placed.country)
+    demand, digital = split_physical_and_digital(order)
+    warehouses = routing.rank_warehouses(context.warehouses, placed.country)
     available = {
         (warehouse.id, sku): context.stock[stock_stream(warehouse.id, sku)].available_to(key.order_id)
         for warehouse in warehouses
@@ -69,17 +69,17 @@ def begin_allocate(view: OrderView, key: RunKey, context: Context) -> StepResult
         changes += create_parcel(
             view, assignment, context.policy.sender if assignment.warehouse else "carrier", context
         )
-    return StepResult(changes=changes + queue_up(view, plan.backorders, context))
+    return StepResult(changes=changes + update_backorders(view, plan.backorders, context))
 
 
 def _pause_backorders(view: OrderView, context: Context) -> StepResult:
     """Keep a held order's queue positions, but let later orders use the stock."""
     paused = tuple(replace(b, units=replace(b.units, quantity=0)) for b in view.order.backorders)
     command = orders.PlanFulfillment(assignments=(), backorders=paused, missing=(), at=context.now)
-    return StepResult(changes=on_order(view, command) + queue_up(view, paused, context))
+    return StepResult(changes=on_order(view, command) + update_backorders(view, paused, context))
 
 
-def by_kind(order: Order) -> tuple[tuple[Units, ...], tuple[Units, ...]]:
+def split_physical_and_digital(order: Order) -> tuple[tuple[Units, ...], tuple[Units, ...]]:
     """Split the units to plan into physical and digital units."""
     units = order.to_plan()
     digital = {line.number for line in order.placed.lines if line.digital} if order.placed else ()
@@ -126,7 +126,7 @@ def create_parcel(
     return changes
 
 
-def queue_up(view: OrderView, backorders: Sequence[orders.Backorder], context: Context) -> Changes:
+def update_backorders(view: OrderView, backorders: Sequence[orders.Backorder], context: Context) -> Changes:
     """Update the stock's backorder queues to match the plan."""
     quantities = Counter[str]()
     for backorder in backorders:

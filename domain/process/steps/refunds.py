@@ -14,22 +14,22 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.personal import Note
 from orderwright.domain.process.order_view import OrderView, fulfillment_id
-from orderwright.domain.process.pricing import units_of
+from orderwright.domain.process.pricing import units_by_line
 from orderwright.domain.process.runs import RunKey
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,
     StepResult,
-    accepted,
-    ask,
-    intent,
+    external_call,
+    idempotency_key,
     on_payment,
+    require_placed,
     unexpected_response,
 )
 from orderwright.domain.values import Money, Units
 
 
-def promise(  # noqa: PLR0913 - one argument per refund field
+def approve_refund(  # noqa: PLR0913 - one argument per refund field
     view: OrderView,
     *,
     lines: Sequence[tuple[int, int]] = (),
@@ -44,7 +44,7 @@ def promise(  # noqa: PLR0913 - one argument per refund field
 
     If none is given, refund everything refundable. Raises `CommandRefused` if the request is invalid or exceeds that.
     """
-    placed = accepted(view)
+    placed = require_placed(view)
     if amount is not None and (lines or shipping):
         raise CommandRefused("specify either an amount, or lines and shipping, but not both", field="amount")
     units = _validate_units(view, placed, lines)
@@ -69,7 +69,7 @@ def _validate_units(view: OrderView, placed: OrderPlaced, lines: Sequence[tuple[
     paid: Counter[int] = Counter()
     for number, parcel in view.fulfillments.items():
         if fulfillment_id(view.order_id, number) in view.payment.captured:
-            paid += units_of(parcel)
+            paid += units_by_line(parcel)
     requested: Counter[int] = Counter()
     for line, quantity in lines:
         requested[line] += quantity
@@ -118,12 +118,12 @@ def begin_refund(view: OrderView, key: RunKey, context: Context) -> StepResult:
             failed=f"the refund failed after it was issued ({share.code}): the customer is still owed the money",
         )
     request = outside.RefundPayment(
-        key=intent(changes, pending.key if pending else None),
+        key=idempotency_key(changes, pending.key if pending else None),
         authorization=receipt.authorization,
         capture=receipt.capture,
         amount=share.amount,
     )
-    return ask(changes, request, pending.started_at if pending else None, context)
+    return external_call(changes, request, pending.started_at if pending else None, context)
 
 
 def conclude_refund(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:

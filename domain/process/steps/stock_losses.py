@@ -15,7 +15,7 @@ from orderwright.domain.stock import Adjust, Stock
 from orderwright.domain.values import Units
 
 
-def losers(stock: Stock, loss: Adjust, spared: Collection[str]) -> dict[str, int]:
+def allocations_to_remove(stock: Stock, loss: Adjust, spared: Collection[str]) -> dict[str, int]:
     """Return the units that each fulfillment loses, newest first, skipping those in `spared`.
 
     Raises `CommandRefused` if the loss exceeds the stock that can be removed.
@@ -38,7 +38,7 @@ def losers(stock: Stock, loss: Adjust, spared: Collection[str]) -> dict[str, int
     return removed
 
 
-def is_spared(view: OrderView, number: int) -> bool:
+def is_parcel_locked(view: OrderView, number: int) -> bool:
     """Return whether the parcel's contents cannot be changed now."""
     parcel = view.fulfillments.get(number)
     return parcel is None or parcel.open is not None or parcel.handed_over or bool(parcel.pick)

@@ -21,8 +21,8 @@ from orderwright.domain.process.steps.context import (
     parcel_stock,
     release,
 )
-from orderwright.domain.process.steps.planning import backordered_stock, queue_up
-from orderwright.domain.values import without
+from orderwright.domain.process.steps.planning import backordered_stock, update_backorders
+from orderwright.domain.values import subtract_units
 
 
 def stock_to_cancel(view: OrderView, _warehouses: Sequence[Warehouse]) -> set[str]:
@@ -44,10 +44,10 @@ def begin_cancel(view: OrderView, _key: RunKey, context: Context) -> StepResult:
                 changes += on_stock(context, stream, stocks.Release(fulfillment_id=parcel_id))
     for reduced in cancelled.reduced:
         number = int(reduced.fulfillment_id.rpartition("+")[2])
-        removed = without(view.fulfillments[number].units, reduced.units)
+        removed = subtract_units(view.fulfillments[number].units, reduced.units)
         changes += on_fulfillment(view, number, fulfillments.TakeOut(units=removed, at=context.now))
         changes += release(reduced.warehouse, reduced.fulfillment_id, removed, context)
-    return StepResult(changes=changes + queue_up(view, cancelled.backorders, context))
+    return StepResult(changes=changes + update_backorders(view, cancelled.backorders, context))
 
 
 def begin_expire(view: OrderView, key: RunKey, context: Context) -> StepResult:

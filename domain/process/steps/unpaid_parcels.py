@@ -16,7 +16,7 @@ from orderwright.domain.process.steps.context import Changes, on_order, on_payme
 _NO_UNPAID_PARCELS = "the order has no shipped parcel with a failed payment"
 
 
-def unpaid(view: OrderView) -> list[int]:
+def unpaid_parcel_numbers(view: OrderView) -> list[int]:
     """Return the numbers of the shipped parcels whose payment failed."""
     payment = view.payment
     return [
@@ -27,20 +27,20 @@ def unpaid(view: OrderView) -> list[int]:
     ]
 
 
-def ask_again(view: OrderView, *, by: str, note: Note, now: datetime) -> Changes:
+def reauthorize(view: OrderView, *, by: str, note: Note, now: datetime) -> Changes:
     """Request a new authorization for the outstanding amount. Raises `CommandRefused` if no payment failed."""
     changes = on_payment(view, payments.AskAgain(at=now))
-    if not unpaid(view):
+    if not unpaid_parcel_numbers(view):
         raise CommandRefused(_NO_UNPAID_PARCELS)
     return changes + _release_payment_hold(view, by, note, now)
 
 
 def settle(view: OrderView, how: payments.Settlement, *, by: str, note: Note, now: datetime) -> Changes:
     """Mark the unpaid parcels as paid elsewhere or written off. Raises `CommandRefused` if no payment failed."""
-    if not unpaid(view) and not view.payment.settled:
+    if not unpaid_parcel_numbers(view) and not view.payment.settled:
         raise CommandRefused(_NO_UNPAID_PARCELS)
     changes: Changes = ()
-    for number in unpaid(view):
+    for number in unpaid_parcel_numbers(view):
         settled = payments.SettleParcel(
             fulfillment_id=fulfillment_id(view.order_id, number),
             amount=parcel_value(view, number),

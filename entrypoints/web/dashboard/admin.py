@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from orderwright.application.settings.live import known_names
+from orderwright.application.settings.live import setting_descriptions
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 
 MAX_LOG_ENTRIES = 200
@@ -11,11 +11,11 @@ MAX_LOG_ENTRIES = 200
 def settings(context: RequestContext) -> Page:
     """Show the live settings with their last change, and the lag of each read model."""
     runtime, editor = context.services.runtime, context.services.settings
-    revision = editor.now()
-    values, origins = runtime.live.effective(revision).shown(), editor.origins(revision)
+    revision = editor.current()
+    values, origins = runtime.live_settings.effective(revision).live_values(), editor.origins(revision)
     rows: list[dict[str, Any]] = [
         {"name": name, "description": description, "value": values[name], "change": origins.get(name)}
-        for name, description in known_names().items()
+        for name, description in setting_descriptions().items()
     ]
     return Page("settings.html", {"rows": rows, "models": runtime.queries.projection_status()})
 
@@ -27,6 +27,6 @@ def users_and_audit_log(context: RequestContext) -> Page:
         "users": users.all(),
         "actions": audit.actions(MAX_LOG_ENTRIES),
         "changes": audit.config_changes(MAX_LOG_ENTRIES),
-        "accesses": users.openings(MAX_LOG_ENTRIES),
+        "accesses": users.data_access_log(MAX_LOG_ENTRIES),
     }
     return Page("users.html", data)

@@ -53,7 +53,7 @@ class Authenticator:
                 raise CommandRefused(f"{name!a} is not a dashboard user; add the account with orderwright users add")
             return CurrentUser(user.name, Role(user.role))
         if token := _token(request):
-            user = self._users.session(_token_hash(token), is_seen=REFRESH_HEADER not in request.headers)
+            user = self._users.session(_token_hash(token), record_activity=REFRESH_HEADER not in request.headers)
             if user is not None:
                 return CurrentUser(user.name, Role(user.role))
         if self.is_startup_key(request, request.cookies.get(KEY_COOKIE, "")):
@@ -71,23 +71,23 @@ class Authenticator:
         name = name.strip()[:64]
         throttle_key = f"{name} from {client_ip}"
         if (
-            self._users.count_try(client_ip) > MAX_ATTEMPTS_PER_IP
-            or self._users.count_try(throttle_key) > MAX_ATTEMPTS_PER_USER
+            self._users.record_login_attempt(client_ip) > MAX_ATTEMPTS_PER_IP
+            or self._users.record_login_attempt(throttle_key) > MAX_ATTEMPTS_PER_USER
         ):
             raise CommandRefused("too many sign-in attempts: try again in 15 minutes")
         user = self._users.find(name)
         if not verify_password(password, user.password if user else None):
             raise CommandRefused("incorrect username or password")
-        self._users.forgive(throttle_key)
+        self._users.reset_login_attempts(throttle_key)
         self.sign_out(request)
         token = secrets.token_urlsafe(32)
-        self._users.begin(_token_hash(token), name)
+        self._users.create_session(_token_hash(token), name)
         return token
 
     def sign_out(self, request: Request) -> None:
         """End the request's session, if any."""
         if token := _token(request):
-            self._users.end(_token_hash(token))
+            self._users.delete_session(_token_hash(token))
 
     def _client_ip(self, request: Request) -> str:
         """Return the client's IP address. Behind the trusted proxy, use the last X-Forwarded-For entry."""

@@ -6,7 +6,7 @@ from enum import StrEnum
 from orderwright.application.dead_letters import Outcome, parse_filter
 from orderwright.application.dead_letters.decision import Operator
 from orderwright.application.dead_letters.dry_run import DryRunResult
-from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter, Term
+from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter, FilterTerm
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.runs import Step
 from orderwright.entrypoints.web.dashboard.forms import required_reason
@@ -35,7 +35,7 @@ _OPERATIONS_BY_STATE = {
 def bulk_operations(criteria: Filter) -> Sequence[BulkOperation]:
     """Return the bulk operations for a filter: none unless it selects only open or only discarded dead letters."""
     match [term for term in criteria.terms if term.field == "state"]:
-        case [Term(values=(str(state),), negated=False)]:
+        case [FilterTerm(values=(str(state),), negated=False)]:
             return _OPERATIONS_BY_STATE.get(DeadLetterState(state), ())
         case _:
             return ()
@@ -47,7 +47,7 @@ def index(context: RequestContext) -> Page:
     criteria = parse_filter(text, now=context.services.runtime.queries.now(), state=DeadLetterState.OPEN)
     before = context.query_param("before") or ""
     records = manager.page(criteria, after=int(before) if before.isdecimal() else 0, limit=PAGE_SIZE, newest=True)
-    dry_runs = {dry_run.letter: dry_run for dry_run in manager.foresee([record.id for record in records])}
+    dry_runs = {dry_run.letter: dry_run for dry_run in manager.dry_run([record.id for record in records])}
     data = {
         "q": text,
         "groups": manager.groups(criteria, limit=PAGE_SIZE),
@@ -67,7 +67,7 @@ def show(context: RequestContext, letter_id: int) -> Page:
     detail = context.services.runtime.queries.dead_letter.get(letter_id, personal_data=revealed)
     record, dry_run = detail.record, detail.retry
     if revealed:
-        context.services.users.note_openings(context.user.actor, [f"dead letter {letter_id}"])
+        context.services.users.log_data_access(context.user.actor, [f"dead letter {letter_id}"])
     is_unknown = detail.resolution == "unknown_outcome"
     data = {
         "record": record,
@@ -108,7 +108,7 @@ def resolve(context: RequestContext, letter_id: int) -> Redirect:
     reference = form.get("reference", "").strip() if happened else ""
     captured = happened and "captured" in form
     return _redirect_or_raise(
-        context.services.dead_letters.conclude(letter_id, happened, reference, operator(context), taken=captured)
+        context.services.dead_letters.resolve(letter_id, happened, reference, operator(context), taken=captured)
     )
 
 
@@ -133,5 +133,5 @@ def _retry_preview(record: DeadLetterRecord, dry_run: DryRunResult) -> str:
 
 def _redirect_or_raise(outcome: Outcome) -> Redirect:
     if not outcome.done:
-        raise CommandRefused(f"dead letter {outcome.letter}: {outcome.words}")
-    return Redirect(f"Dead letter {outcome.letter}: {outcome.words}", "dead_letter", {"letter_id": outcome.letter})
+        raise CommandRefused(f"dead letter {outcome.letter}: {outcome.message}")
+    return Redirect(f"Dead letter {outcome.letter}: {outcome.message}", "dead_letter", {"letter_id": outcome.letter})

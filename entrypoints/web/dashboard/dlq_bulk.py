@@ -10,7 +10,7 @@ from datetime import datetime
 from werkzeug import Request
 
 from orderwright.application.dead_letters import parse_filter
-from orderwright.application.ports.dead_letters import DeadLetterState, Filter, Term
+from orderwright.application.ports.dead_letters import DeadLetterState, Filter, FilterTerm
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.dead_letters import BulkOperation, bulk_operations, operator
 from orderwright.entrypoints.web.dashboard.forms import choice
@@ -28,7 +28,7 @@ def process_batch(context: RequestContext) -> Page:
     criteria = parse_filter(text, now=until, state=DeadLetterState.OPEN)
     if operation not in bulk_operations(criteria):
         raise CommandRefused(f"cannot {operation} dead letters in this state")
-    matching = Filter((*criteria.terms, Term("until", (until,))))
+    matching = Filter((*criteria.terms, FilterTerm("until", (until,))))
     total = _number(context.request, "total")
     if "until" not in form:
         total = manager.count(matching)

@@ -68,4 +68,4 @@ def _lines(request: Request) -> Iterator[tuple[int, int]]:
 
 def parse_id(text: str, field: str = "order") -> str:
     """Validate and encode an ID from a URL."""
-    return keys.encode_id(keys.checked(text, field))
+    return keys.encode_id(keys.validate_id(text, field))

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any
 from msgspec import structs
 
 from orderwright.application.commands.parcels import DeliveryOutcome
-from orderwright.application.ports.dead_letters import DeadLetterState, Filter, Term
+from orderwright.application.ports.dead_letters import DeadLetterState, Filter, FilterTerm
 from orderwright.application.queries.labels import format_money
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.keys import decode_id
@@ -36,7 +36,7 @@ def show(context: RequestContext, order_id: str) -> Page:
     order = context.services.runtime.queries.order_detail.get(encoded_id, personal_data=revealed)
     summary, view = order.summary, order.view
     if revealed:
-        context.services.users.note_openings(context.user.actor, [f"order {summary.order_id}"])
+        context.services.users.log_data_access(context.user.actor, [f"order {summary.order_id}"])
     data = {
         "order": summary,
         "status": order.status,
@@ -96,5 +96,5 @@ def _refunds(view: "OrderView", currency: str) -> list[dict[str, Any]]:
 
 
 def _open_dead_letters(context: RequestContext, encoded_id: str) -> list[Any]:
-    criteria = Filter((Term("order", (encoded_id,)), Term("state", (DeadLetterState.OPEN.value,))))
+    criteria = Filter((FilterTerm("order", (encoded_id,)), FilterTerm("state", (DeadLetterState.OPEN.value,))))
     return list(context.services.dead_letters.page(criteria, limit=MAX_DEAD_LETTERS, newest=True))

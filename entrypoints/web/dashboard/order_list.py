@@ -24,9 +24,9 @@ def index(context: RequestContext) -> Page:
     criteria: dict[str, Any] = {name: _one_of(context, name) for name in FILTERS}
     params = {**criteria, **{name: context.query_param(name) for name in ("id_prefix", "sku", "customer", "stuck")}}
     if params["id_prefix"]:
-        criteria["prefix"] = keys.encode_id(params["id_prefix"][: keys.LONGEST])
+        criteria["prefix"] = keys.encode_id(params["id_prefix"][: keys.MAX_ID_LENGTH])
     if params["sku"]:
-        criteria["article"] = parse_id(params["sku"], "sku")
+        criteria["sku"] = parse_id(params["sku"], "sku")
     if params["customer"]:
         criteria["customers"] = params["customer"].split(",")
     criteria["stuck"] = params["stuck"] is not None
@@ -48,7 +48,7 @@ def find(context: RequestContext) -> Redirect:
     email = context.request.form.get("email", "").strip()
     if not email or len(email) > MAX_EMAIL_LENGTH:
         raise CommandRefused("must be a complete email address", field="email")
-    context.services.users.note_openings(context.user.actor, ["orders by e-mail address"])
+    context.services.users.log_data_access(context.user.actor, ["orders by e-mail address"])
     pseudonyms = context.services.runtime.queries.orders.customers_by_email(email)[:MAX_PSEUDONYMS]
     if not pseudonyms:
         return Redirect("No orders found for this email address.", "orders")

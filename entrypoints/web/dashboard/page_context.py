@@ -32,14 +32,14 @@ class PageContext:
     @cached_property
     def dead_letters(self) -> "DeadLetterManager":
         """The dead letter manager."""
-        return self.runtime.review()
+        return self.runtime.dead_letter_manager()
 
     @cached_property
     def breakers(self) -> "BreakerControl":
         """The circuit breaker controls."""
-        return self.runtime.breaking.control()
+        return self.runtime.breakers.control()
 
     @cached_property
     def settings(self) -> "SettingsEditor":
         """The editor for live settings."""
-        return self.runtime.live.changes()
+        return self.runtime.live_settings.editor()

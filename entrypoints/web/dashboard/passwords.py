@@ -22,7 +22,7 @@ _DUMMY_HASH = "$argon2id$v=19$m=65536,t=3,p=4$bm9ib2R5IGlzIGhlcmU$Tm9ib2R5J3MgcG
 _COMMON_PASSWORDS_FILE = "common_passwords.txt.gz"
 
 
-def hashed(password: str, name: str = "") -> str:
+def hash_password(password: str, name: str = "") -> str:
     """Hash a new password. Raise `CommandRefused` if it is too weak."""
     if not MIN_LENGTH <= len(password) <= MAX_LENGTH:
         raise CommandRefused(f"must have {MIN_LENGTH} characters or more", field="password")

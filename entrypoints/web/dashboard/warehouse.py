@@ -68,7 +68,9 @@ def short(context: RequestContext, number: int, order_id: str) -> Redirect:
 
 
 def _slips(context: RequestContext, parcels: "list[PickListEntry]") -> Page:
-    context.services.users.note_openings(context.user.actor, [f"slip of order {parcel.order_id}" for parcel in parcels])
+    context.services.users.log_data_access(
+        context.user.actor, [f"slip of order {parcel.order_id}" for parcel in parcels]
+    )
     return Page("packing_slips.html", {"parcels": [_row(parcel) for parcel in parcels]})
 
 

@@ -23,18 +23,18 @@ __all__ = ["create_webhooks"]
 def create_webhooks(runtime: Runtime) -> tuple["WSGIApplication", InboxProcessor]:
     """Create the endpoints that have a secret, and the inbox processor. Raise `Misconfigured` if none has."""
     endpoints: dict[str, Endpoint] = {}
-    if (stripe := runtime.hints.of_stripe()) is not None:
+    if (stripe := runtime.webhooks.stripe_source()) is not None:
         endpoints["/stripe"] = stripe_endpoint(*stripe)
-    if (secrets := runtime.hints.of_services()) is not None:
+    if (secrets := runtime.webhooks.service_secrets()) is not None:
         endpoints["/services"] = service_endpoint(secrets)
     if not endpoints:
         raise Misconfigured(
             "webhooks require stripe_webhook_secret or service_token to verify signatures (docs/how-to/webhooks.md)"
         )
-    inbox, processor = runtime.hints.kept(), inbox_processor(runtime)
+    inbox, processor = runtime.webhooks.inbox(), inbox_processor(runtime)
 
     def store(event: WebhookEvent) -> None:
-        inbox.keep(event)
+        inbox.add(event)
         processor.wake()
 
     return application(endpoints, store), processor

@@ -12,7 +12,7 @@ import structlog
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from werkzeug.wrappers import Request, Response
 
-from orderwright.application.ports.webhooks import KEY_OF_A_REQUEST, SERVICES, WebhookEvent
+from orderwright.application.ports.webhooks import IDEMPOTENCY_KEY_PATTERN, SERVICES, WebhookEvent
 from orderwright.domain.errors import StoreUnavailable, UndecodableMessage
 from orderwright.entrypoints.web.webhooks.signature import InvalidSignature, verify_signature
 
@@ -31,7 +31,7 @@ Endpoint = Callable[[Request, bytes], WebhookEvent | None]
 class _ServiceWebhook(BaseModel):
     model_config = ConfigDict(frozen=True, strict=True, extra="ignore")
 
-    key: Annotated[str, Field(max_length=1000, pattern=KEY_OF_A_REQUEST)]
+    key: Annotated[str, Field(max_length=1000, pattern=IDEMPOTENCY_KEY_PATTERN)]
 
 
 def stripe_endpoint(secrets: Secrets, parse: Callable[[bytes], WebhookEvent | None]) -> Endpoint:
@@ -75,7 +75,7 @@ def application(endpoints: Mapping[str, Endpoint], store: Callable[[WebhookEvent
         except StoreUnavailable as error:
             warnings.warn("could not store webhook", door=request.path, reason=error.reason)
             return Response("temporarily unavailable; retry later\n", 503, {"Retry-After": "10"})
-        return Response("stored\n" if event else "nothing to do\n")
+        return Response("kept\n" if event else "nothing to do\n")
 
     return Request.application(respond)
 

@@ -42,10 +42,10 @@ _AUTHORIZATION_TTL = timedelta(days=7)
 _LABEL_COST = Money(amount=450, currency="EUR")
 
 
-class StatelessWorld:
+class StatelessServices:
     """Implements every external service port."""
 
-    def outside(self) -> GatewayRouter:
+    def gateways(self) -> GatewayRouter:
         return GatewayRouter(risk=self, payments=self, carrier=self, mail=self, warehouse=self)
 
     def assess(self, request: AssessRisk) -> RiskVerdict:

@@ -3,7 +3,7 @@
 import time
 
 from orderwright.domain.errors import OutcomeUnknown
-from orderwright.infrastructure.gateways.connection import HttpAnswer
+from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.simulator.embedded import EmbeddedSimulator
 from orderwright.infrastructure.simulator.router import Request
 
@@ -16,14 +16,14 @@ class InProcessTransport:
     def __init__(self, simulator: EmbeddedSimulator) -> None:
         self._simulator = simulator
 
-    def post(self, path: str, *, key: str, body: bytes) -> HttpAnswer:
+    def post(self, path: str, *, key: str, body: bytes) -> HttpResponse:
         headers = {b"idempotency-key": key.encode(), b"content-type": b"application/json"}
         return self._exchange(Request(method="POST", path=path, headers=headers, body=body))
 
-    def get(self, path: str) -> HttpAnswer:
+    def get(self, path: str) -> HttpResponse:
         return self._exchange(Request(method="GET", path=path, headers={}, body=b""))
 
-    def _exchange(self, request: Request) -> HttpAnswer:
+    def _exchange(self, request: Request) -> HttpResponse:
         reply = self._simulator.handle(request)
         if reply.delay_s:
             time.sleep(reply.delay_s)
@@ -32,4 +32,4 @@ class InProcessTransport:
         headers = {"content-type": "application/json"}
         if reply.retry_after_s is not None:
             headers["retry-after"] = str(reply.retry_after_s)
-        return HttpAnswer(status=reply.status, headers=headers, body=reply.body)
+        return HttpResponse(status=reply.status, headers=headers, body=reply.body)

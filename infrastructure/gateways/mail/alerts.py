@@ -9,7 +9,7 @@ from orderwright.infrastructure.gateways.mail.smtp_config import mail_server
 from orderwright.infrastructure.gateways.mail.smtp_pool import SmtpPool
 
 
-class StaffMail:
+class AlertMailer:
     """Sends alert emails to a single address."""
 
     def __init__(self, pool: SmtpPool, sender: Sender, to: Mailbox) -> None:
@@ -31,10 +31,10 @@ class StaffMail:
         self._pool.close()
 
 
-def staff_mail(url: str, *, password: str = "", sender: str, to: str, deadline_s: float) -> StaffMail:
+def create_alert_mailer(url: str, *, password: str = "", sender: str, to: str, deadline_s: float) -> AlertMailer:
     """Create the alert mailer. Raise `Misconfigured` for invalid server settings or addresses."""
     from_address, address = parse_sender(sender), mailbox(to)
     if address is None:
         raise Misconfigured(f"alert_mail must be an email address such as staff@shop.example, got {to!r}")
     server = mail_server(url, password=password, client=from_address.mailbox.domain)
-    return StaffMail(SmtpPool(server, threads=1, deadline_s=deadline_s), from_address, address)
+    return AlertMailer(SmtpPool(server, threads=1, deadline_s=deadline_s), from_address, address)

@@ -11,7 +11,7 @@ from pathlib import Path
 from orderwright.domain import keys
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.outside import CustomerNotified, NotifyCustomer, Refused
-from orderwright.domain.personal import opened
+from orderwright.domain.personal import require_decrypted
 from orderwright.infrastructure.gateways.mail.addresses import Sender, mailbox
 from orderwright.infrastructure.gateways.mail.addresses import sender as parse_sender
 from orderwright.infrastructure.gateways.mail.message import compose
@@ -32,7 +32,7 @@ class SmtpNotifier:
         self._sender = sender
 
     def notify(self, request: NotifyCustomer) -> CustomerNotified | Refused:
-        person = opened(request.person)
+        person = require_decrypted(request.person)
         if not person.email:
             return Refused(code="no_address")
         to = mailbox(person.email)

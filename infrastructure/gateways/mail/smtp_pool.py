@@ -6,7 +6,7 @@ The pool never retries: the job queue is the only retry layer.
 from threading import BoundedSemaphore, Lock
 from time import monotonic
 
-from orderwright.application.support.deadline import Limit, watchdog
+from orderwright.application.support.deadline import Deadline, watchdog
 from orderwright.domain.errors import Transient, Unavailable
 from orderwright.domain.outside import Refused
 from orderwright.infrastructure.gateways.mail.message import Message
@@ -59,7 +59,7 @@ class SmtpPool:
         for session in idle:
             session.close()
 
-    def _send(self, session: Session, message: Message, limit: Limit) -> Refused | None:
+    def _send(self, session: Session, message: Message, limit: Deadline) -> Refused | None:
         reusable = False
         try:
             refused = session.send(message, limit)

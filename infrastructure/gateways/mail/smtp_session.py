@@ -12,7 +12,7 @@ from base64 import b64encode
 from select import POLLIN, poll
 from time import monotonic
 
-from orderwright.application.support.deadline import Limit
+from orderwright.application.support.deadline import Deadline
 from orderwright.domain.errors import OutcomeUnknown, Transient, Unavailable
 from orderwright.domain.outside import Refused
 from orderwright.infrastructure.gateways.connection import Endpoint, open_socket
@@ -39,7 +39,7 @@ class Session:
         """Whether nothing is waiting to be read. Unsolicited data means that the server is closing the connection."""
         return not self._readable.poll(0)
 
-    def send(self, message: Message, limit: Limit) -> Refused | None:
+    def send(self, message: Message, limit: Deadline) -> Refused | None:
         """Send a message and return None if it is accepted. A failure before the final dot means it was not sent."""
         limit.watch(self._socket)
         try:
@@ -68,7 +68,7 @@ class Session:
             self._socket.sendall(_LEADING_DOT.sub(b"..", message.data))
         return refused
 
-    def _end_data(self, limit: Limit) -> Refused | None:
+    def _end_data(self, limit: Deadline) -> Refused | None:
         try:
             self._socket.sendall(b".\r\n")
             reply = self._client.getreply()
@@ -79,7 +79,7 @@ class Session:
         return check_rejection(reply)
 
 
-def open_session(server: MailServer, limit: Limit) -> Session:
+def open_session(server: MailServer, limit: Deadline) -> Session:
     """Connect, then negotiate TLS and log in as configured."""
     client = smtplib.SMTP(local_hostname=server.client)
     try:
@@ -95,7 +95,7 @@ def open_session(server: MailServer, limit: Limit) -> Session:
     return Session(client, sock)
 
 
-def _connect(client: smtplib.SMTP, server: MailServer, limit: Limit) -> socket.socket:
+def _connect(client: smtplib.SMTP, server: MailServer, limit: Deadline) -> socket.socket:
     tls = server.tls if server.security == "tls" else None
     sock = open_socket(Endpoint(host=server.host, port=server.port, tls=tls), limit)
     _attach_socket(client, sock, limit)
@@ -104,7 +104,7 @@ def _connect(client: smtplib.SMTP, server: MailServer, limit: Limit) -> socket.s
     return _start_tls(client, sock, server, limit) if server.security == "starttls" else sock
 
 
-def _start_tls(client: smtplib.SMTP, plain: socket.socket, server: MailServer, limit: Limit) -> socket.socket:
+def _start_tls(client: smtplib.SMTP, plain: socket.socket, server: MailServer, limit: Deadline) -> socket.socket:
     """Upgrade to TLS. Discard everything received in plain text, because an attacker could have injected it."""
     if not client.has_extn("starttls"):
         raise Transient(f"{server} does not support STARTTLS, which is required to send email")
@@ -116,7 +116,7 @@ def _start_tls(client: smtplib.SMTP, plain: socket.socket, server: MailServer, l
     return sock
 
 
-def _attach_socket(client: smtplib.SMTP, sock: socket.socket, limit: Limit) -> None:
+def _attach_socket(client: smtplib.SMTP, sock: socket.socket, limit: Deadline) -> None:
     client.sock = sock
     client.file = None
     limit.watch(sock)
@@ -146,5 +146,5 @@ def _base64(text: str) -> str:
     return b64encode(text.encode()).decode()
 
 
-def _describe_error(error: OSError, limit: Limit) -> str:
+def _describe_error(error: OSError, limit: Deadline) -> str:
     return "timed out waiting for a reply" if limit.expired else str(error)

@@ -11,7 +11,7 @@ from importlib.resources import files
 from importlib.resources.abc import Traversable
 from pathlib import Path
 
-from orderwright.application.support.text_files import UnreadableTextError, decoded
+from orderwright.application.support.text_files import UnreadableTextError, decode_text
 from orderwright.infrastructure.gateways.mail.formatting import locale
 from orderwright.infrastructure.gateways.mail.template_context import EMAIL_SAMPLES
 
@@ -107,6 +107,6 @@ def _unknown_template(file: Traversable) -> TemplateProblem:
 
 def _read_file(file: Traversable, *, is_custom: bool) -> TemplateFile | TemplateProblem:
     try:
-        return TemplateFile(path=str(file), text=decoded(file.read_bytes()), is_custom=is_custom)
+        return TemplateFile(path=str(file), text=decode_text(file.read_bytes()), is_custom=is_custom)
     except (OSError, UnreadableTextError) as error:
         return TemplateProblem(file=str(file), message=str(error))

@@ -20,7 +20,7 @@ from pydantic import BaseModel, ValidationError
 
 from orderwright.domain.errors import Incident, OutcomeUnknown, RateLimited, Transient
 from orderwright.infrastructure.gateways.classify import is_json, retry_after_s
-from orderwright.infrastructure.gateways.connection import HttpAnswer
+from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.stripe.objects import ErrorResponse, Problem
 
 M = TypeVar("M", bound=BaseModel)
@@ -32,7 +32,7 @@ class KeyRefused(Transient):
     """Raised when the secret key is invalid or lacks the required permission."""
 
 
-def parse(response: HttpAnswer, expected: type[M]) -> M | Problem:
+def parse(response: HttpResponse, expected: type[M]) -> M | Problem:
     """Return the object or Stripe's error object, or raise an error listed in the module docstring."""
     if response.status != 200:
         return _classify_error(response)
@@ -46,7 +46,7 @@ def parse(response: HttpAnswer, expected: type[M]) -> M | Problem:
         raise OutcomeUnknown(f"{_describe(response)} with an invalid body: {field_path} {first['type']}") from None
 
 
-def _classify_error(response: HttpAnswer) -> Problem:
+def _classify_error(response: HttpResponse) -> Problem:
     problem, status = _parse_error(response), response.status
     message = _describe(response) + (f": {problem.reason}: {problem.message[:300]}" if problem else "")
     if status in {401, 403}:
@@ -68,19 +68,19 @@ def _raise_throttled(problem: Problem | None, message: str, delay_s: float | Non
     raise RateLimited(message, retry_after_s=delay_s)
 
 
-def _parse_error(response: HttpAnswer) -> Problem | None:
+def _parse_error(response: HttpResponse) -> Problem | None:
     try:
         return ErrorResponse.model_validate_json(response.body).error if is_json(response) else None
     except ValidationError:
         return None
 
 
-def _describe(response: HttpAnswer) -> str:
+def _describe(response: HttpResponse) -> str:
     """Describe the response, including the request ID that Stripe support needs."""
     request = _REQUEST_ID.fullmatch(response.headers.get("request-id", ""))
     replayed = ", replayed from the first request," if _is_replayed(response) else ""
     return f"status {response.status}{replayed}" + (f" ({request.group()})" if request else "")
 
 
-def _is_replayed(response: HttpAnswer) -> bool:
+def _is_replayed(response: HttpResponse) -> bool:
     return response.headers.get("idempotent-replayed") == "true"

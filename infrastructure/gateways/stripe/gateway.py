@@ -85,7 +85,7 @@ class StripeGateway:
 
     def look_again(self, hint: WebhookEvent) -> PaymentStatus:
         """Fetch the current status of the payment that a webhook refers to."""
-        return webhook_events.look_again(self._client, hint)
+        return webhook_events.fetch_status(self._client, hint)
 
     def check(self) -> Literal["live", "test"]:
         """Return the secret key's mode. Raise `Misconfigured` if it is rejected, `Transient` if Stripe is down."""

@@ -28,7 +28,7 @@ _MIN_AMOUNTS = {
 }
 
 
-def insist_on_payable(amount: Money, token: str) -> None:
+def validate_payable(amount: Money, token: str) -> None:
     """Raise `CommandRefused` for an amount or token that Stripe would always reject."""
     payment_method, currency = _validate_token(token), amount.currency
     if amount.amount % (step := amount_increment(currency)):

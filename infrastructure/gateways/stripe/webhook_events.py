@@ -49,7 +49,7 @@ class _EventWithData(_Event):
     data: _Data
 
 
-def hint_of(body: bytes) -> WebhookEvent | None:
+def parse_webhook(body: bytes) -> WebhookEvent | None:
     """Parse a webhook body. Return None for an irrelevant event; raise `UndecodableMessage` for an invalid one."""
     try:
         event = _Event.model_validate_json(body)
@@ -71,7 +71,7 @@ def hint_of(body: bytes) -> WebhookEvent | None:
     )
 
 
-def look_again(client: Client, webhook: WebhookEvent) -> PaymentStatus:
+def fetch_status(client: Client, webhook: WebhookEvent) -> PaymentStatus:
     """Fetch the current payment, refund or dispute status from Stripe."""
     if not webhook.payment:
         return PaymentStatus(order_id=webhook.order_id)
@@ -106,6 +106,6 @@ def _order_id(metadata: dict[str, str]) -> str:
     """Return the encoded order ID from the metadata, or an empty string if it is missing or invalid."""
     text = metadata.get(tags.ORDER) or metadata.get(tags.EXPECTED)
     try:
-        return keys.encode_id(keys.checked(text)) if text else ""
+        return keys.encode_id(keys.validate_id(text)) if text else ""
     except CommandRefused:
         return ""

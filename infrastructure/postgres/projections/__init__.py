@@ -5,7 +5,7 @@ changes and advances the checkpoint in the same transaction.
 """
 
 from orderwright.application.projections.read_models import Difference, ProjectionStatus
-from orderwright.infrastructure.postgres.projections.catch_up import Round, Stopped
+from orderwright.infrastructure.postgres.projections.catch_up import AdvanceResult, Stopped
 from orderwright.infrastructure.postgres.projections.models import READ_MODELS, ReadModel, read_models
 from orderwright.infrastructure.postgres.projections.partitioning import Partitioning, partition
 from orderwright.infrastructure.postgres.projections.projector import PostgresProjector
@@ -15,13 +15,13 @@ from orderwright.infrastructure.postgres.projections.verify import verify
 
 __all__ = [
     "READ_MODELS",
+    "AdvanceResult",
     "Difference",
     "Partitioning",
     "PostgresProjector",
     "PostgresRebuild",
     "ProjectionStatus",
     "ReadModel",
-    "Round",
     "Stopped",
     "partition",
     "read_models",

@@ -15,7 +15,7 @@ from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.projections import checkpoints
 from orderwright.infrastructure.postgres.projections.apply_events import Stop, apply
 from orderwright.infrastructure.postgres.projections.checkpoints import Checkpoint
-from orderwright.infrastructure.postgres.projections.event_pages import Pages, Some
+from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader, PartitionFilter
 from orderwright.infrastructure.postgres.projections.models import ReadModel
 
 
@@ -29,7 +29,7 @@ class Stopped:
 
 
 @dataclass(slots=True)
-class Round:
+class AdvanceResult:
     """The result of one `advance` call.
 
     - `more`: another page is available.
@@ -48,16 +48,16 @@ class Round:
     at_barrier: list[str] = field(default_factory=list)
 
 
-class Advance:
+class CatchUp:
     """One catch-up iteration for one read model, inside the caller's transaction."""
 
     def __init__(
         self,
         connection: Connection,
         model: ReadModel,
-        pages: Pages,
+        pages: EventPageReader,
         failed_at: MutableMapping[str, int],
-        result: Round,
+        result: AdvanceResult,
     ) -> None:
         self._connection = connection
         self._model = model
@@ -92,19 +92,19 @@ class Advance:
         return reached
 
     def _lock(self, names: list[str]) -> list[Checkpoint]:
-        acquired = checkpoints.take(self._connection, self._model.name, names)
+        acquired = checkpoints.try_lock(self._connection, self._model.name, names)
         locked = checkpoints.read(self._connection, acquired) if acquired else []
         self._result.changed |= len(locked) < len(acquired)
         return locked
 
     def _apply_page(self, group: list[Checkpoint], after: int, up_to: int) -> dict[str, int]:
         page = self._pages.read(self._connection, after=after, up_to=up_to, only=_partition_filter(group))
-        stop = apply(self._connection, self._model, page.facts)
+        stop = apply(self._connection, self._model, page.events)
         reach("before_checkpoint")
         if stop is not None:
             return self._halt(group, stop)
         checkpoints.move(self._connection, [checkpoint.name for checkpoint in group], page.last)
-        self._result.events = max(self._result.events, len(page.facts))
+        self._result.events = max(self._result.events, len(page.events))
         self._result.more |= page.full
         return {checkpoint.name: page.last for checkpoint in group}
 
@@ -127,8 +127,8 @@ def _sort_key(checkpoint: Checkpoint) -> tuple[int, int]:
     return checkpoint.position, checkpoint.partition
 
 
-def _partition_filter(group: Iterable[Checkpoint]) -> Some | None:
+def _partition_filter(group: Iterable[Checkpoint]) -> PartitionFilter | None:
     """Return a filter for the group's partitions, or None if the group has all of them."""
     numbers = sorted(checkpoint.partition for checkpoint in group)
     partitions = next(iter(group)).partitions
-    return None if len(numbers) == partitions else Some(partitions=partitions, mine=tuple(numbers))
+    return None if len(numbers) == partitions else PartitionFilter(partitions=partitions, numbers=tuple(numbers))

@@ -36,7 +36,7 @@ def names(connection: Connection, models: Iterable[str]) -> list[str]:
     return [name or model for model, name in rows]
 
 
-def take(connection: Connection, model: str, checkpoint_names: Sequence[str]) -> list[str]:
+def try_lock(connection: Connection, model: str, checkpoint_names: Sequence[str]) -> list[str]:
     """Try to lock checkpoints until commit, and return the names of those acquired."""
     if list(checkpoint_names) == [model]:
         return [model] if connection.execute(_SQL["take"], {"name": model}).fetchone() == (True,) else []
@@ -55,7 +55,7 @@ def read(connection: Connection, checkpoint_names: Sequence[str]) -> list[Checkp
     return checkpoints
 
 
-def whole(connection: Connection, model: str) -> list[Checkpoint]:
+def lock_all(connection: Connection, model: str) -> list[Checkpoint]:
     """Read and lock all of a model's checkpoints, which also blocks repartitioning until commit."""
     read(connection, [model])
     return read(connection, names(connection, [model]))

@@ -10,7 +10,7 @@ from typing import Any
 
 from psycopg import capabilities
 
-from orderwright.application.projections.envelope import EventEnvelope, Streams, Undecodable
+from orderwright.application.projections.envelope import EventEnvelope, StreamNameCache, Undecodable
 from orderwright.domain.errors import Poison
 from orderwright.domain.event_types import EVENT_TYPES
 from orderwright.infrastructure.postgres.database import Connection
@@ -26,45 +26,45 @@ _CHUNK_SIZE = 1000 if capabilities.has_stream_chunked() else 1  # rows decoded w
 class Page:
     """A page of events that covers all positions up to `last`. If it is `full`, more may follow."""
 
-    facts: list[EventEnvelope]
+    events: list[EventEnvelope]
     last: int
     full: bool
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Some:
+class PartitionFilter:
     """Selected partition numbers, out of a total of `partitions`."""
 
     partitions: int
-    mine: tuple[int, ...]
+    numbers: tuple[int, ...]
 
 
-class Pages:
+class EventPageReader:
     """Reads pages of events and caches the last one."""
 
     def __init__(self, *, size: int, models: Iterable[ReadModel]) -> None:
         read_models = list(models)
-        decoded_types = frozenset[type[Any]]().union(*(model.looks_into for model in read_models))
+        decoded_types = frozenset[type[Any]]().union(*(model.decoded_types for model in read_models))
         self._size = size
         self._categories = frozenset[str]().union(*(model.categories for model in read_models))
         self._skipped_types = [name for name, kind in EVENT_TYPES.items() if kind not in decoded_types]
-        self._cached: tuple[tuple[int, int, Some | None], Page] | None = None
+        self._cached: tuple[tuple[int, int, PartitionFilter | None], Page] | None = None
 
-    def read(self, connection: Connection, *, after: int, up_to: int, only: Some | None = None) -> Page:
+    def read(self, connection: Connection, *, after: int, up_to: int, only: PartitionFilter | None = None) -> Page:
         """Return the next page, optionally filtered by partition. `up_to` must not exceed the low-water mark."""
         if self._cached is None or self._cached[0] != (after, up_to, only):
             self._cached = (after, up_to, only), self._read(connection, after, up_to, only)
         return self._cached[1]
 
-    def forget(self) -> None:
+    def clear_cache(self) -> None:
         """Free the cached page."""
         self._cached = None
 
-    def _read(self, connection: Connection, after: int, up_to: int, only: Some | None) -> Page:
+    def _read(self, connection: Connection, after: int, up_to: int, only: PartitionFilter | None) -> Page:
         """Run the query unprepared, because the planner hashes the list of type names only if it sees the values."""
         arguments: dict[str, Any] = {"after": after, "up_to": up_to, "limit": self._size, "unread": self._skipped_types}
         if only is not None:
-            arguments |= {"partitions": only.partitions, "mine": list(only.mine)}
+            arguments |= {"partitions": only.partitions, "mine": list(only.numbers)}
         query = _SQL["page" if only is None else "page_of_partitions"]
         rows = connection.cursor().stream(query, arguments, binary=True, size=_CHUNK_SIZE)
         facts, count, last = self._decode_rows(rows)
@@ -75,7 +75,7 @@ class Pages:
         count = position = 0
         envelopes, streams, categories, kinds, decode = (
             list[EventEnvelope](),
-            Streams(),
+            StreamNameCache(),
             self._categories,
             codec.KINDS,
             codec.decode,

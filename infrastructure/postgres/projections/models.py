@@ -41,10 +41,10 @@ class ReadModel(Protocol):
     def categories(self) -> frozenset[str]: ...
 
     @property
-    def looks_into(self) -> frozenset[type[Any]]: ...
+    def decoded_types(self) -> frozenset[type[Any]]: ...
 
     @property
-    def mixed(self) -> bool: ...
+    def has_shared_rows(self) -> bool: ...
 
     def apply(self, connection: Connection, events: Sequence[EventEnvelope]) -> None: ...
 
@@ -54,8 +54,8 @@ class OrderSummaries:
 
     name = "order_summary"
     categories = ORDER_CATEGORIES
-    looks_into = order_summary.LOOKS_INTO
-    mixed = True  # the counts per stage
+    decoded_types = order_summary.DECODED_EVENT_TYPES
+    has_shared_rows = True  # the counts per stage
     summaries = Table(
         "order_summary_v1",
         dict.fromkeys(["order_id", "customer_id", "country", "currency", "payment", "fulfillment"], "text")
@@ -108,8 +108,8 @@ class StockLevels:
 
     name = "stock_levels"
     categories = frozenset({"stock"})
-    looks_into = frozenset(get_args(StockEvent))
-    mixed = False
+    decoded_types = frozenset(get_args(StockEvent))
+    has_shared_rows = False
     levels = Table(
         "stock_levels_v1",
         {"warehouse": "text", "sku": "text"}

@@ -14,9 +14,9 @@ from orderwright.application.projections.order_stages import FULFILLMENTS, OPEN,
 from orderwright.application.projections.read_models import OrderFilter
 from orderwright.infrastructure.postgres.queries import load
 
-MANY = 20_000
+COMMON_PREFIX_THRESHOLD = 20_000
 """If more order IDs than this match a prefix, the newest orders are searched first."""
-LOOKED_THROUGH = 10_000
+RECENT_SCAN_LIMIT = 10_000
 """The number of newest orders that such a search scans."""
 
 
@@ -29,8 +29,8 @@ _CONDITIONS: Mapping[str, SQL] = {
     "hold": SQL("s.holds <> '{}' AND %(hold)s = ANY (s.holds)"),
     "prefix": SQL("s.order_id >= %(prefix)s AND s.order_id < %(prefix)s || '~'"),  # '~' sorts after any ID character
     "customers": SQL("s.customer_id = ANY (%(customers)s::text[])"),
-    "article": SQL(  # a lookup per order avoids a join with all orders for the SKU
-        "(SELECT true FROM order_articles_v1 a WHERE a.sku = %(article)s AND a.placed_position = s.placed_position)"
+    "sku": SQL(  # a lookup per order avoids a join with all orders for the SKU
+        "(SELECT true FROM order_articles_v1 a WHERE a.sku = %(sku)s AND a.placed_position = s.placed_position)"
     ),
 }
 _STATUSES: Mapping[str, Sequence[str]] = {"payment": PAYMENTS, "fulfillment": FULFILLMENTS, "stage": STAGES}
@@ -42,7 +42,13 @@ def statements(criteria: OrderFilter, *, limit: int, before: int | None, stalled
     """Yield (statement, arguments) pairs. A second pair is the fallback if the first does not fill a page."""
     parameters = {**asdict(criteria), "before": before}
     filters = {name: parameters[name] for name in _CONDITIONS if parameters[name] is not None}
-    arguments = {**parameters, "limit": limit, "stalled": stalled, "many": MANY, "looked_through": LOOKED_THROUGH}
+    arguments = {
+        **parameters,
+        "limit": limit,
+        "stalled": stalled,
+        "many": COMMON_PREFIX_THRESHOLD,
+        "looked_through": RECENT_SCAN_LIMIT,
+    }
     for subqueries in _access_paths(filters, is_stuck=criteria.stuck):
         yield (
             _FRAGMENTS["page"].format(ways=SQL("\nUNION\n").join(subqueries), is_stopped=_FRAGMENTS["is_stopped"]),
@@ -56,8 +62,8 @@ def _access_paths(filters: Mapping[str, Any], *, is_stuck: bool) -> Iterator[Seq
         yield held, unpaid, _subquery("stopped", filters, is_stopped=_FRAGMENTS["is_stopped"])
     elif "customers" in filters:
         yield (_subquery("few", filters.keys() - {"customers"}, narrow=_CONDITIONS["customers"]),)
-    elif "article" in filters:
-        yield (_subquery("by_article", filters.keys() - {"article"}),)
+    elif "sku" in filters:
+        yield (_subquery("by_sku", filters.keys() - {"sku"}),)
     elif "prefix" in filters:
         yield (_subquery("latest", filters, narrow=_CONDITIONS["prefix"]),)
         yield (_subquery("few", filters.keys() - {"prefix"}, narrow=_CONDITIONS["prefix"]),)

@@ -26,19 +26,19 @@ class Overview:
 
     name = "overview"
     categories = frozenset({"order", "payment", "fulfillment", "process", "stock", "letter"})
-    looks_into = EVENTS_WITH_ACTOR | {OrderPlaced}
-    mixed = True  # the counts by minute
-    articles = Table("order_articles_v1", {"sku": "text", "placed_position": "int8"}, keys=2)
+    decoded_types = EVENTS_WITH_ACTOR | {OrderPlaced}
+    has_shared_rows = True  # the counts by minute
+    skus = Table("order_articles_v1", {"sku": "text", "placed_position": "int8"}, keys=2)
     rates = Table("order_rates_v1", {"minute": "timestamptz", "accepted": "int8", "closed": "int8", "died": "int8"})
     decisions = Table(
         "decisions_v1", {"position": "int8", "at": "timestamptz", "who": "text", "stream": "text", "type": "text"}
     )
-    tables = (articles, rates, decisions)
+    tables = (skus, rates, decisions)
 
     def apply(self, connection: Connection, events: Sequence[EventEnvelope]) -> None:
         """Update the counts last: other partitions update the same rows and block until this commit."""
-        if articles := {(line.sku, f.position) for f in events if f.kind is OrderPlaced for line in f.event.lines}:
-            self.articles.insert(connection, sorted(articles))
+        if skus := {(line.sku, f.position) for f in events if f.kind is OrderPlaced for line in f.event.lines}:
+            self.skus.insert(connection, sorted(skus))
         if decisions := [(f.position, f.at, actor, f.stream, f.kind.__name__) for f in events if (actor := _actor(f))]:
             self.decisions.insert(connection, decisions)
         self._count(connection, [envelope for envelope in events if envelope.kind in COUNTED])

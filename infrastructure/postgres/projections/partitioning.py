@@ -7,10 +7,10 @@ projectors apply it once they have aligned their partitions.
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from orderwright.application.ports.partitions import MOST
+from orderwright.application.ports.partitions import MAX_PARTITIONS
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres.append_notifier import AppendNotifier
-from orderwright.infrastructure.postgres.database import translated
+from orderwright.infrastructure.postgres.database import translate_errors
 from orderwright.infrastructure.postgres.projections import checkpoints
 from orderwright.infrastructure.postgres.projections.models import read_models
 from orderwright.infrastructure.postgres.projections.session import connect
@@ -27,13 +27,13 @@ class Partitioning:
 
 def partition(dsn: str, partitions: int, names: Iterable[str] | None = None) -> list[Partitioning]:
     """Request a partition count. Idempotent. Requesting the current count cancels a pending change."""
-    if not 1 <= partitions <= MOST:
-        raise Misconfigured(f"a read model has 1 to {MOST} partitions, not {partitions}")
+    if not 1 <= partitions <= MAX_PARTITIONS:
+        raise Misconfigured(f"a read model has 1 to {MAX_PARTITIONS} partitions, not {partitions}")
     model_names = [model.name for model in read_models(names)]
-    with translated(), connect(dsn, application="orderwright partitions") as connection:
+    with translate_errors(), connect(dsn, application="orderwright partitions") as connection:
         results = [
             Partitioning(name=n, partitions=partitions, done=checkpoints.want_partitions(connection, n, partitions))
             for n in model_names
         ]
-        AppendNotifier().ring(connection)
+        AppendNotifier().notify(connection)
     return results

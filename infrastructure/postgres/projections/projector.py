@@ -20,15 +20,15 @@ from typing import Any
 from orderwright.application.ports.leases import Grant, LeaseLost
 from orderwright.application.support.failpoints import reach
 from orderwright.infrastructure.postgres import leases
-from orderwright.infrastructure.postgres.database import Connection, transaction, translated, watched
+from orderwright.infrastructure.postgres.database import Connection, transaction, translate_errors, with_timeout
 from orderwright.infrastructure.postgres.projections import checkpoints
-from orderwright.infrastructure.postgres.projections.catch_up import Advance, Round
-from orderwright.infrastructure.postgres.projections.event_pages import Pages
+from orderwright.infrastructure.postgres.projections.catch_up import AdvanceResult, CatchUp
+from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader
 from orderwright.infrastructure.postgres.projections.models import ReadModel, read_models
 from orderwright.infrastructure.postgres.projections.session import connect, garbage_collector_paused
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.watermark import LowWaterMark
-from orderwright.infrastructure.primary import is_passed_over
+from orderwright.infrastructure.postgres_failover import is_stale_primary
 
 _EVENTS = load("events")
 ROUND_DEADLINE_S = 120.0
@@ -45,25 +45,25 @@ class PostgresProjector:
         self._dsn = dsn
         self._models = read_models(names)
         self._guard = guard
-        self._pages = Pages(size=page, models=self._models)
+        self._pages = EventPageReader(size=page, models=self._models)
         self._connection: Connection | None = None
         self._mark = LowWaterMark()
         self._names: list[str] | None = None
         self._reached: dict[str, int] = {}
         self._failed_at: dict[str, int] = {}
 
-    def advance(self, held: Mapping[str, Grant] | None = None) -> Round:
+    def advance(self, held: Mapping[str, Grant] | None = None) -> AdvanceResult:
         """Apply the next page to every partition that is neither stopped nor locked by another process.
 
         With `held`, advance only the named partitions whose leases are still valid at commit.
         """
-        result = Round()
+        result = AdvanceResult()
         with self._session() as connection:
             self._advance_all(connection, held, result)
         if result.changed:
             self._names = None
         if not result.more:
-            self._pages.forget()
+            self._pages.clear_cache()
         return result
 
     def names(self) -> Sequence[str]:
@@ -81,16 +81,16 @@ class PostgresProjector:
     @contextmanager
     def _session(self) -> Iterator[Connection]:
         try:
-            with translated(), garbage_collector_paused():
+            with translate_errors(), garbage_collector_paused():
                 connection = self._connected()
-                with watched(connection, ROUND_DEADLINE_S):
+                with with_timeout(connection, ROUND_DEADLINE_S):
                     yield connection
         except BaseException:
             self.close()
             raise
 
     def _connected(self) -> Connection:
-        if self._connection is not None and is_passed_over(self._connection):
+        if self._connection is not None and is_stale_primary(self._connection):
             self.close()
         if self._connection is None:
             # Asynchronous commit is safe: a server crash loses rows and checkpoints together, and they are reapplied.
@@ -98,10 +98,10 @@ class PostgresProjector:
             self._mark = LowWaterMark()
             self._names = None
             self._reached.clear()
-            self._pages.forget()
+            self._pages.clear_cache()
         return self._connection
 
-    def _advance_all(self, connection: Connection, held: Mapping[str, Grant] | None, result: Round) -> None:
+    def _advance_all(self, connection: Connection, held: Mapping[str, Grant] | None, result: AdvanceResult) -> None:
         mark, head = self._observe(connection)
         result.held_back = mark < head
         behind = [name for name in self._owned_checkpoints(connection, held) if self._reached.get(name, -1) < mark]
@@ -113,7 +113,7 @@ class PostgresProjector:
                 if guarded := [
                     name for name in names if held is None or self._holds_lease(connection, held[name], result)
                 ]:
-                    advance = Advance(connection, model, self._pages, self._failed_at, result)
+                    advance = CatchUp(connection, model, self._pages, self._failed_at, result)
                     self._reached |= advance.run(guarded, mark)
             reach("before_projector_commit")
         for name in result.at_barrier:
@@ -130,10 +130,10 @@ class PostgresProjector:
         """Group checkpoint names by read model. Partitioned models with shared rows come last."""
         groups = [(model, [n for n in names if checkpoints.model_of(n) == model.name]) for model in self._models]
         return sorted(
-            (pair for pair in groups if pair[1]), key=lambda pair: pair[0].mixed and pair[1] != [pair[0].name]
+            (pair for pair in groups if pair[1]), key=lambda pair: pair[0].has_shared_rows and pair[1] != [pair[0].name]
         )
 
-    def _holds_lease(self, connection: Connection, grant: Grant, result: Round) -> bool:
+    def _holds_lease(self, connection: Connection, grant: Grant, result: AdvanceResult) -> bool:
         try:
             self._guard(connection, grant)
         except LeaseLost:

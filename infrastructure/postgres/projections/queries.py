@@ -7,12 +7,12 @@ from datetime import datetime
 from typing import Any
 
 from orderwright.application.projections import order_timeline
-from orderwright.application.projections.envelope import of
+from orderwright.application.projections.envelope import from_recorded
 from orderwright.application.projections.order_stages import STAGES
 from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.application.projections.read_models import Decision, ListedOrder, OrderFilter, Rate, StockRow, Total
 from orderwright.infrastructure.postgres.database import Connection, Database
-from orderwright.infrastructure.postgres.event_rows import recorded
+from orderwright.infrastructure.postgres.event_rows import decode_rows
 from orderwright.infrastructure.postgres.projections.order_list import statements
 from orderwright.infrastructure.postgres.queries import load
 
@@ -74,8 +74,8 @@ class ReadModelQueries:
 
     def timeline(self, order_id: str, *, after: int = 0, limit: int = 1000) -> list[TimelineEntry]:
         """Return an order's events after a position, oldest first. Reads the event store, so it never lags."""
-        rows = recorded(self._rows("timeline", {"order_id": order_id, "after": after, "limit": limit}))
-        return [TimelineEntry(*row) for row in order_timeline.project(map(of, rows))]
+        rows = decode_rows(self._rows("timeline", {"order_id": order_id, "after": after, "limit": limit}))
+        return [TimelineEntry(*row) for row in order_timeline.project(map(from_recorded, rows))]
 
     def stock(
         self,

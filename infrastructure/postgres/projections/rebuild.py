@@ -20,12 +20,16 @@ from psycopg.sql import SQL
 
 from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import CommandRefused, StoreUnavailable
-from orderwright.infrastructure.postgres.database import Connection, translated
+from orderwright.infrastructure.postgres.database import Connection, translate_errors
 from orderwright.infrastructure.postgres.projections import checkpoints
-from orderwright.infrastructure.postgres.projections.event_pages import Pages
+from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader
 from orderwright.infrastructure.postgres.projections.models import ReadModel, read_models
-from orderwright.infrastructure.postgres.projections.session import connect_alone, garbage_collector_paused
-from orderwright.infrastructure.postgres.projections.shadow_tables import BUILD, ShadowTables, put_first
+from orderwright.infrastructure.postgres.projections.session import connect_dedicated, garbage_collector_paused
+from orderwright.infrastructure.postgres.projections.shadow_tables import (
+    BUILD_SCHEMA,
+    ShadowTables,
+    prepend_search_path,
+)
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.watermark import LowWaterMark
 
@@ -52,17 +56,17 @@ class PostgresRebuild:
         self._dsn = dsn
         self._models = read_models(names)
         self._switch_timeout_s = switch_timeout_s
-        self._pages = Pages(size=page, models=self._models)
+        self._pages = EventPageReader(size=page, models=self._models)
         self._mark = LowWaterMark()
         self._connection: Connection | None = None
         self._builds: list[ShadowTables] = []
 
     def __enter__(self) -> Self:
-        self._connection = connection = connect_alone(self._dsn, application="orderwright replay")
+        self._connection = connection = connect_dedicated(self._dsn, application="orderwright replay")
         try:
-            with translated():
+            with translate_errors():
                 self._builds = [self._reserve(connection, model) for model in self._models]
-                put_first(connection, BUILD)
+                prepend_search_path(connection, BUILD_SCHEMA)
         except BaseException:
             connection.close()
             raise
@@ -84,7 +88,7 @@ class PostgresRebuild:
     def fill(self) -> tuple[int, int]:
         """Apply one page to each model. Return (position, target), which are equal when filling is complete."""
         connection = self._connected()
-        with translated(), garbage_collector_paused():
+        with translate_errors(), garbage_collector_paused():
             total = self._observe(connection)
             for build in self._builds:
                 build.fill(self._pages, up_to=total)
@@ -94,7 +98,7 @@ class PostgresRebuild:
     def switch(self) -> list[Rebuilt]:
         """Replace the live tables with the rebuilt ones, in one transaction per projection."""
         reach("before_switch")
-        with translated(), garbage_collector_paused():
+        with translate_errors(), garbage_collector_paused():
             return [self._finish(build) for build in self._builds]
 
     def _connected(self) -> Connection:
@@ -106,7 +110,7 @@ class PostgresRebuild:
     def _reserve(connection: Connection, model: ReadModel) -> ShadowTables:
         if connection.execute(_SQL["reserve_rebuild"], {"name": model.name}).fetchone() != (True,):
             raise CommandRefused(f"the projection {model.name} is being rebuilt by another process")
-        build = ShadowTables(connection, model, schema=BUILD)
+        build = ShadowTables(connection, model, schema=BUILD_SCHEMA)
         build.create()
         return build
 
@@ -147,13 +151,13 @@ class PostgresRebuild:
         with connection.transaction():
             connection.execute("SET LOCAL lock_timeout = '500ms'")
             connection.execute(_SQL["wait_for"], {"name": name})
-            locked = checkpoints.whole(connection, name)
+            locked = checkpoints.lock_all(connection, name)
             position = max(checkpoint.position for checkpoint in locked)
             while build.fill(self._pages, up_to=position):
                 pass
             if build.stop is not None:
                 return
-            build.put_live()
+            build.promote()
             checkpoints.move(connection, [checkpoint.name for checkpoint in locked], build.position)
             connection.execute(_SQL["rebuilt"], {"name": name})
             reach("before_switch_commit")

@@ -11,7 +11,7 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres import database
 from orderwright.infrastructure.postgres.database import Connection
 
-IDLE = "60s"
+IDLE_TIMEOUT = "60s"
 
 
 def connect(dsn: str, *, application: str, statement_timeout: str = "30s", **session: str) -> Connection:
@@ -23,12 +23,12 @@ def connect(dsn: str, *, application: str, statement_timeout: str = "30s", **ses
     return connection
 
 
-def connect_alone(dsn: str, *, application: str) -> Connection:
+def connect_dedicated(dsn: str, *, application: str) -> Connection:
     """Open a dedicated session for long-running work. Raises `Misconfigured` behind a pooler.
 
     A frozen process loses the session and all its locks, so the work needs no other fencing.
     """
-    connection = connect(dsn, application=application, statement_timeout="10min", idle_session_timeout=IDLE)
+    connection = connect(dsn, application=application, statement_timeout="10min", idle_session_timeout=IDLE_TIMEOUT)
     if database.is_pooled(connection):
         connection.close()
         raise Misconfigured(

@@ -12,17 +12,17 @@ from psycopg.sql import SQL, Identifier
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres.database import Connection
 from orderwright.infrastructure.postgres.projections.apply_events import Stop, apply
-from orderwright.infrastructure.postgres.projections.event_pages import Page, Pages, Some
+from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader, Page, PartitionFilter
 from orderwright.infrastructure.postgres.projections.models import ReadModel
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("projections")
 
-TEMPORARY = "pg_temp"
-BUILD = "orderwright_build"
+TEMP_SCHEMA = "pg_temp"
+BUILD_SCHEMA = "orderwright_build"
 
 
-def put_first(connection: Connection, schema: str) -> None:
+def prepend_search_path(connection: Connection, schema: str) -> None:
     """Put `schema` first on the session's search path."""
     connection.execute(_SQL["prepend_search_path"], {"schema": schema})
 
@@ -45,7 +45,7 @@ class ShadowTables:
                 self._create(table.name)
                 table.stage(self._connection)
 
-    def fill(self, pages: Pages, *, up_to: int) -> bool:
+    def fill(self, pages: EventPageReader, *, up_to: int) -> bool:
         """Apply one page, in the caller's transaction if there is one. Return False if nothing is left to apply."""
         if self.stop or self.position >= up_to:
             return False
@@ -55,7 +55,7 @@ class ShadowTables:
         self.position = self.stop.position - 1 if self.stop else page.last
         return True
 
-    def stretch(self, pages: Pages, *, after: int, up_to: int, only: Some) -> None:
+    def fill_partitions(self, pages: EventPageReader, *, after: int, up_to: int, only: PartitionFilter) -> None:
         """Apply the events of partitions that are ahead of the others, inside the caller's transaction."""
         while self.stop is None and after < up_to:
             page = pages.read(self._connection, after=after, up_to=up_to, only=only)
@@ -70,7 +70,7 @@ class ShadowTables:
         """Return the qualified name of a shadow table."""
         return Identifier(self.schema, name)
 
-    def put_live(self) -> None:
+    def promote(self) -> None:
         """Replace the live tables with the copies, preserving privileges, inside the caller's transaction."""
         for table in self.model.tables:
             for privileges, role in self._privileges(table.name):
@@ -88,7 +88,7 @@ class ShadowTables:
         if misresolved := self._connection.execute(_SQL["misresolved_tables"], arguments).fetchall():
             names = ", ".join(name for (name,) in misresolved)
             raise Misconfigured(f"{names}: the search path does not resolve to the shadow tables; nothing was written")
-        self.stop = apply(self._connection, self.model, page.facts)
+        self.stop = apply(self._connection, self.model, page.events)
 
     def _create(self, name: str) -> None:
         self._run("DROP TABLE IF EXISTS {}", self.copy(name))

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from orderwright.application.projections.read_models import ProjectionStatus
-from orderwright.infrastructure.postgres.database import translated
+from orderwright.infrastructure.postgres.database import translate_errors
 from orderwright.infrastructure.postgres.projections.models import read_models
 from orderwright.infrastructure.postgres.projections.session import connect
 from orderwright.infrastructure.postgres.queries import load
@@ -14,7 +14,7 @@ _SQL = load("projections")
 def status(dsn: str, names: Iterable[str] | None = None) -> list[ProjectionStatus]:
     """Return the status of each projection, including those that have not started."""
     model_names = [model.name for model in read_models(names)]
-    with translated(), connect(dsn, application="orderwright status") as connection:
+    with translate_errors(), connect(dsn, application="orderwright status") as connection:
         rows = connection.execute(_SQL["status"], {"names": model_names}).fetchall()
     return [
         ProjectionStatus(

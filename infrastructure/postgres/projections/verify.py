@@ -12,11 +12,11 @@ from collections.abc import Callable, Iterable
 from psycopg.sql import SQL
 
 from orderwright.application.projections.read_models import Difference
-from orderwright.infrastructure.postgres.database import Connection, translated
-from orderwright.infrastructure.postgres.projections.event_pages import Pages, Some
+from orderwright.infrastructure.postgres.database import Connection, translate_errors
+from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader, PartitionFilter
 from orderwright.infrastructure.postgres.projections.models import read_models
-from orderwright.infrastructure.postgres.projections.session import connect_alone, garbage_collector_paused
-from orderwright.infrastructure.postgres.projections.shadow_tables import TEMPORARY, ShadowTables, put_first
+from orderwright.infrastructure.postgres.projections.session import connect_dedicated, garbage_collector_paused
+from orderwright.infrastructure.postgres.projections.shadow_tables import TEMP_SCHEMA, ShadowTables, prepend_search_path
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("projections")
@@ -36,21 +36,27 @@ def verify(
 ) -> list[Difference]:
     """Return up to `limit` differences per table and side. An empty list means that the read models are correct."""
     differences: list[Difference] = []
-    with connect_alone(dsn, application="orderwright verify") as connection, translated():
-        put_first(connection, TEMPORARY)
+    with connect_dedicated(dsn, application="orderwright verify") as connection, translate_errors():
+        prepend_search_path(connection, TEMP_SCHEMA)
         for model in read_models(names):
-            shadow = ShadowTables(connection, model, schema=TEMPORARY)
+            shadow = ShadowTables(connection, model, schema=TEMP_SCHEMA)
             shadow.create()
             connection.read_only = True
             with garbage_collector_paused():
-                differences += _verify(connection, shadow, Pages(size=page, models=[model]), on_progress, limit)
+                differences += _verify(
+                    connection, shadow, EventPageReader(size=page, models=[model]), on_progress, limit
+                )
             connection.read_only = None
             shadow.drop()
     return differences
 
 
 def _verify(
-    connection: Connection, shadow: ShadowTables, pages: Pages, on_progress: Callable[[int, int], object], limit: int
+    connection: Connection,
+    shadow: ShadowTables,
+    pages: EventPageReader,
+    on_progress: Callable[[int, int], object],
+    limit: int,
 ) -> list[Difference]:
     target = min(_positions(connection, shadow).values())
     while shadow.fill(pages, up_to=target):
@@ -62,14 +68,16 @@ def _verify(
         while shadow.fill(pages, up_to=target):
             on_progress(shadow.position, target)
         for only, position in positions.items():
-            shadow.stretch(pages, after=target, up_to=position, only=only)
+            shadow.fill_partitions(pages, after=target, up_to=position, only=only)
         return _compare(connection, shadow, limit)
 
 
-def _positions(connection: Connection, shadow: ShadowTables) -> dict[Some, int]:
+def _positions(connection: Connection, shadow: ShadowTables) -> dict[PartitionFilter, int]:
     rows = connection.execute(_SQL["positions"], {"name": shadow.model.name}).fetchall()
-    positions = {Some(partitions=partitions, mine=(number,)): position for position, partitions, number in rows}
-    return positions or {Some(partitions=1, mine=(0,)): 0}
+    positions = {
+        PartitionFilter(partitions=partitions, numbers=(number,)): position for position, partitions, number in rows
+    }
+    return positions or {PartitionFilter(partitions=1, numbers=(0,)): 0}
 
 
 def _compare(connection: Connection, shadow: ShadowTables, limit: int) -> list[Difference]:

@@ -36,9 +36,9 @@ WHERE {conditions} AND (SELECT count(*)
 FROM (SELECT FROM order_summary_v1 s WHERE {narrow} LIMIT %(many)s) AS m) = %(many)s
 ORDER BY s.placed_position DESC LIMIT %(limit)s)
 
--- name: by_article
+-- name: by_sku
 (SELECT a.placed_position FROM order_articles_v1 a JOIN order_summary_v1 s USING (placed_position)
-WHERE a.sku = %(article)s AND a.placed_position < coalesce(%(before)s, 9223372036854775807) AND {conditions}
+WHERE a.sku = %(sku)s AND a.placed_position < coalesce(%(before)s, 9223372036854775807) AND {conditions}
 ORDER BY a.placed_position DESC LIMIT %(limit)s)
 
 -- Reads the newest orders for each combination of statuses. Most combinations are empty.

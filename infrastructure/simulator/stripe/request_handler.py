@@ -43,7 +43,7 @@ class RequestHandler:
         self._idempotency = IdempotencyStore()
         self._lock = Lock()
 
-    def answer(self, request: Request) -> Reply:
+    def handle(self, request: Request) -> Reply:
         try:
             if not request.path.startswith("/v1/"):
                 return self._handle_control(request)

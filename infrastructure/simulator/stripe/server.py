@@ -17,7 +17,7 @@ class StripeServer(ThreadingHTTPServer):
     daemon_threads = True
 
     def __init__(self, port: int = 0) -> None:
-        self.site = RequestHandler()
+        self.handler = RequestHandler()
         super().__init__((HOST, port), _Handler)
 
     def handle_error(self, request: object, client_address: object) -> None:
@@ -56,7 +56,7 @@ class _Handler(BaseHTTPRequestHandler):
             form=form,
             headers={name.lower(): value for name, value in self.headers.items()},
         )
-        reply = self.server.site.answer(request)
+        reply = self.server.handler.handle(request)
         if reply.lost:
             self.close_connection = True
         else:

@@ -32,8 +32,8 @@ class Fleet:
         breakers = FleetBreakers(
             self.store,
             process=name,
-            forgive=self.restore_attempts,
-            overlook=self.exclude_outage_time,
+            restore_attempts=self.restore_attempts,
+            exclude_outage_time=self.exclude_outage_time,
             clock=lambda: self.seconds,
             random=lambda: 0.5,
         )
@@ -74,9 +74,9 @@ class FaultyBreakerStore(MemoryBreakers):
     def lose_everything(self) -> None:
         self._breakers.clear()
 
-    def change(self, after: Breaker, changes: Sequence[Changed], *, process: str) -> bool:
+    def compare_and_set(self, after: Breaker, changes: Sequence[Changed], *, process: str) -> bool:
         self._round_trip()
-        return super().change(after, changes, process=process)
+        return super().compare_and_set(after, changes, process=process)
 
     def _round_trip(self) -> None:
         self.fleet.round_trips += 1

@@ -1,6 +1,6 @@
 """Tests of the sliding-window rules that trip a circuit breaker."""
 
-from orderwright.application.breakers.call_window import CallWindow, Tripped
+from orderwright.application.breakers.call_window import CallWindow, TripReason
 from orderwright.application.breakers.model import Limits
 
 LIMITS = Limits()
@@ -8,7 +8,7 @@ LIMITS = Limits()
 
 def feed(
     window: CallWindow, pattern: str, *, start: float = 0.0, every: float = 0.01, orders: int = 50
-) -> Tripped | None:
+) -> TripReason | None:
     """Record calls (`.` success, `x` failure, `s` slow success). Return the first trip reason, if any."""
     for number, sign in enumerate(pattern):
         tripped = window.add(
@@ -26,7 +26,7 @@ def window() -> CallWindow:
 def test_trips_at_50_percent_failures() -> None:
     tripped = feed(window(), ".x" * 10)
     assert tripped is not None
-    assert (tripped.why, tripped.failure_rate) == ("10 of the last 20 calls failed", 0.5)
+    assert (tripped.reason, tripped.failure_rate) == ("10 of the last 20 calls failed", 0.5)
 
 
 def test_does_not_trip_below_minimum_calls() -> None:
@@ -51,7 +51,7 @@ def test_failures_are_evicted_by_count() -> None:
 def test_trips_on_slow_calls() -> None:
     tripped = feed(window(), "s" * 20)
     assert tripped is not None
-    assert tripped.why == "20 of the last 20 calls took 4 s or more"
+    assert tripped.reason == "20 of the last 20 calls took 4 s or more"
 
 
 def test_trips_on_few_failures_under_low_traffic() -> None:

@@ -23,9 +23,9 @@ class Harness:
         self.seconds = 0.0
         self.store = MemoryBreakers(lambda: START + timedelta(seconds=self.seconds), self.waiting)
         self.excluded_periods: list[tuple[datetime, datetime]] = []
-        self.control = BreakerControl(self.store, LIMITS, process="cli", overlook=self.exclude_outage_time)
+        self.control = BreakerControl(self.store, LIMITS, process="cli", exclude_outage_time=self.exclude_outage_time)
         self.breakers = FleetBreakers(
-            self.store, process="w1", clock=lambda: self.seconds, random=lambda: 0.5, look_s=0.0
+            self.store, process="w1", clock=lambda: self.seconds, random=lambda: 0.5, refresh_interval_s=0.0
         )
 
     @staticmethod
@@ -41,7 +41,7 @@ class Harness:
         return next(view for view in self.control.view() if view.dependency == name)
 
     def force(self, to: State | None, lasting: timedelta | None = None) -> int:
-        return len(self.control.force("payment", to, lasting=lasting, who="cli:ann", why="fraud"))
+        return len(self.control.force("payment", to, duration=lasting, who="cli:ann", why="fraud"))
 
     def advance(self, seconds: float) -> None:
         self.seconds += seconds
@@ -134,7 +134,7 @@ def test_clearing_a_nonexistent_override_changes_nothing(harness: Harness) -> No
 
 def test_unknown_service_error_lists_valid_names(harness: Harness) -> None:
     with pytest.raises(CommandRefused, match="carrier, mail, payment, risk"):
-        harness.control.force("paypal", State.OPEN, lasting=None, who="x", why="x")
+        harness.control.force("paypal", State.OPEN, duration=None, who="x", why="x")
     with pytest.raises(CommandRefused):
         harness.control.history("paypal", 1)
 

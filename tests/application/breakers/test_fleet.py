@@ -148,7 +148,7 @@ def test_single_probe_closes_breaker_when_backlog_is_empty(fleet: Fleet) -> None
     open_breaker(fleet, breakers)
     half_open(fleet, breakers)
     calls(breakers, 1)
-    breakers.give_back("payment", LIMITS.permits - 1)
+    breakers.return_unused("payment", LIMITS.permits - 1)
     for state in (State.RECOVERING, State.CLOSED):
         fleet.seconds += 1
         breakers.refresh()
@@ -220,7 +220,7 @@ def test_unused_permits_are_available_to_other_processes(fleet: Fleet) -> None:
     first, second = fleet.process("one"), fleet.process("other")
     open_breaker(fleet, first)
     assert half_open(fleet, first) == 3
-    first.give_back("payment", 2)
+    first.return_unused("payment", 2)
     second.refresh()
     assert second.grant("payment", 10) == 2
 

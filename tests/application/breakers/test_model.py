@@ -8,16 +8,16 @@ import pytest
 
 from orderwright.application.breakers.model import (
     NEVER,
-    Ask,
+    BacklogMeasured,
     Breaker,
     Changed,
     Force,
-    GiveBack,
     Granted,
     Limits,
-    Looked,
     Pause,
-    Probed,
+    ProbeFinished,
+    RequestGrants,
+    ReturnGrants,
     State,
     Trip,
 )
@@ -25,7 +25,7 @@ from orderwright.application.breakers.state_machine import apply
 
 NOW = datetime(2026, 1, 31, 12, 0, tzinfo=UTC)
 LIMITS = Limits()
-TRIP = Trip(why="20 of the last 20 calls failed", failure_rate=1.0, normal_rate=100.0, chance=0.5)
+TRIP = Trip(why="20 of the last 20 calls failed", failure_rate=1.0, normal_rate=100.0, jitter=0.5)
 
 
 def later(seconds: float) -> datetime:
@@ -39,21 +39,21 @@ def after(breaker: Breaker, *inputs: tuple[float, Any]) -> Breaker:
 
 
 def granted(breaker: Breaker, wanted: int, seconds: float) -> int:
-    _, outputs = apply(breaker, Ask(wanted=wanted, holder="w"), later(seconds), LIMITS)
+    _, outputs = apply(breaker, RequestGrants(wanted=wanted, holder="w"), later(seconds), LIMITS)
     return sum(output.count for output in outputs if isinstance(output, Granted))
 
 
 CLOSED = Breaker(dependency="payment")
 OPEN = after(CLOSED, (0, TRIP))
-HALF_OPEN = after(OPEN, (10, Ask(wanted=3, holder="w")))
+HALF_OPEN = after(OPEN, (10, RequestGrants(wanted=3, holder="w")))
 
 
-def probed(permit: int, *, succeeded: bool) -> Probed:
-    return Probed(permit=permit, succeeded=succeeded, why="status 503", chance=0.5)
+def probed(permit: int, *, succeeded: bool) -> ProbeFinished:
+    return ProbeFinished(permit=permit, succeeded=succeeded, why="status 503", jitter=0.5)
 
 
 def recovering(normal_rate: float = 100.0) -> Breaker:
-    opened = after(CLOSED, (0, replace(TRIP, normal_rate=normal_rate)), (10, Ask(wanted=3, holder="w")))
+    opened = after(CLOSED, (0, replace(TRIP, normal_rate=normal_rate)), (10, RequestGrants(wanted=3, holder="w")))
     return after(opened, (11, probed(1, succeeded=True)), (11, probed(2, succeeded=True)))
 
 
@@ -88,7 +88,7 @@ def test_used_permit_is_not_reissued() -> None:
 
 
 def test_returned_permit_is_reissued() -> None:
-    assert granted(after(HALF_OPEN, (11, GiveBack(permits=frozenset({2})))), 100, 11) == 1
+    assert granted(after(HALF_OPEN, (11, ReturnGrants(permits=frozenset({2})))), 100, 11) == 1
 
 
 def test_most_probes_have_to_succeed() -> None:
@@ -99,28 +99,28 @@ def test_most_probes_have_to_succeed() -> None:
 
 
 def test_one_successful_probe_suffices_when_backlog_is_empty() -> None:
-    once = after(HALF_OPEN, (11, probed(1, succeeded=True)), (11, GiveBack(permits=frozenset({2, 3}))))
-    assert after(once, (12, Looked(backlog=1))).state is State.HALF_OPEN
-    assert after(once, (12, Looked(backlog=0))).state is State.RECOVERING
-    assert after(once, (12, Looked(backlog=0)), (13, Looked(backlog=0))).state is State.CLOSED
+    once = after(HALF_OPEN, (11, probed(1, succeeded=True)), (11, ReturnGrants(permits=frozenset({2, 3}))))
+    assert after(once, (12, BacklogMeasured(backlog=1))).state is State.HALF_OPEN
+    assert after(once, (12, BacklogMeasured(backlog=0))).state is State.RECOVERING
+    assert after(once, (12, BacklogMeasured(backlog=0)), (13, BacklogMeasured(backlog=0))).state is State.CLOSED
 
 
 def test_recovery_waits_for_probes_in_flight() -> None:
     once = after(HALF_OPEN, (11, probed(1, succeeded=True)))
-    assert after(once, (12, Looked(backlog=0))).state is State.HALF_OPEN
-    assert after(once, (10 + LIMITS.permit_s + 1, Looked(backlog=0))).state is State.RECOVERING
+    assert after(once, (12, BacklogMeasured(backlog=0))).state is State.HALF_OPEN
+    assert after(once, (10 + LIMITS.permit_s + 1, BacklogMeasured(backlog=0))).state is State.RECOVERING
 
 
 def test_empty_backlog_alone_does_not_start_recovery() -> None:
-    untried = after(HALF_OPEN, (11, GiveBack(permits=frozenset({1, 2, 3}))))
-    failed = after(HALF_OPEN, (11, probed(1, succeeded=False)), (11, GiveBack(permits=frozenset({2, 3}))))
+    untried = after(HALF_OPEN, (11, ReturnGrants(permits=frozenset({1, 2, 3}))))
+    failed = after(HALF_OPEN, (11, probed(1, succeeded=False)), (11, ReturnGrants(permits=frozenset({2, 3}))))
     for breaker in (OPEN, untried, failed):
-        assert after(breaker, (12, Looked(backlog=0))) == breaker
+        assert after(breaker, (12, BacklogMeasured(backlog=0))) == breaker
 
 
 def test_probe_result_from_earlier_phase_is_ignored() -> None:
     again = after(HALF_OPEN, (11, probed(1, succeeded=False)), (11, probed(2, succeeded=False)))
-    later_on = after(again, (60, Ask(wanted=3, holder="w")), (61, probed(3, succeeded=True)))
+    later_on = after(again, (60, RequestGrants(wanted=3, holder="w")), (61, probed(3, succeeded=True)))
     assert (later_on.succeeded, later_on.failed) == (0, 0)
     assert len(later_on.permits) == 3
 
@@ -130,7 +130,7 @@ def test_open_timeout_grows_up_to_cap() -> None:
     for _ in range(12):
         waits.append((breaker.probe_at - breaker.since).total_seconds())
         at += 1000
-        breaker = after(breaker, (at, Ask(wanted=2, holder="w")))
+        breaker = after(breaker, (at, RequestGrants(wanted=2, holder="w")))
         first, second = (permit.id for permit in breaker.permits)
         breaker = after(breaker, (at, probed(first, succeeded=False)), (at, probed(second, succeeded=False)))
     assert waits == sorted(waits)
@@ -141,7 +141,7 @@ def test_open_timeout_grows_up_to_cap() -> None:
 def test_recovery_rate_is_slightly_above_normal() -> None:
     breaker, total = recovering(100.0), 0
     for tick in range(1, 101):
-        breaker, outputs = apply(breaker, Ask(wanted=1000, holder="w"), later(11 + tick / 10), LIMITS)
+        breaker, outputs = apply(breaker, RequestGrants(wanted=1000, holder="w"), later(11 + tick / 10), LIMITS)
         total += sum(output.count for output in outputs if isinstance(output, Granted))
     assert total == pytest.approx(1250, abs=2)
 
@@ -151,13 +151,13 @@ def test_tokens_are_capped_at_burst_size() -> None:
 
 
 def test_unused_tokens_are_returned() -> None:
-    used, _ = apply(recovering(100.0), Ask(wanted=10, holder="w"), later(12), LIMITS)
-    assert after(used, (12, GiveBack(tokens=10))).tokens == pytest.approx(used.tokens + 10)
+    used, _ = apply(recovering(100.0), RequestGrants(wanted=10, holder="w"), later(12), LIMITS)
+    assert after(used, (12, ReturnGrants(tokens=10))).tokens == pytest.approx(used.tokens + 10)
 
 
 def test_recovery_ends_when_backlog_is_empty() -> None:
-    assert after(recovering(), (12, Looked(backlog=500))).state is State.RECOVERING
-    closed = after(recovering(), (12, Looked(backlog=0)))
+    assert after(recovering(), (12, BacklogMeasured(backlog=500))).state is State.RECOVERING
+    closed = after(recovering(), (12, BacklogMeasured(backlog=0)))
     assert (closed.state, closed.openings) == (State.CLOSED, 0)
 
 
@@ -170,7 +170,7 @@ def test_unknown_normal_rate_starts_at_floor_and_doubles() -> None:
 def test_recovery_rate_is_constant_for_expected_recovery_time() -> None:
     breaker = recovering(100.0)
     assert breaker.rate(later(11 + 40), LIMITS) == pytest.approx(125)
-    assert breaker.rate(later(11 + 11 * LIMITS.patience + 100), LIMITS) > 500
+    assert breaker.rate(later(11 + 11 * LIMITS.recovery_time_factor + 100), LIMITS) > 500
 
 
 def test_failures_during_recovery_reopen_breaker() -> None:
@@ -199,7 +199,7 @@ def test_single_long_retry_after_pauses_other_calls_only_briefly() -> None:
 def test_pause_applies_while_open_and_half_open() -> None:
     pause = Pause(seconds=120.0, why="status 429", normal_rate=100.0)
     assert granted(after(OPEN, (1, pause)), 10, 100) == 0
-    freed = after(HALF_OPEN, (11, GiveBack(permits=frozenset({1, 2, 3}))), (11, pause))
+    freed = after(HALF_OPEN, (11, ReturnGrants(permits=frozenset({1, 2, 3}))), (11, pause))
     assert granted(freed, 10, 130) == 0
     assert granted(freed, 10, 132) == 3
 
@@ -227,7 +227,7 @@ def test_forced_open_lasts_until_cleared() -> None:
 def test_breaker_is_probed_after_override_expires() -> None:
     forced = after(CLOSED, (0, Force(to=State.OPEN, until=later(600), who="ann", why="fraud")))
     assert granted(forced, 10, 599) == 0
-    _, outputs = apply(forced, Ask(wanted=10, holder="w"), later(601), LIMITS)
+    _, outputs = apply(forced, RequestGrants(wanted=10, holder="w"), later(601), LIMITS)
     assert [type(output) for output in outputs] == [Changed, Changed, Granted]
 
 
@@ -259,8 +259,8 @@ def test_next_probe_time() -> None:
 
 
 def test_lagging_clock_does_not_issue_tokens_twice() -> None:
-    used, _ = apply(recovering(100.0), Ask(wanted=1000, holder="w"), later(20), LIMITS)
-    assert granted(after(used, (15, Ask(wanted=1000, holder="v"))), 1000, 20) == 0
+    used, _ = apply(recovering(100.0), RequestGrants(wanted=1000, holder="w"), later(20), LIMITS)
+    assert granted(after(used, (15, RequestGrants(wanted=1000, holder="v"))), 1000, 20) == 0
     assert used.tokens_at > NEVER
 
 

@@ -3,7 +3,14 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orderwright.application.breakers.outliers import KEPT, TIMES, FailingOrder, after_failures, after_success, outliers
+from orderwright.application.breakers.outliers import (
+    MAX_FAILING_ORDERS,
+    OUTLIER_THRESHOLD,
+    FailingOrder,
+    after_failures,
+    after_success,
+    outliers,
+)
 
 ORDERS = st.sampled_from(["a", "b", "c"])
 
@@ -18,8 +25,8 @@ def record(*results: tuple[str, bool]) -> tuple[FailingOrder, ...]:
 
 def test_order_that_keeps_failing_while_others_succeed_is_an_outlier() -> None:
     failure_then_success = [("bad", False), ("good", True)]
-    assert outliers(record(*failure_then_success * TIMES)) == frozenset()
-    assert outliers(record(*failure_then_success * TIMES, ("bad", False))) == {"bad"}
+    assert outliers(record(*failure_then_success * OUTLIER_THRESHOLD)) == frozenset()
+    assert outliers(record(*failure_then_success * OUTLIER_THRESHOLD, ("bad", False))) == {"bad"}
 
 
 def test_outage_produces_no_outliers() -> None:
@@ -34,7 +41,7 @@ def test_success_clears_outlier() -> None:
 
 def test_number_of_tracked_orders_is_bounded() -> None:
     failing = after_failures((), [str(number) for number in range(10_000)])
-    assert len(failing) == KEPT
+    assert len(failing) == MAX_FAILING_ORDERS
     assert failing[-1].order_id == "9999"
 
 
@@ -45,4 +52,4 @@ def test_outliers_have_more_consecutive_failures_than_threshold(
     for order_id in outliers(record(*results)):
         own = [succeeded for other, succeeded in results if other == order_id]
         last_success = max((index for index, succeeded in enumerate(own) if succeeded), default=-1)
-        assert len(own) - 1 - last_success > TIMES
+        assert len(own) - 1 - last_success > OUTLIER_THRESHOLD

@@ -1,7 +1,7 @@
 """Tests of per-service rate limits combined with circuit breakers."""
 
 from orderwright.application.breakers.rate_limiter import RateLimiter
-from tests.workers.step_worker.test_limited import FakeBreakers
+from tests.workers.step_worker.test_limited_services import FakeBreakers
 
 
 class FakeTokenBucket:
@@ -15,27 +15,27 @@ class FakeTokenBucket:
         self.tokens -= taken
         return taken
 
-    def give_back(self, dependency: str, count: int, rate: float) -> None:
+    def return_unused(self, dependency: str, count: int, rate: float) -> None:
         self.tokens += count
 
 
 def test_rate_limited_service_requires_grants() -> None:
     limiter = RateLimiter(FakeBreakers(), FakeTokenBucket(5))
     assert limiter.limited() == frozenset()
-    limiter.adopt({"payment": 5.0})
+    limiter.set_rates({"payment": 5.0})
     assert limiter.limited() == {"payment"}
     assert [limiter.grant("payment", 3), limiter.grant("payment", 3)] == [3, 2]
-    limiter.give_back("payment", 1)
+    limiter.return_unused("payment", 1)
     assert limiter.grant("payment", 3) == 1
 
 
 def test_tokens_are_returned_when_breaker_grants_fewer() -> None:
     bucket, breakers = FakeTokenBucket(10), FakeBreakers("payment", grants=2)
     limiter = RateLimiter(breakers, bucket)
-    limiter.adopt({"payment": 5.0})
+    limiter.set_rates({"payment": 5.0})
     assert limiter.grant("payment", 6) == 2
     assert bucket.tokens == 8
-    limiter.give_back("payment", 1)
+    limiter.return_unused("payment", 1)
     assert (bucket.tokens, breakers.returned) == (9, 1)
 
 

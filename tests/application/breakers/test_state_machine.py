@@ -6,18 +6,18 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
 from orderwright.application.breakers.model import (
-    Ask,
+    BacklogMeasured,
     Breaker,
     Changed,
     Force,
-    GiveBack,
     Granted,
     Input,
     Limits,
-    Looked,
     Pause,
     Permit,
-    Probed,
+    ProbeFinished,
+    RequestGrants,
+    ReturnGrants,
     State,
     Trip,
 )
@@ -68,13 +68,13 @@ class BreakerMachine(RuleBasedStateMachine):
 
     @rule(chance=jitters, rate=rates)
     def trip(self, chance: float, rate: float) -> None:
-        self.feed(Trip(why="failures", failure_rate=0.9, normal_rate=rate, chance=chance))
+        self.feed(Trip(why="failures", failure_rate=0.9, normal_rate=rate, jitter=chance))
 
     @rule(wanted=st.integers(0, 200))
     def request_grants(self, wanted: int) -> None:
-        paused, forced_open = self.breaker.is_held(self.now), self._is_forced_open()
+        paused, forced_open = self.breaker.is_paused(self.now), self._is_forced_open()
         before = self.now - self.breaker.tokens_at
-        count = self.feed(Ask(wanted=wanted, holder="w"))
+        count = self.feed(RequestGrants(wanted=wanted, holder="w"))
         assert count <= wanted
         assert not (count and (forced_open or (paused and self.breaker.state is not State.CLOSED)))
         if self.breaker.state is State.RECOVERING and count:
@@ -85,7 +85,7 @@ class BreakerMachine(RuleBasedStateMachine):
     @precondition(lambda self: self.issued_permits)
     @rule(succeeded=st.booleans(), chance=jitters)
     def finish_probe(self, succeeded: bool, chance: float) -> None:
-        self.feed(Probed(permit=self.issued_permits.pop().id, succeeded=succeeded, why="x", chance=chance))
+        self.feed(ProbeFinished(permit=self.issued_permits.pop().id, succeeded=succeeded, why="x", jitter=chance))
 
     @precondition(lambda self: self.issued_permits)
     @rule()
@@ -95,7 +95,7 @@ class BreakerMachine(RuleBasedStateMachine):
     @precondition(lambda self: self.issued_permits)
     @rule()
     def return_permit(self) -> None:
-        self.feed(GiveBack(permits=frozenset({self.issued_permits.pop().id})))
+        self.feed(ReturnGrants(permits=frozenset({self.issued_permits.pop().id})))
 
     @rule(seconds=st.none() | st.floats(0, 86_400), rate=rates)
     def request_pause(self, seconds: float | None, rate: float) -> None:
@@ -103,7 +103,7 @@ class BreakerMachine(RuleBasedStateMachine):
 
     @rule(backlog=st.integers(0, 100))
     def measure_backlog(self, backlog: int) -> None:
-        self.feed(Looked(backlog=backlog))
+        self.feed(BacklogMeasured(backlog=backlog))
 
     @rule(to=st.sampled_from([State.OPEN, State.CLOSED, None]), minutes=st.none() | st.integers(1, 60))
     def override(self, to: State | None, minutes: int | None) -> None:
@@ -124,11 +124,11 @@ class BreakerMachine(RuleBasedStateMachine):
             return
         for _ in range(20):
             now = max(now + timedelta(days=2), breaker.hold_until, breaker.probe_at, breaker.forced_until or now)
-            breaker, outputs = apply(breaker, Ask(wanted=10, holder="v"), now, LIMITS)
+            breaker, outputs = apply(breaker, RequestGrants(wanted=10, holder="v"), now, LIMITS)
             for permit in [permit for output in outputs if isinstance(output, Granted) for permit in output.permits]:
-                probed = Probed(permit=permit.id, succeeded=True, why="", chance=0.0)
+                probed = ProbeFinished(permit=permit.id, succeeded=True, why="", jitter=0.0)
                 breaker, _ = apply(breaker, probed, now, LIMITS)
-            breaker, _ = apply(breaker, Looked(backlog=10), now, LIMITS)
+            breaker, _ = apply(breaker, BacklogMeasured(backlog=10), now, LIMITS)
             if breaker.state is State.CLOSED:
                 return
         raise AssertionError(f"stuck in {self.breaker}")

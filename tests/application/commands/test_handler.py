@@ -12,7 +12,7 @@ from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison
 from orderwright.domain.outside import Request
 from orderwright.domain.process.runs import Step
 from tests.support.faulty_stores import AFTER
-from tests.support.shop import EAGER, PostgresShop, drive, hasten
+from tests.support.shop import FAST_RETRIES, PostgresShop, drive, expedite_runs
 
 CANCEL, HOLD, RELEASE = CancelOrder("o1"), HoldOrder("o1"), ReleaseOrder("o1")
 
@@ -33,8 +33,8 @@ def test_cancellation_sends_wake_ups_for_follow_up_jobs(shop: PostgresShop) -> N
     shop.place("o1")
     shop.worker()
     assert command(shop, CANCEL) == ("CancellationRequested",)
-    drive(shop, lambda: shop.closed("o1") and shop.at_rest())
-    assert {"LinesCancelled", "OrderClosed"} <= set(shop.names("o1"))
+    drive(shop, lambda: shop.closed("o1") and shop.is_idle())
+    assert {"LinesCancelled", "OrderClosed"} <= set(shop.event_types("o1"))
 
 
 def test_a_hold_stops_the_order_and_its_release_wakes_it(shop: PostgresShop) -> None:
@@ -42,7 +42,7 @@ def test_a_hold_stops_the_order_and_its_release_wakes_it(shop: PostgresShop) -> 
     shop.receive("pot")
     shop.place("o1")
     assert command(shop, HOLD, "h") == ("HoldPlaced",)
-    assert shop.at_rest()
+    assert shop.is_idle()
     shop.worker()
     assert command(shop, RELEASE, "r") == ("HoldReleased",)
     drive(shop, lambda: shop.closed("o1"))
@@ -53,7 +53,7 @@ def test_repeated_command_has_no_effect(shop: PostgresShop) -> None:
     assert command(shop, HOLD, "h") == ("HoldPlaced",)
     assert command(shop, RELEASE, "r") == ("HoldReleased",)
     assert command(shop, HOLD, "h") == ()
-    assert shop.names("o1") == ["OrderPlaced", "HoldPlaced", "HoldReleased"]
+    assert shop.event_types("o1") == ["OrderPlaced", "HoldPlaced", "HoldReleased"]
 
 
 def test_duplicate_is_not_rejected_after_the_state_has_changed(shop: PostgresShop) -> None:
@@ -68,13 +68,13 @@ def test_duplicate_is_not_rejected_after_the_state_has_changed(shop: PostgresSho
 
 def test_retry_after_a_lost_response_applies_once(shop: PostgresShop) -> None:
     shop.place("o1")
-    shop.store.faults.of["append"] = [AFTER]
+    shop.store.faults.queued["append"] = [AFTER]
     with pytest.raises(Exception, match="lost"):
         command(shop, CANCEL)
     assert command(shop, CANCEL) == ()
-    assert shop.names("o1").count("CancellationRequested") == 1
+    assert shop.event_types("o1").count("CancellationRequested") == 1
     shop.worker()
-    hasten(shop)
+    expedite_runs(shop)
     drive(shop, lambda: shop.closed("o1"))
 
 
@@ -92,7 +92,7 @@ def test_command_is_retried_after_a_conflict_with_a_worker(shop: PostgresShop) -
         def decide(self, view, context):
             if not looked:
                 shop.wake(worker, "o1")
-                drive(shop, lambda: "RiskAssessed" in shop.names("o1"))
+                drive(shop, lambda: "RiskAssessed" in shop.event_types("o1"))
             looked.append(1)
             return super().decide(view, context)
 
@@ -112,7 +112,7 @@ def test_received_stock_wakes_backorders_oldest_first(shop: PostgresShop) -> Non
     drive(shop, lambda: shop.closed("o1"))
     assert [bool(shop.view(order_id).order.backorders) for order_id in ("o1", "o2", "o3")] == [False, True, True]
     shop.receive("cup", 6)
-    drive(shop, lambda: shop.closed("o2", "o3") and shop.at_rest())
+    drive(shop, lambda: shop.closed("o2", "o3") and shop.is_idle())
     assert (shop.stock().on_hand, shop.stock().backordered, shop.stock("pot").on_hand) == (0, 0, 997)
 
 
@@ -121,9 +121,9 @@ def test_stock_released_by_a_cancellation_goes_to_backorders(shop: PostgresShop)
     shop.receive("cup", 3)
     shop.worker()
     shop.place("o1", "o2")
-    shop.world.meanwhile[outside.BuyLabel] = lambda: command(shop, HOLD, "h")
+    shop.world.after_call[outside.BuyLabel] = lambda: command(shop, HOLD, "h")
     shop.announce([("risk", "o1")])
-    drive(shop, lambda: "HoldPlaced" in shop.names("o1") and "LabelPurchased" in shop.names("o1"))
+    drive(shop, lambda: "HoldPlaced" in shop.event_types("o1") and "LabelPurchased" in shop.event_types("o1"))
     shop.announce([("risk", "o2")])
     drive(shop, lambda: bool(shop.view("o2").order.backorders))
     command(shop, CANCEL)
@@ -163,7 +163,7 @@ def in_trouble(shop: PostgresShop, kind: type[Request], error: Exception) -> Non
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
-    shop.world.faults[kind] = [error] * EAGER.attempts
+    shop.world.faults[kind] = [error] * FAST_RETRIES.attempts
     shop.wake(shop.worker(), "o1")
     drive(shop, lambda: [row.state for row in shop.store.runs()] == ["dead"])
 
@@ -180,7 +180,7 @@ def test_order_with_a_dead_letter_can_be_cancelled(shop: PostgresShop) -> None:
     in_trouble(shop, outside.AssessRisk, Poison("no"))
     done = shop.handler.execute(CANCEL, key="c", actor="ada")
     assert (done.events, done.awaited) == (("CancellationRequested",), ())
-    drive(shop, lambda: shop.closed("o1") and shop.at_rest())
+    drive(shop, lambda: shop.closed("o1") and shop.is_idle())
 
 
 def test_cancellation_reports_the_unknown_outcome_it_waits_for(shop: PostgresShop) -> None:

@@ -5,17 +5,17 @@ from typing import Any
 import msgspec
 import pytest
 
-from orderwright.application.conformance import PROMISES, CheckResult, CheckRunner, examine
+from orderwright.application.conformance import CHECKS, CheckResult, CheckRunner, run_checks
 from orderwright.domain.errors import RateLimited, Unavailable
 from orderwright.domain.outside import AuthorizePayment, CapturePayment, Request
-from orderwright.infrastructure.gateways.inprocess import InProcessWorld
-from orderwright.infrastructure.gateways.inprocess.stateless import StatelessWorld
-from orderwright.infrastructure.simulator import Behaviour
+from orderwright.infrastructure.gateways.inprocess import InProcessServices
+from orderwright.infrastructure.gateways.inprocess.stateless import StatelessServices
+from orderwright.infrastructure.simulator import Behavior
 from tests.support.service_faults import unreachable
 
 
 def failed_checks(name: str, outside: Any, **options: Any) -> dict[str, CheckResult]:
-    results = examine(PROMISES[name], CheckRunner(outside=outside, **options))
+    results = run_checks(CHECKS[name], CheckRunner(service=outside, **options))
     return {result.promise: result for result in results if result.state == "fail"}
 
 
@@ -23,7 +23,7 @@ class ServiceWrapper:
     """A conforming service. Each subclass introduces one fault."""
 
     def __init__(self) -> None:
-        self.world = InProcessWorld().outside()
+        self.world = InProcessServices().gateways()
 
     def call(self, request: Request, *, inquire_first: bool) -> Any:
         return self.world.call(request, inquire_first=inquire_first)
@@ -90,25 +90,25 @@ def test_failure_reports_expected_and_actual_outcome(
 
 
 def test_stateless_service_fails_payment_carrier_and_warehouse_checks() -> None:
-    outside = StatelessWorld().outside()
-    assert {name for name in PROMISES if failed_checks(name, outside)} == {"payment", "carrier", "warehouse"}
+    outside = StatelessServices().gateways()
+    assert {name for name in CHECKS if failed_checks(name, outside)} == {"payment", "carrier", "warehouse"}
 
 
-@pytest.mark.parametrize("name", PROMISES)
+@pytest.mark.parametrize("name", CHECKS)
 def test_service_with_pending_responses_passes(name: str) -> None:
-    world = InProcessWorld(Behaviour(pending_share=1.0, pending_ms=5))
-    assert failed_checks(name, world.outside()) == {}
+    world = InProcessServices(Behavior(pending_share=1.0, pending_ms=5))
+    assert failed_checks(name, world.gateways()) == {}
 
 
 def test_remaining_checks_are_skipped_when_the_first_fails() -> None:
-    first, *others = examine(PROMISES["payment"], CheckRunner(outside=RaisesKeyError()))
+    first, *others = run_checks(CHECKS["payment"], CheckRunner(service=RaisesKeyError()))
     assert first.state == "fail"
     assert {result.state for result in others} == {"skip"}
 
 
 def test_pending_response_times_out() -> None:
-    world = InProcessWorld(Behaviour(pending_share=1.0, pending_ms=3_600_000))
-    results = failed_checks("carrier", world.outside(), patience_s=0.01)
+    world = InProcessServices(Behavior(pending_share=1.0, pending_ms=3_600_000))
+    results = failed_checks("carrier", world.gateways(), timeout_s=0.01)
     assert {result.expected for result in results.values()} == {"a final response within 0.01 s"}
     assert all(result.came.startswith("pending (") for result in results.values())
 
@@ -124,18 +124,18 @@ def test_rate_limited_request_is_retried_after_the_given_delay() -> None:
             return super().call(request, inquire_first=inquire_first)
 
     pauses: list[float] = []
-    assert failed_checks("mail", Busy(), pause=pauses.append) == {}
+    assert failed_checks("mail", Busy(), sleep=pauses.append) == {}
     assert set(pauses) == {3}
 
 
 def test_unreachable_service_raises_instead_of_failing_a_check() -> None:
-    world = InProcessWorld()
+    world = InProcessServices()
     world.simulator.intercept = unreachable
     with pytest.raises(Unavailable):
-        list(examine(PROMISES["payment"], CheckRunner(outside=world.outside())))
+        list(run_checks(CHECKS["payment"], CheckRunner(service=world.gateways())))
 
 
 def test_single_capture_gateway_passes_only_when_configured_as_such() -> None:
-    world = InProcessWorld(Behaviour(one_capture=True))
-    assert failed_checks("payment", world.outside(), one_capture=True) == {}
-    assert "Partial captures cannot exceed the authorized amount" in failed_checks("payment", world.outside())
+    world = InProcessServices(Behavior(one_capture=True))
+    assert failed_checks("payment", world.gateways(), one_capture=True) == {}
+    assert "Partial captures cannot exceed the authorized amount" in failed_checks("payment", world.gateways())

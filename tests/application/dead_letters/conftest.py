@@ -10,11 +10,11 @@ import pytest
 from orderwright.application.dead_letters import DeadLetterManager
 from orderwright.application.dead_letters.decision import Operator
 from orderwright.application.dead_letters.filters import parse_filter
-from orderwright.application.dead_letters.message_decisions import Messages
-from orderwright.application.ports.dead_letters import DeadLetterRecord, Letters, Message
+from orderwright.application.dead_letters.message_decisions import MessageRetrier
+from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterStore, RejectedMessage
 from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.domain.errors import BrokerUnavailable, CommandRefused
-from tests.infrastructure.postgres.stores import letters_of, safe_of
+from tests.infrastructure.postgres.stores import make_dead_letter_store, make_key_store
 from tests.support.shop import WAREHOUSES, PostgresShop
 
 ADA = Operator(by="ada", reason="the gateway is back")
@@ -37,7 +37,7 @@ class FakePublisher:
 
     def drop(self, queue: str) -> None: ...
 
-    def tidy(self) -> int:
+    def delete_abandoned_queues(self) -> int:
         return 0
 
     def close(self) -> None: ...
@@ -56,31 +56,31 @@ def publisher() -> FakePublisher:
 
 
 @pytest.fixture
-def dead_letters(shop: PostgresShop) -> Letters:
-    return letters_of(shop.store)
+def dead_letters(shop: PostgresShop) -> DeadLetterStore:
+    return make_dead_letter_store(shop.store)
 
 
 @pytest.fixture
-def manager(shop: PostgresShop, dead_letters: Letters, publisher: FakePublisher) -> DeadLetterManager:
+def manager(shop: PostgresShop, dead_letters: DeadLetterStore, publisher: FakePublisher) -> DeadLetterManager:
     return make_manager(shop, dead_letters, publisher)
 
 
-def make_manager(shop: PostgresShop, dead_letters: Letters, publisher: FakePublisher) -> DeadLetterManager:
-    messages = Messages(queues={"ow_orders", "ow_risk"}, judge=validate)
+def make_manager(shop: PostgresShop, dead_letters: DeadLetterStore, publisher: FakePublisher) -> DeadLetterManager:
+    messages = MessageRetrier(queues={"ow_orders", "ow_risk"}, validator=validate)
     return DeadLetterManager(
         store=shop.store,
-        letters=dead_letters,
+        dead_letters=dead_letters,
         publisher=publisher,
-        announce=shop.announce,
+        send_wakeups=shop.announce,
         policy=shop.policy,
         warehouses=WAREHOUSES,
         messages=messages,
-        seal=safe_of(shop.store).note,
+        encrypt_note=make_key_store(shop.store).encrypt_note,
     )
 
 
 @pytest.fixture
-def store_message(dead_letters: Letters) -> Callable[..., int]:
+def store_message(dead_letters: DeadLetterStore) -> Callable[..., int]:
     """Return a function that stores a message as a dead letter and returns its ID."""
 
     def store_message(body: bytes = b'{"a":1}', **changes: object) -> int:
@@ -94,7 +94,7 @@ def store_message(dead_letters: Letters) -> Callable[..., int]:
             "headers": {"content-type": "application/json"},
             **changes,
         }
-        return dead_letters.keep(Message(**values))  # type: ignore[arg-type]
+        return dead_letters.add(RejectedMessage(**values))  # type: ignore[arg-type]
 
     return store_message
 

@@ -5,13 +5,13 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from orderwright.application.dead_letters.filters import BadFilter, parse_filter
-from orderwright.application.ports.dead_letters import DeadLetterState, Term
+from orderwright.application.ports.dead_letters import DeadLetterState, FilterTerm
 
 NOW = datetime(2026, 11, 23, 12, tzinfo=UTC)
-OPEN = Term("state", ("open",))
+OPEN = FilterTerm("state", ("open",))
 
 
-def terms(text: str) -> list[Term]:
+def terms(text: str) -> list[FilterTerm]:
     return list(parse_filter(text, now=NOW).terms)
 
 
@@ -20,31 +20,34 @@ def terms(text: str) -> list[Term]:
     [
         ("", [OPEN]),
         ("state=any", []),
-        ("state=discarded,edited", [Term("state", ("discarded", "edited"))]),
-        ("step=capture,void", [Term("step", ("capture", "void")), OPEN]),
-        ("step!=capture state=any", [Term("step", ("capture",), negated=True)]),
-        ("id=7,8", [Term("id", (7, 8))]),
-        ("reason~timeout", [Term("reason", ("timeout",), within=True), OPEN]),
-        ("reason!~'not found' state=any", [Term("reason", ("not found",), negated=True, within=True)]),
-        ("since=2h", [Term("since", (NOW - timedelta(hours=2),)), OPEN]),
-        ("until=90s", [Term("until", (NOW - timedelta(seconds=90),)), OPEN]),
-        ("since=2026-11-23T10:00+02:00", [Term("since", (datetime(2026, 11, 23, 8, tzinfo=UTC),)), OPEN]),
-        ("since=2026-11-01", [Term("since", (datetime(2026, 11, 1, tzinfo=UTC),)), OPEN]),
+        ("state=discarded,edited", [FilterTerm("state", ("discarded", "edited"))]),
+        ("step=capture,void", [FilterTerm("step", ("capture", "void")), OPEN]),
+        ("step!=capture state=any", [FilterTerm("step", ("capture",), negated=True)]),
+        ("id=7,8", [FilterTerm("id", (7, 8))]),
+        ("reason~timeout", [FilterTerm("reason", ("timeout",), within=True), OPEN]),
+        ("reason!~'not found' state=any", [FilterTerm("reason", ("not found",), negated=True, within=True)]),
+        ("since=2h", [FilterTerm("since", (NOW - timedelta(hours=2),)), OPEN]),
+        ("until=90s", [FilterTerm("until", (NOW - timedelta(seconds=90),)), OPEN]),
+        ("since=2026-11-23T10:00+02:00", [FilterTerm("since", (datetime(2026, 11, 23, 8, tzinfo=UTC),)), OPEN]),
+        ("since=2026-11-01", [FilterTerm("since", (datetime(2026, 11, 1, tzinfo=UTC),)), OPEN]),
         (
             "group=ab12cd34 order=A-1 kind=run",
-            [Term("group", ("ab12cd34",)), Term("order", ("A-1",)), Term("kind", ("run",)), OPEN],
+            [FilterTerm("group", ("ab12cd34",)), FilterTerm("order", ("A-1",)), FilterTerm("kind", ("run",)), OPEN],
         ),
-        ("reason~content type order=A", [Term("reason", ("content type",), within=True), Term("order", ("A",)), OPEN]),
-        ("reason~a=b", [Term("reason", ("a=b",), within=True), OPEN]),
+        (
+            "reason~content type order=A",
+            [FilterTerm("reason", ("content type",), within=True), FilterTerm("order", ("A",)), OPEN],
+        ),
+        ("reason~a=b", [FilterTerm("reason", ("a=b",), within=True), OPEN]),
     ],
 )
-def test_valid_filter_is_parsed_into_terms(text: str, expected: list[Term]) -> None:
+def test_valid_filter_is_parsed_into_terms(text: str, expected: list[FilterTerm]) -> None:
     assert terms(text) == expected
 
 
 def test_caller_sets_the_default_state() -> None:
     criteria = parse_filter("step=void", now=NOW, state=DeadLetterState.DISCARDED)
-    assert criteria.terms[1:] == (Term("state", ("discarded",)),)
+    assert criteria.terms[1:] == (FilterTerm("state", ("discarded",)),)
 
 
 @pytest.mark.parametrize(

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 
 from orderwright.application.dead_letters import DeadLetterManager, Outcome, Redrive, parse_filter
-from orderwright.application.ports.dead_letters import Filter, Letters
+from orderwright.application.ports.dead_letters import DeadLetterStore, Filter
 from tests.application.dead_letters.conftest import ADA
 
 
@@ -40,7 +40,7 @@ def test_processes_all_matches_except_later_failures(
         list[tuple[int, int]](),
     )
     redrive = Redrive(
-        pages=manager, decide=decide, wait=clock.wait, on_progress=lambda *now: progress.append(now), clock=clock
+        source=manager, decide=decide, wait=clock.wait, on_progress=lambda *now: progress.append(now), clock=clock
     )
     tally = redrive.run(criteria, manager.store.now())
     assert (tally.total, tally.done, tally.not_done, tally.stopped) == (450, 450, 0, False)
@@ -61,14 +61,14 @@ def test_respects_the_rate_and_reports_progress_when_stopped(
         decided.extend(batch)
         return manager.discard(batch, ADA)
 
-    redrive = Redrive(pages=manager, decide=decide, wait=clock.wait, rate=40.0, clock=clock)
+    redrive = Redrive(source=manager, decide=decide, wait=clock.wait, rate=40.0, clock=clock)
     tally = redrive.run(Filter(), manager.store.now())
     assert tally.stopped
     assert tally.done == len(decided) == 50  # batches of ten; the sixth would start at 1.25 s
 
 
 def test_rerunning_resumes_an_interrupted_redrive(
-    manager: DeadLetterManager, store_message: Callable[..., int], dead_letters: Letters
+    manager: DeadLetterManager, store_message: Callable[..., int], dead_letters: DeadLetterStore
 ) -> None:
     for number in range(30):
         store_message(b"{%d" % number)
@@ -76,7 +76,7 @@ def test_rerunning_resumes_an_interrupted_redrive(
 
     def run(limit: int | None) -> int:
         redrive = Redrive(
-            pages=manager, decide=lambda batch: manager.discard(batch, ADA), wait=clock.wait, limit=limit, clock=clock
+            source=manager, decide=lambda batch: manager.discard(batch, ADA), wait=clock.wait, limit=limit, clock=clock
         )
         return redrive.run(criteria, manager.store.now()).done
 
@@ -90,7 +90,7 @@ def test_rejected_dead_letters_are_counted_and_not_retried(
     store_message(origin="elsewhere")
     store_message()
     clock = FakeClock()
-    redrive = Redrive(pages=manager, decide=lambda batch: manager.retry(batch, ADA), wait=clock.wait, clock=clock)
+    redrive = Redrive(source=manager, decide=lambda batch: manager.retry(batch, ADA), wait=clock.wait, clock=clock)
     tally = redrive.run(parse_filter("", now=manager.store.now()), manager.store.now())
     assert (tally.total, tally.done, tally.not_done) == (2, 1, 1)
-    assert "not an Orderwright queue" in tally.refused[0].words
+    assert "not an Orderwright queue" in tally.refused[0].message

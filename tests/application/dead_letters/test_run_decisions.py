@@ -5,7 +5,7 @@ import pytest
 from orderwright.application.commands.orders import CancelOrder
 from orderwright.application.dead_letters import DeadLetterManager, Outcome
 from orderwright.application.dead_letters.decision import Operator
-from orderwright.application.engine.job_queue_repair import Derived, derive
+from orderwright.application.engine.job_queue_repair import RebuildResult, rebuild_job_queue
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter
 from orderwright.domain import outside
 from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison
@@ -35,12 +35,12 @@ def test_order_completes_after_a_retry(shop: PostgresShop, manager: DeadLetterMa
     dead_order(shop)
     dead_letter = find_one(manager)
     assert manager.retry([dead_letter.id], ADA) == [
-        Outcome(letter=dead_letter.id, done=True, words="o1/risk/0/1 is due again")
+        Outcome(letter=dead_letter.id, done=True, message="o1/risk/0/1 is due again")
     ]
     assert events(shop, StepRetried) == [("risk", "ada", "the gateway is back")]
     drive(shop, lambda: shop.closed("o1"))
-    assert manager.letter(dead_letter.id).state is DeadLetterState.RETRIED
-    assert manager.letter(dead_letter.id).noted_by == "ada"
+    assert manager.get(dead_letter.id).state is DeadLetterState.RETRIED
+    assert manager.get(dead_letter.id).noted_by == "ada"
 
 
 def test_second_failure_reopens_the_same_dead_letter(shop: PostgresShop, manager: DeadLetterManager) -> None:
@@ -64,11 +64,11 @@ def test_dead_letter_is_obsolete_after_the_order_is_cancelled(shop: PostgresShop
     dead_letter = find_one(manager)
     shop.handler.execute(CancelOrder("o1"), key="c1", actor="ada")
     drive(shop, lambda: shop.closed("o1"))
-    assert manager.letter(dead_letter.id).state is DeadLetterState.OBSOLETE
-    assert manager.retry([dead_letter.id], ADA)[0].words == "it is no longer open: obsolete"
+    assert manager.get(dead_letter.id).state is DeadLetterState.OBSOLETE
+    assert manager.retry([dead_letter.id], ADA)[0].message == "it is no longer open: obsolete"
     shop.store.sql("UPDATE dead_letters SET state = 'open'")  # as if its row had been lost before the cancellation
-    assert "no longer needs this step" in manager.retry([dead_letter.id], ADA)[0].words
-    assert manager.letter(dead_letter.id).state is DeadLetterState.OBSOLETE
+    assert "no longer needs this step" in manager.retry([dead_letter.id], ADA)[0].message
+    assert manager.get(dead_letter.id).state is DeadLetterState.OBSOLETE
     assert events(shop, StepRetried) == []
 
 
@@ -76,7 +76,7 @@ def test_a_discarded_run_waits_until_it_is_restored(shop: PostgresShop, manager:
     dead_order(shop)
     dead_letter = find_one(manager)
     assert manager.discard([dead_letter.id], ADA)[0].done
-    assert "no longer open: discarded by ada" in manager.retry([dead_letter.id], ADA)[0].words
+    assert "no longer open: discarded by ada" in manager.retry([dead_letter.id], ADA)[0].message
     assert manager.restore([dead_letter.id], Operator(by="bob", reason="not so fast"))[0].done
     assert not manager.restore([dead_letter.id], ADA)[0].done
     assert events(shop, StepDiscarded) == [("risk", "ada", "the gateway is back")]
@@ -90,7 +90,7 @@ def test_job_queue_rebuild_skips_discarded_runs(shop: PostgresShop, manager: Dea
     dead_order(shop)
     manager.discard([find_one(manager).id], ADA)
     shop.store.sql("DELETE FROM step_runs")
-    assert derive(shop.store, shop.policy) == Derived(orders=1, wanted=0, missing=0)
+    assert rebuild_job_queue(shop.store, shop.policy) == RebuildResult(orders=1, wanted=0, missing=0)
     manager.restore([find_one(manager, "state=discarded").id], ADA)
     manager.retry([find_one(manager).id], ADA)
     drive(shop, lambda: shop.closed("o1"))
@@ -107,7 +107,7 @@ def test_a_run_of_an_order_that_does_not_exist_can_only_be_discarded(
     shop.wake(worker, "nobody")
     drive(shop, lambda: bool(shop.store.dead_letters()))
     dead_letter = find_one(manager, "order=nobody reason~'no such order'")
-    assert "can only be discarded" in manager.retry([dead_letter.id], ADA)[0].words
+    assert "can only be discarded" in manager.retry([dead_letter.id], ADA)[0].message
     assert manager.discard([dead_letter.id], ADA)[0].done
     assert shop.store.read_orders(["nobody"]) == []
     assert [type(recorded.event).__name__ for recorded in manager.history(dead_letter)] == ["MessageDiscarded"]
@@ -124,9 +124,9 @@ def test_decision_requires_a_valid_reason(shop: PostgresShop, manager: DeadLette
 
 
 def test_unknown_dead_letter_id_is_reported(manager: DeadLetterManager) -> None:
-    assert manager.retry([99], ADA) == [Outcome(letter=99, done=False, words="there is no such dead letter")]
+    assert manager.retry([99], ADA) == [Outcome(letter=99, done=False, message="there is no such dead letter")]
     with pytest.raises(CommandRefused, match="no dead letter 99"):
-        manager.letter(99)
+        manager.get(99)
 
 
 def test_capture_with_unknown_outcome_is_explained_and_resolved(shop: PostgresShop, manager: DeadLetterManager) -> None:
@@ -135,13 +135,13 @@ def test_capture_with_unknown_outcome_is_explained_and_resolved(shop: PostgresSh
     advice = manager.advice(dead_letter)
     for fragment in ("the customer was charged", "was not charged", "--happened", "--did-not-happen", "dlq retry"):
         assert fragment in advice
-    [dry_run] = manager.foresee([dead_letter.id])
+    [dry_run] = manager.dry_run([dead_letter.id])
     assert (dry_run.would_run, dry_run.inquires_first) == (True, True)
     assert dry_run.key
     assert "CapturePayment(" in dry_run.request
-    assert "reference" in manager.conclude(dead_letter.id, True, "", ADA).words
-    assert manager.conclude(dead_letter.id, True, "ch_1", ADA).done
-    assert manager.letter(dead_letter.id).state is DeadLetterState.CONCLUDED
+    assert "reference" in manager.resolve(dead_letter.id, True, "", ADA).message
+    assert manager.resolve(dead_letter.id, True, "ch_1", ADA).done
+    assert manager.get(dead_letter.id).state is DeadLetterState.CONCLUDED
     assert events(shop, StepDiscarded) == [("capture", "ada", "the gateway is back")]
     drive(shop, lambda: shop.closed("o1"))
     assert shop.view("o1").payment.captured_total() == sum(
@@ -154,7 +154,7 @@ def test_capture_resolved_as_not_happened_restarts_with_a_new_key(
 ) -> None:
     dead_order(shop, outside.CapturePayment, OutcomeUnknown("lost"))
     dead_letter = find_one(manager)
-    assert manager.conclude(dead_letter.id, False, "", ADA).done
+    assert manager.resolve(dead_letter.id, False, "", ADA).done
     drive(shop, lambda: shop.closed("o1"))
     keys = {getattr(request, "key", "") for request, _ in shop.world.requests(outside.CapturePayment)}
     assert len(keys) > 1
@@ -162,12 +162,12 @@ def test_capture_resolved_as_not_happened_restarts_with_a_new_key(
 
 def test_dry_run_describes_the_retry_and_changes_nothing(shop: PostgresShop, manager: DeadLetterManager) -> None:
     dead_order(shop)
-    before = shop.names("o1"), shop.store.runs()
-    [dry_run] = manager.foresee([find_one(manager).id])
+    before = shop.event_types("o1"), shop.store.runs()
+    [dry_run] = manager.dry_run([find_one(manager).id])
     assert (dry_run.would_run, dry_run.inquires_first, dry_run.wants) == (True, False, ("risk 0/1",))
     assert dry_run.outlook == "would make the request AssessRisk"
     assert "customer" not in dry_run.request
-    assert (shop.names("o1"), shop.store.runs()) == before
+    assert (shop.event_types("o1"), shop.store.runs()) == before
     assert find_one(manager).state is DeadLetterState.OPEN
 
 
@@ -181,11 +181,11 @@ def test_unreadable_order_does_not_block_other_dead_letters(shop: PostgresShop, 
         "INSERT INTO events (stream, version, type, schema, data, meta) VALUES ('order-o2', 2, 'New', 1, '{}', '{}')"
     )
     why = "its order cannot be read: event type 'New' (schema 1) is unknown to this version"
-    assert {item.letter: item.would_run for item in manager.foresee(list(ids.values()))} == {
+    assert {item.letter: item.would_run for item in manager.dry_run(list(ids.values()))} == {
         ids["o1"]: True,
         ids["o2"]: False,
     }
-    assert manager.advice(manager.letter(ids["o2"])) == why
+    assert manager.advice(manager.get(ids["o2"])) == why
     outcomes = {item.letter: item for item in manager.retry(list(ids.values()), ADA)}
-    assert (outcomes[ids["o1"]].done, outcomes[ids["o2"]].words) == (True, why)
-    assert manager.letter(ids["o2"]).state is DeadLetterState.OPEN
+    assert (outcomes[ids["o1"]].done, outcomes[ids["o2"]].message) == (True, why)
+    assert manager.get(ids["o2"]).state is DeadLetterState.OPEN

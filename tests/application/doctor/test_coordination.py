@@ -2,18 +2,18 @@
 
 from dataclasses import replace
 
-from orderwright.application.doctor.coordination import judge, judge_epochs
-from orderwright.application.ports.etcd_status import Cluster, EpochStatus, Member
+from orderwright.application.doctor.coordination import check_cluster, check_epochs
+from orderwright.application.ports.etcd_status import ClusterStatus, EpochStatus, MemberStatus
 
 MEMBERS = tuple(
-    Member(address=f"etcd{number}:2379", version="3.5.9", id=str(number), leader="1", size=2 * 1024 * 1024)
+    MemberStatus(address=f"etcd{number}:2379", version="3.5.9", id=str(number), leader="1", size=2 * 1024 * 1024)
     for number in (1, 2, 3)
 )
-HEALTHY = Cluster(members=MEMBERS)
+HEALTHY = ClusterStatus(members=MEMBERS)
 
 
-def findings(cluster: Cluster) -> dict[str, tuple[str, str, str]]:
-    return {finding.check: (finding.state, finding.why, finding.fix) for finding in judge(cluster)}
+def findings(cluster: ClusterStatus) -> dict[str, tuple[str, str, str]]:
+    return {finding.check: (finding.state, finding.why, finding.fix) for finding in check_cluster(cluster)}
 
 
 def test_healthy_cluster_yields_one_finding() -> None:
@@ -23,7 +23,7 @@ def test_healthy_cluster_yields_one_finding() -> None:
 
 
 def test_members_with_restricted_status_count_as_reachable() -> None:
-    restricted = [Member(address=member.address, tells=False) for member in MEMBERS]
+    restricted = [MemberStatus(address=member.address, status_visible=False) for member in MEMBERS]
     assert findings(replace(HEALTHY, members=restricted)) == {
         "etcd": ("ok", "3 of 3 members reachable, version and leader visible to root only", "")
     }
@@ -51,11 +51,11 @@ def test_unreadable_alarms_are_a_warning() -> None:
 
 def test_epoch_behind_postgres_is_reported_as_a_rollback() -> None:
     for reached in (None, 99):
-        result = judge_epochs(EpochStatus(reached=reached, fenced=100))
+        result = check_epochs(EpochStatus(reached=reached, fenced=100))
         assert (result.state, "wiped or rolled back" in result.why) == ("warn", True)
         assert "orderwright settings restore" in result.fix
 
 
 def test_unused_or_current_cluster_passes_the_epoch_check() -> None:
-    assert judge_epochs(EpochStatus(reached=None, fenced=0)).state == "ok"
-    assert judge_epochs(EpochStatus(reached=100, fenced=100)).state == "ok"
+    assert check_epochs(EpochStatus(reached=None, fenced=0)).state == "ok"
+    assert check_epochs(EpochStatus(reached=100, fenced=100)).state == "ok"

@@ -7,7 +7,7 @@ import pytest
 from orderwright.application.settings.model import load
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
-from tests.infrastructure.postgres.projections.read_side import execute
+from tests.infrastructure.postgres.projections.helpers import execute
 
 KEY, NEW_KEY = "a master key of our own, long enough", "another master key, as long as that"
 INSERT_PLAINTEXT_ORDER = (

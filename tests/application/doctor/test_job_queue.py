@@ -16,6 +16,6 @@ def test_running_processes_are_listed(database: str) -> None:
         for lease in leases:
             lease.acquire()
         assert next(health_checks(runtime).job_queue()).why == "worker-1, worker-2"
-        leases[0].leave()
+        leases[0].release()
         assert next(health_checks(runtime).job_queue()).why == "worker-1"
-        leases[1].leave()
+        leases[1].release()

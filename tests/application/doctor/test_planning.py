@@ -12,8 +12,8 @@ from orderwright.domain.process.runs import DesiredRun, RunKey, Step
 from orderwright.domain.stock import Stock
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.doctor import health_checks
-from tests.contracts.stock import CUPS, TEN, happen
-from tests.contracts.stores import HOUR, unit
+from tests.contracts.stock import CUPS, TEN_RECEIVED, append_stock_events
+from tests.contracts.store_helpers import HOUR, append_request
 from tests.waiting import await_that
 
 
@@ -27,7 +27,7 @@ def runtime(database: str) -> Iterator[Runtime]:
 def waiting(runtime: Runtime, database: str) -> Runtime:
     """A runtime with two orders that have waited an hour for allocation."""
     runs = [DesiredRun(RunKey(order_id, Step.ALLOCATE, 0, 1)) for order_id in ("o1", "o2")]
-    runtime.storage.store().append([unit({}, wanted=runs)])
+    runtime.storage.store().append([append_request({}, wanted=runs)])
     with psycopg.connect(database) as connection:
         connection.execute("UPDATE step_runs SET due_at = due_at - interval '1 h'")
     return runtime
@@ -47,7 +47,7 @@ def test_unclaimed_jobs_suggest_starting_a_worker(waiting: Runtime) -> None:
 def test_stall_names_the_hung_worker(waiting: Runtime) -> None:
     store = waiting.storage.store()
     store.claim(["o1"], [Step.ALLOCATE], store.register("slow", HOUR))
-    stall = planning.stall(waiting.storage.diagnosis(), waiting.live.in_force)
+    stall = planning.find_stall(waiting.storage.diagnosis(), waiting.live_settings.current)
     assert stall is not None
     assert "worker slow has 1 of them" in stall.why
     assert sorted(stall.orders) == ["o1", "o2"]
@@ -63,7 +63,7 @@ def test_stall_names_the_session_that_holds_the_lock(waiting: Runtime, database:
         blocker.execute(locking)
         pool.submit(waiter.execute, locking)
         await_that(lambda: waiting.storage.diagnosis().blocker() is not None)
-        stall = planning.stall(waiting.storage.diagnosis(), waiting.live.in_force)
+        stall = planning.find_stall(waiting.storage.diagnosis(), waiting.live_settings.current)
         pid = blocker.info.backend_pid
     assert stall is not None
     assert "old console" in stall.why
@@ -72,8 +72,8 @@ def test_stall_names_the_session_that_holds_the_lock(waiting: Runtime, database:
 
 def test_a_snapshot_that_differs_from_its_events_is_found(runtime: Runtime) -> None:
     store = runtime.storage.store()
-    state = happen(store, CUPS, TEN, TEN)
-    store.stock.keep({CUPS: (state, 2)})
+    state = append_stock_events(store, CUPS, TEN_RECEIVED, TEN_RECEIVED)
+    store.stock.save_snapshots({CUPS: (state, 2)})
     assert snapshots.examine(runtime.storage.store().stock).state == "ok"
-    store.stock.keep({CUPS: (Stock(on_hand=19), 2)})
+    store.stock.save_snapshots({CUPS: (Stock(on_hand=19), 2)})
     assert "stock-north+cup" in snapshots.examine(runtime.storage.store().stock).why

@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from orderwright.application.commands.orders import HoldOrder, ReleaseOrder
-from orderwright.application.engine.batch import Batch
+from orderwright.application.engine.batch import BatchProcessor
 from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import outside
 from orderwright.domain.order import HoldReason
@@ -15,7 +15,7 @@ from orderwright.domain.process.runs import DesiredRun, RunKey, Step
 from orderwright.workers.step_worker.worker import StepWorker
 from tests.domain.examples import CUPS, POT
 from tests.support.faulty_stores import BEFORE
-from tests.support.shop import PostgresShop, drive, round_of, rounds_until
+from tests.support.shop import PostgresShop, drive, loop_until, step_once
 
 INSERT_UNKNOWN_EVENT = (
     "INSERT INTO events (stream, version, type, schema, data, meta)"
@@ -35,7 +35,7 @@ def orders(shop: PostgresShop) -> list[str]:
 @pytest.fixture
 def no_stock_prefetch(monkeypatch: pytest.MonkeyPatch) -> None:
     """Disable stock prefetching, so that allocation happens in a later batch than authorization."""
-    monkeypatch.setattr(Batch, "look_ahead", lambda *_: None)
+    monkeypatch.setattr(BatchProcessor, "prefetch_stock", lambda *_: None)
 
 
 def test_corrupt_order_is_dead_lettered_without_affecting_its_batch(shop: PostgresShop, orders: list[str]) -> None:
@@ -48,12 +48,12 @@ def test_corrupt_order_is_dead_lettered_without_affecting_its_batch(shop: Postgr
     event_names = [type(recorded.event).__name__ for recorded in shop.store.read({"process-o3": 0})]
     assert event_names == ["StepFailed"], "the failure is recorded even though the order cannot be loaded"
     assert len(shop.world.requests(outside.AssessRisk)) == 5, "no other order in the batch lost an attempt"
-    assert (worker.counters.fenced, shop.unknown_runs(worker)) == (0, [])
+    assert (worker.counters.fenced, shop.untracked_runs(worker)) == (0, [])
 
 
 def test_order_corrupted_during_processing_does_not_affect_its_batch(shop: PostgresShop, orders: list[str]) -> None:
     worker = shop.worker()
-    shop.world.meanwhile[outside.AuthorizePayment] = lambda: shop.store.sql(INSERT_UNKNOWN_EVENT, "process-o0", 1)
+    shop.world.after_call[outside.AuthorizePayment] = lambda: shop.store.sql(INSERT_UNKNOWN_EVENT, "process-o0", 1)
     shop.wake(worker, *orders)
     drive(shop, lambda: shop.closed(*orders[1:]) and len(shop.store.runs()) == 1)
     assert [dead_letter.order_id for dead_letter in shop.store.dead_letters()] == ["o0"]
@@ -71,18 +71,18 @@ def test_corrupt_stock_blocks_only_orders_that_need_it(shop: PostgresShop, order
     assert [(dead_letter.order_id, dead_letter.step) for dead_letter in shop.store.dead_letters()] == [
         ("b3", "allocate")
     ]
-    assert (worker.counters.fenced, shop.unknown_runs(worker)) == (0, [])
+    assert (worker.counters.fenced, shop.untracked_runs(worker)) == (0, [])
 
 
 def test_committed_part_is_not_repeated_when_the_next_part_fails(shop: PostgresShop, orders: list[str]) -> None:
     worker = shop.worker()
     shop.wake(worker, *orders)
-    keep_running = rounds_until(lambda: any("Authorized" in shop.names(order_id) for order_id in orders))
+    keep_running = loop_until(lambda: any("Authorized" in shop.event_types(order_id) for order_id in orders))
     while keep_running():
-        round_of(worker)
+        step_once(worker)
     shop.place("late")
     shop.wake(worker, "late")
-    shop.store.faults.of["transaction"] = [BEFORE]
+    shop.store.faults.queued["transaction"] = [BEFORE]
     drive(shop, lambda: shop.closed(*orders))
     assert worker.counters.fenced == 0
     assert not any(inquired for _, inquired in shop.world.calls)
@@ -93,9 +93,9 @@ def test_stock_is_conserved_when_one_append_of_a_batch_conflicts(shop: PostgresS
     shop.receive("pot")
     worker = shop.worker()
     shop.wake(worker, *orders)
-    keep_running = rounds_until(lambda: any(run.key.step == "allocate" for run in worker.conductor.desk.held.values()))
+    keep_running = loop_until(lambda: any(run.key.step == "allocate" for run in worker.loop.in_flight.held.values()))
     while keep_running():
-        round_of(worker)
+        step_once(worker)
     shop.handler.execute(HoldOrder("o2"), key="h", actor="ada")
     others = [order_id for order_id in orders if order_id != "o2"]
     drive(shop, lambda: shop.closed(*others))
@@ -113,7 +113,7 @@ def test_two_parcels_of_one_order_that_share_a_stock_are_handed_over(shop: Postg
     shop.place("o1")
     worker = shop.worker()
     shop.wake(worker, "o1")
-    drive(shop, lambda: "HandedOver" in shop.names("o1") or bool(shop.view("o1").handed_over()))
+    drive(shop, lambda: "HandedOver" in shop.event_types("o1") or bool(shop.view("o1").handed_over()))
     shop.receive("cup", 1)
     drive(shop, lambda: shop.closed("o1"))
     assert shop.world.captures() == {"o1+1": 1, "o1+2": 1}
@@ -121,14 +121,14 @@ def test_two_parcels_of_one_order_that_share_a_stock_are_handed_over(shop: Postg
 
 
 def test_stock_cache_is_bounded(shop: PostgresShop, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("orderwright.application.engine.stock_cache.STOCKS", 1)
+    monkeypatch.setattr("orderwright.application.engine.stock_cache.MAX_STREAMS", 1)
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
     worker = shop.worker()
     shop.wake(worker, "o1")
     drive(shop, lambda: shop.closed("o1"))
-    assert len(worker.conductor.batch.stock) == 1
+    assert len(worker.loop.batch.stock) == 1
 
 
 def authorized_and_planned_together(shop: PostgresShop, order_id: str) -> bool:
@@ -160,7 +160,7 @@ def test_authorization_is_recorded_when_stock_is_unreadable(shop: PostgresShop) 
     shop.wake(shop.worker(), "o1")
     drive(shop, lambda: bool(shop.store.dead_letters()))
     assert [dead_letter.step for dead_letter in shop.store.dead_letters()] == ["allocate"]
-    assert "Authorized" in shop.names("o1")
+    assert "Authorized" in shop.event_types("o1")
 
 
 def test_call_without_events_needs_no_append(shop: PostgresShop) -> None:
@@ -168,25 +168,25 @@ def test_call_without_events_needs_no_append(shop: PostgresShop) -> None:
     worker = shop.worker()
     shop.wake(worker, "o1")
     before = shop.store.faults.calls["append"]
-    keep_running = rounds_until(lambda: bool(shop.world.requests(outside.AssessRisk)))
+    keep_running = loop_until(lambda: bool(shop.world.requests(outside.AssessRisk)))
     while keep_running():
-        round_of(worker)
+        step_once(worker)
     assert shop.store.faults.calls["append"] == before
 
 
 def test_reloading_an_order_bypasses_the_cache(shop: PostgresShop) -> None:
     shop.place("o1")
-    batch = Batch(shop.store, shop.policy, ())
-    assert batch.look("o1").view.order.holds == {}
+    batch = BatchProcessor(shop.store, shop.policy, ())
+    assert batch.reload("o1").view.order.holds == {}
     shop.handler.execute(HoldOrder("o1"), key="h", actor="ada")
-    assert HoldReason.OTHER in batch.look("o1").view.order.holds
+    assert HoldReason.OTHER in batch.reload("o1").view.order.holds
 
 
 def test_all_runs_of_a_corrupt_order_are_released_when_one_is_fenced(
     shop: PostgresShop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shop.place("o1")
-    shop.store.want([DesiredRun(RunKey("o1", Step.LABEL, 1))])
+    shop.store.enqueue_missing([DesiredRun(RunKey("o1", Step.LABEL, 1))])
     shop.store.sql(INSERT_UNKNOWN_EVENT, "order-o1", 2)
     worker = shop.worker(sweep=timedelta(hours=1))
     read = shop.store.read_orders
@@ -197,11 +197,11 @@ def test_all_runs_of_a_corrupt_order_are_released_when_one_is_fenced(
 
     monkeypatch.setattr(shop.store, "read_orders", steal_and_read)
     shop.wake(worker, "o1")
-    keep_running = rounds_until(lambda: worker.counters.fenced > 0)
+    keep_running = loop_until(lambda: worker.counters.fenced > 0)
     while keep_running():
-        round_of(worker)
-    assert len(worker.conductor.desk) == 0
-    round_of(worker)
+        step_once(worker)
+    assert len(worker.loop.in_flight) == 0
+    step_once(worker)
     assert [row.key.step for row in shop.store.runs() if row.state == "running"] == []
 
 
@@ -213,13 +213,13 @@ def test_conflict_evicts_only_the_affected_stock(shop: PostgresShop, monkeypatch
     shop.place_lines("o2", POT)
     worker = shop.worker()
     shop.wake(worker, "o1", "o2")
-    keep_running = rounds_until(lambda: len(allocating(worker)) == 2)
+    keep_running = loop_until(lambda: len(allocating(worker)) == 2)
     while keep_running():
-        round_of(worker)
+        step_once(worker)
     shop.handler.execute(HoldOrder("o2"), key="h", actor="ada")
-    round_of(worker)
-    cache = worker.conductor.batch.stock
-    assert "FulfillmentPlanned" in shop.names("o1")
+    step_once(worker)
+    cache = worker.loop.batch.stock
+    assert "FulfillmentPlanned" in shop.event_types("o1")
     assert ("stock-north+cup" in cache, "stock-north+pot" in cache) == (True, False)
 
 
@@ -227,15 +227,15 @@ def test_conflict_evicts_only_the_affected_stock(shop: PostgresShop, monkeypatch
 def test_failed_transaction_halves_the_part_size(shop: PostgresShop, orders: list[str]) -> None:
     worker = shop.worker()
     shop.wake(worker, *orders)
-    keep_running = rounds_until(lambda: len(allocating(worker)) == 6)
+    keep_running = loop_until(lambda: len(allocating(worker)) == 6)
     while keep_running():
-        round_of(worker)
-    shop.store.faults.of["transaction"] = [BEFORE]
-    round_of(worker)
+        step_once(worker)
+    shop.store.faults.queued["transaction"] = [BEFORE]
+    step_once(worker)
     before = shop.store.faults.calls["transaction"]
-    keep_running = rounds_until(lambda: all("FulfillmentPlanned" in shop.names(order_id) for order_id in orders))
+    keep_running = loop_until(lambda: all("FulfillmentPlanned" in shop.event_types(order_id) for order_id in orders))
     while keep_running():
-        round_of(worker)
+        step_once(worker)
     assert shop.store.faults.calls["transaction"] - before == 2, "three orders, then the others"
 
 
@@ -243,17 +243,17 @@ def test_failed_transaction_halves_the_part_size(shop: PostgresShop, orders: lis
 def test_batch_is_split_when_too_much_stock_is_uncached(
     shop: PostgresShop, orders: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("orderwright.application.engine.batch.UNKNOWN_STOCKS", 1)
+    monkeypatch.setattr("orderwright.application.engine.batch.MAX_UNCACHED_STREAMS", 1)
     shop.receive("jug")
     shop.place_lines("big", replace(CUPS, sku="jug"))
     worker = shop.worker()
     shop.wake(worker, *orders, "big")
-    keep_running = rounds_until(lambda: len(allocating(worker)) == 7)
+    keep_running = loop_until(lambda: len(allocating(worker)) == 7)
     while keep_running():
-        round_of(worker)
+        step_once(worker)
     before = shop.store.faults.calls["transaction"]
-    round_of(worker)
-    assert all("FulfillmentPlanned" in shop.names(order_id) for order_id in (*orders, "big"))
+    step_once(worker)
+    assert all("FulfillmentPlanned" in shop.event_types(order_id) for order_id in (*orders, "big"))
     assert shop.store.faults.calls["transaction"] - before == 2, (
         "the first order, then all orders that need at most one more stock stream"
     )
@@ -261,4 +261,4 @@ def test_batch_is_split_when_too_much_stock_is_uncached(
 
 def allocating(worker: StepWorker) -> list[str]:
     """Return the orders that the worker is about to allocate."""
-    return [run.key.order_id for run in worker.conductor.desk.held.values() if run.key.step is Step.ALLOCATE]
+    return [run.key.order_id for run in worker.loop.in_flight.held.values() if run.key.step is Step.ALLOCATE]

@@ -3,7 +3,7 @@
 import pytest
 
 from orderwright.application.engine import job_queue_repair
-from orderwright.application.engine.job_queue_repair import Derived
+from orderwright.application.engine.job_queue_repair import RebuildResult
 from orderwright.domain.errors import StoreUnavailable
 from tests.support.shop import PostgresShop
 
@@ -13,7 +13,7 @@ def test_rebuild_waits_for_appends_in_progress(shop: PostgresShop, monkeypatch: 
     shop.store.sql("DELETE FROM step_runs")
     lagging_marks, mark = [0, 0], shop.store.low_water_mark
     monkeypatch.setattr(shop.store, "low_water_mark", lambda: lagging_marks.pop() if lagging_marks else mark())
-    assert job_queue_repair.derive(shop.store, shop.policy) == Derived(orders=2, wanted=2, missing=2)
+    assert job_queue_repair.rebuild_job_queue(shop.store, shop.policy) == RebuildResult(orders=2, wanted=2, missing=2)
 
 
 def test_rebuild_times_out_when_an_append_never_finishes(shop: PostgresShop, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -21,4 +21,4 @@ def test_rebuild_times_out_when_an_append_never_finishes(shop: PostgresShop, mon
     monkeypatch.setattr(shop.store, "low_water_mark", lambda: 0)
     monkeypatch.setattr(job_queue_repair, "TIMEOUT_S", 0.1)
     with pytest.raises(StoreUnavailable):
-        job_queue_repair.derive(shop.store, shop.policy)
+        job_queue_repair.rebuild_job_queue(shop.store, shop.policy)

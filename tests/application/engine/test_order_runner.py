@@ -5,9 +5,16 @@ from typing import Any
 
 import pytest
 
-from orderwright.application.engine.order_runner import Inputs, LoadedOrder, Result, Rules, empty_view, take_turn
+from orderwright.application.engine.order_runner import (
+    AdvanceResult,
+    Inputs,
+    LoadedOrder,
+    RunnerOptions,
+    advance_order,
+    empty_view,
+)
 from orderwright.application.engine.retry import RetryDecider, RetryPolicy
-from orderwright.application.ports.store import Holder
+from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain import outside
 from orderwright.domain.errors import Incident, KeyExpired, OutcomeUnknown, Poison, Transient, Unavailable
 from orderwright.domain.order import CancellationRequested, CancelReason
@@ -20,7 +27,7 @@ from orderwright.domain.stock import Stock
 from tests.domain import views
 from tests.domain.examples import CUPS, LATER, NOON, POT, an_order, assigned, units
 
-HOLDER = Holder(id=1, epoch=100)
+HOLDER = LeaseOwner(id=1, epoch=100)
 APPROVED = outside.RiskVerdict(decision="approve", score=1)
 PLACED = views.having(an_order(CUPS), view=empty_view("o1"))
 PLANNED = views.planned(views.authorized(placed=an_order(CUPS)), assigned(1, units(CUPS)))
@@ -40,45 +47,45 @@ def advance(
     answers: Sequence[tuple[Run, Answer | Exception]] = (),
     stock: dict[str, int] | None = None,
     **rules: Any,
-) -> Result:
+) -> AdvanceResult:
     """Advance the order and check the result's invariants."""
     book = StockBook({f"stock-north+{sku}": (Stock(on_hand=quantity), 1) for sku, quantity in (stock or {}).items()})
     context = Context(now=LATER, policy=views.POLICY, warehouses=(Warehouse(id="north"),), stock=book)
-    values: dict[str, Any] = {"steps": frozenset(Step), "judge": retry_decider(attempts=3), **rules}
+    values: dict[str, Any] = {"steps": frozenset(Step), "retry_decider": retry_decider(attempts=3), **rules}
     order = LoadedOrder.of(view, views.POLICY)
-    inputs = Inputs(begin=list(begin), answers=list(answers))
-    result = take_turn(order, inputs, context, Rules(holder=HOLDER, actor="w", **values))
+    inputs = Inputs(to_start=list(begin), responses=list(answers))
+    result = advance_order(order, inputs, context, RunnerOptions(holder=HOLDER, actor="w", **values))
     check_invariants(result, order, inputs)
     return result
 
 
-def check_invariants(result: Result, order: LoadedOrder, inputs: Inputs) -> None:
+def check_invariants(result: AdvanceResult, order: LoadedOrder, inputs: Inputs) -> None:
     """Assert that every required run is accounted for and that every running run has a call or is deferred."""
-    request, input_keys = result.unit, {run.key for run in inputs.runs()}
+    request, input_keys = result.append_request, {run.key for run in inputs.runs()}
     settled = {item.key: item.state for item in request.settled}
     assert set(settled) == input_keys
     running = {key for key, state in settled.items() if state == "running"} | request.carried
     assert running == {call.run.key for call in result.calls} | {run.key for run in result.deferred}
     assert set(result.finished) == input_keys - running
-    wanted, before = set(result.known.wants), set(order.wants)
+    wanted, before = set(result.order.desired_runs), set(order.desired_runs)
     assert {desired.key for desired in request.wanted} == wanted - before - input_keys
     assert set(request.dropped) == before - wanted - input_keys
     done = {key for key, state in settled.items() if state == "done"}
     assert done.isdisjoint(wanted)
     assert request.carried <= wanted
-    assert result.known == LoadedOrder.of(result.known.view, views.POLICY)
+    assert result.order == LoadedOrder.of(result.order.view, views.POLICY)
 
 
-def states(result: Result) -> list[str]:
-    return [item.state for item in result.unit.settled]
+def states(result: AdvanceResult) -> list[str]:
+    return [item.state for item in result.append_request.settled]
 
 
-def names(result: Result) -> list[str]:
-    return [type(event).__name__ for _, event in result.unit.events]
+def names(result: AdvanceResult) -> list[str]:
+    return [type(event).__name__ for _, event in result.append_request.events]
 
 
-def carried(result: Result) -> list[Step]:
-    return [key.step for key in result.unit.carried]
+def carried(result: AdvanceResult) -> list[Step]:
+    return [key.step for key in result.append_request.carried]
 
 
 def test_call_is_returned_with_its_recorded_intent() -> None:
@@ -91,7 +98,7 @@ def test_call_is_returned_with_its_recorded_intent() -> None:
 
 
 def test_existing_intent_triggers_a_status_lookup() -> None:
-    view = advance(views.having(views.APPROVED, view=PLACED), run(Step.AUTHORIZE)).known.view
+    view = advance(views.having(views.APPROVED, view=PLACED), run(Step.AUTHORIZE)).order.view
     [call] = advance(view, run(Step.AUTHORIZE)).calls
     assert call.inquire
 
@@ -107,23 +114,23 @@ def test_next_step_starts_in_the_same_append() -> None:
     assert names(result) == ["RiskAssessed", "AuthorizationStarted"]
     assert states(result) == ["done"]
     assert carried(result) == [Step.AUTHORIZE]
-    assert result.announce == ()
+    assert result.wake_ups == ()
 
 
 def test_step_not_served_by_this_worker_gets_a_wake_up() -> None:
     result = advance(PLACED, answers=[(run(Step.RISK), APPROVED)], steps=frozenset({Step.RISK}))
     assert names(result) == ["RiskAssessed"]
     assert carried(result) == []
-    assert result.announce == ((Step.AUTHORIZE, "o1"),)
+    assert result.wake_ups == ((Step.AUTHORIZE, "o1"),)
 
 
 def test_stopping_worker_claims_no_follow_up_runs() -> None:
     result = advance(PLACED, answers=[(run(Step.RISK), APPROVED)], carry=False)
-    assert (carried(result), result.announce) == ([], ((Step.AUTHORIZE, "o1"),))
+    assert (carried(result), result.wake_ups) == ([], ((Step.AUTHORIZE, "o1"),))
 
 
 def test_step_that_needs_stock_is_deferred_to_the_next_batch() -> None:
-    view = advance(PLACED, answers=[(run(Step.RISK), APPROVED)]).known.view
+    view = advance(PLACED, answers=[(run(Step.RISK), APPROVED)]).order.view
     authorization = outside.PaymentAuthorized(reference="r", amount=an_order(CUPS).total, expires_at=LATER)
     result = advance(view, answers=[(run(Step.AUTHORIZE), authorization)])
     assert [item.key.step for item in result.deferred] == [Step.ALLOCATE]
@@ -133,9 +140,9 @@ def test_step_that_needs_stock_is_deferred_to_the_next_batch() -> None:
 def test_expected_stock_version_excludes_new_events() -> None:
     view = views.authorized(placed=an_order(CUPS))
     result = advance(view, run(Step.ALLOCATE), stock={"cup": 2})
-    stock = [type(event).__name__ for stream, event in result.unit.events if stream == "stock-north+cup"]
+    stock = [type(event).__name__ for stream, event in result.append_request.events if stream == "stock-north+cup"]
     assert stock == ["StockAllocated", "StockBackordered"]
-    assert result.unit.expected["stock-north+cup"] == 1
+    assert result.append_request.expected["stock-north+cup"] == 1
 
 
 def test_obsolete_run_finishes_without_events() -> None:
@@ -162,7 +169,7 @@ def test_a_run_of_an_order_that_does_not_exist_is_a_dead_letter_without_an_event
 def test_error_type_determines_run_state_and_events(
     error: Exception, attempts: int, state: str, events: list[str]
 ) -> None:
-    view = advance(views.having(views.APPROVED, view=PLACED), run(Step.AUTHORIZE)).known.view
+    view = advance(views.having(views.APPROVED, view=PLACED), run(Step.AUTHORIZE)).order.view
     result = advance(view, answers=[(run(Step.AUTHORIZE, attempts=attempts), error)])
     assert (states(result), names(result)) == ([state], events)
     assert result.calls == ()
@@ -179,26 +186,26 @@ def test_error_type_determines_run_state_and_events(
     ],
 )
 def test_a_dead_letter_says_whether_its_operation_may_have_happened(errors: list[Exception], *, unknown: bool) -> None:
-    view = advance(views.having(views.APPROVED, view=PLACED), run(Step.AUTHORIZE)).known.view
+    view = advance(views.having(views.APPROVED, view=PLACED), run(Step.AUTHORIZE)).order.view
     for attempts, error in enumerate(errors[:-1], start=1):
-        view = advance(view, answers=[(run(Step.AUTHORIZE, attempts=attempts), error)]).known.view
+        view = advance(view, answers=[(run(Step.AUTHORIZE, attempts=attempts), error)]).order.view
     result = advance(view, answers=[(run(Step.AUTHORIZE, attempts=len(errors)), errors[-1])])
     assert states(result) == ["dead"]
-    assert result.unit.events[-1][1].unknown is unknown
+    assert result.append_request.events[-1][1].unknown is unknown
 
 
 @pytest.mark.parametrize(("attempts", "crashes", "unknown"), [(1, 0, False), (2, 0, True), (1, 1, True)])
 def test_failure_of_a_retried_label_has_an_unknown_outcome(attempts: int, crashes: int, *, unknown: bool) -> None:
-    view = advance(PLANNED, run(Step.LABEL, 1)).known.view
+    view = advance(PLANNED, run(Step.LABEL, 1)).order.view
     tried = run(Step.LABEL, 1, attempts=attempts)._replace(crashes=crashes)
     result = advance(view, answers=[(tried, Poison("no"))])
-    assert result.unit.events[-1][1].unknown is unknown
+    assert result.append_request.events[-1][1].unknown is unknown
 
 
 def test_unexpected_response_is_dead_lettered() -> None:
     result = advance(PLACED, answers=[(run(Step.RISK), outside.PaymentVoided(reference="r"))])
     assert states(result) == ["dead"]
-    assert "PaymentVoided is not a valid response" in result.unit.settled[0].error
+    assert "PaymentVoided is not a valid response" in result.append_request.settled[0].error
 
 
 def test_failed_run_does_not_stop_other_runs_of_the_order() -> None:
@@ -210,28 +217,28 @@ def test_failed_run_does_not_stop_other_runs_of_the_order() -> None:
 
 
 def test_failed_follow_up_run_is_left_in_the_queue() -> None:
-    view = advance(PLACED, answers=[(run(Step.RISK), APPROVED)]).known.view
+    view = advance(PLACED, answers=[(run(Step.RISK), APPROVED)]).order.view
     authorization = outside.PaymentAuthorized(reference="r", amount=an_order(CUPS).total, expires_at=LATER)
     context = Context(now=LATER, policy=views.POLICY, warehouses=())
     order = LoadedOrder.of(view, views.POLICY)
-    rules = Rules(steps=frozenset(Step), holder=HOLDER, actor="w", judge=retry_decider())
-    inputs = Inputs(answers=[(run(Step.AUTHORIZE), authorization)])
-    result = take_turn(order, inputs, context, rules)
+    rules = RunnerOptions(steps=frozenset(Step), holder=HOLDER, actor="w", retry_decider=retry_decider())
+    inputs = Inputs(responses=[(run(Step.AUTHORIZE), authorization)])
+    result = advance_order(order, inputs, context, rules)
     check_invariants(result, order, inputs)
     assert (carried(result), names(result)) == ([], ["Authorized"])
-    assert result.announce == ((Step.ALLOCATE, "o1"),)
+    assert result.wake_ups == ((Step.ALLOCATE, "o1"),)
 
 
 def test_pending_response_reschedules_the_run() -> None:
     view = views.handed_over(PLANNED)
     in_transit = outside.ParcelStatus(status="in_transit", at=LATER)
-    [settled] = advance(view, answers=[(run(Step.DELIVER, 1), in_transit)]).unit.settled
+    [settled] = advance(view, answers=[(run(Step.DELIVER, 1), in_transit)]).append_request.settled
     assert settled.state == "answered"
     assert settled.due_in.total_seconds() > 0
 
 
 def test_late_authorization_of_a_cancelled_order_is_voided() -> None:
-    view = advance(views.having(views.APPROVED, view=PLACED), run(Step.AUTHORIZE)).known.view
+    view = advance(views.having(views.APPROVED, view=PLACED), run(Step.AUTHORIZE)).order.view
     cancelled = CancellationRequested(reason=CancelReason.CUSTOMER, note="", by="ada", at=NOON)
     view = views.having(cancelled, view=view)
     authorization = outside.PaymentAuthorized(reference="r", amount=an_order(CUPS).total, expires_at=LATER)
@@ -244,12 +251,12 @@ def test_several_runs_of_an_order_share_one_append() -> None:
     view = views.handed_over(PLANNED)
     result = advance(view, run(Step.CAPTURE, 1), run(Step.DELIVER, 1), run(Step.NOTIFY, 1))
     assert states(result) == ["running", "running", "running"]
-    assert result.unit.lock == "o1"
+    assert result.append_request.lock == "o1"
 
 
 def test_failed_step_rolls_back_its_stock_changes() -> None:
     view = views.labelled(views.planned(views.authorized(), assigned(1, units(CUPS), units(POT))))
-    view = advance(view, run(Step.HAND_OVER, 1)).known.view
+    view = advance(view, run(Step.HAND_OVER, 1)).order.view
     allocations = {"o1+1": 3}
     cups, pots = Stock(on_hand=3, allocated=3, allocations=allocations), Stock(allocated=3, allocations=allocations)
     loaded = {"stock-north+cup": (cups, 2), "stock-north+pot": (pots, 2)}
@@ -257,14 +264,14 @@ def test_failed_step_rolls_back_its_stock_changes() -> None:
     context = Context(now=LATER, policy=views.POLICY, stock=book)
     scanned = outside.ParcelAccepted(scan_id="s", at=LATER)
     order = LoadedOrder.of(view, views.POLICY)
-    rules = Rules(steps=frozenset(Step), holder=HOLDER, actor="w", judge=retry_decider())
-    result = take_turn(order, Inputs(answers=[(run(Step.HAND_OVER, 1), scanned)]), context, rules)
+    rules = RunnerOptions(steps=frozenset(Step), holder=HOLDER, actor="w", retry_decider=retry_decider())
+    result = advance_order(order, Inputs(responses=[(run(Step.HAND_OVER, 1), scanned)]), context, rules)
     assert (states(result), names(result)) == (["dead"], ["StepFailed"])
     assert book.entries() == loaded
 
 
 def test_append_metadata_names_the_run_and_the_worker() -> None:
-    meta = advance(PLACED, run(Step.RISK)).unit.meta
+    meta = advance(PLACED, run(Step.RISK)).append_request.meta
     assert (meta.causation_id, meta.correlation_id, meta.actor) == ("o1/risk/0/1", "o1", "w")
 
 

@@ -35,7 +35,7 @@ def half() -> float:
 
 def decide(error: Exception, attempts: int = 1, random: Callable[[], float] = half) -> Retry | GiveUp:
     run = Run(RunKey("o1", Step.RISK), attempts, 1)
-    return RetryDecider(retries=POLICY, random=random).fate(error, run, NOON)
+    return RetryDecider(retries=POLICY, random=random).decide(error, run, NOON)
 
 
 def expect_retry(error: Exception, attempts: int = 1, random: Callable[[], float] = half) -> Retry:
@@ -115,7 +115,7 @@ def make_run(attempts: int = 1, step: Step = Step.CAPTURE, *, since: datetime | 
 
 def test_policy_falls_back_from_step_to_service_to_default() -> None:
     by_step, by_service, common = RetryPolicy(attempts=1), RetryPolicy(attempts=2), RetryPolicy(attempts=3)
-    table = RetryTable(common=common, special={"capture": by_step, "payment": by_service})
+    table = RetryTable(default=common, overrides={"capture": by_step, "payment": by_service})
     assert [table.of(step) for step in (Step.CAPTURE, Step.VOID, Step.LABEL, Step.ALLOCATE)] == [
         by_step,
         by_service,
@@ -128,53 +128,55 @@ def test_policy_falls_back_from_step_to_service_to_default() -> None:
 def test_retries_stop_at_the_deadline(age_s: int, decision: type) -> None:
     policy = RetryPolicy(attempts=100, deadline_s=60.0)
     run = make_run(2, since=NOON - timedelta(seconds=age_s))
-    assert isinstance(decider(retries=policy).fate(Transient("x"), run, NOON), decision)
+    assert isinstance(decider(retries=policy).decide(Transient("x"), run, NOON), decision)
 
 
 @pytest.mark.parametrize("error", [Transient("x"), OutcomeUnknown("x"), ZeroDivisionError("x")])
 def test_failure_uses_no_attempt_while_the_breaker_is_not_closed(error: Exception) -> None:
-    decision = decider(troubled=frozenset({"payment"})).fate(error, make_run(99, since=NOON - timedelta(days=99)), NOON)
+    decision = decider(unhealthy=frozenset({"payment"})).decide(
+        error, make_run(99, since=NOON - timedelta(days=99)), NOON
+    )
     assert isinstance(decision, Retry)
     assert not decision.keep_attempt
 
 
 def test_outlier_order_uses_attempts_regardless_of_the_breaker() -> None:
-    with_outlier = decider(troubled=frozenset({"payment"}), outliers=frozenset({("payment", make_run().key.order_id)}))
-    decision = with_outlier.fate(OutcomeUnknown("x"), make_run(), NOON)
+    with_outlier = decider(unhealthy=frozenset({"payment"}), outliers=frozenset({("payment", make_run().key.order_id)}))
+    decision = with_outlier.decide(OutcomeUnknown("x"), make_run(), NOON)
     assert isinstance(decision, Retry)
     assert decision.keep_attempt
-    assert isinstance(with_outlier.fate(OutcomeUnknown("x"), make_run(99), NOON), GiveUp)
-    assert isinstance(with_outlier.fate(Unavailable("nobody there"), make_run(99), NOON), Retry)
+    assert isinstance(with_outlier.decide(OutcomeUnknown("x"), make_run(99), NOON), GiveUp)
+    assert isinstance(with_outlier.decide(Unavailable("nobody there"), make_run(99), NOON), Retry)
 
 
 def test_replayed_error_response_uses_an_attempt_regardless_of_the_breaker() -> None:
     """Otherwise a shop with no other payments would retry forever."""
     error = OutcomeUnknown("x", remembered=True)
-    decision = decider(troubled=frozenset({"payment"})).fate(error, make_run(), NOON)
+    decision = decider(unhealthy=frozenset({"payment"})).decide(error, make_run(), NOON)
     assert isinstance(decision, Retry)
     assert decision.keep_attempt
-    assert isinstance(decider(troubled=frozenset({"payment"})).fate(error, make_run(99), NOON), GiveUp)
+    assert isinstance(decider(unhealthy=frozenset({"payment"})).decide(error, make_run(99), NOON), GiveUp)
 
 
 def test_permanent_error_is_not_retried_regardless_of_the_breaker() -> None:
-    assert decider(troubled=frozenset({"payment"})).fate(Poison("x"), make_run(), NOON) == GiveUp(reason="Poison: x")
+    assert decider(unhealthy=frozenset({"payment"})).decide(Poison("x"), make_run(), NOON) == GiveUp(reason="Poison: x")
 
 
 def test_open_breaker_parks_the_run_without_backoff() -> None:
-    decision = decider().fate(BreakerOpen("payment"), make_run(99), NOON)
+    decision = decider().decide(BreakerOpen("payment"), make_run(99), NOON)
     assert isinstance(decision, Retry)
     assert (decision.parked_on, decision.keep_attempt, decision.due_in) == ("payment", False, timedelta(0))
 
 
 def test_rate_limited_run_is_delayed_without_using_an_attempt() -> None:
-    decision = decider().fate(RateLimited("429", retry_after_s=30.0), make_run(99), NOON)
+    decision = decider().decide(RateLimited("429", retry_after_s=30.0), make_run(99), NOON)
     assert isinstance(decision, Retry)
     assert (decision.keep_attempt, decision.due_in >= timedelta(seconds=30)) == (False, True)
 
 
 def test_retry_over_budget_waits_longer_without_using_an_attempt() -> None:
-    within = decider().fate(Transient("x"), make_run(), NOON)
-    beyond = decider(may_retry=lambda _dependency: False).fate(Transient("x"), make_run(), NOON)
+    within = decider().decide(Transient("x"), make_run(), NOON)
+    beyond = decider(may_retry=lambda _dependency: False).decide(Transient("x"), make_run(), NOON)
     assert isinstance(within, Retry)
     assert isinstance(beyond, Retry)
     assert (within.keep_attempt, beyond.keep_attempt) == (True, False)
@@ -182,14 +184,14 @@ def test_retry_over_budget_waits_longer_without_using_an_attempt() -> None:
 
 
 def test_retry_budget_is_ignored_while_the_breaker_is_not_closed() -> None:
-    outage: dict[str, Any] = {"may_retry": lambda _dependency: False, "troubled": frozenset({"payment"})}
-    decision = decider(**outage).fate(Unavailable("refused"), make_run(), NOON)
+    outage: dict[str, Any] = {"may_retry": lambda _dependency: False, "unhealthy": frozenset({"payment"})}
+    decision = decider(**outage).decide(Unavailable("refused"), make_run(), NOON)
     assert isinstance(decision, Retry)
     assert (decision.keep_attempt, decision.due_in < timedelta(seconds=POLICY.cap_s / 2)) == (False, True)
 
 
 def test_expired_idempotency_key_means_an_unknown_outcome() -> None:
-    decision = decider().fate(KeyExpired("forgotten"), make_run(), NOON)
+    decision = decider().decide(KeyExpired("forgotten"), make_run(), NOON)
     assert isinstance(decision, GiveUp)
     assert decision.unknown
 
@@ -212,7 +214,7 @@ class Clock:
 def test_retry_budget_is_a_fraction_of_calls_plus_a_minimum() -> None:
     budget = RetryBudget(Clock(), share=0.1, floor=2)
     for _ in range(50):
-        budget.called("payment")
+        budget.record_call("payment")
     assert [budget.may_retry("payment") for _ in range(8)] == [True] * 7 + [False]
     assert [budget.may_retry("carrier") for _ in range(3)] == [True, True, False]
 

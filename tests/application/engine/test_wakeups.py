@@ -3,7 +3,7 @@
 import threading
 from collections.abc import Iterable
 
-from orderwright.application.engine.wakeups import COOLDOWN_S, WakeUpSender, patiently
+from orderwright.application.engine.wakeups import COOLDOWN_S, WakeUpSender, best_effort
 from orderwright.domain.errors import BrokerUnavailable
 from tests.waiting import await_that
 
@@ -23,19 +23,19 @@ class FakeBroker:
 
 def test_wake_ups_are_sent() -> None:
     broker = FakeBroker()
-    patiently(broker.send)([("risk", "o1")])
+    best_effort(broker.send)([("risk", "o1")])
     assert broker.calls == [[("risk", "o1")]]
 
 
 def test_empty_batch_does_not_call_the_broker() -> None:
     broker = FakeBroker()
-    patiently(broker.send)(iter(()))
+    best_effort(broker.send)(iter(()))
     assert broker.calls == []
 
 
 def test_broker_error_is_suppressed_and_starts_a_cooldown() -> None:
     broker, now = FakeBroker(), [0.0]
-    send = patiently(broker.send, lambda: now[0])
+    send = best_effort(broker.send, lambda: now[0])
     broker.unavailable = True
     send([("risk", "o1")])
     broker.unavailable = False
@@ -60,7 +60,7 @@ class HangingBroker(FakeBroker):
 
 def test_wake_ups_are_buffered_up_to_capacity_while_the_broker_hangs() -> None:
     broker = HangingBroker()
-    sender = WakeUpSender(broker.send, room=3)
+    sender = WakeUpSender(broker.send, capacity=3)
     sender.start(must_not_be_called)
     sender([("risk", "o1")])
     await_that(lambda: len(broker.calls) == 1, within_s=TIMEOUT_S)

@@ -17,7 +17,7 @@ import orjson
 
 from orderwright.application.intake import parallel
 from orderwright.application.intake.accept import Accepted, Outcome
-from orderwright.application.intake.parallel import ProcessPool, submit_side_by_side
+from orderwright.application.intake.parallel import ProcessPool, submit_parallel
 from orderwright.application.intake.submit import SubmitSettings
 from orderwright.application.submission import OrderSubmission
 from orderwright.domain.errors import StoreUnavailable
@@ -72,8 +72,11 @@ def main() -> None:
     stop, rejects = threading.Event(), []
     signal.signal(signal.SIGUSR1, lambda *_: stop.set())
     writer = type("Writer", (), {"write": rejects.append})()
-    with ProcessPool(3, intake, SubmitSettings(batch=BATCH, patience_s=0)) as pool, Path(source).open("rb") as file:
-        report = submit_side_by_side(file, pool, rejects=writer, stop=stop)
+    with (
+        ProcessPool(3, intake, SubmitSettings(batch=BATCH, retry_timeout_s=0)) as pool,
+        Path(source).open("rb") as file,
+    ):
+        report = submit_parallel(file, pool, rejects=writer, stop=stop)
     sys.stdout.buffer.write(orjson.dumps({**asdict(report), "rejects": b"".join(rejects).decode()}))
 
 

@@ -15,8 +15,8 @@ from orderwright.entrypoints.client.transports import DatabaseTransport
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.workers.intake.consumer import INTAKE_QUEUE, IntakeConsumer
-from orderwright.workers.intake.replies import Replies
-from tests.application.intake.world import FakeWakeUps, FaultyStore, Graveyard, order
+from orderwright.workers.intake.replies import ReplySender
+from tests.application.intake.fakes import FakeDeadLetters, FakeWakeUps, FaultyStore, order
 from tests.corpus import document, encoded
 from tests.waiting import await_that
 
@@ -79,16 +79,18 @@ def broker() -> Broker:
 
 @pytest.fixture
 def worker(broker: Broker, intake: Intake, switch: IntakeSwitch) -> Iterator[IntakeConsumer]:
-    dead_letters = Graveyard()
+    dead_letters = FakeDeadLetters()
     consumer = broker.consumer([INTAKE_QUEUE], on_unreadable=dead_letters, prefetch=100)
-    worker = IntakeConsumer(consumer, intake, Replies(broker.publisher()), dead_letters, is_open=switch.cached_is_open)
+    worker = IntakeConsumer(
+        consumer, intake, ReplySender(broker.publisher()), dead_letters, is_open=switch.cached_is_open
+    )
     thread = threading.Thread(target=worker.run, daemon=True)
     thread.start()
     yield worker
     worker.stop()
     thread.join(10)
     assert not thread.is_alive()
-    assert dead_letters.letters == []
+    assert dead_letters.dead_letters == []
 
 
 def test_queued_orders_wait_until_the_intake_reopens(

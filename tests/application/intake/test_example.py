@@ -7,7 +7,7 @@ import pytest
 
 from orderwright.entrypoints.client import order_producer
 from orderwright.entrypoints.client.transports import DatabaseTransport
-from tests.application.intake.world import FaultyStore, new_intake
+from tests.application.intake.fakes import FaultyStore, new_intake
 
 EXAMPLE = Path(__file__).parents[3] / "examples" / "submit_orders.py"
 

@@ -8,7 +8,7 @@ from orderwright.domain.errors import BrokerUnavailable, Poison, StoreUnavailabl
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.process import OrderView, Policy, extend, order_stream, react
 from orderwright.domain.process.runs import Step
-from tests.application.intake.world import NOW, FakeWakeUps, FaultyStore, ignore, new_intake, once, order
+from tests.application.intake.fakes import NOW, FakeWakeUps, FaultyStore, fail_once, ignore, new_intake, order
 from tests.corpus import ACCEPTED
 
 
@@ -91,7 +91,7 @@ def test_duplicates_of_an_existing_order_are_compared_individually() -> None:
 
 def test_retry_after_a_lost_commit_response_is_safe() -> None:
     store = FaultyStore()
-    store.after = once(StoreUnavailable("connection lost"))
+    store.after = fail_once(StoreUnavailable("connection lost"))
     intake = new_intake(store)
     with pytest.raises(StoreUnavailable):
         intake.accept([order("A")])

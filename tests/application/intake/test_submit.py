@@ -13,10 +13,10 @@ import pytest
 from orderwright.application.intake.accept import Accepted, Outcome
 from orderwright.application.intake.sources import open_source
 from orderwright.application.intake.submit import SubmitSettings, submit_lines
-from orderwright.application.intake.submit_report import KEPT_REFUSALS, SubmitReport, exit_code
+from orderwright.application.intake.submit_report import MAX_REPORTED_REJECTIONS, SubmitReport, exit_code
 from orderwright.application.submission import NOT_UTF8, OrderSubmission
 from orderwright.domain.errors import StoreUnavailable
-from tests.application.intake.world import FaultyStore, new_intake, once, order
+from tests.application.intake.fakes import FaultyStore, fail_once, new_intake, order
 from tests.corpus import CASES, document, encoded
 
 
@@ -127,7 +127,7 @@ def test_conflicting_duplicate_gives_a_failure_exit_code() -> None:
 
 def test_brief_database_outage_is_retried() -> None:
     store = FaultyStore()
-    store.before = once(StoreUnavailable("restarting"))
+    store.before = fail_once(StoreUnavailable("restarting"))
     report = submit_lines([line("A")], new_intake(store))
     assert (report.accepted, report.unknown, exit_code(report)) == (1, 0, 0)
 
@@ -139,7 +139,7 @@ def test_long_database_outage_reports_unknown_outcomes() -> None:
         raise StoreUnavailable("no answer")
 
     store.before = unavailable
-    report = submit_lines([line("A"), line("B")], new_intake(store), SubmitSettings(batch=1, patience_s=0.0))
+    report = submit_lines([line("A"), line("B")], new_intake(store), SubmitSettings(batch=1, retry_timeout_s=0.0))
     assert (report.accepted, report.unknown, report.stopped, exit_code(report)) == (0, 1, "no answer", 5)
 
 
@@ -223,7 +223,7 @@ def test_memory_does_not_grow_with_the_file_nor_with_its_refusals() -> None:
         highest = tracemalloc.get_traced_memory()[1]
         tracemalloc.stop()
         assert report.refused == report.read > 5_000
-        assert len(report.first_refused) == KEPT_REFUSALS
+        assert len(report.first_refused) == MAX_REPORTED_REJECTIONS
         return highest
 
     assert any(peak() < 1_500_000 for _ in range(3))

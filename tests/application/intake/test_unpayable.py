@@ -8,7 +8,7 @@ from orderwright.application.submission import FieldError, OrderSubmission
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.values import Money
 from orderwright.entrypoints.bootstrap import Runtime, roles
-from tests.application.intake.world import FakeWakeUps, FaultyStore, new_intake, order
+from tests.application.intake.fakes import FakeWakeUps, FaultyStore, new_intake, order
 from tests.servers.stripe import SECRET_KEY
 
 
@@ -31,7 +31,7 @@ def priced(order_id: str, amount: int, **changes: object) -> OrderSubmission:
 
 def test_only_the_unpayable_order_is_rejected() -> None:
     store = FaultyStore()
-    intake = Intake(store, FakeWakeUps(), safe=store.safe, insist_on_payable=MinimumAmountCheck())
+    intake = Intake(store, FakeWakeUps(), key_store=store.key_store, check_payable=MinimumAmountCheck())
     error = FieldError(field="total", reason="is too little")
     outcomes = intake.accept([priced("A", 10_000), priced("B", 9_999)])
     assert outcomes == [Accepted(order_id="A"), Refused(order_id="B", errors=(error,))]
@@ -41,13 +41,13 @@ def test_only_the_unpayable_order_is_rejected() -> None:
 def test_resubmitted_order_is_exempt_from_the_payment_check() -> None:
     store = FaultyStore()
     new_intake(store).accept([priced("A", 1)])
-    intake = Intake(store, FakeWakeUps(), safe=store.safe, insist_on_payable=MinimumAmountCheck())
+    intake = Intake(store, FakeWakeUps(), key_store=store.key_store, check_payable=MinimumAmountCheck())
     assert intake.accept([priced("A", 1)]) == [AlreadyKnown(order_id="A")]
 
 
 def test_payment_check_excludes_amounts_settled_elsewhere() -> None:
     check, store = MinimumAmountCheck(), FaultyStore()
-    intake = Intake(store, FakeWakeUps(), safe=store.safe, insist_on_payable=check)
+    intake = Intake(store, FakeWakeUps(), key_store=store.key_store, check_payable=check)
     intake.accept([priced("A", 30_000, settled=[{"by": "Gift card", "amount": 20_000}])])
     intake.accept([priced("B", 500, settled=[{"by": "Gift card", "amount": 500}])])
     assert [amount.amount for amount, _ in check.calls] == [10_000]

@@ -16,8 +16,8 @@ from datetime import timedelta
 import psycopg
 import structlog
 
-from orderwright.application.leases.manager import Lease, Leases
-from orderwright.application.ports.leases import LeaseLost, LeaseTable, LeaseTaken
+from orderwright.application.leases.manager import Lease, LeaseManager
+from orderwright.application.ports.leases import LeaseLost, LeaseStore, LeaseTaken
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.etcd.address import access
 from orderwright.infrastructure.etcd.client import Etcd
@@ -52,7 +52,7 @@ def report(status: str, epoch: int) -> None:
     sys.stdout.flush()
 
 
-def hold(leases: Leases, connection: Connection, stop: threading.Event) -> None:
+def hold(leases: LeaseManager, connection: Connection, stop: threading.Event) -> None:
     with leases.hold(NAME, wait_s=1.0) as lease:
         report("holds", lease.epoch)
         while not stop.is_set():
@@ -66,13 +66,13 @@ def hold(leases: Leases, connection: Connection, stop: threading.Event) -> None:
                 raise
 
 
-def table(dsn: str, url: str, prefix: str) -> LeaseTable:
+def table(dsn: str, url: str, prefix: str) -> LeaseStore:
     if not url:
         return PostgresLeases(dsn)
     return EtcdLeases(Etcd(access(url, prefix=prefix)), Fences(dsn))
 
 
-def work(dsn: str, leases: Leases, stop: threading.Event) -> None:
+def work(dsn: str, leases: LeaseManager, stop: threading.Event) -> None:
     while not stop.is_set():
         try:
             with closing(connect(dsn, application="lease holder")) as connection:
@@ -86,7 +86,7 @@ def work(dsn: str, leases: Leases, stop: threading.Event) -> None:
 def main(dsn: str, seconds: str, url: str = "", prefix: str = "") -> None:
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(50))
     stop = threading.Event()
-    leases = Leases(table(dsn, url, prefix), "holder", timedelta(seconds=float(seconds)))
+    leases = LeaseManager(table(dsn, url, prefix), "holder", timedelta(seconds=float(seconds)))
     thread = threading.Thread(target=work, args=(dsn, leases, stop))
     thread.start()
     sys.stdin.read()

@@ -8,9 +8,9 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orderwright.application.leases.assignment import deal, number_of, quota
+from orderwright.application.leases.assignment import partition_number, plan_rebalance, quota
 from orderwright.application.leases.balancer import PartitionBalancer
-from orderwright.application.leases.manager import Leases
+from orderwright.application.leases.manager import LeaseManager
 from tests.memory.clock import Clock
 from tests.memory.leases import MemoryLeases
 
@@ -34,16 +34,16 @@ class Fleet:
     def rebalance(self, member: int) -> None:
         taken = set[str]().union(*self.members.values())
         owned = self.members[member]
-        move = deal(
+        move = plan_rebalance(
             names=self.names,
             mine=owned,
             free=[name for name in self.names if name not in taken],
             rank=sorted(self.members).index(member),
             members=len(self.members),
         )
-        owned -= set(move.give_up)
-        owned |= set(move.take)
-        self.moves += len(move.take)
+        owned -= set(move.release)
+        owned |= set(move.acquire)
+        self.moves += len(move.acquire)
 
     def converge(self) -> None:
         """Rebalance every member twice: once to release and once to acquire."""
@@ -98,7 +98,7 @@ def test_only_new_members_quota_moves_on_join(partitions: int, size: int, random
 def test_partitions_with_same_number_stay_together() -> None:
     fleet = Fleet(names_of(4), Random(1), {1: set(), 2: set()})
     fleet.converge()
-    numbers = [{number_of(name) for name in owned} for owned in fleet.members.values()]
+    numbers = [{partition_number(name) for name in owned} for owned in fleet.members.values()]
     assert [len(partitions) for partitions in numbers] == [2, 2]
 
 
@@ -110,8 +110,10 @@ class Cluster:
         self.names = list(names)
 
     def process(self, name: str, patience_s: float = 60.0) -> PartitionBalancer:
-        leases = Leases(self.table, name, LEASE_DURATION)
-        return PartitionBalancer(leases, "projector", lambda: self.names, look_every_s=0.0, patience_s=patience_s)
+        leases = LeaseManager(self.table, name, LEASE_DURATION)
+        return PartitionBalancer(
+            leases, "projector", lambda: self.names, rebalance_interval_s=0.0, takeover_after_s=patience_s
+        )
 
 
 def test_partitions_move_when_process_joins_or_leaves() -> None:
@@ -129,9 +131,9 @@ def test_partitions_move_when_process_joins_or_leaves() -> None:
 def test_partition_resumes_after_late_renewal() -> None:
     """The lease is still assigned to this process, so no other process would take the partition."""
     now = [0.0]
-    leases = Leases(MemoryLeases(Clock()), "a", LEASE_DURATION, clock=lambda: now[0])
+    leases = LeaseManager(MemoryLeases(Clock()), "a", LEASE_DURATION, clock=lambda: now[0])
     leases._thread = threading.current_thread()  # disable background renewal
-    balancer = PartitionBalancer(leases, "projector", lambda: ["orders"], look_every_s=0.0)
+    balancer = PartitionBalancer(leases, "projector", lambda: ["orders"], rebalance_interval_s=0.0)
     assert set(balancer.held()) == {"orders"}
     now[0] = LEASE_DURATION.total_seconds()
     assert balancer.held() == {}
@@ -152,7 +154,7 @@ def test_partitions_of_killed_process_are_redistributed() -> None:
     dead = processes.pop()
     holder = dead._leases._holder
     assert holder is not None
-    cluster.table.forget(holder)
+    cluster.table.abandon(holder)
     for _ in range(2):
         for process in processes:
             process.held()
@@ -177,7 +179,7 @@ def test_removed_partitions_are_released_and_new_ones_acquired() -> None:
 
 def test_partitions_of_unresponsive_member_are_taken_over() -> None:
     cluster = Cluster("orders", "stock")
-    absent = Leases(cluster.table, "lives and does nothing", LEASE_DURATION)
+    absent = LeaseManager(cluster.table, "lives and does nothing", LEASE_DURATION)
     assert absent.take("projector-member:1") is not None
     process = cluster.process("a", patience_s=0.0)
     assert set(process.held()) == {"orders", "stock"}

@@ -17,15 +17,15 @@ import psycopg
 import pytest
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from orderwright.application.leases.manager import Leases
+from orderwright.application.leases.manager import LeaseManager
 from orderwright.application.ports.leases import LeaseLost
-from orderwright.application.ports.store import Holder as DomainHolder
+from orderwright.application.ports.store import LeaseOwner as DomainHolder
 from orderwright.domain.process.runs import Run, Step
 from orderwright.infrastructure.postgres.database import connect
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.store import PostgresStore
 from tests.application.leases.lease_holder import NAME, prepare
-from tests.contracts.stores import run_key, settle, want
+from tests.contracts.store_helpers import enqueue, run_key, settle
 from tests.faults.proxy import Proxy
 from tests.waiting import await_that
 
@@ -44,7 +44,7 @@ class Holder:
         self.process = subprocess.Popen(arguments, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.pid = self.process.pid
 
-    def said(self) -> list[str]:
+    def read_status(self) -> list[str]:
         """Wait for the next line of output and return its words."""
         stdout: IO[bytes] | None = self.process.stdout
         assert stdout is not None
@@ -77,7 +77,7 @@ def counter(database: str) -> str:
 
 def take_over_s(dsn: str, lease: timedelta, fault: Callable[[], object]) -> float:
     """Return the seconds from the fault until another process acquires the lease."""
-    leases = Leases(PostgresLeases(dsn), "rival", LONG)
+    leases = LeaseManager(PostgresLeases(dsn), "rival", LONG)
     leases.take("something else")  # connect in advance, like a standby process
     fault()
     started = time.monotonic()
@@ -100,28 +100,28 @@ def test_the_lease_of_a_killed_process_is_taken_within_a_second(counter: str) ->
     elapsed_s: list[float] = []
     while len(elapsed_s) < 3 and min(elapsed_s, default=9.0) >= 1.0:
         with holder(counter, LONG) as killed:
-            assert killed.said()[0] == "holds"
+            assert killed.read_status()[0] == "holds"
             elapsed_s.append(take_over_s(counter, LONG, lambda: killed.send(signal.SIGKILL)))
     assert min(elapsed_s) < 1.0
 
 
 def test_without_liveness_lock_takeover_waits_for_expiry(counter: str, pooled: str) -> None:
     with holder(pooled, SHORT) as killed:
-        assert killed.said()[0] == "holds"
+        assert killed.read_status()[0] == "holds"
         elapsed_s = take_over_s(pooled, SHORT, lambda: killed.send(signal.SIGKILL))
     assert 0.5 < elapsed_s < SHORT.total_seconds() + 1.0
 
 
 def test_process_suspended_past_lease_expiry_cannot_write(counter: str) -> None:
     with holder(counter, SHORT) as frozen:
-        status, epoch = frozen.said()
+        status, epoch = frozen.read_status()
         assert status == "holds"
-        leases = Leases(PostgresLeases(counter), "rival", LONG)
+        leases = LeaseManager(PostgresLeases(counter), "rival", LONG)
         frozen.send(signal.SIGSTOP)
         with leases.hold(NAME, wait_s=20.0) as lease:
             before = written(counter)
             frozen.send(signal.SIGCONT)
-            assert frozen.said() in (["refused", epoch], ["ended", epoch])
+            assert frozen.read_status() in (["refused", epoch], ["ended", epoch])
             assert written(counter) == before
             assert lease.epoch > int(epoch)
         leases.close()
@@ -131,7 +131,7 @@ CLAIM = """
 import sys
 from datetime import timedelta
 from orderwright.infrastructure.postgres.store import PostgresStore
-from tests.contracts.stores import claim, run_key, settle
+from tests.contracts.store_helpers import claim, run_key, settle
 store = PostgresStore(sys.argv[1])
 run = claim(store, run_key(), store.register("worker", timedelta(seconds=1)))
 print("claimed", run.epoch, flush=True)
@@ -142,7 +142,7 @@ print(settle(store, run, "done"), flush=True)
 
 def test_worker_suspended_past_lease_expiry_cannot_complete_run(database: str) -> None:
     with closing(PostgresStore(database)) as store:
-        want(store, run_key())
+        enqueue(store, run_key())
         with subprocess.Popen(
             [sys.executable, "-c", CLAIM, database], cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE
         ) as worker:
@@ -150,7 +150,7 @@ def test_worker_suspended_past_lease_expiry_cannot_complete_run(database: str) -
                 assert worker.stdout is not None
                 assert worker.stdout.readline().startswith(b"claimed")
                 worker.send_signal(signal.SIGSTOP)
-                await_that(lambda: store.orphans() == 1, within_s=20.0)
+                await_that(lambda: store.requeue_orphans() == 1, within_s=20.0)
                 successor = store.register("heir", LONG)
                 runs = claim_when_due(store, successor)
                 worker.send_signal(signal.SIGCONT)
@@ -177,10 +177,12 @@ def test_partitioned_owner_stops_trusting_lease_before_takeover(counter: str) ->
     params = conninfo_to_dict(counter)
     lost: list[float] = []
     with Proxy("127.0.0.1", int(str(params["port"]))) as proxy:
-        leases = Leases(PostgresLeases(make_conninfo(counter, host="127.0.0.1", port=proxy.port)), "cut off", SHORT)
+        leases = LeaseManager(
+            PostgresLeases(make_conninfo(counter, host="127.0.0.1", port=proxy.port)), "cut off", SHORT
+        )
         with leases.hold(NAME, outside=True, on_lost=lambda: lost.append(time.monotonic())) as lease:
             proxy.blackhole()
-            rivals = Leases(PostgresLeases(counter), "rival", LONG)
+            rivals = LeaseManager(PostgresLeases(counter), "rival", LONG)
             with rivals.hold(NAME, wait_s=20.0):
                 assert not lease.trusted()
                 await_that(lambda: bool(lost), within_s=10.0)

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 from structlog.testing import capture_logs
 
-from orderwright.application.leases.manager import Leases
+from orderwright.application.leases.manager import LeaseManager
 from orderwright.application.ports.leases import Grant, LeaseLost, LeaseTaken
-from orderwright.application.ports.store import Holder
+from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
 from tests.memory.clock import Clock
 from tests.memory.leases import MemoryLeases
@@ -32,10 +32,10 @@ class FaultyLeaseTable(MemoryLeases):
         self.renewals = 0
         self.notice_pending = False
 
-    def is_lit(self, holder: Holder) -> bool:
-        return super().is_lit(holder) and not self.notice_pending
+    def is_connected(self, holder: LeaseOwner) -> bool:
+        return super().is_connected(holder) and not self.notice_pending
 
-    def renew(self, holder: Holder, time: timedelta) -> frozenset[int] | None:
+    def renew(self, holder: LeaseOwner, time: timedelta) -> frozenset[int] | None:
         self.renewals += 1
         self.notice_pending = False
         self._raise_if_down()
@@ -45,9 +45,9 @@ class FaultyLeaseTable(MemoryLeases):
         self._raise_if_down()
         return super().release(grant)
 
-    def take(self, name: str, holder: Holder, time: timedelta, *, outside: bool = False) -> Grant | None:
+    def acquire(self, name: str, holder: LeaseOwner, time: timedelta, *, outside: bool = False) -> Grant | None:
         self._raise_if_down()
-        return super().take(name, holder, time, outside=outside)
+        return super().acquire(name, holder, time, outside=outside)
 
     def _raise_if_down(self) -> None:
         if self.down:
@@ -75,20 +75,22 @@ def clock() -> FakeClock:
 
 
 @pytest.fixture
-def leases(table: FaultyLeaseTable, clock: FakeClock) -> Iterator[Leases]:
-    leases = Leases(table, "me", LEASE_DURATION, clock=clock)
+def leases(table: FaultyLeaseTable, clock: FakeClock) -> Iterator[LeaseManager]:
+    leases = LeaseManager(table, "me", LEASE_DURATION, clock=clock)
     yield leases
     leases.close()
 
 
 @pytest.fixture
-def rival(table: FaultyLeaseTable) -> Iterator[Leases]:
-    rival = Leases(table, "rival", LEASE_DURATION)
+def rival(table: FaultyLeaseTable) -> Iterator[LeaseManager]:
+    rival = LeaseManager(table, "rival", LEASE_DURATION)
     yield rival
     rival.close()
 
 
-def test_a_lease_is_held_for_the_time_of_the_block(leases: Leases, rival: Leases, table: FaultyLeaseTable) -> None:
+def test_a_lease_is_held_for_the_time_of_the_block(
+    leases: LeaseManager, rival: LeaseManager, table: FaultyLeaseTable
+) -> None:
     with leases.hold("thing") as lease:
         assert (lease.name, lease.trusted()) == ("thing", True)
         with pytest.raises(LeaseTaken, match="thing"), rival.hold("thing"):
@@ -99,13 +101,13 @@ def test_a_lease_is_held_for_the_time_of_the_block(leases: Leases, rival: Leases
         assert next_lease.epoch > lease.epoch
 
 
-def test_lease_is_released_when_block_raises(leases: Leases, table: FaultyLeaseTable) -> None:
+def test_lease_is_released_when_block_raises(leases: LeaseManager, table: FaultyLeaseTable) -> None:
     with pytest.raises(ValueError, match="mine"), leases.hold("thing"):
         raise ValueError("mine")
     assert table.rows() == []
 
 
-def test_waiter_acquires_lease_after_release(leases: Leases, rival: Leases) -> None:
+def test_waiter_acquires_lease_after_release(leases: LeaseManager, rival: LeaseManager) -> None:
     acquired = threading.Event()
 
     def wait_for_it() -> None:
@@ -120,21 +122,21 @@ def test_waiter_acquires_lease_after_release(leases: Leases, rival: Leases) -> N
     waiting.join(10.0)
 
 
-def test_wait_raises_if_store_stays_unavailable(leases: Leases, table: FaultyLeaseTable) -> None:
+def test_wait_raises_if_store_stays_unavailable(leases: LeaseManager, table: FaultyLeaseTable) -> None:
     table.down = True
     with pytest.raises(StoreUnavailable), leases.hold("thing", wait_s=0.1):
         pytest.fail("held")
 
 
 def test_leases_are_renewed_in_the_background(table: FaultyLeaseTable) -> None:
-    leases = Leases(table, "me", SHORT)
+    leases = LeaseManager(table, "me", SHORT)
     with leases.hold("thing") as lease:
         await_that(lambda: table.renewals >= 3)
         assert lease.trusted()
     leases.close()
 
 
-def test_local_validity_ends_before_lease_expires(leases: Leases, clock: FakeClock) -> None:
+def test_local_validity_ends_before_lease_expires(leases: LeaseManager, clock: FakeClock) -> None:
     lease = leases.take("thing")
     assert lease is not None
     clock.now += 8.9
@@ -147,17 +149,17 @@ def test_local_validity_ends_before_lease_expires(leases: Leases, clock: FakeClo
 
 def test_local_validity_is_measured_from_request_start(table: FaultyLeaseTable, clock: FakeClock) -> None:
     class Slow(FaultyLeaseTable):
-        def take(self, *args: object, **kwargs: object) -> Grant | None:
+        def acquire(self, *args: object, **kwargs: object) -> Grant | None:
             clock.now += 9.5
-            return super().take(*args, **kwargs)  # type: ignore[arg-type]
+            return super().acquire(*args, **kwargs)  # type: ignore[arg-type]
 
-    leases = Leases(Slow(), "me", LEASE_DURATION, clock=clock)
+    leases = LeaseManager(Slow(), "me", LEASE_DURATION, clock=clock)
     with leases.hold("thing") as lease:
         assert not lease.trusted()
     leases.close()
 
 
-def test_on_lost_is_called_once(leases: Leases, table: FaultyLeaseTable, clock: FakeClock) -> None:
+def test_on_lost_is_called_once(leases: LeaseManager, table: FaultyLeaseTable, clock: FakeClock) -> None:
     lost = []
     with capture_logs() as logs, leases.hold("thing", on_lost=lambda: lost.append(1)) as lease:
         table.down = True
@@ -169,7 +171,7 @@ def test_on_lost_is_called_once(leases: Leases, table: FaultyLeaseTable, clock: 
 
 
 def test_lease_presumed_lost_is_eventually_released(
-    leases: Leases, rival: Leases, table: FaultyLeaseTable, clock: FakeClock
+    leases: LeaseManager, rival: LeaseManager, table: FaultyLeaseTable, clock: FakeClock
 ) -> None:
     lost = threading.Event()
     assert leases.take("thing", on_lost=lost.set) is not None
@@ -185,7 +187,7 @@ def test_lease_presumed_lost_is_eventually_released(
     await_that(lambda: rival.take("thing") is not None)
 
 
-def test_lease_survives_short_store_outage(leases: Leases, table: FaultyLeaseTable, clock: FakeClock) -> None:
+def test_lease_survives_short_store_outage(leases: LeaseManager, table: FaultyLeaseTable, clock: FakeClock) -> None:
     with leases.hold("thing") as lease:
         table.down = True
         clock.now += 4.0
@@ -199,11 +201,13 @@ def test_lease_survives_short_store_outage(leases: Leases, table: FaultyLeaseTab
         assert lease.trusted()
 
 
-def test_losing_liveness_lock_ends_leases_and_registers_new_owner(leases: Leases, table: FaultyLeaseTable) -> None:
+def test_losing_liveness_lock_ends_leases_and_registers_new_owner(
+    leases: LeaseManager, table: FaultyLeaseTable
+) -> None:
     lost = threading.Event()
     first = leases.take("thing", on_lost=lost.set)
     assert first is not None
-    table.forget(Holder(id=first.grant.holder, epoch=0))
+    table.abandon(LeaseOwner(id=first.grant.holder, epoch=0))
     assert lost.wait(10.0)
     second = leases.take("thing")
     assert second is not None
@@ -211,7 +215,7 @@ def test_losing_liveness_lock_ends_leases_and_registers_new_owner(leases: Leases
     assert second.grant.holder != first.grant.holder
 
 
-def test_losing_a_trusted_lease_logs_an_error(leases: Leases, table: FaultyLeaseTable) -> None:
+def test_losing_a_trusted_lease_logs_an_error(leases: LeaseManager, table: FaultyLeaseTable) -> None:
     with capture_logs() as logs, leases.hold("thing") as lease:
         assert table.release(lease.grant)
     assert [
@@ -221,13 +225,13 @@ def test_losing_a_trusted_lease_logs_an_error(leases: Leases, table: FaultyLease
     ] == [("error", "thing")]
 
 
-def test_failed_release_is_logged_and_not_raised(leases: Leases, table: FaultyLeaseTable) -> None:
+def test_failed_release_is_logged_and_not_raised(leases: LeaseManager, table: FaultyLeaseTable) -> None:
     with capture_logs() as logs, leases.hold("thing"):
         table.down = True
     assert "failed to release lease; it will expire" in [log["event"] for log in logs]
 
 
-def test_close_releases_all_leases_and_is_idempotent(leases: Leases, table: FaultyLeaseTable) -> None:
+def test_close_releases_all_leases_and_is_idempotent(leases: LeaseManager, table: FaultyLeaseTable) -> None:
     one, two = leases.take("one"), leases.take("two", outside=True)
     leases.close()
     leases.close()
@@ -237,13 +241,13 @@ def test_close_releases_all_leases_and_is_idempotent(leases: Leases, table: Faul
     assert not one.trusted()
 
 
-def test_closed_manager_cannot_acquire_leases(leases: Leases) -> None:
+def test_closed_manager_cannot_acquire_leases(leases: LeaseManager) -> None:
     leases.close()
     with pytest.raises(StoreUnavailable, match="closed"):
         leases.take("one")
 
 
-def test_server_notice_does_not_end_leases(leases: Leases, table: FaultyLeaseTable) -> None:
+def test_server_notice_does_not_end_leases(leases: LeaseManager, table: FaultyLeaseTable) -> None:
     """A pending notice looks like a closed connection until the next query."""
     first = leases.take("one")
     table.notice_pending = True
@@ -254,7 +258,7 @@ def test_server_notice_does_not_end_leases(leases: Leases, table: FaultyLeaseTab
     assert second.grant.holder == first.grant.holder
 
 
-def test_guard_checks_the_lease_table(leases: Leases, table: FaultyLeaseTable) -> None:
+def test_guard_checks_the_lease_table(leases: LeaseManager, table: FaultyLeaseTable) -> None:
     with leases.hold("thing") as lease:
         with table.transaction() as transaction:
             lease.guard(transaction)
@@ -272,7 +276,7 @@ def test_the_wall_clock_is_never_read(table: FaultyLeaseTable, monkeypatch: pyte
         return 3600.0 if len(reads) % 2 else -3600.0
 
     monkeypatch.setattr("time.time", jumping)
-    leases = Leases(table, "me", SHORT)
+    leases = LeaseManager(table, "me", SHORT)
     with leases.hold("thing") as lease:
         await_that(lambda: table.renewals >= 2)
         assert lease.trusted()

@@ -8,7 +8,7 @@ import psycopg
 import pytest
 from psycopg.errors import InsufficientPrivilege
 
-from orderwright.application.ports.dead_letters import DeadLetterState, Note
+from orderwright.application.ports.dead_letters import DeadLetterState, Resolution
 from orderwright.application.privacy.encrypt_legacy_data import LegacyDataEncryptor
 from orderwright.application.projections.order_summary import OrderSummary, fold_order
 from orderwright.domain.errors import CommandRefused, Misconfigured
@@ -16,12 +16,12 @@ from orderwright.domain.order import OrderPlaced
 from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
 from orderwright.infrastructure.postgres.projections import PostgresRebuild, verify
 from orderwright.infrastructure.postgres.store import PostgresStore
-from orderwright.infrastructure.postgres.unencrypted_events import PlainText
+from orderwright.infrastructure.postgres.unencrypted_events import UnencryptedEvents
 from orderwright.infrastructure.serialization import codec
-from tests.application.projections.histories import Company, store_events
-from tests.contracts.letters import message
-from tests.infrastructure.postgres.projections.read_side import catch_up
-from tests.infrastructure.postgres.stores import letters_of, safe_of
+from tests.application.projections.histories import HistoryGenerator, store_events
+from tests.contracts.dead_letters import message
+from tests.infrastructure.postgres.projections.helpers import catch_up
+from tests.infrastructure.postgres.stores import make_dead_letter_store, make_key_store
 
 DOWNGRADE_TO_SCHEMA_1 = """
 UPDATE events SET schema = 1, data = CASE type WHEN 'OrderPlaced'
@@ -36,7 +36,7 @@ PERSONAL = "SELECT data::text FROM events WHERE type = 'OrderPlaced' OR data ? '
 def store(database: str) -> Iterator[PostgresStore]:
     """A store with orders in all states, in the first release's format."""
     store = PostgresStore(database)
-    store_events(database, Company(Random(5)).live(600).appended)
+    store_events(database, HistoryGenerator(Random(5)).generate(600).appended)
     with psycopg.connect(database) as connection:
         connection.execute("SET session_replication_role = replica")
         connection.execute(DOWNGRADE_TO_SCHEMA_1)
@@ -54,12 +54,12 @@ def summaries(store: PostgresStore) -> dict[str, OrderSummary]:
 def encrypt(database: str, store: PostgresStore, *, batches: int = 1_000) -> int:
     """Run the encryptor and request a stop after `batches` batches."""
     remaining = iter(range(batches))
-    with PlainText(database) as plain:
+    with UnencryptedEvents(database) as plain:
         encryptor = LegacyDataEncryptor(
             codec=codec,
-            plain=plain,
-            letters=letters_of(store),
-            safe=safe_of(store),
+            plaintext=plain,
+            dead_letters=make_dead_letter_store(store),
+            key_store=make_key_store(store),
             on_progress=lambda _done, _total: None,
             stopping=lambda: next(remaining, None) is None,
         )
@@ -67,10 +67,10 @@ def encrypt(database: str, store: PostgresStore, *, batches: int = 1_000) -> int
 
 
 def test_encryption_preserves_order_state_and_removes_plaintext(database: str, store: PostgresStore) -> None:
-    before, key_store = summaries(store), safe_of(store)
+    before, key_store = summaries(store), make_key_store(store)
     assert encrypt(database, store) > len(before) > 20
     after = summaries(store)
-    names = key_store.names([row.customer_id for row in after.values()])
+    names = key_store.customer_ids([row.customer_id for row in after.values()])
     for row in after.values():
         row.customer_id = names[row.customer_id]
     assert after == before
@@ -83,7 +83,7 @@ def test_encryption_preserves_order_state_and_removes_plaintext(database: str, s
         )
     assert not [word for word in ("Ada Private", "Secret Lane", "ring twice", "customer-") if word in stored]
     [placed, *_] = [recorded.event for recorded in store.read_all(after=0, category="order")]
-    person = key_store.person(placed.person)
+    person = key_store.decrypt_person(placed.person)
     assert (person.note, person.ship_to.name, person.customer_id) == (
         "ring twice",
         "Ada Private",
@@ -103,13 +103,13 @@ def test_interrupted_encryption_resumes(database: str, store: PostgresStore, mon
 
 def test_legacy_dead_letters_and_their_notes_are_encrypted(database: str, store: PostgresStore) -> None:
     plain = PostgresDeadLetters(store)
-    record_id = plain.keep(message(b"Ada Private", headers={"x": "Ada Private"}))
-    with plain.deciding() as decision:
-        decision.note(
-            [Note(letter_id=record_id, state=DeadLetterState.DISCARDED, by="eve", reason="Ada Private called")]
+    record_id = plain.add(message(b"Ada Private", headers={"x": "Ada Private"}))
+    with plain.transaction() as decision:
+        decision.resolve(
+            [Resolution(letter_id=record_id, state=DeadLetterState.DISCARDED, by="eve", reason="Ada Private called")]
         )
     encrypt(database, store)
-    [record] = letters_of(store).get([record_id])
+    [record] = make_dead_letter_store(store).get([record_id])
     assert (record.body, record.headers, record.noted_reason) == (
         b"Ada Private",
         {"x": "Ada Private"},
@@ -159,5 +159,5 @@ def test_encryption_requires_the_database_owner(database: str) -> None:
 
 
 def _assert_rejected(dsn: str) -> Any:
-    with pytest.raises(Misconfigured, match="only the owner"), PlainText(dsn):
+    with pytest.raises(Misconfigured, match="only the owner"), UnencryptedEvents(dsn):
         pass

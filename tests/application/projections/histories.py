@@ -10,7 +10,7 @@ from random import Random
 from typing import Any
 
 from orderwright.application.ports.store import AppendRequest, AppendResult, Meta
-from orderwright.application.projections.envelope import EventEnvelope, fact
+from orderwright.application.projections.envelope import EventEnvelope, make_envelope
 from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain import process as processes
@@ -30,7 +30,7 @@ SKUS = ("mug", "lamp+shade", "desk")
 
 
 @dataclass
-class Company:
+class HistoryGenerator:
     """Generate a history one random action at a time. `appended` holds (stream, event) in global order."""
 
     random: Random
@@ -40,7 +40,7 @@ class Company:
     now: datetime = START
     prefix: str = "order."
 
-    def live(self, actions: int) -> "Company":
+    def generate(self, actions: int) -> "HistoryGenerator":
         """Perform the given number of random actions."""
         for _ in range(actions):
             self.now += timedelta(seconds=self.random.randint(1, 5000))
@@ -50,12 +50,12 @@ class Company:
             elif roll < 0.18:
                 self.receive()
             elif roll < 0.23:
-                self.interfere(self.random.choice(list(self.views)))
+                self.operator_action(self.random.choice(list(self.views)))
             else:
                 self.work(self.random.choice(list(self.views)))
         return self
 
-    def finish(self) -> "Company":
+    def finish(self) -> "HistoryGenerator":
         """Process runs until none remain, advancing the clock to each timer."""
         while sum(self.work(order_id) for order_id in self.views):
             self.now += timedelta(hours=1)
@@ -102,7 +102,7 @@ class Company:
             except CommandRefused:
                 continue
 
-    def interfere(self, order_id: str) -> None:
+    def operator_action(self, order_id: str) -> None:
         """Apply a random hold, release or cancellation, or record a step failure or retry."""
         view = self.views[order_id]
         failed = processes.StepFailed(
@@ -143,7 +143,7 @@ class Company:
         if result.request is None:
             return
         if self.random.random() < 0.1:
-            self._apply(steps.unknown(self.views[key.order_id], run, "silence", self.now))
+            self._apply(steps.record_unknown_outcome(self.views[key.order_id], run, "silence", self.now))
         response = self._respond(result.request)
         needed = steps.stock_to_conclude(self.views[key.order_id], key)
         self._apply(steps.conclude(self.views[key.order_id], run, response, self._context(needed)))
@@ -184,10 +184,10 @@ class Company:
     def _succeed_or_reject(self, request: outside.Request) -> outside.Answer:
         if self.random.random() < 0.15 and not isinstance(request, outside.NotifyCustomer):
             return outside.Refused(code="no")
-        return agree(request, self.now)
+        return success_response(request, self.now)
 
 
-def agree(request: outside.Request, now: datetime) -> outside.Answer:
+def success_response(request: outside.Request, now: datetime) -> outside.Answer:
     """Return a successful response to the request."""
     match request:
         case outside.CapturePayment(amount=amount):
@@ -204,20 +204,20 @@ def agree(request: outside.Request, now: datetime) -> outside.Answer:
             return outside.CustomerNotified(message_id="m1")
 
 
-def company(seed: int, actions: int) -> Company:
+def generate_history(seed: int, actions: int) -> HistoryGenerator:
     """Return a generator with initial stock, after the given number of random actions."""
-    generator = Company(random=Random(seed))
+    generator = HistoryGenerator(random=Random(seed))
     for sku in SKUS:
         generator.receive(warehouse="berlin", sku=sku, quantity=3)
-    return generator.live(actions)
+    return generator.generate(actions)
 
 
-def facts(appended: Sequence[tuple[str, Any]]) -> Iterator[EventEnvelope]:
+def envelopes(appended: Sequence[tuple[str, Any]]) -> Iterator[EventEnvelope]:
     """Yield the history as event envelopes."""
     versions: dict[str, int] = {}
     for position, (stream, event) in enumerate(appended, start=1):
         versions[stream] = versions.get(stream, 0) + 1
-        yield fact(position, stream, versions[stream], event, START + timedelta(seconds=position))
+        yield make_envelope(position, stream, versions[stream], event, START + timedelta(seconds=position))
 
 
 def store_events(dsn: str, appended: Sequence[tuple[str, Any]]) -> None:

@@ -13,37 +13,37 @@ from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.domain import fulfillment as parcels
 from orderwright.domain import payment as payments
 from orderwright.domain import process as processes
-from orderwright.domain.amounts import money
+from orderwright.domain.amounts import format_money
 from orderwright.domain.order import CancelReason, LinesCancelled
 from orderwright.domain.process.runs import Step
 from orderwright.domain.values import Money, Units
-from tests.application.projections.histories import START, Company, company, facts
+from tests.application.projections.histories import START, HistoryGenerator, envelopes, generate_history
 
-HISTORIES = st.builds(company, st.integers(0, 2**32), st.integers(1, 250))
-
-
-def order_envelopes(generator: Company) -> list[EventEnvelope]:
-    return [envelope for envelope in facts(generator.appended) if envelope.category in ORDER_CATEGORIES]
+HISTORIES = st.builds(generate_history, st.integers(0, 2**32), st.integers(1, 250))
 
 
-def fold(generator: Company) -> dict[str, OrderSummary]:
+def order_envelopes(generator: HistoryGenerator) -> list[EventEnvelope]:
+    return [envelope for envelope in envelopes(generator.appended) if envelope.category in ORDER_CATEGORIES]
+
+
+def fold(generator: HistoryGenerator) -> dict[str, OrderSummary]:
     return dict(order_summary.project({}, order_envelopes(generator)))
 
 
-def single_order(quantities: list[int]) -> Company:
-    generator = Company(random=Random(1))
+def single_order(quantities: list[int]) -> HistoryGenerator:
+    generator = HistoryGenerator(random=Random(1))
     generator.place(quantities=quantities)
     return generator
 
 
-def row_after(generator: Company, *changes: tuple[str, Any]) -> OrderSummary:
+def row_after(generator: HistoryGenerator, *changes: tuple[str, Any]) -> OrderSummary:
     for stream, event in changes:
         generator.append(stream, (event,))
     return fold(generator)["order.1"]
 
 
 @given(HISTORIES, st.randoms(use_true_random=False))
-def test_rows_do_not_depend_on_batch_size(generator: Company, random: Random) -> None:
+def test_rows_do_not_depend_on_batch_size(generator: HistoryGenerator, random: Random) -> None:
     history, rows = order_envelopes(generator), dict[str, OrderSummary]()
     while history:
         size = random.randint(1, 40)
@@ -53,7 +53,7 @@ def test_rows_do_not_depend_on_batch_size(generator: Company, random: Random) ->
 
 
 @given(HISTORIES)
-def test_units_amounts_and_outcome_match_the_aggregates(generator: Company) -> None:
+def test_units_amounts_and_outcome_match_the_aggregates(generator: HistoryGenerator) -> None:
     rows = fold(generator)
     for order_id, view in generator.views.items():
         row = rows[order_id]
@@ -73,14 +73,14 @@ def units_of(parcel: parcels.Fulfillment) -> int:
 
 
 @given(HISTORIES)
-def test_stage_is_valid_and_terminal_only_for_closed_orders(generator: Company) -> None:
+def test_stage_is_valid_and_terminal_only_for_closed_orders(generator: HistoryGenerator) -> None:
     for row in fold(generator).values():
         assert row.stage in STAGES
         assert (row.stage in {"closed", "cancelled"}) == (row.outcome is not None)
 
 
 @given(HISTORIES)
-def test_statuses_are_consistent_with_the_outcome(generator: Company) -> None:
+def test_statuses_are_consistent_with_the_outcome(generator: HistoryGenerator) -> None:
     for row in fold(generator).values():
         if row.outcome == "delivered":
             assert row.fulfillment == "delivered"
@@ -143,14 +143,14 @@ def test_failed_step_is_listed_until_retried() -> None:
 
 
 @given(HISTORIES)
-def test_timeline_contains_no_personal_data(generator: Company) -> None:
+def test_timeline_contains_no_personal_data(generator: HistoryGenerator) -> None:
     lines = "\n".join(row[-1] for row in order_timeline.project(order_envelopes(generator)))
     assert not [word for word in ("Ada", "Secret", "tok_", "ring", "customer-", "eve", "called") if word in lines]
 
 
 def test_amounts_use_the_decimal_places_of_their_currency() -> None:
     amounts = [Money(amount=1250, currency=currency) for currency in ("EUR", "JPY", "KWD")]
-    assert [money(amount) for amount in amounts] == ["EUR 12.50", "JPY 1250", "KWD 1.250"]
+    assert [format_money(amount) for amount in amounts] == ["EUR 12.50", "JPY 1250", "KWD 1.250"]
 
 
 def authorized(amount: int) -> tuple[str, Any]:

@@ -16,5 +16,5 @@ IGNORED = {
 
 
 def test_every_order_event_has_a_summary_handler_or_is_listed_as_ignored() -> None:
-    unhandled = set(get_args(OrderStreamEvent)) - order_summary.LOOKS_INTO
+    unhandled = set(get_args(OrderStreamEvent)) - order_summary.DECODED_EVENT_TYPES
     assert {event.__name__ for event in unhandled} == IGNORED

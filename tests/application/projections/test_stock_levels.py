@@ -9,13 +9,13 @@ from hypothesis import strategies as st
 from orderwright.application.projections import stock_levels
 from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.application.projections.stock_levels import StockRows
-from tests.application.projections.histories import Company, company, facts
+from tests.application.projections.histories import HistoryGenerator, envelopes, generate_history
 
-HISTORIES = st.builds(company, st.integers(0, 2**32), st.integers(1, 250))
+HISTORIES = st.builds(generate_history, st.integers(0, 2**32), st.integers(1, 250))
 
 
-def stock_envelopes(generator: Company) -> list[EventEnvelope]:
-    return [envelope for envelope in facts(generator.appended) if envelope.category == "stock"]
+def stock_envelopes(generator: HistoryGenerator) -> list[EventEnvelope]:
+    return [envelope for envelope in envelopes(generator.appended) if envelope.category == "stock"]
 
 
 def fold(history: Sequence[EventEnvelope]) -> StockRows:
@@ -23,7 +23,7 @@ def fold(history: Sequence[EventEnvelope]) -> StockRows:
 
 
 @given(HISTORIES)
-def test_levels_and_backorders_match_the_aggregates(generator: Company) -> None:
+def test_levels_and_backorders_match_the_aggregates(generator: HistoryGenerator) -> None:
     rows = fold(stock_envelopes(generator))
     for stream, (stock, _) in generator.stock.items():
         warehouse, _, sku = stream.removeprefix("stock-").partition("+")
@@ -39,7 +39,7 @@ def test_levels_and_backorders_match_the_aggregates(generator: Company) -> None:
 
 
 @given(HISTORIES, st.randoms(use_true_random=False))
-def test_rows_do_not_depend_on_batch_size(generator: Company, random: Random) -> None:
+def test_rows_do_not_depend_on_batch_size(generator: HistoryGenerator, random: Random) -> None:
     history, rows = stock_envelopes(generator), StockRows()
     while history:
         size = random.randint(1, 15)

@@ -6,7 +6,7 @@ from typing import Any
 
 from orderwright.application.breakers.control import BreakerView
 from orderwright.application.breakers.model import State
-from orderwright.application.queries.order_status import why
+from orderwright.application.queries.order_status import describe_status
 from orderwright.domain.process.runs import RunKey, RunRow, Step
 
 NOW = datetime(2026, 5, 1, 12, tzinfo=UTC)
@@ -40,8 +40,8 @@ LABEL = RunRow(RunKey("o1", Step.LABEL, 1), "ready", 0, NOW, NOW, None, None, No
 
 
 def status_of(*runs: RunRow, order: FakeOrder | None = None, breaker: BreakerView = OPEN) -> tuple[str, str]:
-    status = why(order or FakeOrder(), runs, {breaker.dependency: breaker}, now=NOW)
-    return status.tone, status.words
+    status = describe_status(order or FakeOrder(), runs, {breaker.dependency: breaker}, now=NOW)
+    return status.tone, status.message
 
 
 def test_unclaimed_or_parked_job_reports_the_open_breaker() -> None:
@@ -57,13 +57,13 @@ def test_unclaimed_or_parked_job_reports_the_open_breaker() -> None:
 
 def test_scheduled_job_ignores_the_breaker() -> None:
     later = NOW + timedelta(hours=1)
-    status = why(FakeOrder(), [LABEL._replace(due_at=later)], {"carrier": OPEN}, now=NOW)
-    assert (status.tone, status.words, status.at) == ("waits", "Scheduled to buy a shipping label. Not before", later)
+    status = describe_status(FakeOrder(), [LABEL._replace(due_at=later)], {"carrier": OPEN}, now=NOW)
+    assert (status.tone, status.message, status.at) == ("waits", "Scheduled to buy a shipping label. Not before", later)
 
 
 def test_unpaid_shipment_needs_an_operator() -> None:
-    status = why(FakeOrder(), [LABEL], {}, now=NOW, unpaid=True)
-    assert (status.tone, status.words.partition(":")[0]) == ("stuck", "Shipped but not paid")
+    status = describe_status(FakeOrder(), [LABEL], {}, now=NOW, unpaid=True)
+    assert (status.tone, status.message.partition(":")[0]) == ("stuck", "Shipped but not paid")
 
 
 def test_dead_letters_and_holds_take_priority() -> None:

@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from orderwright.application.ports.store import NO_STREAM, AppendRequest, Meta
-from orderwright.application.reconcile.payment_export import Export
+from orderwright.application.reconcile.payment_export import ExportReconciler
 from orderwright.domain import keys
 from orderwright.domain import payment as payments
 from orderwright.domain.process import payment_stream
@@ -49,8 +49,8 @@ def exported(order: str, amount: int, *, returned: int = 0, took: bool = True, a
         references=(f"ch_{order}", f"pi_{order}"),
         amount=eur(amount),
         returned=returned,
-        took=took,
-        holds=not took,
+        is_captured=took,
+        is_authorized=not took,
         at=NOON + at * DAY,
     )
 
@@ -58,7 +58,7 @@ def exported(order: str, amount: int, *, returned: int = 0, took: bool = True, a
 def reconcile(recorded: Sequence[AppendRequest], export: Sequence[ExportedPayment]) -> list[Difference]:
     store = MemoryStore(clock=lambda: NOON)
     store.append(recorded)
-    return list(Export(store, export).compare())
+    return list(ExportReconciler(store, export).compare())
 
 
 LAST = exported("last", 1, took=False, at=9)
@@ -84,7 +84,7 @@ def test_matching_payments_have_no_differences(recorded: AppendRequest, payment:
         (paid("A", 500, 500), exported("A", 400), "another amount"),
         (paid("A", 500, 500), exported("A", 500, took=False), "another amount"),
         (paid("A", 500), exported("A", 500), "another amount"),
-        (paid("A", 500, 500), replace(exported("first", 1, took=False, at=-1), holds=False), "unknown there"),
+        (paid("A", 500, 500), replace(exported("first", 1, took=False, at=-1), is_authorized=False), "unknown there"),
         (paid("last", 1, at=9), exported("A", 500), "unknown here"),
     ],
 )

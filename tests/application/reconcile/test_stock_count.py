@@ -31,7 +31,7 @@ def test_separator_encoding_and_line_ending_are_detected(
 ) -> None:
     count = read_count(write_csv(tmp_path / "c.csv", TABLE, separator=separator, encoding=encoding, end=end))
     assert count.units == COUNTED
-    assert ["Windows-1252" in remark for remark in count.remarks] == [True] * (encoding == "cp1252")
+    assert ["Windows-1252" in remark for remark in count.warnings] == [True] * (encoding == "cp1252")
 
 
 def test_titles_blank_rows_other_columns_and_the_order_of_columns_do_not_matter(tmp_path: Path) -> None:
@@ -50,8 +50,8 @@ def test_titles_blank_rows_other_columns_and_the_order_of_columns_do_not_matter(
 def test_totals_row_is_skipped_with_a_warning(tmp_path: Path) -> None:
     count = read_count(write_csv(tmp_path / "c.csv", [*TABLE, ["Total", "", "15", ""], *[["", "X", "1", ""]] * 20]))
     assert count.units == COUNTED
-    assert "c.csv line 4 has no sku and was skipped" in count.remarks[0]
-    assert count.remarks[-1] == "... and 11 more lines were skipped"
+    assert "c.csv line 4 has no sku and was skipped" in count.warnings[0]
+    assert count.warnings[-1] == "... and 11 more lines were skipped"
 
 
 @pytest.mark.parametrize(

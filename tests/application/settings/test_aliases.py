@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from orderwright.application.settings.live import LiveSettings
-from orderwright.application.settings.model import ALIASES, load, misspelt
+from orderwright.application.settings.model import ALIASES, load, misspelled_variables
 from orderwright.domain.errors import Misconfigured
 
 RENAMED = [
@@ -33,7 +33,7 @@ def test_both_names_work_in_files_environment_and_flags(tmp_path, old, new, valu
         assert load(environment={}, file=file)[0] == expected
         assert load(environment=environment)[0] == expected
         assert load({name: value}, environment={})[0] == expected
-        assert misspelt(environment) == {}
+        assert misspelled_variables(environment) == {}
 
 
 def test_old_name_of_a_secret_file_works(tmp_path):

@@ -12,7 +12,7 @@ DATABASE = "postgresql://app:old@a:5433,b:5434/shop"
 
 def cache_path(directory: Path, **overrides: str) -> Path:
     with Runtime(load({"database_url": DATABASE, "data_dir": directory, **overrides}, environment={})[0]) as runtime:
-        return runtime.live.kept().path
+        return runtime.live_settings.cache().path
 
 
 @pytest.mark.parametrize(

@@ -154,7 +154,7 @@ def test_origins_give_the_last_change_of_each_setting(editor: SettingsEditor) ->
     put(editor, batch=2, rates={"mail": 1})
     last = put(editor, batch=2, rates={"mail": 2})
     put(editor, batch=2, rates={"mail": 2}, attempts=3)
-    origins = editor.origins(editor.now())
+    origins = editor.origins(editor.current())
     assert {name: change.version for name, change in origins.items()} == {
         "batch": 2,
         "rates": last.version,

@@ -23,7 +23,7 @@ def runtime(database: str, tmp_path: Path) -> Iterator[Runtime]:
 
 
 def open_s(runtime: Runtime) -> float:
-    return runtime.live.in_force().settings.breaker_open_s
+    return runtime.live_settings.current().settings.breaker_open_s
 
 
 def test_commands_and_breaker_control_use_the_latest_revision(runtime: Runtime, database: str) -> None:
@@ -31,14 +31,14 @@ def test_commands_and_breaker_control_use_the_latest_revision(runtime: Runtime, 
     with closing(PostgresSettings(database)) as store:
         put(store, {"breaker_open_s": 7.0})
     assert open_s(runtime) == 7.0
-    assert runtime.breaking.control()._limits.open_s == 7.0
-    assert runtime.live.kept().load() is None, "a read-only command does not write the cache"
+    assert runtime.breakers.control()._limits.open_s == 7.0
+    assert runtime.live_settings.cache().load() is None, "a read-only command does not write the cache"
 
 
 def test_cached_settings_apply_while_the_store_is_unavailable(runtime: Runtime, database: str) -> None:
     with closing(PostgresSettings(database)) as store:
-        runtime.live.kept().save(put(store, {"breaker_open_s": 7.0}))
-    runtime.storage.migrated()
+        runtime.live_settings.cache().save(put(store, {"breaker_open_s": 7.0}))
+    runtime.storage.migrated_dsn()
     with psycopg.connect(database) as connection:
         connection.execute("ALTER TABLE settings_changes RENAME TO nowhere")
     assert open_s(runtime) == 7.0
@@ -46,6 +46,6 @@ def test_cached_settings_apply_while_the_store_is_unavailable(runtime: Runtime, 
 
 def test_cached_settings_apply_when_the_latest_revision_is_invalid(runtime: Runtime, database: str) -> None:
     with closing(PostgresSettings(database)) as store:
-        runtime.live.kept().save(put(store, {"breaker_open_s": 7.0}))
+        runtime.live_settings.cache().save(put(store, {"breaker_open_s": 7.0}))
         put(store, {"from_the_future": 1})
     assert open_s(runtime) == 7.0

@@ -7,7 +7,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from orderwright.application.ports.settings_store import Revision
-from orderwright.application.settings.live import SHARED, Effective, LiveSettings, accepted, effective
+from orderwright.application.settings.live import (
+    OVERRIDABLE,
+    EffectiveSettings,
+    LiveSettings,
+    effective,
+    validate_overrides,
+)
 from orderwright.application.settings.model import RetrySettings, Settings
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.runs import Step
@@ -15,7 +21,7 @@ from orderwright.domain.process.runs import Step
 STARTUP = Settings.model_validate({})
 
 
-@pytest.mark.parametrize("name", SHARED)
+@pytest.mark.parametrize("name", OVERRIDABLE)
 def test_live_setting_has_the_same_bounds_as_its_startup_setting(name: str) -> None:
     live_field, startup_field = (
         LiveSettings.model_json_schema()["properties"][name],
@@ -30,7 +36,7 @@ def test_live_setting_has_the_same_bounds_as_its_startup_setting(name: str) -> N
 def test_empty_revision_keeps_the_startup_settings() -> None:
     startup = Settings.model_validate({"attempts": 3, "batch": 7})
     current = effective(startup, Revision())
-    assert current == Effective(settings=startup, rates={})
+    assert current == EffectiveSettings(settings=startup, rates={})
 
 
 def test_revision_overrides_only_its_own_settings() -> None:
@@ -84,24 +90,24 @@ def test_retry_rule_overrides_only_its_own_fields() -> None:
 )
 def test_invalid_value_is_rejected_with_field_and_reason(values: Any, problem: str) -> None:
     with pytest.raises(CommandRefused, match=problem):
-        accepted(STARTUP, values)
+        validate_overrides(STARTUP, values)
 
 
 def test_errors_do_not_reveal_secrets() -> None:
     with pytest.raises(CommandRefused) as raised:
-        accepted(STARTUP, {"attempts": "hunter2", "database_url": "postgresql://u:hunter2@h/d"})
+        validate_overrides(STARTUP, {"attempts": "hunter2", "database_url": "postgresql://u:hunter2@h/d"})
     assert "hunter2" not in str(raised.value)
 
 
 def test_inconsistent_startup_settings_do_not_block_unrelated_changes() -> None:
     inconsistent = Settings.model_validate({"backoff_s": 100, "backoff_cap_s": 50})
-    assert accepted(inconsistent, {"batch": 5}) == {"batch": 5}
+    assert validate_overrides(inconsistent, {"batch": 5}) == {"batch": 5}
 
 
 def test_empty_values_are_not_stored() -> None:
-    assert accepted(STARTUP, {"attempts": None, "rates": {}, "retries": {"mail": {}}, "paused": ["label"]}) == {
-        "paused": ["label"]
-    }
+    assert validate_overrides(
+        STARTUP, {"attempts": None, "rates": {}, "retries": {"mail": {}}, "paused": ["label"]}
+    ) == {"paused": ["label"]}
 
 
 @given(
@@ -117,8 +123,8 @@ def test_empty_values_are_not_stored() -> None:
     )
 )
 def test_validation_is_idempotent(values: dict[str, Any]) -> None:
-    stored = accepted(STARTUP, values)
-    assert accepted(STARTUP, stored) == stored
+    stored = validate_overrides(STARTUP, values)
+    assert validate_overrides(STARTUP, stored) == stored
     assert effective(STARTUP, Revision(version=1, values=stored)) == effective(
         STARTUP, Revision(version=1, values=values)
     )

@@ -4,7 +4,13 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.settings.model import RetrySettings, Settings, WarehouseSettings, load, misspelt
+from orderwright.application.settings.model import (
+    RetrySettings,
+    Settings,
+    WarehouseSettings,
+    load,
+    misspelled_variables,
+)
 from orderwright.domain.errors import Misconfigured
 
 DEFAULTS = Settings.model_validate({})
@@ -117,7 +123,7 @@ def test_misspelled_variable_is_detected() -> None:
     others = {"ORDERWRIGHT_SERVICE_HOST": "10.0.0.1", "ORDERWRIGHT_TEST_MODE": "1", "ORDERWRIGHT_CONFIG": "x"}
     right = {"ORDERWRIGHT_BATCH": "1", "ORDERWRIGHT_DATABASE_URL_FILE": "x", "HOME": "/"}
     wrong = {"ORDERWRIGHT_BROKER_UR": "pgmq://"}
-    assert misspelt({**others, **right, **wrong}) == {"ORDERWRIGHT_BROKER_UR": "ORDERWRIGHT_BROKER_URL"}
+    assert misspelled_variables({**others, **right, **wrong}) == {"ORDERWRIGHT_BROKER_UR": "ORDERWRIGHT_BROKER_URL"}
 
 
 @pytest.mark.parametrize("text", ["batch = 1\nbatch = 2\n", "batch = \n", "\xff"])

@@ -9,7 +9,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from orderwright.application.ports.settings_store import Revision, Value
-from orderwright.application.settings.live import Effective, effective
+from orderwright.application.settings.live import EffectiveSettings, effective
 from orderwright.application.settings.model import Settings
 from orderwright.application.settings.watcher import SettingsWatcher
 from orderwright.domain.errors import StoreUnavailable
@@ -92,14 +92,14 @@ def start_watcher(store: FaultyStore, cache: FakeCache) -> Iterator[StartWatcher
         watcher.stop()
 
 
-def await_version(watcher: SettingsWatcher, version: int) -> Effective:
-    await_that(lambda: watcher.now().version == version)
-    return watcher.now()
+def await_version(watcher: SettingsWatcher, version: int) -> EffectiveSettings:
+    await_that(lambda: watcher.current().version == version)
+    return watcher.current()
 
 
 def test_watcher_starts_with_the_current_revision(store: FaultyStore, start_watcher: StartWatcher) -> None:
     store.put({"batch": 5})
-    assert start_watcher().now().settings.batch == 5
+    assert start_watcher().current().settings.batch == 5
 
 
 def test_unset_value_reverts_to_the_startup_value(store: FaultyStore, start_watcher: StartWatcher) -> None:
@@ -110,7 +110,7 @@ def test_unset_value_reverts_to_the_startup_value(store: FaultyStore, start_watc
 
 def test_listeners_are_notified_of_changes(store: FaultyStore, start_watcher: StartWatcher) -> None:
     store.put({"batch": 5})
-    watcher, updates = start_watcher(), list[Effective]()
+    watcher, updates = start_watcher(), list[EffectiveSettings]()
     watcher.on_change(updates.append)
     version = store.put({"batch": 6})
     await_that(lambda: len(updates) == 2)
@@ -143,8 +143,8 @@ def test_start_during_an_outage_uses_the_cache(
     start_watcher().stop()
     store.unavailable = True
     assert cache.revision is not None
-    assert start_watcher().now().settings.batch == 5
-    assert start_watcher().now().version == version
+    assert start_watcher().current().settings.batch == 5
+    assert start_watcher().current().version == version
 
 
 def test_start_during_an_outage_without_a_cache_uses_startup_settings(
@@ -152,7 +152,7 @@ def test_start_during_an_outage_without_a_cache_uses_startup_settings(
 ) -> None:
     store.unavailable = True
     watcher = start_watcher()
-    assert watcher.now().settings == STARTUP
+    assert watcher.current().settings == STARTUP
     store.unavailable = False
     assert await_version(watcher, store.put({"batch": 5})).settings.batch == 5
 
@@ -166,7 +166,7 @@ def test_newer_cache_wins_over_a_restored_store(
         watcher = start_watcher()
         store.put({"batch": 2})
         await_that(lambda: any("lost versions" in log["event"] for log in logs))
-    assert (watcher.now().version, watcher.now().settings.batch) == (7, 7)
+    assert (watcher.current().version, watcher.current().settings.batch) == (7, 7)
     assert cache.revision == Revision(version=7, values={"batch": 7})
 
 
@@ -195,7 +195,7 @@ def test_invalid_revision_keeps_the_last_valid_one(
     with capture_logs() as logs:
         store.put(values)
         await_that(lambda: any("rejected" in log["event"] for log in logs))
-    assert (watcher.now().version, watcher.now().settings.batch) == (1, 5)
+    assert (watcher.current().version, watcher.current().settings.batch) == (1, 5)
     assert cache.revision == Revision(version=1, values={"batch": 5})
     assert next(iter(values)) in next(log["reason"] for log in logs if "rejected" in log["event"])
     assert await_version(watcher, store.put({"batch": 6})).settings.batch == 6
@@ -205,7 +205,7 @@ def test_start_with_an_invalid_revision_uses_the_cache(store: FaultyStore, start
     store.put({"batch": 5})
     start_watcher().stop()
     store.put({"from_the_future": 1})
-    assert start_watcher().now().settings.batch == 5
+    assert start_watcher().current().settings.batch == 5
 
 
 def test_start_without_a_valid_cache_uses_the_newest_valid_revision(
@@ -218,7 +218,7 @@ def test_start_without_a_valid_cache_uses_the_newest_valid_revision(
         store.put({"from_the_future": future})
     for cache.revision in (None, store.read()):
         watcher = start_watcher()
-        assert (watcher.now().version, watcher.now().settings.batch) == (2, 6)
+        assert (watcher.current().version, watcher.current().settings.batch) == (2, 6)
         watcher.stop()
 
 
@@ -226,7 +226,7 @@ def test_listener_error_does_not_stop_the_watcher(store: FaultyStore, start_watc
     watcher = start_watcher()
     failing = [True]
 
-    def listener(now: Effective) -> None:
+    def listener(now: EffectiveSettings) -> None:
         if now.version and failing.pop():
             raise ValueError("a defect")
 

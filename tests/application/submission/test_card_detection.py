@@ -7,7 +7,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from orderwright.application.submission.card_detection import holds_card_data, holds_card_number
+from orderwright.application.submission.card_detection import contains_card_data, contains_card_number
 
 # Numbers that gateways publish for tests.
 TEST_NUMBERS = {
@@ -38,11 +38,11 @@ def in_groups(number: str, gap: str, *sizes: int) -> str:
     "template", ["{}", "Please take my card {}.", "card{}", "{} 12/29 123", "({})", "+1 541 555 0107, {}"]
 )
 def test_gateway_test_cards_are_detected_grouped_and_ungrouped(number: str, template: str) -> None:
-    assert holds_card_data(template.format(number))
+    assert contains_card_data(template.format(number))
     for gap in (" ", "-", ".", "\u00a0", "  ", " - "):
-        assert holds_card_data(template.format(in_groups(number, gap)))
+        assert contains_card_data(template.format(in_groups(number, gap)))
     if len(number) in (14, 15):
-        assert holds_card_data(template.format(in_groups(number, " ", 4, 6, 5)))
+        assert contains_card_data(template.format(in_groups(number, " ", 4, 6, 5)))
 
 
 def _reference_luhn(number: str) -> bool:
@@ -63,22 +63,22 @@ def _with_check_digit(number: str) -> str:
     st.text(alphabet="abc ,", max_size=5),
 )
 def test_every_card_number_is_found_however_it_is_grouped(number: str, gap: str, around: str) -> None:
-    assert holds_card_number(f"{around}{in_groups(number, gap)}{around}")
+    assert contains_card_number(f"{around}{in_groups(number, gap)}{around}")
     wrong = number[:-1] + str((int(number[-1]) + 1) % 10)
-    assert not holds_card_number(f"x{wrong}x")
+    assert not contains_card_number(f"x{wrong}x")
 
 
 @given(st.text())
 @example("\u00b2\u2460" * 20)
 @example("AT48" + "\u0663" * 16)
 def test_detection_never_raises(text: str) -> None:
-    assert holds_card_data(text) in (True, False)
+    assert contains_card_data(text) in (True, False)
 
 
 @given(st.lists(st.from_regex(r"[0-9]{1,3}", fullmatch=True), max_size=30), st.sampled_from([" ", "-", "/", "."]))
 def test_short_digit_groups_are_not_cards(groups: list[str], gap: str) -> None:
     if any(len(group) > 1 for group in groups[:13]):
-        assert not holds_card_number(gap.join(groups[:13]))
+        assert not contains_card_number(gap.join(groups[:13]))
 
 
 Random = random.Random
@@ -131,4 +131,4 @@ REALISTIC: dict[str, Callable[[Random], str]] = {
 def test_false_positive_rate_is_at_most_one_in_ten_thousand(kind: str) -> None:
     rng = Random(kind)
     notes = [REALISTIC[kind](rng) for _ in range(10_000)]
-    assert sum(map(holds_card_data, notes)) <= 1
+    assert sum(map(contains_card_data, notes)) <= 1

@@ -21,7 +21,7 @@ from orderwright.domain.values import Address
 from orderwright.infrastructure.encryption.person_key import read_person
 from orderwright.infrastructure.serialization import codec
 from tests.application.submission.samples import NOW
-from tests.corpus import GOOD, document, encoded, place
+from tests.corpus import VALID_ORDER, document, encoded, with_field
 
 json_values = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats() | st.text(),
@@ -51,7 +51,7 @@ def errors_of(raw: bytes) -> dict[str, str]:
 @given(paths, json_values)
 def test_any_field_value_is_rejected_or_survives_a_round_trip(path: str, value: Any) -> None:
     try:
-        placed = to_placed(parse_order(encoded(place(path, value))), NOW)
+        placed = to_placed(parse_order(encoded(with_field(path, value))), NOW)
     except Refusal:
         return
     name, schema, data = codec.encode(placed)
@@ -65,7 +65,9 @@ def test_random_bytes_give_a_printable_error(raw: bytes) -> None:
 
 @given(
     st.sampled_from(["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "utf-32", "cp1252"]),
-    st.sampled_from([GOOD, [GOOD], {**GOOD, "note": "Grüße\n", "ship_to": "", "lines": [{}, None, ""]}]),
+    st.sampled_from(
+        [VALID_ORDER, [VALID_ORDER], {**VALID_ORDER, "note": "Grüße\n", "ship_to": "", "lines": [{}, None, ""]}]
+    ),
     st.lists(st.tuples(st.integers(0, 700), st.integers(0, 9), st.binary(max_size=9)), max_size=3),
 )
 def test_corrupted_order_raises_only_validation_errors(
@@ -81,7 +83,7 @@ def test_corrupted_order_raises_only_validation_errors(
 @given(paths, st.text(alphabet="QZJX", min_size=9, max_size=9))
 def test_errors_never_quote_the_input(path: str, secret: str) -> None:
     for value in (secret, [secret], {"x": secret}, f"\x1b{secret}"):
-        raw = encoded({**place(path, value), "total": -1})
+        raw = encoded({**with_field(path, value), "total": -1})
         assert secret not in str(refusal_of(raw))
 
 
@@ -98,9 +100,9 @@ def test_error_carries_the_order_id() -> None:
     assert refusal_of(encoded(document(order_id="#10 b", total=1))).order_id == "#10 b"
     assert refusal_of(encoded(document(order_id=1001))).order_id == "1001"
     assert refusal_of(encoded(document(order_id="a\x1bb"))).order_id is None
-    assert refusal_of(encoded(GOOD)[:-9]).order_id == "SHOP-1"
-    assert refusal_of(encoded(GOOD) + b" " * MAX_BYTES).order_id == "SHOP-1"
-    assert refusal_of(encoded(GOOD).replace(b"Ada", b"\xc5sa")).order_id == "SHOP-1"
+    assert refusal_of(encoded(VALID_ORDER)[:-9]).order_id == "SHOP-1"
+    assert refusal_of(encoded(VALID_ORDER) + b" " * MAX_BYTES).order_id == "SHOP-1"
+    assert refusal_of(encoded(VALID_ORDER).replace(b"Ada", b"\xc5sa")).order_id == "SHOP-1"
     assert refusal_of(b"[]").order_id is None
 
 
@@ -121,7 +123,7 @@ def test_total_must_match_exactly(lines: list[tuple[int, int]], shipping: int, d
 
 
 def test_event_matches_the_submission() -> None:
-    placed = to_placed(parse_order(encoded(GOOD)), NOW)
+    placed = to_placed(parse_order(encoded(VALID_ORDER)), NOW)
     person = read_person(placed.person.text)
     assert (placed.order_id, placed.placed_at) == ("SHOP-1", NOW)
     assert (person.customer_id, person.note) == ("C-1", "Leave at the door")
@@ -134,17 +136,29 @@ def test_event_matches_the_submission() -> None:
 
 def test_event_keeps_optional_fields_and_separates_personal_data() -> None:
     secret = {"email": "ada@example.com", "phone": "+44 20 7946 0018", "gift_message": "Dear Charles", "note": "Ring"}
-    address = {**GOOD["ship_to"], "company": "Engines Ltd", "street2": "Floor 3"}
-    line = {**GOOD["lines"][0], "tax": 414, "discount": 100, "weight_g": 1000, "digital": False, "text": "For Charles"}
+    address = {**VALID_ORDER["ship_to"], "company": "Engines Ltd", "street2": "Floor 3"}
+    line = {
+        **VALID_ORDER["lines"][0],
+        "tax": 414,
+        "discount": 100,
+        "weight_g": 1000,
+        "digital": False,
+        "text": "For Charles",
+    }
     plain = {"channel": "web", "language": "pt-BR", "tags": ("vip", "b2b"), "service": "express"}
     times = {"ordered_at": "2026-01-01T23:59:59.9-05:00", "not_before": "2026-12-24"}
-    nested = {"fields": {"PO number": "4500-17"}, "ship_to": address, "bill_to": GOOD["ship_to"], "lines": [line]}
+    nested = {
+        "fields": {"PO number": "4500-17"},
+        "ship_to": address,
+        "bill_to": VALID_ORDER["ship_to"],
+        "lines": [line],
+    }
     placed = to_placed(parse_order(encoded(document(**secret, **plain, **times, **nested))), NOW)
     person = read_person(placed.person.text)
     assert {name: getattr(person, name) for name in secret} == secret
     assert {name: getattr(placed, name) for name in plain} == plain
     assert (person.ship_to.company, person.ship_to.street2) == ("Engines Ltd", "Floor 3")
-    assert person.bill_to == Address(**GOOD["ship_to"])
+    assert person.bill_to == Address(**VALID_ORDER["ship_to"])
     assert (person.line_texts, person.fields) == (((1, "For Charles"),), (("PO number", "4500-17"),))
     assert (placed.lines[0].tax, placed.lines[0].discount, placed.lines[0].weight_g) == (414, 100, 1000)
     assert placed.ordered_at == datetime(2026, 1, 2, 4, 59, 59, tzinfo=UTC)
@@ -154,17 +168,17 @@ def test_event_keeps_optional_fields_and_separates_personal_data() -> None:
 
 
 def test_digital_guest_order_uses_the_billing_address() -> None:
-    download = document(bill_to=GOOD["ship_to"], lines=[{**GOOD["lines"][0], "digital": True}])
+    download = document(bill_to=VALID_ORDER["ship_to"], lines=[{**VALID_ORDER["lines"][0], "digital": True}])
     del download["ship_to"], download["customer_id"]
     placed = to_placed(parse_order(encoded(download)), NOW)
     person = read_person(placed.person.text)
     assert (placed.country, person.customer_id, person.bill_to) == ("GB", "", None)
-    assert person.ship_to == Address(**GOOD["ship_to"])
+    assert person.ship_to == Address(**VALID_ORDER["ship_to"])
 
 
 def test_metadata_and_timestamp_format_do_not_affect_the_hash() -> None:
     metadata = {"channel": "web", "language": "de", "tags": ["vip"], "fields": {"a": "b"}}
-    assert content_hash(parse_order(encoded(document(**metadata)))) == content_hash(parse_order(encoded(GOOD)))
+    assert content_hash(parse_order(encoded(document(**metadata)))) == content_hash(parse_order(encoded(VALID_ORDER)))
     by_webhook = document(ordered_at="2026-01-01T10:00:00.123+01:00", not_before="2026-12-24")
     by_file = document(ordered_at="2026-01-01 09:00:00Z", not_before="2026-12-24T00:00:00+00:00")
     assert content_hash(parse_order(encoded(by_webhook))) == content_hash(parse_order(encoded(by_file)))
@@ -186,7 +200,8 @@ def test_json_formatting_does_not_affect_the_hash() -> None:
 def test_the_hash_of_an_order_never_changes_between_releases() -> None:
     """The hash is stored with every order. If it changed, resubmissions of old orders would be rejected."""
     assert (
-        content_hash(parse_order(encoded(GOOD))) == "456143999ec7bd99822c186694e2ebb34e059363790547f90cac60d267a1b1a8"
+        content_hash(parse_order(encoded(VALID_ORDER)))
+        == "456143999ec7bd99822c186694e2ebb34e059363790547f90cac60d267a1b1a8"
     )
 
 
@@ -205,7 +220,7 @@ def test_the_hash_of_an_order_never_changes_between_releases() -> None:
     ids=str,
 )
 def test_different_content_changes_the_hash(change: dict[str, Any]) -> None:
-    assert content_hash(parse_order(encoded(document(**change)))) != content_hash(parse_order(encoded(GOOD)))
+    assert content_hash(parse_order(encoded(document(**change)))) != content_hash(parse_order(encoded(VALID_ORDER)))
 
 
 def test_all_errors_are_reported_up_to_a_limit() -> None:
@@ -225,7 +240,7 @@ def test_all_errors_are_reported_up_to_a_limit() -> None:
     ],
 )
 def test_an_unknown_field_is_explained(name: str, hint: str) -> None:
-    assert hint in errors_of(encoded(place(f"lines[0].{name}", 1)))["lines[0]"]
+    assert hint in errors_of(encoded(with_field(f"lines[0].{name}", 1)))["lines[0]"]
 
 
 def test_decimal_amount_error_shows_the_expected_format() -> None:
@@ -241,12 +256,12 @@ def test_invalid_timestamp_error_shows_the_expected_format(value: str, reason: s
 
 
 def test_empty_fields_and_line_breaks_are_normalized() -> None:
-    untidy = place("ship_to.street", "Mill Lane 5\r\n\n 2nd floor \n")
+    untidy = with_field("ship_to.street", "Mill Lane 5\r\n\n 2nd floor \n")
     untidy |= {"note": "", "shipping_policy": ""}
     untidy["lines"][0]["name"] = " "
     order = parse_order(encoded(untidy))
     assert (order.ship_to.street, order.note, order.lines[0].name) == ("Mill Lane 5 2nd floor", None, None)
-    plain = place("ship_to.street", "Mill Lane 5 2nd floor")
+    plain = with_field("ship_to.street", "Mill Lane 5 2nd floor")
     del plain["note"], plain["lines"][0]["name"]
     assert content_hash(order) == content_hash(parse_order(encoded(plain)))
 
@@ -254,7 +269,7 @@ def test_empty_fields_and_line_breaks_are_normalized() -> None:
 @pytest.mark.parametrize("raw", [b"[%b]", b"%b%b", b"%b\n%b"], ids=["a list", "two", "two lines"])
 def test_multiple_orders_in_one_document_are_rejected(raw: bytes) -> None:
     """Files and messages with several orders are split before parsing."""
-    assert set(errors_of(raw.replace(b"%b", encoded(GOOD)))) == {"order"}
+    assert set(errors_of(raw.replace(b"%b", encoded(VALID_ORDER)))) == {"order"}
 
 
 def test_legacy_encoding_gives_an_encoding_error() -> None:
@@ -263,7 +278,7 @@ def test_legacy_encoding_gives_an_encoding_error() -> None:
 
 
 def test_dictionary_is_validated_like_json() -> None:
-    assert parse_order(encode_order(GOOD)) == parse_order(encoded(GOOD))
+    assert parse_order(encode_order(VALID_ORDER)) == parse_order(encoded(VALID_ORDER))
     with pytest.raises(Refusal, match="not JSON serializable"):
         encode_order(document(note=object()))
 

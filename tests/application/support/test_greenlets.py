@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from orderwright.application.support.greenlets import READABLE, GreenletScheduler, aside, until_ready
-from tests.strand import begun
+from orderwright.application.support.greenlets import READABLE, GreenletScheduler, run_blocking, wait_until_ready
+from tests.greenlet_future import submit_greenlet
 from tests.waiting import await_that
 
 Pairs = Callable[[], tuple[socket.socket, socket.socket]]
@@ -25,7 +25,7 @@ class Harness:
         self.scheduler = GreenletScheduler(self.errors.append)
 
     def submit(self, work: Callable[[], Any]) -> Future[Any]:
-        return begun(self.scheduler, work)
+        return submit_greenlet(self.scheduler, work)
 
 
 @pytest.fixture
@@ -57,7 +57,7 @@ def test_hundreds_of_greenlets_wait_concurrently_in_one_thread(harness: Harness,
     threads = set()
 
     def read(sock: socket.socket) -> bytes:
-        assert until_ready(sock, READABLE, deadline_in())
+        assert wait_until_ready(sock, READABLE, deadline_in())
         threads.add(threading.get_ident())
         return sock.recv(10)
 
@@ -71,8 +71,8 @@ def test_hundreds_of_greenlets_wait_concurrently_in_one_thread(harness: Harness,
 
 def test_timeout_affects_only_its_own_greenlet(harness: Harness, pairs: Pairs) -> None:
     (short_wait, _), (long_wait, peer) = pairs(), pairs()
-    waiter = harness.submit(lambda: until_ready(long_wait, READABLE, deadline_in()))
-    assert harness.submit(lambda: until_ready(short_wait, READABLE, deadline_in(0.05))).result(30) is False
+    waiter = harness.submit(lambda: wait_until_ready(long_wait, READABLE, deadline_in()))
+    assert harness.submit(lambda: wait_until_ready(short_wait, READABLE, deadline_in(0.05))).result(30) is False
     assert not waiter.done()
     peer.send(b"!")
     assert waiter.result(30) is True
@@ -81,13 +81,13 @@ def test_timeout_affects_only_its_own_greenlet(harness: Harness, pairs: Pairs) -
 def test_available_data_takes_precedence_over_an_expired_deadline(harness: Harness, pairs: Pairs) -> None:
     local, peer = pairs()
     peer.send(b"!")
-    assert harness.submit(lambda: until_ready(local, READABLE, deadline_in(-1))).result(30) is True
-    assert until_ready(local, READABLE, deadline_in(-1))
+    assert harness.submit(lambda: wait_until_ready(local, READABLE, deadline_in(-1))).result(30) is True
+    assert wait_until_ready(local, READABLE, deadline_in(-1))
 
 
 def test_data_received_while_the_scheduler_is_blocked_is_not_a_timeout(harness: Harness, pairs: Pairs) -> None:
     (local, peer), gate, until = pairs(), threading.Event(), deadline_in(0.05)
-    waiter = harness.submit(lambda: until_ready(local, READABLE, until))
+    waiter = harness.submit(lambda: wait_until_ready(local, READABLE, until))
     await_that(lambda: harness.scheduler.sockets.waiting)
     harness.submit(lambda: gate.wait(30))
     await_that(lambda: time.monotonic() > until)
@@ -101,10 +101,10 @@ def test_frequent_callbacks_do_not_starve_sockets(harness: Harness, pairs: Pairs
 
     def offload_repeatedly() -> None:
         while not stop.is_set():
-            aside(lambda: None)
+            run_blocking(lambda: None)
 
     busy = [harness.submit(offload_repeatedly) for _ in range(8)]
-    waiter = harness.submit(lambda: until_ready(local, READABLE, deadline_in()))
+    waiter = harness.submit(lambda: wait_until_ready(local, READABLE, deadline_in()))
     await_that(lambda: harness.scheduler.sockets.waiting)
     peer.send(b"!")
     assert waiter.result(30) is True
@@ -114,7 +114,7 @@ def test_frequent_callbacks_do_not_starve_sockets(harness: Harness, pairs: Pairs
 
 def test_offloaded_call_does_not_block_other_greenlets(harness: Harness) -> None:
     gate = threading.Event()
-    waiter = harness.submit(lambda: aside(lambda: (gate.wait(30), threading.get_ident())))
+    waiter = harness.submit(lambda: run_blocking(lambda: (gate.wait(30), threading.get_ident())))
     scheduler_thread = harness.submit(threading.get_ident).result(30)
     assert not waiter.done()
     gate.set()
@@ -125,13 +125,13 @@ def test_offloaded_call_does_not_block_other_greenlets(harness: Harness) -> None
 
 def test_error_in_an_offloaded_call_is_raised_in_the_greenlet(harness: Harness) -> None:
     with pytest.raises(ZeroDivisionError):
-        harness.submit(lambda: aside(lambda: 1 // 0)).result(30)
+        harness.submit(lambda: run_blocking(lambda: 1 // 0)).result(30)
 
 
 def test_calls_run_inline_outside_a_greenlet(pairs: Pairs) -> None:
     local, _ = pairs()
-    assert aside(threading.get_ident) == threading.get_ident()
-    assert not until_ready(local, READABLE, deadline_in(0.01))
+    assert run_blocking(threading.get_ident) == threading.get_ident()
+    assert not wait_until_ready(local, READABLE, deadline_in(0.01))
 
 
 def test_blocking_greenlet_is_reported_as_busy_time(harness: Harness) -> None:
@@ -148,7 +148,7 @@ def test_thread_exits_after_the_last_greenlet(pairs: Pairs) -> None:
     before, harness = set(threading.enumerate()), Harness()
     (thread,) = set(threading.enumerate()) - before
     local, peer = pairs()
-    waiter = harness.submit(lambda: until_ready(local, READABLE, deadline_in()))
+    waiter = harness.submit(lambda: wait_until_ready(local, READABLE, deadline_in()))
     await_that(lambda: harness.scheduler.sockets.waiting)
     harness.scheduler.close()
     assert thread.is_alive()

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from orderwright.application.support.health import VARIABLE, Heartbeat, main
+from orderwright.application.support.health import RUNTIME_DIR_VARIABLE, Heartbeat, main
 from tests.waiting import await_that
 
 ROOT = Path(__file__).parents[3]
@@ -38,7 +38,7 @@ def heartbeat(clock: Clock, tmp_path: Path) -> Heartbeat:
 
 
 def run_probe(probe: str, directory: Path) -> int:
-    return main([probe], {VARIABLE: str(directory)})
+    return main([probe], {RUNTIME_DIR_VARIABLE: str(directory)})
 
 
 def probe_exit_codes(directory: Path) -> tuple[int, int]:
@@ -135,7 +135,7 @@ def test_corrupt_heartbeat_fails_probes_without_a_traceback(tmp_path: Path, caps
 @pytest.mark.parametrize("args", [[], ["well"], ["live", "now"], ["live", "--runtime-dir"], ["live"]], ids=" ".join)
 def test_invalid_arguments_exit_with_code_2(args: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     assert main(args, {}) == 2
-    assert VARIABLE in capsys.readouterr().err
+    assert RUNTIME_DIR_VARIABLE in capsys.readouterr().err
 
 
 def test_the_probe_imports_nothing_but_the_standard_library(tmp_path: Path) -> None:
@@ -160,7 +160,7 @@ def test_paused_process_fails_probes_and_clean_exit_removes_the_heartbeat(tmp_pa
     process = subprocess.Popen(
         [sys.executable, "-m", "orderwright", "simulator", "--data-dir", str(tmp_path)],
         cwd=ROOT,
-        env={**os.environ, VARIABLE: str(runtime), "ORDERWRIGHT_STUCK_S": "2"},
+        env={**os.environ, RUNTIME_DIR_VARIABLE: str(runtime), "ORDERWRIGHT_STUCK_S": "2"},
         stderr=subprocess.DEVNULL,
     )
     try:

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from orderwright.application.settings.model import load
-from orderwright.application.support.secret_files import FileText, current
+from orderwright.application.support.secret_files import FileText, reload_secret
 from orderwright.domain.errors import Misconfigured
 
 
@@ -53,24 +53,24 @@ def test_rotated_secret_is_reloaded(secret: Path) -> None:
     assert settings.database_url is not None
     dsn = settings.database_url.get_secret_value()
     secret.write_text("postgresql://u:fresh@h/d")
-    assert current(dsn) == "postgresql://u:fresh@h/d"
+    assert reload_secret(dsn) == "postgresql://u:fresh@h/d"
 
 
 def test_invalid_or_missing_file_keeps_the_original_secret(secret: Path) -> None:
     dsn = FileText.read(secret)
     for invalid in ("", "two\nlines"):
         secret.write_text(invalid)
-        assert current(dsn) == "postgresql://u:hunter2@h/d"
+        assert reload_secret(dsn) == "postgresql://u:hunter2@h/d"
     secret.unlink()
-    assert current(dsn) == "postgresql://u:hunter2@h/d"
+    assert reload_secret(dsn) == "postgresql://u:hunter2@h/d"
 
 
 def test_deleted_file_keeps_the_last_rotated_secret(secret: Path) -> None:
     dsn = FileText.read(secret)
     secret.write_text("postgresql://u:fresh@h/d")
-    assert current(dsn) == "postgresql://u:fresh@h/d"
+    assert reload_secret(dsn) == "postgresql://u:fresh@h/d"
     secret.unlink()
-    assert current(dsn) == "postgresql://u:fresh@h/d"
+    assert reload_secret(dsn) == "postgresql://u:fresh@h/d"
 
 
 @pytest.mark.parametrize("content", [b"", b"a\nb", b"\x00x", b"\xff\xfe", b"x" * 70_000])

@@ -8,7 +8,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orderwright.application.support.text_files import LONGEST_LINE, TextLines, UnreadableTextError, as_utf8, read_text
+from orderwright.application.support.text_files import (
+    MAX_LINE_LENGTH,
+    TextLines,
+    UnreadableTextError,
+    as_utf8,
+    read_text,
+)
 
 LINES = ["warehouse;name", "", "NORD;Kühlbox", "the last"]
 ENCODINGS = ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"]
@@ -54,6 +60,6 @@ def test_compressed_file_and_overlong_line_are_rejected(tmp_path: Path) -> None:
     file.write_bytes(gzip.compress(b"x"))
     with pytest.raises(UnreadableTextError, match="compressed"):
         list(TextLines(file))
-    file.write_bytes(b"a\n" + b"x" * (LONGEST_LINE + 1))
+    file.write_bytes(b"a\n" + b"x" * (MAX_LINE_LENGTH + 1))
     with pytest.raises(UnreadableTextError, match="line 2 does not end"):
         list(TextLines(file))

@@ -35,7 +35,7 @@ def send_wakeups(run: Run, orders: Sequence[str]) -> None:
     broker = connect(BrokerSettings(url="pgmq://", dsn=run.shop.dsn, dead_queue="ow_dead"))
     publisher = broker.publisher()
     try:
-        WakeUps(publisher).announce([(step, order_id) for step in STEPS for order_id in orders])
+        WakeUps(publisher).send([(step, order_id) for step in STEPS for order_id in orders])
         run.record_fault(len(STEPS) * len(orders))
     finally:
         publisher.close()
@@ -57,7 +57,7 @@ def wiped_pgmq(run: Run) -> None:
 @row("F40", "queues are purged repeatedly (pgmq)", group="pgmq")
 def purged_pgmq(run: Run) -> None:
     def inject() -> None:
-        with run.shop.cluster.ask() as connection:
+        with run.shop.cluster.connect() as connection:
             for (queue,) in connection.execute("SELECT queue_name FROM pgmq.meta").fetchall():
                 connection.execute(sql.SQL("DELETE FROM {}").format(sql.Identifier("pgmq", f"q_{queue}")))
 
@@ -129,7 +129,7 @@ def many_relays(run: Run) -> None:
 
 @row("F59", "the relay crashes before and after publishing", group="pgmq", level="N")
 def relay_dies(run: Run) -> None:
-    run.shop.behave(faults={"error_before": 0.2})
+    run.shop.configure_simulator(faults={"error_before": 0.2})
     run.arm(
         f"after_wake_before_publish:kill@30%;seed={run.seed},after_publish_before_next:kill@5%,before_orphans:kill@5%",
         "relay",
@@ -238,7 +238,7 @@ def many_duplicates(run: Run) -> None:
 
 @row("F60", "the relay stalls for 4 s before publishing", group="pgmq", level="N")
 def slow_relay(run: Run) -> None:
-    run.shop.behave(faults={"error_before": 0.3})
+    run.shop.configure_simulator(faults={"error_before": 0.3})
     run.arm("after_wake_before_publish:sleep(4);times=2", "relay")
     run.submit(60)
     run.await_closed(1, within_s=60)

@@ -76,7 +76,7 @@ def backlog(run: Run) -> None:
 
 def random_faults(run: Run) -> None:
     cluster, shop = run.shop.cluster, run.shop
-    shop.behave(faults={"drop_after": 0.05, "error_after": 0.03, "garbage": 0.02})
+    shop.configure_simulator(faults={"drop_after": 0.05, "error_after": 0.03, "garbage": 0.02})
 
     def freeze() -> None:
         with signals.frozen([shop.role("worker-2").pid]):
@@ -87,7 +87,7 @@ def random_faults(run: Run) -> None:
         cluster.start()
 
     faults: dict[str, Callable[[], object]] = {
-        "kill worker": lambda: run.kill(run.chance.choice(["worker-1", "worker-2"])),
+        "kill worker": lambda: run.kill(run.rng.choice(["worker-1", "worker-2"])),
         "kill relay": lambda: run.kill("relay"),
         "kill projector": lambda: run.kill("projector"),
         "kill simulator": lambda: signals.kill(shop.simulator.pid),
@@ -95,11 +95,11 @@ def random_faults(run: Run) -> None:
         "freeze worker": freeze,
         "restart database": restart,
     }
-    chosen = [run.chance.choice(list(faults)) for _ in range(12)]
+    chosen = [run.rng.choice(list(faults)) for _ in range(12)]
     run.notes.append(", ".join(sorted(set(chosen))))
     with run.load(200, seconds=15):
         for name in chosen:
-            run.hold(run.chance.uniform(0.3, 1.5))
+            run.hold(run.rng.uniform(0.3, 1.5))
             faults[name]()
             run.record_fault()
     run.await_closed(0.9)

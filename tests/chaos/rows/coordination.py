@@ -31,4 +31,4 @@ def members_fail(run: Run) -> None:
         etcd.recover()
     run.await_closed(1)
     await_that(lambda: set_batch(run, 60) == 0, within_s=30)
-    await_that(run.shop.observer.is_quiet, within_s=30)
+    await_that(run.shop.observer.is_idle, within_s=30)

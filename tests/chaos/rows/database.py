@@ -22,7 +22,7 @@ PROJECTED_EVENT = """
 def a_backend_dies(run: Run) -> None:
     with run.load(60, seconds=2):
         for _ in range(3):
-            run.hold(run.chance.uniform(0.2, 0.6))
+            run.hold(run.rng.uniform(0.2, 0.6))
             await_that(lambda: bool(run.query("SELECT 1")), within_s=20)
             run.record_fault(run.shop.cluster.kill_backend())
 
@@ -84,7 +84,7 @@ def sigterm_without_database(run: Run) -> None:
 )
 def connections_exhausted(run: Run) -> None:
     run.shop.role("worker-1").kill()
-    with run.load(30), run.shop.cluster.crowded() as taken:
+    with run.load(30), run.shop.cluster.connections_exhausted() as taken:
         run.shop.role("worker-1").start()
         run.record_fault(taken)
         run.hold(2)
@@ -106,11 +106,11 @@ def unrelated_open_transaction(run: Run) -> None:
             stack.enter_context(cluster.idle_writer(database))
             run.record_fault()
         run.submit(30)
-        await_that(run.shop.observer.is_quiet, within_s=20)
+        await_that(run.shop.observer.is_idle, within_s=20)
         rows = run.query(LAG)
         assert rows, "the database did not respond"
         assert rows[0][0] == 0, f"the read models are {rows[0][0]} positions behind"
-    with cluster.ask() as connection:
+    with cluster.connect() as connection:
         connection.execute("DROP TABLE unrelated_table")
 
 
@@ -139,7 +139,7 @@ def repeated_restarts(run: Run) -> None:
     cluster = run.shop.cluster
     with run.load(400 * SCALE, seconds=50 * SCALE):
         for number in range(10 * SCALE):
-            run.hold(run.chance.uniform(2, 7))
+            run.hold(run.rng.uniform(2, 7))
             (cluster.kill, lambda: cluster.stop(immediate=True), cluster.stop)[number % 3]()
             run.record_fault()
             cluster.start()
@@ -198,7 +198,7 @@ def a_long_reader(run: Run) -> None:
     outage_s=30,
 )
 def rebuilt_under_load(run: Run) -> None:
-    with run.load(200, seconds=8), run.shop.cluster.ask() as connection:
+    with run.load(200, seconds=8), run.shop.cluster.connect() as connection:
         run.await_started(10)
         for statement in (
             "VACUUM FULL events",
@@ -215,7 +215,7 @@ def rebuilt_under_load(run: Run) -> None:
 def corrupt_event(run: Run) -> None:
     run.submit(10)
     await_that(lambda: bool(run.query(PROJECTED_EVENT)), within_s=60)
-    with run.shop.cluster.ask() as connection:
+    with run.shop.cluster.connect() as connection:
         result = connection.execute(PROJECTED_EVENT).fetchone()
         assert result is not None
         position, data = result

@@ -37,12 +37,12 @@ def assert_no_dead_letters(run: Run) -> None:
 
 @row("F66", "the carrier takes 10 s to respond", group=GROUP, level="N")
 def slow_carrier(run: Run) -> None:
-    run.shop.behave(latency_of={"label": {"fixed_ms": 10_000}})
+    run.shop.configure_simulator(latency_of={"label": {"fixed_ms": 10_000}})
     orders = run.submit(30)
     run.record_fault()
     paid = "SELECT count(*) FROM events WHERE type = 'Authorized' AND stream LIKE 'payment-F66-%'"
     await_that(lambda: bool((rows := run.query(paid)) and rows[0][0] >= 0.8 * len(orders)), within_s=15)
-    run.shop.behave(**run.shop.behaviour, latency_of={})
+    run.shop.configure_simulator(**run.shop.behaviour, latency_of={})
     run.await_closed(1)
     assert_no_dead_letters(run)
 
@@ -50,13 +50,13 @@ def slow_carrier(run: Run) -> None:
 @row("F67", "the payment gateway returns only HTTP 500 for 6 s", group=GROUP, level="N", outage_s=30)
 def payment_outage(run: Run) -> None:
     before = count_calls(run, *PAYMENT)
-    run.shop.behave(faults_of=payment_faults(error_before=1.0))
+    run.shop.configure_simulator(faults_of=payment_faults(error_before=1.0))
     run.submit(60)
     run.record_fault()
     run.hold(5)
     call_count = count_calls(run, *PAYMENT) - before
     run.notes.append(f"{call_count} calls while it was down")
-    run.shop.behave(faults_of={})
+    run.shop.configure_simulator(faults_of={})
     run.await_closed(1)
     assert_no_dead_letters(run)
 
@@ -75,7 +75,7 @@ def all_services_down(run: Run) -> None:
 
 @row("F71", "30% of responses are lost after the operation succeeded", group=GROUP)
 def lost_responses(run: Run) -> None:
-    run.shop.behave(faults={"drop_after": 0.3})
+    run.shop.configure_simulator(faults={"drop_after": 0.3})
     run.record_fault()
     run.submit(40)
     run.await_closed(0.9)
@@ -85,7 +85,7 @@ def lost_responses(run: Run) -> None:
     "F72", "HTTP 500 after success, malformed responses and slow response bodies", group=GROUP, errors=("dead letter",)
 )
 def bad_responses(run: Run) -> None:
-    run.shop.behave(faults={"error_after": 0.1, "garbage": 0.1, "drip": 0.03, "error_before": 0.05})
+    run.shop.configure_simulator(faults={"error_after": 0.1, "garbage": 0.1, "drip": 0.03, "error_before": 0.05})
     run.record_fault()
     run.submit(40)
     run.await_closed(0.9)
@@ -93,14 +93,14 @@ def bad_responses(run: Run) -> None:
 
 @row("F73", "HTTP 429 with Retry-After", group=GROUP, level="N")
 def rate_limited(run: Run) -> None:
-    run.shop.behave(retry_after_s=3, faults_of={"authorize": {"too_many": 1.0}})
+    run.shop.configure_simulator(retry_after_s=3, faults_of={"authorize": {"too_many": 1.0}})
     before = count_calls(run, "authorize")
     run.submit(40)
     run.record_fault()
     run.hold(2)
     call_count = count_calls(run, "authorize") - before
     run.notes.append(f"{call_count} calls during the 3 s Retry-After period")
-    run.shop.behave(faults_of={})
+    run.shop.configure_simulator(faults_of={})
     run.await_closed(1)
     assert_no_dead_letters(run)
     assert call_count <= 80, f"{call_count} calls despite Retry-After"
@@ -109,7 +109,7 @@ def rate_limited(run: Run) -> None:
 @row("F70", "six workers share a half-open circuit breaker", group=GROUP, level="N", outage_s=30)
 def half_open(run: Run) -> None:
     with extra_workers(run, 4):
-        run.shop.behave(faults_of=payment_faults(error_before=1.0))
+        run.shop.configure_simulator(faults_of=payment_faults(error_before=1.0))
         run.submit(80)
         run.record_fault()
         run.hold(5)
@@ -117,7 +117,7 @@ def half_open(run: Run) -> None:
         run.hold(4)
         probes = count_calls(run, *PAYMENT) - before
         run.notes.append(f"{probes} probes of 6 workers in 4 s")
-        run.shop.behave(faults_of={})
+        run.shop.configure_simulator(faults_of={})
         run.await_closed(1)
     assert_no_dead_letters(run)
     assert probes <= 40, f"{probes} calls in 4 s to a service that is down"
@@ -140,12 +140,12 @@ def extra_workers(run: Run, count: int) -> Iterator[None]:
 
 @row("F81", "voiding an authorization fails repeatedly", group=GROUP, level="N", outage_s=30)
 def void_fails(run: Run) -> None:
-    run.shop.behave(faults_of={"void": {"error_before": 1.0}}, latency_of={"label": {"fixed_ms": 800}})
+    run.shop.configure_simulator(faults_of={"void": {"error_before": 1.0}}, latency_of={"label": {"fixed_ms": 800}})
     with run.load(12) as orders:
         run.await_started(6)
         cancel(run, orders[:6])
     run.hold(3)
-    run.shop.behave(faults_of={}, latency_of={})
+    run.shop.configure_simulator(faults_of={}, latency_of={})
     run.await_closed(1)
     assert_no_dead_letters(run)
 
@@ -162,7 +162,7 @@ def cancel(run: Run, orders: list[Order]) -> None:
     """Cancel the orders with up to six concurrent commands."""
     running = []
     for order in orders:
-        running.append(run.shop.command_line.begin("orders", "cancel", order["order_id"], "--reason", "customer"))
+        running.append(run.shop.command_line.start("orders", "cancel", order["order_id"], "--reason", "customer"))
         run.record_fault()
         if len(running) >= 6:
             running.pop(0).wait(60)
@@ -191,10 +191,10 @@ def the_last_unit(run: Run) -> None:
 def flapping(run: Run) -> None:
     with run.load(100, seconds=12):
         for _ in range(4):
-            run.shop.behave(faults_of=payment_faults(error_before=1.0))
+            run.shop.configure_simulator(faults_of=payment_faults(error_before=1.0))
             run.record_fault()
             run.hold(2)
-            run.shop.behave(faults_of={})
+            run.shop.configure_simulator(faults_of={})
             run.hold(2)
     run.await_closed(1)
     assert_no_dead_letters(run)
@@ -202,14 +202,14 @@ def flapping(run: Run) -> None:
 
 @row("F69", "a worker dies while it holds a permit of the half-open breaker", group=GROUP, level="N", outage_s=40)
 def dies_with_a_permit(run: Run) -> None:
-    run.shop.behave(faults_of=payment_faults(error_before=1.0))
+    run.shop.configure_simulator(faults_of=payment_faults(error_before=1.0))
     run.submit(40)
     run.hold(3)
     run.arm("before_call:kill@1")
     run.await_fired(2)
     run.arm("none")
     run.hold(2)
-    run.shop.behave(faults_of={})
+    run.shop.configure_simulator(faults_of={})
     run.await_closed(1)
     assert_no_dead_letters(run)
 
@@ -223,7 +223,7 @@ def dies_with_a_permit(run: Run) -> None:
     errors=("dead letter",),
 )
 def expired_keys(run: Run) -> None:
-    run.shop.behave(key_ttl_s=0.3, inquiry_ttl_s=3600.0, faults_of={"capture": {"drop_after": 0.4}})
+    run.shop.configure_simulator(key_ttl_s=0.3, inquiry_ttl_s=3600.0, faults_of={"capture": {"drop_after": 0.4}})
     run.submit(30)
     run.record_fault()
     run.await_closed(0.9)
@@ -256,19 +256,19 @@ def retried_in_an_outage(run: Run) -> None:
     run.submit_orders(orders)
     await_that(lambda: len(run.query(DEAD_RUNS)) >= len(orders), within_s=180 * SCALE)
     run.arm("none")
-    run.shop.behave(faults_of=payment_faults(error_before=1.0))
+    run.shop.configure_simulator(faults_of=payment_faults(error_before=1.0))
     before = count_calls(run, *PAYMENT)
     assert run.command("dlq", "retry", "state=open", "--all-matching", "--reason", "too early", "--yes") == 0
     run.record_fault(len(orders))
     run.hold(5)
     run.notes.append(f"{count_calls(run, *PAYMENT) - before} calls while it was down")
-    run.shop.behave(faults_of={})
+    run.shop.configure_simulator(faults_of={})
     run.await_closed(1)
 
 
 @row("F77", "the carrier gives one tracking number to two orders", group=GROUP, level="N", doubled_numbers=True)
 def duplicate_tracking_numbers(run: Run) -> None:
-    run.shop.behave(same_tracking_share=0.2)
+    run.shop.configure_simulator(same_tracking_share=0.2)
     run.submit(30)
     run.await_closed(1)
     query = (
@@ -283,7 +283,7 @@ def duplicate_tracking_numbers(run: Run) -> None:
 
 @row("F13", "a thread monopolizes a worker's CPU for longer than the lease", group=GROUP, level="N")
 def cpu_starvation(run: Run) -> None:
-    run.shop.behave(latency={"fixed_ms": 100})
+    run.shop.configure_simulator(latency={"fixed_ms": 100})
     run.arm("before_call:spin(5)@5;times=1", "worker-1")
     run.shop.role("worker-2").kill()
     with run.load(60, seconds=5):

@@ -21,11 +21,11 @@ def concurrent_submissions(run: Run) -> None:
     shop, orders = run.shop, run.new_orders(30)
     file = shop.folder / f"{run.row.number}.jsonl"
     file.write_text("".join(json.dumps(order) + "\n" for order in orders), encoding="utf-8")
-    running = [shop.command_line.begin("submit", str(file), "--batch", "7") for _ in range(5)]
+    running = [shop.command_line.start("submit", str(file), "--batch", "7") for _ in range(5)]
     run.record_fault(5)
     codes = [process.wait(60) for process in running]
     assert codes == [0] * 5, f"exit codes {codes}"
-    shop.history.tell(orders, "acknowledged")
+    shop.history.record(orders, "acknowledged")
     conflicting = [{**order, "note": "something else"} for order in orders]
     file.write_text("".join(json.dumps(order) + "\n" for order in conflicting), encoding="utf-8")
     run.record_fault()
@@ -41,7 +41,7 @@ def clients_die(run: Run) -> None:
             run.shop.command_line, run.shop.history, orders, run.shop.folder, rate=60, **run.fail_points(plan)
         )
         assert client.code() == -9
-        run.shop.history.tell(orders, "unknown")
+        run.shop.history.record(orders, "unknown")
         run.submit_orders(orders)
     run.await_closed(1)
 
@@ -51,7 +51,7 @@ def publish(run: Run, orders: Sequence[Order]) -> None:
     broker = connect(BrokerSettings(url="pgmq://", dsn=run.shop.dsn, dead_queue="ow_dead"))
     broker.declare([REPLY_QUEUE])
     publisher = broker.publisher()
-    run.shop.history.tell(orders, "unknown")
+    run.shop.history.record(orders, "unknown")
     try:
         bodies = [json.dumps(order).encode() for order in orders]
         publisher.publish(
@@ -103,14 +103,14 @@ def malformed_messages(run: Run) -> None:
 def two_operators(run: Run) -> None:
     orders = run.new_orders(6)
     for order in orders:
-        run.shop.history.plant(order["order_id"])
+        run.shop.history.expect_dead_letter(order["order_id"])
     run.arm(",".join(f"in_turn:raise@key={order['order_id']}" for order in orders))
     run.submit_orders(orders)
     await_that(lambda: len(run.query(OPEN_DEAD_LETTERS)) == len(orders), within_s=60)
     run.heal()
     options = ["--all-matching", "--reason", "two at once", "--yes"]
     running = [
-        run.shop.command_line.begin("dlq", action, *options) for action in ("retry", "discard", "retry", "discard")
+        run.shop.command_line.start("dlq", action, *options) for action in ("retry", "discard", "retry", "discard")
     ]
     run.record_fault(len(running))
     for process in running:
@@ -124,12 +124,12 @@ def two_operators(run: Run) -> None:
 
 @row("F91b", "a CLI command crashes before its commit and is repeated", group=GROUP)
 def commands_die(run: Run) -> None:
-    run.shop.behave(latency={"fixed_ms": 500})
+    run.shop.configure_simulator(latency={"fixed_ms": 500})
     with run.load(8) as orders:
         run.await_started(4)
         for order in orders[:4]:
             arguments = ("orders", "cancel", order["order_id"], "--command-id", f"cancel {order['order_id']}")
-            crashed = run.shop.command_line.begin(*arguments, **run.fail_points("before_command:kill"))
+            crashed = run.shop.command_line.start(*arguments, **run.fail_points("before_command:kill"))
             assert crashed.wait(60) in {-9, 3, 0}
             assert run.command(*arguments) in {0, 3}
     run.await_closed(1)

@@ -10,7 +10,7 @@ from psycopg.conninfo import make_conninfo
 from tests.chaos.groups import LEASE_S
 from tests.chaos.matrix import UnsupportedEnvironment, row
 from tests.chaos.run import Run
-from tests.faults import islands
+from tests.faults import network_namespace
 from tests.faults.clocks import Clock
 from tests.faults.disk import filled, free_bytes
 from tests.waiting import await_that
@@ -32,16 +32,16 @@ except psycopg.OperationalError:
 
 @row("F26", "all packets of one worker are dropped; another takes over", group="network", level="N")
 def packets_are_lost(run: Run) -> None:
-    if reason := islands.why_not():
+    if reason := network_namespace.skip_reason():
         raise UnsupportedEnvironment(reason)
     shop, worker = run.shop, run.shop.role("worker-1")
-    with islands.Island() as namespace:
+    with network_namespace.NetworkNamespace() as namespace:
         namespace.bridge(shop.cluster.port, shop.gateway_port)
         worker.restart(**namespace.environment, DATABASE_URL=shop.dsn, ORDERWRIGHT_GATEWAY_URL=shop.gateway_url)
-        shop.behave(latency={"fixed_ms": 300})
+        shop.configure_simulator(latency={"fixed_ms": 300})
         with run.load(40), _probe(namespace, shop.dsn) as probe:
             run.await_started(1)
-            took = run.measure_takeover_s("worker-1", namespace.lose, within_s=3 * LEASE_S)
+            took = run.measure_takeover_s("worker-1", namespace.drop_packets, within_s=3 * LEASE_S)
             run.record_fault()
             failed_after_s = float(probe.communicate("go\n", timeout=30)[0])
             run.await_closed(0.9)
@@ -52,7 +52,7 @@ def packets_are_lost(run: Run) -> None:
     assert took <= LEASE_S + 2.5, f"taken over only after {took:.1f} s"
 
 
-def _probe(namespace: islands.Island, dsn: str) -> "subprocess.Popen[str]":
+def _probe(namespace: network_namespace.NetworkNamespace, dsn: str) -> "subprocess.Popen[str]":
     """Connect from the network namespace with only a TCP timeout. The probe runs a query after a line on stdin."""
     limited = make_conninfo(dsn, tcp_user_timeout=int(TCP_USER_TIMEOUT_S * 1000))
     command = [*namespace.prefix, sys.executable, "-c", PROBE, limited]
@@ -78,7 +78,7 @@ def full_disk(run: Run) -> None:
             run.record_fault()
             run.hold(8)
             run.notes.append(f"{free_bytes(cluster.folder)} bytes were free")
-            crashed = not cluster.runs()
+            crashed = not cluster.is_running()
         if crashed:
             run.notes.append("the server crashed and was restarted")
             cluster.start()
@@ -107,12 +107,12 @@ def clocks_jump(run: Run) -> None:
     clocks = [Clock(run.shop.folder / f"{name}.clock") for name in names]
     for name, clock in zip(names, clocks, strict=True):
         run.shop.role(name).restart(**clock.environment)
-    run.shop.behave(latency={"fixed_ms": 100})
+    run.shop.configure_simulator(latency={"fixed_ms": 100})
     with run.load(60, seconds=4):
         run.await_started(5)
         for _ in range(4):
             for clock in clocks:
-                clock.jump(run.chance.choice((-HOUR_S, HOUR_S, 24 * HOUR_S)))
+                clock.jump(run.rng.choice((-HOUR_S, HOUR_S, 24 * HOUR_S)))
                 run.record_fault()
             run.hold(0.8)
     run.await_closed(0.9)

@@ -14,7 +14,7 @@ def lost_responses(run: Run) -> None:
     proxy = run.shop.proxies["database"]
     with run.load(60, seconds=3):
         for _ in range(8):
-            run.hold(run.chance.uniform(0.1, 0.3))
+            run.hold(run.rng.uniform(0.1, 0.3))
             proxy.one_way()
             run.hold(0.05)
             proxy.heal()
@@ -27,7 +27,7 @@ def truncated_responses(run: Run) -> None:
     with run.load(60, seconds=3):
         for _ in range(10):
             before = proxy.cut
-            proxy.cut_after(run.chance.randrange(10, 3000))
+            proxy.cut_after(run.rng.randrange(10, 3000))
             run.hold(0.25)
             proxy.heal()
             run.record_fault(proxy.cut - before)
@@ -36,7 +36,7 @@ def truncated_responses(run: Run) -> None:
 @row("F25", "network partition between a worker and the database; another takes over", group=GROUP)
 def partitioned(run: Run) -> None:
     proxy = run.shop.proxies["database"]
-    run.shop.behave(latency={"fixed_ms": 300})
+    run.shop.configure_simulator(latency={"fixed_ms": 300})
     with run.load(40):
         run.await_started(1)
         took = run.measure_takeover_s("worker-1", proxy.blackhole, within_s=3 * LEASE_S)
@@ -95,7 +95,7 @@ def truncated_gateway_responses(run: Run) -> None:
         run.await_started(1)
         for _ in range(10):
             before = proxy.cut
-            proxy.cut_after(run.chance.randrange(1, 400))
+            proxy.cut_after(run.rng.randrange(1, 400))
             run.hold(0.2)
             run.record_fault(proxy.cut - before)
         proxy.heal()

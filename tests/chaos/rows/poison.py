@@ -28,9 +28,9 @@ def check_and_retry(run: Run, poison_ids: list[str]) -> None:
 def make_poison_load(run: Run, action: str, count: int = 1) -> tuple[list[Order], list[str]]:
     """Generate orders of which `count` trigger the failpoint `action`. Return all orders and the poison IDs."""
     orders = run.new_orders(40)
-    poison_ids = sorted(order["order_id"] for order in run.chance.sample(orders, count))
+    poison_ids = sorted(order["order_id"] for order in run.rng.sample(orders, count))
     for order_id in poison_ids:
-        run.shop.history.plant(order_id)
+        run.shop.history.expect_dead_letter(order_id)
     run.arm(",".join(f"{action}@key={order_id}" for order_id in poison_ids))
     return orders, poison_ids
 

@@ -59,7 +59,7 @@ def rebuilt(run: Run) -> None:
     with run.load(80, seconds=3):
         run.await_started(10)
         for plan in ("filling:kill@2", "before_switch:kill", "before_switch_commit:kill@2"):
-            code = run.shop.command_line.begin("replay", **run.fail_points(plan)).wait(60)
+            code = run.shop.command_line.start("replay", **run.fail_points(plan)).wait(60)
             assert code == -9, f"the rebuild exited with {code}"
         assert run.command("replay") == 0
     run.await_closed(1)
@@ -70,8 +70,8 @@ def rebuilt(run: Run) -> None:
 def tampered(run: Run) -> None:
     run.submit(20)
     run.await_closed(1)
-    await_that(run.shop.observer.is_quiet, within_s=20)
-    with run.shop.cluster.ask() as connection:
+    await_that(run.shop.observer.is_idle, within_s=20)
+    with run.shop.cluster.connect() as connection:
         connection.execute("UPDATE order_summary_v1 SET stage = 'held' WHERE order_id LIKE 'F65-%'")
         run.record_fault()
     assert run.command("replay", "--verify") == 1
@@ -89,9 +89,9 @@ def tampered(run: Run) -> None:
 def unknown_event(run: Run) -> None:
     run.submit(10)
     run.await_closed(1)
-    await_that(run.shop.observer.is_quiet, within_s=20)
+    await_that(run.shop.observer.is_idle, within_s=20)
     run.shop.role("projector").kill()
-    with run.shop.cluster.ask() as connection:
+    with run.shop.cluster.connect() as connection:
         connection.execute("ALTER TABLE events DISABLE TRIGGER USER")
         last = "SELECT max(position) FROM events WHERE type = 'OrderPlaced'"
         result = connection.execute(last).fetchone()
@@ -112,10 +112,10 @@ def unknown_event(run: Run) -> None:
 def job_queue_rebuild(run: Run) -> None:
     with run.load(30, seconds=2):
         run.await_started(5)
-        with run.shop.cluster.ask() as connection:
+        with run.shop.cluster.connect() as connection:
             deleted = connection.execute("DELETE FROM step_runs WHERE state = 'ready' AND step = 'authorize'").rowcount
             run.record_fault(max(1, deleted))
-        code = run.shop.command_line.begin("jobs", "rebuild", **run.fail_points("rebuilding_work:kill")).wait(60)
+        code = run.shop.command_line.start("jobs", "rebuild", **run.fail_points("rebuilding_work:kill")).wait(60)
         assert code == -9, f"the rebuild exited with {code}"
     assert run.command("jobs", "rebuild") == 0
     run.await_closed(1)

@@ -6,8 +6,8 @@ from tests.chaos.fake_providers import StripeObject
 from tests.chaos.load import Order
 from tests.chaos.matrix import row
 from tests.chaos.run import Run
-from tests.checker.services import ORDER
-from tests.servers.postbox import GONE
+from tests.checker.provider_ledgers import ORDER
+from tests.servers.smtp import GONE
 from tests.waiting import await_that
 
 GROUP = "services"
@@ -48,19 +48,19 @@ def cached_errors(run: Run) -> None:
     run.submit_orders(lost)
     undecided = OPEN_DEAD_LETTERS.format(run.row.number)
     await_that(lambda: run.closed() + len(run.query(undecided)) >= len(run.orders), within_s=60)
-    run.record_fault(run.services.stripe.said[500])
+    run.record_fault(run.services.stripe.status_counts[500])
     run.services.stripe.behave(fault="none")
     resolve_dead_letters(run)
 
 
 @row("F73b", "Stripe returns HTTP 409 while a timed-out request is still running", group=GROUP, level="N")
 def still_running(run: Run) -> None:
-    before = run.services.stripe.said[409]
+    before = run.services.stripe.status_counts[409]
     batch = paid_orders(run, 15)
     run.services.stripe.behave(slow_s=3.5, share=0.3)
     run.submit_orders(batch)
     run.await_closed(1)
-    run.record_fault(run.services.stripe.said[409] - before)
+    run.record_fault(run.services.stripe.status_counts[409] - before)
 
 
 @row(
@@ -82,7 +82,7 @@ def expired_keys(run: Run) -> None:
     for role in run.shop.workers():
         role.kill()
     run.record_fault(_unrecorded_captures(run))
-    run.services.stripe.later(days=2)
+    run.services.stripe.advance_clock(days=2)
     run.hold(WINDOW_S)
     run.arm("none", **window)
     resolve_dead_letters(run)
@@ -104,9 +104,9 @@ def reordered_webhooks(run: Run) -> None:
     run.submit_orders(batch)
     await_that(lambda: run.count("AuthorizationStarted", "payment") + run.closed() >= len(batch))
     for order in batch:
-        run.services.stripe.acts(order["payment"]["token"])
+        run.services.stripe.complete_customer_action(order["payment"]["token"])
     events = run.services.webhooks.pending()
-    run.chance.shuffle(events)
+    run.rng.shuffle(events)
     run.services.webhooks.deliver(events)
     run.record_fault(len(events))
     run.await_closed(1, within_s=30)
@@ -131,7 +131,7 @@ def duplicate_and_forged_webhooks(run: Run) -> None:
     run.submit_orders(batch)
     await_that(lambda: run.count("AuthorizationStarted", "payment") + run.closed() >= len(batch))
     for order in batch:
-        run.services.stripe.acts(order["payment"]["token"])
+        run.services.stripe.complete_customer_action(order["payment"]["token"])
     events, webhooks = run.services.webhooks.pending(), run.services.webhooks
     with ThreadPoolExecutor(8) as pool:
         forged = list(pool.map(lambda event: webhooks.send(_forged(event), "whsec_of_a_thief"), events))
@@ -156,19 +156,19 @@ def failed_refunds(run: Run) -> None:
     orders = [order["order_id"] for order in batch]
     run.shop.operator.refund(orders)
     await_that(lambda: run.count("Refunded", "payment") and not run.queued_runs("refund"), within_s=60)
-    run.services.stripe.later(days=4)
+    run.services.stripe.advance_clock(days=4)
     run.services.webhooks.deliver(run.services.webhooks.pending())
     run.record_fault(run.count("Refunded", "payment"))
     await_that(lambda: run.count("RefundBounced", "payment") == run.injected, within_s=60)
     bounced = "SELECT DISTINCT substr(stream, 9) FROM events WHERE type = 'RefundBounced'"
     for (order_id,) in run.query(bounced):
-        run.shop.history.plant(order_id)
+        run.shop.history.expect_dead_letter(order_id)
 
 
 @row("F71c", "the SMTP server accepts an email and drops the connection", group=GROUP, level="N")
 def smtp_disconnect(run: Run) -> None:
     """An accepted email is not resent, and the next one uses a new connection."""
-    emails = run.services.mail.taken
+    emails = run.services.mail.messages
     before = len(emails)
     run.services.mail.replies["DATA"] = GONE
     run.submit_orders(paid_orders(run, 20))

@@ -47,13 +47,13 @@ def within_a_batch(run: Run) -> None:
 def at_random_times(run: Run) -> None:
     with run.load(60, seconds=3):
         for _ in range(6):
-            run.hold(run.chance.uniform(0.2, 0.8))
-            run.kill(run.chance.choice(["worker-1", "worker-2"]))
+            run.hold(run.rng.uniform(0.2, 0.8))
+            run.kill(run.rng.choice(["worker-1", "worker-2"]))
 
 
 @row("F5b", "kill -9 of a busy worker; another takes over before the lease expires", group=GROUP, level="N")
 def liveness_lock_takeover(run: Run) -> None:
-    run.shop.behave(latency={"fixed_ms": 400})
+    run.shop.configure_simulator(latency={"fixed_ms": 400})
     with run.load(40):
         run.await_started(1)
         took = run.measure_takeover_s("worker-1", lambda: run.kill("worker-1"))
@@ -78,7 +78,7 @@ def in_every_thread(run: Run) -> None:
 
 @row("F8", "SIGTERM under load", group=GROUP, level="N")
 def sigterm(run: Run) -> None:
-    run.shop.behave(latency={"fixed_ms": 100})
+    run.shop.configure_simulator(latency={"fixed_ms": 100})
     with run.load(60, seconds=1.5):
         for _ in range(2):
             run.await_started(5)
@@ -91,7 +91,7 @@ def sigterm(run: Run) -> None:
 
 @row("F10", "a second SIGTERM forces an immediate exit", group=GROUP, level="N", errors=("grace period expired",))
 def second_sigterm(run: Run) -> None:
-    run.shop.behave(latency={"fixed_ms": 3000})
+    run.shop.configure_simulator(latency={"fixed_ms": 3000})
     with run.load(20):
         run.await_started(0)
         await_that(lambda: run.shop.role("worker-1").is_running())
@@ -107,7 +107,7 @@ def second_sigterm(run: Run) -> None:
 
 @row("F11", "a worker freezes past its lease; its late writes are rejected", group=GROUP)
 def frozen_past_its_lease(run: Run) -> None:
-    run.shop.behave(latency={"fixed_ms": 300})
+    run.shop.configure_simulator(latency={"fixed_ms": 300})
     with run.load(40):
         run.await_started(1)
         frozen = run.shop.role("worker-1").pid

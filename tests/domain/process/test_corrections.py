@@ -223,7 +223,7 @@ def shipped_but_unpaid() -> Pipeline:
     place(shop)
     shop.run_until_idle()
     restock(shop, CUPS_NORTH, 3)
-    assert unpaid_parcels.unpaid(shop.views["o1"]) == [2]
+    assert unpaid_parcels.unpaid_parcel_numbers(shop.views["o1"]) == [2]
     assert shop.views["o1"].order.holds
     assert not shop.views["o1"].order.closed
     return shop
@@ -246,7 +246,7 @@ def test_paid_order_cannot_be_collected_again() -> None:
     place(shop)
     shop.run_until_idle()
     for collect in (
-        lambda: unpaid_parcels.ask_again(shop.views["o1"], by="ann", note="", now=shop.now),
+        lambda: unpaid_parcels.reauthorize(shop.views["o1"], by="ann", note="", now=shop.now),
         lambda: unpaid_parcels.settle(shop.views["o1"], "elsewhere", by="ann", note="", now=shop.now),
     ):
         with pytest.raises(CommandRefused, match="no shipped parcel with a failed payment"):
@@ -263,7 +263,7 @@ def test_a_card_that_is_declined_after_a_long_wait_may_be_replaced_by_another() 
     assert list(view.order.holds) == [orders.HoldReason.AWAITING_PAYMENT]
     assert not view.order.cancelling
     with pytest.raises(CommandRefused, match="no shipped parcel with a failed payment"):
-        unpaid_parcels.ask_again(view, by="ann", note="", now=shop.now)
+        unpaid_parcels.reauthorize(view, by="ann", note="", now=shop.now)
     shop.services.refuses_cards = False
     shop.change_payment_token("o1")
     shop.run_until_idle()

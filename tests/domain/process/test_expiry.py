@@ -10,7 +10,7 @@ from orderwright.domain import payment as payments
 from orderwright.domain import process as processes
 from orderwright.domain.order import CancelReason
 from orderwright.domain.process import OrderView, steps
-from orderwright.domain.process.pricing import value_to_come
+from orderwright.domain.process.pricing import outstanding_value
 from orderwright.domain.process.runs import Run, RunKey, Step
 from tests.domain.examples import CUPS, NOON, POT, assigned, eur, units, waiting
 from tests.domain.views import NEXT_WEEK, authorized, captured, handed_over, having, labelled, planned, scheduled
@@ -78,7 +78,7 @@ def test_expired_authorization_is_replaced_even_if_the_void_fails() -> None:
 
 def test_reauthorization_covers_only_the_outstanding_amount() -> None:
     view = captured(handed_over(TWO_PARCELS, 1), 1499)
-    assert value_to_come(view) == eur(3000)
+    assert outstanding_value(view) == eur(3000)
     view = having(EXPIRING, VOIDING, voided(3000), view=view)
     assert (Step.AUTHORIZE, 0, 2) in scheduled(view)
     request = begin(view, Step.AUTHORIZE, TOO_LATE, 0, 2).request
@@ -98,7 +98,7 @@ def test_hold_note_for_a_rejected_capture_mentions_expiry(hours: int, *, has_not
 
 def test_outstanding_amount_includes_backorders() -> None:
     view = planned(authorized(), assigned(1, units(CUPS)), backorders=(waiting(units(POT)),))
-    assert value_to_come(view) == eur(4499)
+    assert outstanding_value(view) == eur(4499)
 
 
 def test_shipped_parcel_is_captured_before_the_void() -> None:

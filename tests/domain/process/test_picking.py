@@ -57,7 +57,7 @@ def test_manually_picked_parcel_is_captured_after_the_shipment_report() -> None:
     shop = run_until_picking(shop_with_order("person"))
     shop.run_until_idle()
     assert captured(shop) == 0
-    shop.report("o1", 1, shipment_reports.shipped)
+    shop.report("o1", 1, shipment_reports.report_shipment)
     shop.run_until_idle()
     assert captured(shop) == 4499
     assert shop.views["o1"].order.closed == "delivered"
@@ -66,9 +66,9 @@ def test_manually_picked_parcel_is_captured_after_the_shipment_report() -> None:
 
 def test_duplicate_shipment_report_is_ignored() -> None:
     shop = run_until_picking(shop_with_order("person"))
-    shop.report("o1", 1, shipment_reports.shipped)
+    shop.report("o1", 1, shipment_reports.report_shipment)
     before = len(shop.appended)
-    shop.report("o1", 1, shipment_reports.shipped, tracking="another")
+    shop.report("o1", 1, shipment_reports.report_shipment, tracking="another")
     assert len(shop.appended) == before
 
 
@@ -89,8 +89,8 @@ def test_shipment_after_cancellation_is_recorded_once_and_not_charged() -> None:
     shop = run_until_picking(shop_with_order("person"))
     shop.cancel("o1")
     shop.run_until_idle()
-    shop.report("o1", 1, shipment_reports.shipped)
-    shop.report("o1", 1, shipment_reports.shipped)
+    shop.report("o1", 1, shipment_reports.report_shipment)
+    shop.report("o1", 1, shipment_reports.report_shipment)
     shop.run_until_idle()
     assert event_types(shop).count("SentAnyway") == 1
     assert captured(shop) == 0
@@ -98,18 +98,18 @@ def test_shipment_after_cancellation_is_recorded_once_and_not_charged() -> None:
 
 def test_partial_shipment_moves_the_remaining_allocation_to_a_new_parcel() -> None:
     shop = run_until_picking(shop_with_order("person"))
-    shop.report("o1", 1, shipment_reports.shipped, units=[CUP])
+    shop.report("o1", 1, shipment_reports.report_shipment, units=[CUP])
     assert shop.stock(CUPS_NORTH).allocations == {"o1+2": 2}
     shop.run_until_idle()
     assert parcel(shop, 2).picking
-    shop.report("o1", 2, shipment_reports.shipped)
+    shop.report("o1", 2, shipment_reports.report_shipment)
     shop.run_until_idle()
     assert captured(shop) == 4499
 
 
 def test_short_pick_writes_off_unallocated_stock() -> None:
     shop = run_until_picking(shop_with_order("person", cups=9))
-    shop.report("o1", 1, picking.short, missing=[CUP])
+    shop.report("o1", 1, picking.record_short_pick, missing=[CUP])
     assert shop.stock(CUPS_NORTH) == stocks.Stock(on_hand=2, allocated=2, allocations={"o1+1": 2})
     shop.run_until_idle()
     assert [backorder.units.quantity for backorder in shop.views["o1"].order.backorders] == [1]
@@ -120,7 +120,7 @@ def test_short_pick_cannot_exceed_the_parcel_contents() -> None:
     for line, quantity in ((1, 4), (3, 1)):
         missing = [Units(line=line, sku="", quantity=quantity)]
         with pytest.raises(CommandRefused, match=f"of line {line}"):
-            picking.short(view, 1, missing, "joe", steps.Context(now=shop_time(view)))
+            picking.record_short_pick(view, 1, missing, "joe", steps.Context(now=shop_time(view)))
 
 
 def shop_time(view: processes.OrderView) -> Any:
@@ -129,7 +129,7 @@ def shop_time(view: processes.OrderView) -> Any:
 
 def test_untracked_parcel_is_assumed_delivered_after_the_timeout() -> None:
     shop = run_until_picking(shop_with_order("person"))
-    shop.report("o1", 1, shipment_reports.shipped, tracking="1Z 999", carrier="UPS")
+    shop.report("o1", 1, shipment_reports.report_shipment, tracking="1Z 999", carrier="UPS")
     shop.work(20)
     assert not any(isinstance(request, outside.TrackParcel) for request in shop.services.requests)
     assert not parcel(shop).delivered
@@ -150,7 +150,7 @@ def test_manual_label_is_not_refunded() -> None:
 def test_unused_label_is_refunded_when_another_carrier_ships() -> None:
     shop = run_until_picking(shop_with_order("person"))
     label = parcel(shop).tracking
-    shop.report("o1", 1, shipment_reports.shipped, tracking="1Z 999", carrier="UPS")
+    shop.report("o1", 1, shipment_reports.report_shipment, tracking="1Z 999", carrier="UPS")
     shop.run_until_idle()
     [refund] = [request for request in shop.services.requests if isinstance(request, outside.RefundLabel)]
     assert (refund.tracking, parcel(shop).tracking) == (label, "1Z 999")
@@ -194,10 +194,10 @@ def test_second_pick_waits_for_reauthorization_with_a_single_capture_gateway() -
     shop.wait(1)
     shop.run_until_idle()
     assert not parcel(shop, 2).picking, "the first parcel's capture will close the authorization"
-    shop.report("o1", 1, shipment_reports.shipped)
+    shop.report("o1", 1, shipment_reports.report_shipment)
     shop.run_until_idle()
     assert parcel(shop, 2).picking
-    shop.report("o1", 2, shipment_reports.shipped)
+    shop.report("o1", 2, shipment_reports.report_shipment)
     shop.run_until_idle()
     assert captured(shop) == 4499
     assert shop.stock(POTS_NORTH).on_hand == 0

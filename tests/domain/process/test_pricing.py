@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from orderwright.domain.order import Fee, OrderPlaced, SettledElsewhere
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.pricing import parcel_value, value_handed_over, value_to_come
+from orderwright.domain.process.pricing import outstanding_value, parcel_value, value_handed_over
 from orderwright.domain.values import OrderLine, Units
 from tests.domain.examples import CUPS, POT, an_order, assigned, eur, units
 from tests.domain.views import authorized, captured, handed_over, planned
@@ -49,7 +49,7 @@ def test_shipping_and_fees_are_charged_with_physical_goods() -> None:
 def test_external_payment_is_applied_to_the_first_parcels() -> None:
     placed = order_with(CUPS, POT, settled=(SettledElsewhere(by="gift card", amount=2000),))
     view = split((units(CUPS),), (units(POT),), view=authorized(placed=placed))
-    assert value_to_come(view) == eur(placed.total.amount - 2000)
+    assert outstanding_value(view) == eur(placed.total.amount - 2000)
     assert parcel_value(view, 1) == eur(0)
     assert parcel_value(captured(view, 0, number=1), 2) == eur(1000 + 499 + 3000 - 2000)
 

@@ -99,13 +99,18 @@ def ship(shop: Pipeline, rng: Random) -> None:
         parcel = shop.views[order_id].fulfillments[number]
         units = rng.choice([(), parcel.units[:1]])
         tracking = rng.choice(["", "", "van-1"])
-        shop.report(order_id, number, shipment_reports.shipped, units=units, tracking=tracking)
+        shop.report(order_id, number, shipment_reports.report_shipment, units=units, tracking=tracking)
 
 
 def short_pick(shop: Pipeline, rng: Random) -> None:
     for order_id, number in _random_parcel(shop, rng):
         parcel = shop.views[order_id].fulfillments[number]
-        shop.report(order_id, number, picking.short, missing=[replace(item, quantity=1) for item in parcel.units[:1]])
+        shop.report(
+            order_id,
+            number,
+            picking.record_short_pick,
+            missing=[replace(item, quantity=1) for item in parcel.units[:1]],
+        )
 
 
 def kill(shop: Pipeline, _rng: Random) -> None:

@@ -25,7 +25,7 @@ REFUND = RunKey("o1", Step.REFUND, 1, 1)
 
 
 def with_refund(view: OrderView = PAID, **options: Any) -> OrderView:
-    return having(*refunds.promise(view, **REFUND_DETAILS, **options)[0][1], view=view)
+    return having(*refunds.approve_refund(view, **REFUND_DETAILS, **options)[0][1], view=view)
 
 
 def amounts(view: OrderView) -> dict[str, int]:
@@ -162,7 +162,7 @@ def test_refund_that_fails_after_success_is_dead_lettered() -> None:
 def test_refund_paid_elsewhere_counts_against_the_limit() -> None:
     view, _ = begin(with_refund(amount=4499))
     view, _ = respond(view, outside.Refused(code="closed"))
-    result = steps.by_hand(
+    result = steps.resolve_manually(
         dead_lettered(view), REFUND, happened=True, reference="SEPA 17", context=steps.Context(now=LATER)
     )
     view = apply_result(dead_lettered(view), result)
@@ -181,7 +181,9 @@ def test_withdrawn_refund_can_be_approved_again() -> None:
 
 def test_refund_resolved_as_not_done_restarts_as_a_new_run() -> None:
     view, _ = begin(with_refund(amount=5))
-    result = steps.by_hand(dead_lettered(view), REFUND, happened=False, reference="", context=steps.Context(now=LATER))
+    result = steps.resolve_manually(
+        dead_lettered(view), REFUND, happened=False, reference="", context=steps.Context(now=LATER)
+    )
     view = apply_result(dead_lettered(view), result)
     assert (Step.REFUND, 1, 2) in scheduled(view)
     assert begin(view, RunKey("o1", Step.REFUND, 1, 2))[1].request.key == "o1+1:refund:2:1"
@@ -199,10 +201,10 @@ def test_authorization_can_be_resolved_as_already_captured() -> None:
     start = payments.AuthorizationStarted(key="o1:auth:1", ordinal=1, amount=eur(4499), at=NOON)
     view = having(an_order(), APPROVED, start)
     authorize = RunKey("o1", Step.AUTHORIZE)
-    result = steps.by_hand(view, authorize, True, "ch_1", steps.Context(now=NOON), taken=True)
+    result = steps.resolve_manually(view, authorize, True, "ch_1", steps.Context(now=NOON), taken=True)
     assert apply_result(view, result).payment.taken == "ch_1"
     with pytest.raises(CommandRefused, match="only an authorization"):
-        steps.by_hand(view, RunKey("o1", Step.CAPTURE, 1), True, "ch_1", steps.Context(now=NOON), taken=True)
+        steps.resolve_manually(view, RunKey("o1", Step.CAPTURE, 1), True, "ch_1", steps.Context(now=NOON), taken=True)
 
 
 def test_prepayment_covers_shipped_parcels_and_the_rest_is_refunded() -> None:

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order import ShippingPolicy
-from orderwright.domain.process.routing import Plan, Warehouse, plan, ranked
+from orderwright.domain.process.routing import Plan, Warehouse, plan, rank_warehouses
 from orderwright.domain.values import Units
 from tests.domain.examples import CUPS, POT, units, waiting
 
@@ -20,8 +20,8 @@ PARTIAL, COMPLETE, REMAINDER = ShippingPolicy.PARTIAL, ShippingPolicy.COMPLETE, 
 
 
 def test_a_warehouse_is_preferred_in_the_countries_it_serves() -> None:
-    assert ranked([NORTH, SOUTH, EAST], "IT") == [SOUTH, NORTH, EAST]
-    assert ranked([NORTH, SOUTH, EAST], "DE") == [NORTH, SOUTH, EAST]
+    assert rank_warehouses([NORTH, SOUTH, EAST], "IT") == [SOUTH, NORTH, EAST]
+    assert rank_warehouses([NORTH, SOUTH, EAST], "DE") == [NORTH, SOUTH, EAST]
 
 
 def test_the_preferred_warehouse_sends_all_if_it_has_all() -> None:

@@ -112,7 +112,7 @@ def test_duplicate_rejection_does_not_restore_a_released_hold(
 )
 def test_unknown_outcome_is_recorded_only_for_payments(step: Step, *, recorded: bool) -> None:
     view = apply_result(TO_AUTHORIZE, steps.begin(TO_AUTHORIZE, run(Step.AUTHORIZE), with_stock()))
-    result = steps.unknown(view, run(step), "timed out", LATER)
+    result = steps.record_unknown_outcome(view, run(step), "timed out", LATER)
     assert events_of(result) == ({PAYMENT: ["OutcomeUnknown"]} if recorded else {})
 
 
@@ -306,9 +306,9 @@ def test_missing_order_is_a_permanent_failure() -> None:
 
 def test_stock_book_rolls_back_to_a_savepoint() -> None:
     book = with_stock(cups=stocks.Stock(on_hand=3)).stock
-    before = book.mark()
+    before = book.savepoint()
     book.apply(CUPS_NORTH, [stocks.StockAllocated(fulfillment_id="o1+1", order_id="o1", quantity=3)])
-    book.go_back(before)
+    book.roll_back(before)
     assert book[CUPS_NORTH].allocated == 0
     assert CUPS_NORTH in book
 

@@ -77,16 +77,18 @@ def test_retry_uses_the_recorded_idempotency_key(step: Step) -> None:
 @pytest.mark.parametrize(("hours", "left"), [(0, 9), (8.99, 0.01), (9, None), (99, None)])
 def test_request_is_resent_only_within_the_key_window(step: Step, hours: float, left: float | None) -> None:
     view, key, first = start_operation(step)
-    assert (first.inquire, first.act) == (False, True)
+    assert (first.inquire, first.may_resend) == (False, True)
     retry = steps.begin(view, Run(key, 2, 2), context(LATER + timedelta(hours=hours)))
     within = None if left is None else timedelta(hours=left)
-    assert retry == steps.StepResult(request=first.request, inquire=True, act=left is not None, act_within=within)
+    assert retry == steps.StepResult(
+        request=first.request, inquire=True, may_resend=left is not None, resend_within=within
+    )
 
 
 @pytest.mark.parametrize("step", CASES)
 def test_resolving_as_succeeded_advances_the_order(step: Step) -> None:
     view, key, _ = start_operation(step)
-    resolved = apply_result(view, steps.by_hand(view, key, True, "ref-1", context()))
+    resolved = apply_result(view, steps.resolve_manually(view, key, True, "ref-1", context()))
     assert (key.step, key.part, key.ordinal) not in scheduled(resolved)
     assert NEXT_STEP[step] in {next_step for next_step, *_ in scheduled(resolved)}
 
@@ -94,7 +96,7 @@ def test_resolving_as_succeeded_advances_the_order(step: Step) -> None:
 @pytest.mark.parametrize("step", CASES)
 def test_resolving_as_not_done_retries_with_a_new_key(step: Step) -> None:
     view, key, first = start_operation(step)
-    resolved = apply_result(view, steps.by_hand(view, key, False, "", context()))
+    resolved = apply_result(view, steps.resolve_manually(view, key, False, "", context()))
     assert (key.step, key.part, 2) in scheduled(resolved)
     assert (key.step, key.part, 1) not in scheduled(resolved)
     retry = steps.begin(resolved, Run(key._replace(ordinal=2), 1, 1), context())
@@ -111,7 +113,7 @@ def test_resolving_as_not_done_unblocks_cancellation(step: Step) -> None:
     requested = orders.CancellationRequested(reason=CancelReason.CUSTOMER, note="", by="bob", at=NOON)
     view = having(requested, view=view)
     assert Step.CANCEL not in {next_step for next_step, *_ in scheduled(view)}
-    resolved = apply_result(view, steps.by_hand(view, key, False, "", context()))
+    resolved = apply_result(view, steps.resolve_manually(view, key, False, "", context()))
     assert Step.CANCEL in {next_step for next_step, *_ in scheduled(resolved)}
 
 
@@ -120,35 +122,35 @@ def test_resolving_as_not_done_unblocks_cancellation(step: Step) -> None:
 def test_only_a_pending_call_can_be_resolved(step: Step, *, happened: bool) -> None:
     view, part = CASES[step]
     with pytest.raises(CommandRefused, match="no pending external call"):
-        steps.by_hand(view, RunKey("o1", step, part), happened, "ref-1", context())
+        steps.resolve_manually(view, RunKey("o1", step, part), happened, "ref-1", context())
     view, key, _ = start_operation(step)
     for other in (key._replace(ordinal=7), key._replace(part=key.part + 1)):
         with pytest.raises(CommandRefused, match="no pending external call"):
-            steps.by_hand(view, other, happened, "ref-1", context())
+            steps.resolve_manually(view, other, happened, "ref-1", context())
 
 
 @pytest.mark.parametrize("step", [step for step in CASES if step is not Step.REFUND_LABEL])
 def test_resolving_as_succeeded_requires_a_reference(step: Step) -> None:
     view, key, _ = start_operation(step)
     with pytest.raises(CommandRefused, match="reference"):
-        steps.by_hand(view, key, True, " ", context())
+        steps.resolve_manually(view, key, True, " ", context())
 
 
 def test_resolving_a_parcel_as_undelivered_requires_a_reason() -> None:
     view, key = handed_over(ONE_PARCEL), RunKey("o1", Step.DELIVER, 1)
-    assert apply_result(view, steps.by_hand(view, key, True, "", context())).fulfillments[1].delivered
+    assert apply_result(view, steps.resolve_manually(view, key, True, "", context())).fulfillments[1].delivered
     with pytest.raises(CommandRefused, match="in transit"):
-        steps.by_hand(view, key, False, "", context())
+        steps.resolve_manually(view, key, False, "", context())
 
 
 def test_key_window_restarts_with_each_new_key() -> None:
     view, key, _ = start_operation(Step.LABEL)
-    resolved = apply_result(view, steps.by_hand(view, key, False, "", context(LATER + timedelta(hours=20))))
+    resolved = apply_result(view, steps.resolve_manually(view, key, False, "", context(LATER + timedelta(hours=20))))
     retry = apply_result(
         resolved, steps.begin(resolved, Run(key._replace(ordinal=2), 1, 1), context(LATER + timedelta(hours=21)))
     )
     result = steps.begin(retry, Run(key._replace(ordinal=2), 2, 2), context(LATER + timedelta(hours=22)))
-    assert result.act
+    assert result.may_resend
 
 
 def test_amount_mismatch_incident_reports_both_amounts() -> None:

@@ -227,7 +227,7 @@ def _ship_pick_list(pipeline: Pipeline) -> None:
     for order_id, view in list(pipeline.views.items()):
         for number, parcel in view.fulfillments.items():
             if parcel.picking and not parcel.pick:
-                pipeline.report(order_id, number, shipment_reports.shipped)
+                pipeline.report(order_id, number, shipment_reports.report_shipment)
     _settle(pipeline)
 
 

@@ -11,13 +11,13 @@ from orderwright.domain import stock as stocks
 from orderwright.domain.order import FulfillmentPlanned
 from orderwright.domain.reconciliation.ledgers import (
     Difference,
-    GoodsBook,
-    Movement,
-    doubled,
-    facts_of,
-    judge,
+    LedgerEntry,
+    StockReconciler,
+    compare_entry,
+    duplicate_entry,
+    missing_from_ledger,
     order_of,
-    unheard,
+    recorded_operations,
 )
 from tests.domain.examples import CUPS, LATER, NOON, eur, units, waiting
 
@@ -27,13 +27,15 @@ CAPTURED = payments.Captured(key=KEY, fulfillment_id="o1+1", reference="cap_1", 
 REFUSED = payments.CaptureFailed(key=KEY, fulfillment_id="o1+1", code="expired", at=NOON)
 UNKNOWN = payments.OutcomeUnknown(key=KEY, operation="capture", reason="lost", at=NOON)
 NOT_DONE = payments.OperationNotDone(key=KEY, operation="capture", at=NOON)
-ENTRY = Movement(key=KEY, operation="capture", reference="cap_1", amount=eur(500), at=NOON)
+ENTRY = LedgerEntry(key=KEY, operation="capture", reference="cap_1", amount=eur(500), at=NOON)
 
 
 def difference_kind(
-    movement: Movement, *events: payments.PaymentEvent, patience: timedelta = timedelta(0)
+    movement: LedgerEntry, *events: payments.PaymentEvent, patience: timedelta = timedelta(0)
 ) -> str | None:
-    difference = judge(movement, facts_of(events).get(movement.key), now=LATER, patience=patience)
+    difference = compare_entry(
+        movement, recorded_operations(events).get(movement.key), now=LATER, grace_period=patience
+    )
     return difference.kind if difference else None
 
 
@@ -58,14 +60,14 @@ def test_matching_records_have_no_difference() -> None:
     ],
 )
 def test_mismatched_ledger_entry_is_reported(
-    movement: Movement, events: tuple[payments.PaymentEvent, ...], kind: str
+    movement: LedgerEntry, events: tuple[payments.PaymentEvent, ...], kind: str
 ) -> None:
     assert difference_kind(movement, *events) == kind
 
 
 def test_times_are_reported_in_utc() -> None:
     local_time = ENTRY.at.astimezone(timezone(timedelta(hours=5, minutes=30)))
-    difference = judge(replace(ENTRY, at=local_time), None, now=LATER, patience=timedelta(0))
+    difference = compare_entry(replace(ENTRY, at=local_time), None, now=LATER, grace_period=timedelta(0))
     assert difference
     assert "done at 2026-05-01 12:00:00 UTC" in difference.there
 
@@ -75,18 +77,18 @@ def test_recent_pending_operation_is_not_reported() -> None:
 
 
 def test_wrong_manual_resolution_is_reported_without_a_grace_period() -> None:
-    fact = facts_of([STARTED, UNKNOWN, NOT_DONE])[KEY]
-    difference = judge(ENTRY, fact, now=NOON, patience=timedelta(hours=2))
+    fact = recorded_operations([STARTED, UNKNOWN, NOT_DONE])[KEY]
+    difference = compare_entry(ENTRY, fact, now=NOON, grace_period=timedelta(hours=2))
     assert difference
     assert difference.here == "capture of EUR 5.00 concluded as not done since 2026-05-01 12:00:00 UTC"
 
 
 def test_difference_includes_the_order_and_the_details() -> None:
-    difference = unheard(KEY, facts_of([STARTED, CAPTURED])[KEY])
+    difference = missing_from_ledger(KEY, recorded_operations([STARTED, CAPTURED])[KEY])
     assert (difference.kind, difference.order_id, difference.subject) == ("unknown there", "o1", KEY)
     assert "capture of EUR 5.00 done" in difference.here
     assert "cap_1" in difference.here
-    assert doubled(ENTRY).kind == "done twice"
+    assert duplicate_entry(ENTRY).kind == "done twice"
 
 
 CREATED = fulfillments.FulfillmentCreated(
@@ -98,7 +100,7 @@ STOCK, PARCEL = "stock-north+cup", "fulfillment-o1+1"
 
 
 def stock_differences(*events: tuple[str, object]) -> list[Difference]:
-    book = GoodsBook()
+    book = StockReconciler()
     for stream, event in events:
         book.read(stream, event)
     return list(book.differences())
@@ -133,7 +135,7 @@ def test_backorder_must_be_in_both_streams() -> None:
 
 
 def test_counted_stock_is_compared_with_what_is_on_hand() -> None:
-    book = GoodsBook()
+    book = StockReconciler()
     book.read(STOCK, RECEIVED)
     assert not list(book.differences({STOCK: 5}))
     (lost,) = book.differences({STOCK: 4})

@@ -11,7 +11,7 @@ import psycopg
 import pytest
 from typer.testing import CliRunner, Result
 
-from orderwright.application.ports.dead_letters import Message
+from orderwright.application.ports.dead_letters import RejectedMessage
 from orderwright.entrypoints.cli.dlq_bulk import parse_rate
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.registry import app
@@ -20,7 +20,7 @@ from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
 from orderwright.infrastructure.postgres.store import PostgresStore
 from tests.e2e.program import order_line
-from tests.infrastructure.postgres.stores import letters_of
+from tests.infrastructure.postgres.stores import make_dead_letter_store
 
 UNSAFE_TEXT = "\x1b[2J\x9b31m\u202eevil"
 
@@ -42,15 +42,15 @@ class DlqCli:
     def add_message(self, body: bytes = b"{", reason: str = "body: is no JSON", **changes: Any) -> int:
         digest = hashlib.sha256(body).hexdigest()
         values = {"origin": "ow_orders", "message_id": digest[:9], "headers": {"content-type": "application/json"}}
-        return self.letters.keep(
-            Message(reason=reason, body=body, size=len(body), sha256=digest, **{**values, **changes})
+        return self.letters.add(
+            RejectedMessage(reason=reason, body=body, size=len(body), sha256=digest, **{**values, **changes})
         )
 
 
 @pytest.fixture
 def dlq(database: str) -> Iterator[DlqCli]:
     store = PostgresStore(database)
-    yield DlqCli(database, letters_of(store))
+    yield DlqCli(database, make_dead_letter_store(store))
     store.close()
 
 

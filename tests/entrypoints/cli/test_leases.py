@@ -18,13 +18,13 @@ def table(database: str, monkeypatch: pytest.MonkeyPatch) -> Iterator[PostgresLe
     monkeypatch.setenv("DATABASE_URL", database)
     yield (table := PostgresLeases(database))
     for beacon in list(table._liveness_locks.values()):
-        table.forget(beacon.holder)
+        table.abandon(beacon.holder)
 
 
 def test_list_shows_lease_owners(table: PostgresLeases) -> None:
     assert "no leases are held" in CliRunner().invoke(app, ["leases", "list"]).output
-    holder = table.enter("projector@here:1", LEASE_DURATION)
-    grant = table.take("projector:stock_levels", holder, LEASE_DURATION)
+    holder = table.register("projector@here:1", LEASE_DURATION)
+    grant = table.acquire("projector:stock_levels", holder, LEASE_DURATION)
     assert grant is not None
     result = CliRunner().invoke(app, ["leases", "list", "--json"])
     assert result.exit_code == 0

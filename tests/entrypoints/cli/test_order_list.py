@@ -8,8 +8,8 @@ from typer.testing import CliRunner
 from orderwright.domain.personal import CustomerIdentity
 from orderwright.entrypoints.cli.registry import app
 from tests.domain.examples import CUPS
-from tests.infrastructure.postgres.projections.read_side import catch_up
-from tests.infrastructure.postgres.stores import safe_of
+from tests.infrastructure.postgres.projections.helpers import catch_up
+from tests.infrastructure.postgres.stores import make_key_store
 from tests.support.shop import PostgresShop
 
 
@@ -23,7 +23,9 @@ def list_order_ids(database: str, *arguments: str) -> list[str]:
 def test_orders_are_filtered_by_sku_and_exact_email(shop: PostgresShop, database: str) -> None:
     shop.place("cups", "hers")
     shop.place_lines("tea", replace(CUPS, sku="tea%2Fgreen"))
-    [key] = safe_of(shop.store).keys_of([CustomerIdentity(customer_id="c-79", email="grace@example.com")])
+    [key] = make_key_store(shop.store).get_or_create_keys(
+        [CustomerIdentity(customer_id="c-79", email="grace@example.com")]
+    )
     catch_up(database)
     shop.store.sql("UPDATE order_summary_v1 SET customer_id = %s WHERE order_id = 'hers'", key.owner)
     assert list_order_ids(database) == ["tea", "hers", "cups"]

@@ -14,7 +14,7 @@ from orderwright.domain.errors import Poison
 from orderwright.domain.process.runs import Step
 from orderwright.entrypoints.cli.registry import app
 from tests.domain.examples import CUPS
-from tests.infrastructure.postgres.projections.read_side import catch_up
+from tests.infrastructure.postgres.projections.helpers import catch_up
 from tests.support.shop import PostgresShop, drive
 
 
@@ -65,7 +65,9 @@ def test_order_with_overdue_allocation_is_stuck(shop: PostgresShop, database: st
 def test_order_shipped_without_authorization_is_shown_as_unpaid(shop: PostgresShop, database: str) -> None:
     shop.receive("cup")
     shop.place_lines("o1", CUPS)
-    drive(shop, lambda: "HandedOver" in shop.names("o1"), shop.worker(steps=set(Step) - {Step.CAPTURE}), woken=True)
+    drive(
+        shop, lambda: "HandedOver" in shop.event_types("o1"), shop.worker(steps=set(Step) - {Step.CAPTURE}), woken=True
+    )
     assert "shipped but unpaid" not in call(database, "show", "o1").stderr
     at, amount = shop.store.now(), shop.view("o1").payment.authorized
     void_events = (

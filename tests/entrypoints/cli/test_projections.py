@@ -8,14 +8,14 @@ from typer.testing import CliRunner
 
 from orderwright.entrypoints.cli.registry import app
 from orderwright.infrastructure.postgres.projections import partition
-from tests.application.projections.histories import company, store_events
-from tests.infrastructure.postgres.projections.read_side import NAMES, catch_up, execute
+from tests.application.projections.histories import generate_history, store_events
+from tests.infrastructure.postgres.projections.helpers import NAMES, catch_up, execute
 
 
 @pytest.fixture
 def dsn(database: str, monkeypatch: pytest.MonkeyPatch) -> str:
     monkeypatch.setenv("DATABASE_URL", database)
-    store_events(database, company(82, 60).appended)
+    store_events(database, generate_history(82, 60).appended)
     return database
 
 

@@ -5,10 +5,10 @@ from typer.testing import CliRunner, Result
 
 from orderwright.entrypoints.cli.exit_codes import FAILED, REFUSED, UNREACHABLE
 from orderwright.entrypoints.cli.registry import app
-from orderwright.infrastructure.gateways.inprocess import InProcessWorld
+from orderwright.infrastructure.gateways.inprocess import InProcessServices
 from tests.servers.closed_port import CLOSED_ADDRESS
 
-STATELESS_GATEWAY = "orderwright.infrastructure.gateways.inprocess.stateless:StatelessWorld"
+STATELESS_GATEWAY = "orderwright.infrastructure.gateways.inprocess.stateless:StatelessServices"
 THIS_MODULE = "tests.entrypoints.cli.test_services"
 
 
@@ -21,7 +21,7 @@ class Live:
 
 def sandbox() -> object:
     """Return a payment gateway that reports test mode."""
-    payments = InProcessWorld().payments
+    payments = InProcessServices().payments
     payments.mode = lambda: "test"  # type: ignore[attr-defined]
     return payments
 

@@ -76,7 +76,7 @@ def web(database: str, stripe_account: StripeAccount) -> Iterator[Web]:
         grace_s=5,
     )
     with Runtime(settings) as runtime:
-        web = Web(web_role(runtime, ["webhooks"], Address(), pulse=NullHeartbeat()), runtime)
+        web = Web(web_role(runtime, ["webhooks"], Address(), heartbeat=NullHeartbeat()), runtime)
         yield web
         web.stop()
         assert web.drained == [True]

@@ -33,7 +33,7 @@ def start() -> Iterator[Start]:
     started = []
 
     def start(application: "WSGIApplication") -> tuple[WebRole, list[bool]]:
-        role, drained = WebRole([Mount("", application)], Address(), grace_s=2, pulse=NullHeartbeat()), []
+        role, drained = WebRole([Mount("", application)], Address(), grace_s=2, heartbeat=NullHeartbeat()), []
         thread = Thread(target=lambda: drained.append(role.run()), daemon=True)
         thread.start()
         started.append((role, thread))

@@ -43,7 +43,7 @@ def test_secret_file_changes_apply_immediately(tmp_path: Path) -> None:
     file.write_text("whsec_1\n")
     environment = {"ORDERWRIGHT_STRIPE_WEBHOOK_SECRET_FILE": str(file), "ORDERWRIGHT_PAYMENT_SERVICE": "stripe"}
     with Runtime(load(environment=environment)[0]) as runtime:
-        stripe_config = runtime.hints.of_stripe()
+        stripe_config = runtime.webhooks.stripe_source()
         assert stripe_config is not None
         assert stripe_config[0]() == ["whsec_1"]
         file.write_text("whsec_1 whsec_2\n")

@@ -17,9 +17,9 @@ def event(kind: str = "payment_intent.succeeded", event_id: str = "evt_1", **fie
 
 
 def test_event_is_stored_once_before_the_response(web: Web) -> None:
-    assert web.send_stripe_event(event()) == (200, "stored\n")
+    assert web.send_stripe_event(event()) == (200, "kept\n")
     assert [event_id for event_id, _, _ in web.inbox()] == ["evt_1"]
-    assert web.send_stripe_event(event(), OLD_SECRET) == (200, "stored\n")
+    assert web.send_stripe_event(event(), OLD_SECRET) == (200, "kept\n")
     assert [(event_id, order) for event_id, order, _ in web.inbox()] == [("evt_1", "o%201")]
 
 

@@ -16,15 +16,15 @@ from orderwright.entrypoints.bootstrap.doctor import health_checks
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
-from orderwright.infrastructure.gateways.inprocess import InProcessWorld
+from orderwright.infrastructure.gateways.inprocess import InProcessServices
 from orderwright.infrastructure.gateways.stripe import StripeGateway
 from orderwright.infrastructure.gateways.stripe.client import Client
 from tests.domain.examples import CUPS, an_order
 from tests.entrypoints.web.conftest import Web
-from tests.memory.person_keys import MemoryPersonKeys
+from tests.memory.customer_keys import MemoryPersonKeys
 from tests.servers.stripe import SECRET_KEY, StripeAccount
 from tests.support.faulty_stores import FaultyPostgres
-from tests.support.shop import Shop, _placing, drive
+from tests.support.shop import Shop, drive, order_placed_request
 from tests.waiting import await_that
 
 PaidShop = Shop[FaultyPostgres, Any]
@@ -36,7 +36,7 @@ def shop(database: str, stripe_account: StripeAccount) -> Iterator[PaidShop]:
     client = Client(SECRET_KEY, base_url=stripe_account.url, threads=4, deadline_s=10)
     key_store = EnvelopeKeyStore(MemoryPersonKeys(), MasterKeys([]))
     with closing(StripeGateway(client, now=stripe_account.now)) as gateway:
-        gateways = DecryptingGateway(replace(InProcessWorld().outside(), payments=gateway), key_store)
+        gateways = DecryptingGateway(replace(InProcessServices().gateways(), payments=gateway), key_store)
         shop = PaidShop(FaultyPostgres(database), gateways)
         shop.worker()
         shop.receive("cup")
@@ -48,7 +48,7 @@ def shop(database: str, stripe_account: StripeAccount) -> Iterator[PaidShop]:
 def place(shop: PaidShop, token: str) -> int:
     """Place an order for three cups and return its total."""
     placed = msgspec.structs.replace(an_order(CUPS), payment_token=token)
-    shop.store.append([_placing(placed, shop.store, shop.policy)])
+    shop.store.append([order_placed_request(placed, shop.store, shop.policy)])
     return placed.total.amount
 
 
@@ -78,8 +78,10 @@ def deliver(web: Web, account: StripeAccount, *kinds: str) -> None:
 def test_webhook_resumes_an_order_after_3d_secure(shop: PaidShop, stripe_account: StripeAccount, web: Web) -> None:
     payment = stripe_account.paid(price(), CARD_REQUIRING_3DS)
     place(shop, payment)
-    run_until(shop, lambda: shop.names("o1").count("AuthorizationStarted") == 1 and is_authorization_pending(shop))
-    stripe_account.acts(payment)
+    run_until(
+        shop, lambda: shop.event_types("o1").count("AuthorizationStarted") == 1 and is_authorization_pending(shop)
+    )
+    stripe_account.complete_customer_action(payment)
     deliver(web, stripe_account)
     run_until(shop, lambda: shop.closed("o1"))
 
@@ -91,36 +93,38 @@ def test_webhook_resumes_an_order_after_stripe_checkout(
     fields = {"mode": "payment", f"{item}[currency]": "eur", f"{item}[unit_amount]": price()}
     session = stripe_account.post("checkout/sessions", {**fields, "payment_intent_data[capture_method]": "manual"})
     place(shop, session["id"])
-    run_until(shop, lambda: shop.names("o1").count("AuthorizationStarted") == 1 and is_authorization_pending(shop))
-    stripe_account.acts(session["id"])
+    run_until(
+        shop, lambda: shop.event_types("o1").count("AuthorizationStarted") == 1 and is_authorization_pending(shop)
+    )
+    stripe_account.complete_customer_action(session["id"])
     deliver(web, stripe_account)
     run_until(shop, lambda: shop.closed("o1"))
 
 
 def test_payment_hold_is_released_only_after_payment(shop: PaidShop, stripe_account: StripeAccount, web: Web) -> None:
     payment = stripe_account.paid(price(), CARD_REQUIRING_3DS)
-    stripe_account.later(hours=2)
+    stripe_account.advance_clock(hours=2)
     place(shop, payment)
     run_until(shop, lambda: HoldReason.AWAITING_PAYMENT in shop.view("o1").order.holds)
     deliver(web, stripe_account)
     assert HoldReason.AWAITING_PAYMENT in shop.view("o1").order.holds
-    stripe_account.acts(payment)
+    stripe_account.complete_customer_action(payment)
     deliver(web, stripe_account)
     run_until(shop, lambda: shop.closed("o1"))
-    assert shop.names("o1").count("HoldReleased") == 1
+    assert shop.event_types("o1").count("HoldReleased") == 1
 
 
 def test_late_refund_failure_is_recorded_once(shop: PaidShop, stripe_account: StripeAccount, web: Web) -> None:
     place(shop, stripe_account.paid(price(), "pm_card_refundFail"))
     run_until(shop, lambda: shop.closed("o1"))
     shop.handler.execute(RefundOrder("o1", reason="returned"), actor="test")
-    run_until(shop, lambda: "Refunded" in shop.names("o1"))
-    stripe_account.later(days=4)
+    run_until(shop, lambda: "Refunded" in shop.event_types("o1"))
+    stripe_account.advance_clock(days=4)
     stripe_account.get("refunds")
     deliver(web, stripe_account)
     [refund] = shop.view("o1").payment.refunds.values()
     assert {(share.state, share.code) for share in refund.shares.values()} == {("bounced", "expired_or_canceled_card")}
-    assert shop.names("o1").count("RefundBounced") == 1
+    assert shop.event_types("o1").count("RefundBounced") == 1
 
 
 def test_service_webhook_expedites_only_the_matching_poll(
@@ -155,7 +159,7 @@ def test_doctor_warns_about_a_dispute_until_it_closes(shop: PaidShop, stripe_acc
     deliver(web, stripe_account)
     deliver(web, stripe_account)
     assert [finding.state for finding in health_checks(web.runtime).webhooks()] == ["ok"]
-    assert [name for name in shop.names("o1") if name.startswith("Dispute")] == ["Disputed", "DisputeDecided"]
+    assert [name for name in shop.event_types("o1") if name.startswith("Dispute")] == ["Disputed", "DisputeDecided"]
     assert shop.view("o1").payment.taken_back() == price()
 
 
@@ -166,13 +170,13 @@ def test_webhook_is_retried_while_stripe_is_unavailable(
     place(shop, stripe_account.paid(price(), DISPUTED_CARD))
     run_until(shop, lambda: shop.closed("o1"))
     [dispute] = stripe_account.all("dispute")
-    stripe_account._server.site._lock.acquire()
+    stripe_account._server.handler._lock.acquire()
     try:
         web.send_stripe_event({"id": "evt_1", "type": "charge.dispute.created", "data": {"object": dispute}})
         tried = "SELECT 1 FROM hints WHERE trouble <> '' AND followed_at IS NULL"
         await_that(lambda: bool(shop.store.sql(tried)))
     finally:
-        stripe_account._server.site._lock.release()
+        stripe_account._server.handler._lock.release()
     await_that(web.all_processed)
     assert web.inbox() == [("evt_1", "o1", "")]
 
@@ -181,7 +185,7 @@ def test_events_of_another_installation_change_nothing(stripe_account: StripeAcc
     metadata = {"metadata[orderwright_order]": "elsewhere", "metadata[orderwright_key]": "k"}
     payment = stripe_account.paid(card="pm_card_refundFail", capture_method="automatic", **metadata)
     stripe_account.post("refunds", {"payment_intent": payment, "metadata[orderwright_key]": "k2"})
-    stripe_account.later(days=4)
+    stripe_account.advance_clock(days=4)
     stripe_account.get("refunds")
     deliver(web, stripe_account)
     assert [finding.state for finding in health_checks(web.runtime).webhooks()] == ["ok"]
@@ -192,14 +196,14 @@ def test_error_in_one_webhook_does_not_block_others(
 ) -> None:
     payment = stripe_account.paid()
     [processor] = web.role._tasks
-    fetch_status = processor._look_again
+    fetch_status = processor._fetch_status
 
     def failing_lookup(webhook: WebhookEvent) -> PaymentStatus:
         if webhook.id == "evt_bad":
             raise KeyError(webhook.id)
         return fetch_status(webhook)
 
-    monkeypatch.setattr(processor, "_look_again", failing_lookup)
+    monkeypatch.setattr(processor, "_fetch_status", failing_lookup)
     for event_id in ("evt_bad", "evt_good"):
         dispute = {"id": f"dp_{event_id}", "payment_intent": payment}
         web.send_stripe_event({"id": event_id, "type": "charge.dispute.created", "data": {"object": dispute}})
@@ -217,5 +221,5 @@ def test_old_webhooks_are_deleted_and_disputes_retained_longer(web: Web) -> None
                 ('dispute', 'charge.dispute.created', 100),
                 ('ancient', 'charge.dispute.created', 200)) AS d(id, kind, age)"""
         )
-    store.hints.forget()  # the inbox processor may already have done this
+    store.webhooks.delete_expired()  # the inbox processor may already have done this
     assert {event_id for event_id, _, _ in web.inbox()} == {"new", "dispute"}

@@ -90,10 +90,10 @@ def test_concurrent_callers_download_only_once(channel: Path) -> None:
 
 
 def test_interrupted_download_is_repeated(channel: Path) -> None:
-    directory = find_binaries().folder
+    directory = find_binaries().directory
     (directory / "initdb").unlink()
-    (directory.parent / conda_forge.WHOLE).unlink()
-    assert (find_binaries().folder / "initdb").exists()
+    (directory.parent / conda_forge.COMPLETE_MARKER).unlink()
+    assert (find_binaries().directory / "initdb").exists()
 
 
 def test_existing_data_uses_matching_binaries_without_a_download(machine: Path) -> None:
@@ -112,7 +112,7 @@ def test_the_wheel_of_an_earlier_release_still_opens_its_data(
     (wheel / "__init__.py").touch()
     monkeypatch.syspath_prepend(wheel.parent)
     monkeypatch.setattr(binaries, "WHEELS", ("former_wheel",))
-    assert find_binaries(18).folder == programs
+    assert find_binaries(18).directory == programs
 
 
 def test_new_data_prefers_conda_forge_to_system_binaries(channel: Path, machine: Path) -> None:
@@ -150,4 +150,4 @@ def test_read_only_environment_falls_back_to_the_user_directory(
     monkeypatch.setattr(
         conda_forge, "install_directories", lambda: iter([tmp_path / "closed" / "a" / "b", tmp_path / "home" / "b"])
     )
-    assert find_binaries().folder == tmp_path / "home" / "b" / "bin"
+    assert find_binaries().directory == tmp_path / "home" / "b" / "bin"

@@ -90,11 +90,11 @@ def test_attaching_cannot_enable_tcp(tmp_path: Path) -> None:
 def test_long_path_uses_a_short_private_socket_directory(tmp_path: Path) -> None:
     server = EmbeddedPostgres(tmp_path / ("deep" * 30) / "server")
     with server as address:
-        assert len(str(address.socket_folder)) < 80
-        assert address.socket_folder.stat().st_mode & 0o777 == 0o700
+        assert len(str(address.socket_directory)) < 80
+        assert address.socket_directory.stat().st_mode & 0o777 == 0o700
         with psycopg.connect(address.dsn) as connection:
             assert connection.execute("SELECT 1").fetchone() == (1,)
-    assert not address.socket_folder.exists()
+    assert not address.socket_directory.exists()
 
 
 def test_server_files_are_accessible_only_to_their_owner(server: EmbeddedPostgres, tmp_path: Path) -> None:
@@ -122,7 +122,7 @@ def test_wrong_password_is_rejected_on_the_socket_and_over_tcp(server: EmbeddedP
 def test_another_account_cannot_reach_the_socket(public_directory: Path) -> None:
     with EmbeddedPostgres(public_directory) as address:
         result = subprocess.run(
-            ["ls", str(address.socket_folder)],
+            ["ls", str(address.socket_directory)],
             user=NOBODY,
             group=NOBODY,
             extra_groups=[],

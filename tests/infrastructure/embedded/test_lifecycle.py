@@ -180,4 +180,4 @@ def test_partially_initialized_cluster_is_recreated(server: EmbeddedPostgres, di
 
 def test_make_postgres_fixture_creates_separate_servers(make_postgres: Callable[[], EmbeddedPostgres]) -> None:
     first, second = make_postgres(), make_postgres()
-    assert first.start().socket_folder != second.start().socket_folder
+    assert first.start().socket_directory != second.start().socket_directory

@@ -11,7 +11,7 @@ from orderwright.domain.values import Address, Money
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
-from tests.memory.person_keys import MemoryPersonKeys
+from tests.memory.customer_keys import MemoryPersonKeys
 
 ADA = Person(
     customer_id="c-77",
@@ -34,7 +34,7 @@ class FakeGateway:
 
 def call_gateway(request: type[BuyLabel | AssessRisk], respond: Callable[[], Answer], person: Person = ADA) -> Answer:
     key_store = EnvelopeKeyStore(MemoryPersonKeys(), MasterKeys([]))
-    encrypted = key_store.keys_of([CustomerIdentity(customer_id="c-77")])[0].seal_person(person)
+    encrypted = key_store.get_or_create_keys([CustomerIdentity(customer_id="c-77")])[0].encrypt_person(person)
     fields = {"fulfillment_id": "o1+1", "warehouse": "north", "units": 1}
     if request is AssessRisk:
         fields = {"order_id": "o1", "total": Money(amount=1, currency="EUR"), "country": "DE"}

@@ -73,7 +73,7 @@ def test_settings_are_stored_in_etcd_and_restored_from_the_local_cache(
 ) -> None:
     assert run("settings", "set", "batch=17", "--reason", "a test")["version"] == 1
     with Runtime(settings) as runtime:
-        assert runtime.live.followed().now().version == 1
+        assert runtime.live_settings.watcher().current().version == 1
     assert "nothing to restore" in run("settings", "restore", "--reason", "by mistake")
     etcd.wipe()
     assert run("settings", "get", "batch")["version"] is None
@@ -90,5 +90,5 @@ def test_settings_are_stored_in_etcd_and_restored_from_the_local_cache(
     restored = run("settings", "restore", "--reason", "wiped")
     assert restored["values"] == {"batch": 17}
     with Runtime(settings) as runtime:
-        assert runtime.live.followed().now().version == restored["version"] > 1
+        assert runtime.live_settings.watcher().current().version == restored["version"] > 1
     assert run("settings", "get", "batch")["value"] == 17

@@ -15,20 +15,20 @@ from typing import Any
 import pytest
 
 from orderwright.domain.errors import Misconfigured, StoreUnavailable
-from orderwright.infrastructure.etcd.address import Access, Endpoint, access, read_url
+from orderwright.infrastructure.etcd.address import Endpoint, EtcdConfig, access, parse_url
 from orderwright.infrastructure.etcd.client import Etcd
-from orderwright.infrastructure.etcd.json_encoding import absent, put, read, text
+from orderwright.infrastructure.etcd.json_encoding import absent, put, read, to_base64
 from tests.conftest import REQUIRE_ETCD
 from tests.infrastructure.etcd.conftest import Connect
 from tests.servers.certificates import find_openssl
 from tests.servers.etcd import EtcdCluster, find_etcd
-from tests.servers.ports import lasting_port
+from tests.servers.ports import reserve_port
 
 ROOT = Path(__file__).parents[3]
 
 
 def test_url_is_parsed_into_endpoints() -> None:
-    endpoints, tls = read_url("etcds://one:2001,two,[::1]:2003/")
+    endpoints, tls = parse_url("etcds://one:2001,two,[::1]:2003/")
     assert tls is True
     assert [str(member) for member in endpoints] == ["one:2001", "two:2379", "[::1]:2003"]
 
@@ -47,7 +47,7 @@ def test_url_is_parsed_into_endpoints() -> None:
 )
 def test_invalid_url_is_rejected_without_leaking_credentials(url: str, problem: str) -> None:
     with pytest.raises(Misconfigured, match=problem) as caught:
-        read_url(url)
+        parse_url(url)
     assert "hunter2" not in str(caught.value)
 
 
@@ -115,7 +115,9 @@ def stub() -> Iterator[HTTPServer]:
 
 
 def client_of(*ports: int, deadline_s: float = 0.5) -> Etcd:
-    return Etcd(Access(endpoints=tuple(Endpoint(host="127.0.0.1", port=port) for port in ports)), deadline_s=deadline_s)
+    return Etcd(
+        EtcdConfig(endpoints=tuple(Endpoint(host="127.0.0.1", port=port) for port in ports)), deadline_s=deadline_s
+    )
 
 
 @pytest.mark.parametrize(
@@ -176,7 +178,7 @@ def test_earlier_error_is_reported_in_preference_to_a_timeout(stub: HTTPServer) 
 
 
 def test_unreachable_cluster_error_lists_every_member() -> None:
-    first_port, second_port = lasting_port(), lasting_port()
+    first_port, second_port = reserve_port(), reserve_port()
     with closing(client_of(first_port, second_port)) as client, pytest.raises(StoreUnavailable) as caught:
         client.get("key")
     assert str(caught.value).startswith("etcd did not respond within 0.5 s (")
@@ -190,17 +192,17 @@ def test_hung_member_costs_only_one_attempt(etcd: EtcdCluster) -> None:
         with closing(client_of(*ports, deadline_s=10.0)) as client:
             client._transport._preferred = 0
             started_at = time.monotonic()
-            assert client.get("key").kept == []
+            assert client.get("key").entries == []
             assert time.monotonic() - started_at < 5.0
             assert client._transport._preferred == 1, "the hung member should not be tried first again"
 
 
 def test_omitted_fields_are_parsed_as_zero_or_false(client: Etcd) -> None:
     key = client.key("a")
-    assert client.transact([absent(key)], [put(key, b"\0\xff")]).held is True
+    assert client.transact([absent(key)], [put(key, b"\0\xff")]).succeeded is True
     second = client.transact([absent(key)], [], [read(key)])
-    assert second.held is False
-    [entry] = second.kept
+    assert second.succeeded is False
+    [entry] = second.entries
     assert (entry.key, entry.value, entry.lease, entry.created, entry.changed) == (
         key,
         b"\0\xff",
@@ -214,10 +216,10 @@ def test_omitted_fields_are_parsed_as_zero_or_false(client: Etcd) -> None:
 def test_prefix_query_returns_only_matching_keys(client: Etcd) -> None:
     for name in ("a/1", "a/2", "a/3", "a0", "b"):
         client.transact([], [put(client.key(name), b"")])
-    result = client.below(client.key("a/"))
-    assert [entry.key for entry in result.kept] == [client.key("a", str(number)) for number in (1, 2, 3)]
-    newest = client.below(client.key("a/"), limit=1, newest_before=client.key("a/3"))
-    assert [entry.key for entry in newest.kept] == [client.key("a/2")]
+    result = client.get_prefix(client.key("a/"))
+    assert [entry.key for entry in result.entries] == [client.key("a", str(number)) for number in (1, 2, 3)]
+    newest = client.get_prefix(client.key("a/"), limit=1, newest_before=client.key("a/3"))
+    assert [entry.key for entry in newest.entries] == [client.key("a/2")]
 
 
 def test_watch_yields_changes_until_its_member_is_killed(etcd: EtcdCluster, connect: Connect) -> None:
@@ -225,7 +227,7 @@ def test_watch_yields_changes_until_its_member_is_killed(etcd: EtcdCluster, conn
     client, watcher = connect(), connect(url=f"etcd://{follower.address}")
     key = client.key("a")
     before = client.transact([], [put(key, b"")]).revision
-    changes = watcher.changes(key, before, silence_s=10.0)
+    changes = watcher.watch(key, before, silence_s=10.0)
     revision = client.transact([], [put(key, b"")]).revision
     assert next(changes) == revision
     follower.kill()
@@ -237,7 +239,7 @@ def test_a_watch_from_before_a_compaction_ends_at_once(client: Etcd) -> None:
     revision = client.transact([], [put(key, b"")]).revision
     newest = client.transact([], [put(key, b"")]).revision
     client._call("/v3/kv/compaction", {"revision": str(newest)})
-    assert list(client.changes(key, revision - 1, silence_s=10.0)) == []
+    assert list(client.watch(key, revision - 1, silence_s=10.0)) == []
 
 
 @pytest.fixture(scope="module")
@@ -260,7 +262,7 @@ def tls_client(cluster: EtcdCluster, **changes: Any) -> Etcd:
 
 def test_client_with_a_valid_certificate_is_accepted(tls_cluster: EtcdCluster) -> None:
     with closing(tls_client(tls_cluster)) as client:
-        assert client.transact([], [put(client.key("a"), b"x")]).held is True
+        assert client.transact([], [put(client.key("a"), b"x")]).succeeded is True
 
 
 def test_client_without_a_certificate_is_rejected(tls_cluster: EtcdCluster) -> None:
@@ -270,14 +272,14 @@ def test_client_without_a_certificate_is_rejected(tls_cluster: EtcdCluster) -> N
 
 def test_client_certificate_from_another_ca_is_rejected(tls_cluster: EtcdCluster) -> None:
     assert tls_cluster.certificates is not None
-    cert, key = tls_cluster.certificates.impostor().client("orderwright")
+    cert, key = tls_cluster.certificates.untrusted_ca().client("orderwright")
     with closing(tls_client(tls_cluster, cert=cert, key=key)) as client, pytest.raises(StoreUnavailable):
         client.get("a")
 
 
 def test_untrusted_server_certificate_is_rejected(tls_cluster: EtcdCluster) -> None:
     assert tls_cluster.certificates is not None
-    untrusted_ca = tls_cluster.certificates.impostor().ca
+    untrusted_ca = tls_cluster.certificates.untrusted_ca().ca
     with (
         closing(tls_client(tls_cluster, ca=untrusted_ca)) as client,
         pytest.raises(Misconfigured, match=r"cannot verify .* against etcd_ca"),
@@ -290,7 +292,10 @@ USERS: list[tuple[str, dict[str, Any]]] = [
     ("user/grant", {"user": "root", "role": "root"}),
     ("user/add", {"name": "orderwright", "password": "hunter2"}),
     ("role/add", {"name": "ours"}),
-    ("role/grant", {"name": "ours", "perm": {"permType": "READWRITE", "key": text("our/"), "range_end": text("our0")}}),
+    (
+        "role/grant",
+        {"name": "ours", "perm": {"permType": "READWRITE", "key": to_base64("our/"), "range_end": to_base64("our0")}},
+    ),
     ("user/grant", {"user": "orderwright", "role": "ours"}),
     ("enable", {}),
 ]
@@ -299,7 +304,7 @@ USERS: list[tuple[str, dict[str, Any]]] = [
 @pytest.fixture
 def with_users(tls_cluster: EtcdCluster) -> Iterator[EtcdCluster]:
     for path, body in USERS:
-        tls_cluster.ask(tls_cluster.members[0], f"/v3/auth/{path}", body)
+        tls_cluster.request(tls_cluster.members[0], f"/v3/auth/{path}", body)
     yield tls_cluster
     tls_cluster.wipe()
 
@@ -309,11 +314,11 @@ def test_authentication_requires_a_password_and_a_certificate_without_common_nam
     cert, key = with_users.certificates.nameless_client()
     options = {"cert": cert, "key": key, "prefix": "our"}
     with closing(tls_client(with_users, **options, user="orderwright", password="hunter2")) as client:
-        assert client.transact([], [put(client.key("a"), b"x")]).held is True
+        assert client.transact([], [put(client.key("a"), b"x")]).succeeded is True
         with pytest.raises(Misconfigured, match="permission denied"):
             client.get("theirs/a")
         client._transport._token = "forgotten"
-        assert len(client.get(client.key("a")).kept) == 1
+        assert len(client.get(client.key("a")).entries) == 1
     with closing(tls_client(with_users, **options, user="orderwright", password="wrong")) as client:
         with pytest.raises(Misconfigured, match="authentication failed") as caught:
             client.get(client.key("a"))
@@ -332,4 +337,4 @@ def test_base64_keys_and_values_are_decoded(stub: HTTPServer) -> None:
     stub.response = 200, json.dumps(body).encode()  # type: ignore[attr-defined]
     with closing(client_of(stub.server_port)) as client:
         result = client.get("a")
-    assert (result.revision, result.kept[0].key, result.kept[0].value) == (7, "a", b"b")
+    assert (result.revision, result.entries[0].key, result.entries[0].value) == (7, "a", b"b")

@@ -6,11 +6,12 @@ from uuid import uuid4
 
 import pytest
 
-from orderwright.application.doctor.coordination import judge
+from orderwright.application.doctor.coordination import check_cluster
 from orderwright.infrastructure.etcd import transport
 from orderwright.infrastructure.etcd.address import access
 from orderwright.infrastructure.etcd.client import Etcd
-from orderwright.infrastructure.etcd.health import examine, reached
+from orderwright.infrastructure.etcd.health import check_cluster as examine
+from orderwright.infrastructure.etcd.health import min_next_epoch
 from orderwright.infrastructure.etcd.json_encoding import put
 from orderwright.infrastructure.etcd.transport import Transport
 from tests.servers.etcd import EtcdCluster
@@ -24,7 +25,7 @@ def run_checks(etcd: EtcdCluster, monkeypatch: pytest.MonkeyPatch) -> RunChecks:
     monkeypatch.setattr("orderwright.infrastructure.etcd.health.MEMBER_TIMEOUT_S", 1.0)
     monkeypatch.setattr("orderwright.infrastructure.etcd.health.QUORUM_TIMEOUT_S", 2.0)
     config = access(etcd.url, prefix=uuid4().hex)
-    return lambda: {finding.check: (finding.state, finding.why) for finding in judge(examine(config))}
+    return lambda: {finding.check: (finding.state, finding.why) for finding in check_cluster(examine(config))}
 
 
 def test_unavailable_members_warn_and_lost_quorum_fails(etcd: EtcdCluster, run_checks: RunChecks) -> None:
@@ -72,7 +73,7 @@ def test_nospace_alarm_is_reported(etcd: EtcdCluster, run_checks: RunChecks) -> 
     def alarm(action: str) -> None:
         member: Any = etcd.leader().status()
         request = {"action": action, "memberID": member["header"]["member_id"], "alarm": "NOSPACE"}
-        etcd.ask(etcd.leader(), "/v3/maintenance/alarm", request)
+        etcd.request(etcd.leader(), "/v3/maintenance/alarm", request)
 
     alarm("ACTIVATE")
     try:
@@ -84,6 +85,6 @@ def test_nospace_alarm_is_reported(etcd: EtcdCluster, run_checks: RunChecks) -> 
 
 
 def test_next_fencing_token_is_at_least_base_plus_revision(client: Etcd) -> None:
-    assert reached(client) is None
+    assert min_next_epoch(client) is None
     revision = client.transact([], [put(client.key("base"), b"5000")]).revision
-    assert (reached(client) or 0) >= 5000 + revision
+    assert (min_next_epoch(client) or 0) >= 5000 + revision

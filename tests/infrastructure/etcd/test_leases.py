@@ -10,7 +10,7 @@ import pytest
 from psycopg.conninfo import make_conninfo
 
 from orderwright.application.ports.leases import Grant, LeaseLost
-from orderwright.application.ports.store import Holder
+from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.etcd.client import Etcd
 from orderwright.infrastructure.etcd.leases import EtcdLeases, boot_clock
@@ -18,8 +18,8 @@ from orderwright.infrastructure.postgres import database as postgres
 from orderwright.infrastructure.postgres.fences import Fences
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from tests.contracts import leases
-from tests.contracts.leases import TIME, Vanish, Write, take
-from tests.contracts.stores import Advance
+from tests.contracts.leases import TTL, CrashOwner, FencedWrite, acquire
+from tests.contracts.store_helpers import Advance
 from tests.servers.etcd import EtcdCluster
 from tests.waiting import await_that
 
@@ -65,13 +65,15 @@ def table(client: Etcd, fake_time: FakeTime, module_database: str) -> EtcdLeases
 
 
 @pytest.fixture
-def vanish(table: EtcdLeases, client: Etcd) -> Vanish:
+def vanish(table: EtcdLeases, client: Etcd) -> CrashOwner:
     """Provide a function that expires the leases of one owner only."""
 
-    def vanish(holder: Holder) -> None:
-        [name] = [json.loads(entry.value)["name"] for entry in client.get(client.key("holders", f"{holder.id:x}")).kept]
-        table.forget(holder)
-        for entry in client.below(client.key("leases/")).kept:
+    def vanish(holder: LeaseOwner) -> None:
+        [name] = [
+            json.loads(entry.value)["name"] for entry in client.get(client.key("holders", f"{holder.id:x}")).entries
+        ]
+        table.abandon(holder)
+        for entry in client.get_prefix(client.key("leases/")).entries:
             if json.loads(entry.value)["holder"] == name:
                 client.revoke(entry.lease)
 
@@ -79,7 +81,7 @@ def vanish(table: EtcdLeases, client: Etcd) -> Vanish:
 
 
 @pytest.fixture
-def write(module_database: str, table: EtcdLeases) -> Write:
+def write(module_database: str, table: EtcdLeases) -> FencedWrite:
     def write(grant: Grant, meanwhile: Callable[[], object] = lambda: None) -> None:
         with closing(postgres.connect(module_database, application="test")) as connection, connection.transaction():
             table.guard(connection, grant)
@@ -99,88 +101,90 @@ def _clear_fences(module_database: str) -> Iterator[None]:
 holder, rival = leases.holder, leases.rival
 
 
-class TestTaking(leases.TakingContract):
+class TestTaking(leases.AcquisitionContract):
     """Run the contract against etcd."""
 
 
-class TestKeeping(leases.KeepingContract):
+class TestKeeping(leases.RenewalContract):
     """Run the contract against etcd."""
 
 
-class TestGuarding(leases.GuardingContract):
+class TestGuarding(leases.FencingContract):
     """Run the contract against etcd."""
 
 
 def test_lease_expires_by_the_etcd_clock(table: EtcdLeases) -> None:
     short = timedelta(seconds=1)
-    first, rival = table.enter("first", short), table.enter("second", TIME)
-    assert table.take("thing", first, short) is not None
-    assert table.take("thing", rival, TIME) is None
-    await_that(lambda: table.take("thing", rival, TIME))
+    first, rival = table.register("first", short), table.register("second", TTL)
+    assert table.acquire("thing", first, short) is not None
+    assert table.acquire("thing", rival, TTL) is None
+    await_that(lambda: table.acquire("thing", rival, TTL))
     assert table.renew(first, short) is None
 
 
 def test_lease_cannot_be_acquired_during_a_guarded_transaction(
-    table: EtcdLeases, write: Write, vanish: Vanish, holder: Holder, rival: Holder
+    table: EtcdLeases, write: FencedWrite, vanish: CrashOwner, holder: LeaseOwner, rival: LeaseOwner
 ) -> None:
-    grant = take(table, holder)
+    grant = acquire(table, holder)
 
     def expire_and_compete() -> None:
         vanish(holder)
-        assert table.take("thing", rival, TIME) is None
+        assert table.acquire("thing", rival, TTL) is None
         assert table.rows() == []
 
     write(grant, expire_and_compete)
-    assert table.take("thing", rival, TIME) is not None
+    assert table.acquire("thing", rival, TTL) is not None
 
 
 def test_owner_unaware_of_a_takeover_cannot_write(
-    table: EtcdLeases, client: Etcd, module_database: str, write: Write, holder: Holder
+    table: EtcdLeases, client: Etcd, module_database: str, write: FencedWrite, holder: LeaseOwner
 ) -> None:
     """This happens when the owner was frozen or its clock stopped."""
-    grant = take(table, holder)
-    [entry] = client.get(client.key("leases", "thing")).kept
+    grant = acquire(table, holder)
+    [entry] = client.get(client.key("leases", "thing")).entries
     client.revoke(entry.lease)
     write(grant)
     others = EtcdLeases(client, Fences(module_database))
-    assert others.take("thing", others.enter("second", TIME), TIME) is not None
+    assert others.acquire("thing", others.register("second", TTL), TTL) is not None
     with pytest.raises(LeaseLost):
         write(grant)
 
 
 def test_wiped_cluster_does_not_reuse_fencing_tokens(
-    etcd: EtcdCluster, table: EtcdLeases, write: Write, holder: Holder
+    etcd: EtcdCluster, table: EtcdLeases, write: FencedWrite, holder: LeaseOwner
 ) -> None:
-    former = take(table, holder)
+    former = acquire(table, holder)
     etcd.wipe()
-    assert table.renew(holder, TIME) is None
-    grant = take(table, table.enter("second", TIME))
+    assert table.renew(holder, TTL) is None
+    grant = acquire(table, table.register("second", TTL))
     assert grant.epoch > former.epoch
     write(grant)
 
 
 def test_rolled_back_cluster_does_not_reuse_fencing_tokens(
-    table: EtcdLeases, client: Etcd, module_database: str, write: Write, holder: Holder
+    table: EtcdLeases, client: Etcd, module_database: str, write: FencedWrite, holder: LeaseOwner
 ) -> None:
     """A cluster restored from a snapshot has a base but no record of the tokens issued since."""
-    epoch = take(table, holder, "another thing").epoch
+    epoch = acquire(table, holder, "another thing").epoch
     Fences(module_database).raise_to("thing", epoch + 1000)
-    assert table.take("thing", holder, TIME) is None
-    assert take(table, holder).epoch > epoch + 1000
+    assert table.acquire("thing", holder, TTL) is None
+    assert acquire(table, holder).epoch > epoch + 1000
 
 
-def test_fencing_tokens_continue_from_postgres_leases(table: EtcdLeases, module_database: str, holder: Holder) -> None:
+def test_fencing_tokens_continue_from_postgres_leases(
+    table: EtcdLeases, module_database: str, holder: LeaseOwner
+) -> None:
     before = PostgresLeases(module_database)
-    old = before.enter("old", TIME)
-    grant = take(before, old)
-    assert table.take("thing", holder, TIME) is None, "the lease is still held in PostgreSQL"
-    before.leave(old)
-    assert take(table, holder).epoch > grant.epoch
+    old = before.register("old", TTL)
+    grant = acquire(before, old)
+    assert table.acquire("thing", holder, TTL) is None, "the lease is still held in PostgreSQL"
+    before.unregister(old)
+    assert acquire(table, holder).epoch > grant.epoch
 
 
-def test_lease_survives_a_lost_renewal_response(table: EtcdLeases, client: Etcd, holder: Holder) -> None:
+def test_lease_survives_a_lost_renewal_response(table: EtcdLeases, client: Etcd, holder: LeaseOwner) -> None:
     """The retried renewal recognizes the value written by the first attempt."""
-    grant = take(table, holder)
+    grant = acquire(table, holder)
     transact = client.transact
 
     def send_twice(*arguments: object, **options: object) -> object:
@@ -189,25 +193,25 @@ def test_lease_survives_a_lost_renewal_response(table: EtcdLeases, client: Etcd,
         return client.transact(*arguments, **options)  # type: ignore[arg-type]
 
     client.transact = send_twice  # type: ignore[assignment, method-assign]
-    assert table.renew(holder, TIME) == frozenset({grant.epoch})
+    assert table.renew(holder, TTL) == frozenset({grant.epoch})
 
 
 def test_renewal_covers_all_leases_across_batches(
-    table: EtcdLeases, holder: Holder, monkeypatch: pytest.MonkeyPatch
+    table: EtcdLeases, holder: LeaseOwner, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The owner has more leases than fit in one transaction."""
     monkeypatch.setattr("orderwright.infrastructure.etcd.leases.BATCH_SIZE", 4)
-    grants = [take(table, holder, f"thing {number}") for number in range(9)]
-    assert table.renew(holder, TIME) == frozenset(grant.epoch for grant in grants)
-    table.leave(holder)
+    grants = [acquire(table, holder, f"thing {number}") for number in range(9)]
+    assert table.renew(holder, TTL) == frozenset(grant.epoch for grant in grants)
+    table.unregister(holder)
     assert table.rows() == []
 
 
 def test_lease_is_released_if_fencing_fails(
-    table: EtcdLeases, client: Etcd, module_database: str, holder: Holder
+    table: EtcdLeases, client: Etcd, module_database: str, holder: LeaseOwner
 ) -> None:
-    table.release(take(table, holder))
+    table.release(acquire(table, holder))
     cut_off = EtcdLeases(client, Fences(make_conninfo(module_database, port=1)))
     with pytest.raises(StoreUnavailable):
-        cut_off.take("thing", cut_off.enter("second", TIME), TIME)
+        cut_off.acquire("thing", cut_off.register("second", TTL), TTL)
     assert table.rows() == []

@@ -16,9 +16,9 @@ import pytest
 from orderwright.application.ports.settings_store import SettingsStore, StaleVersion
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.etcd.settings_store import EtcdSettings
-from tests.checker.configuration import wrongs
-from tests.contracts.recording import Recorded
+from tests.checker.settings import settings_violations
 from tests.contracts.settings import put
+from tests.contracts.settings_recorder import RecordingSettingsStore
 from tests.infrastructure.etcd.conftest import Connect
 from tests.servers.etcd import EtcdCluster, EtcdMember
 from tests.waiting import comes_true
@@ -57,8 +57,8 @@ class Workload:
         target = len(self.done_at) + 10
         return comes_true(lambda: len(self.done_at) >= target, within_s=2 * OUTAGE_S)
 
-    def _store(self, client: str) -> Recorded:
-        return Recorded(EtcdSettings(self._connect()), self.calls, client)
+    def _store(self, client: str) -> RecordingSettingsStore:
+        return RecordingSettingsStore(EtcdSettings(self._connect()), self.calls, client)
 
     def _write(self, client: str) -> None:
         store = self._store(client)
@@ -97,7 +97,7 @@ def test_changes_continue_after_a_leader_failure(etcd: EtcdCluster, connect: Con
     report(
         f"leader {fault}: no change for {outage_s:.1f} s, {len(workload.done_at)} changes, {len(workload.calls)} calls"
     )
-    assert wrongs(workload.calls) == []
+    assert settings_violations(workload.calls) == []
     assert outage_s < OUTAGE_S
 
 

@@ -9,7 +9,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.infrastructure.etcd.settings_store import EtcdSettings
 from tests.contracts import settings as contract
 from tests.contracts.settings import put
-from tests.contracts.settings_machine import run_settings_machine
+from tests.contracts.settings_state_machine import run_settings_machine
 from tests.infrastructure.etcd.conftest import Connect
 from tests.servers.etcd import EtcdCluster
 
@@ -24,7 +24,7 @@ def other(connect: Connect) -> EtcdSettings:
     return EtcdSettings(connect())
 
 
-class TestChanging(contract.ChangingContract):
+class TestChanging(contract.UpdateContract):
     """Run the contract against etcd."""
 
 
@@ -32,7 +32,7 @@ class TestHistory(contract.HistoryContract):
     """Run the contract against etcd."""
 
 
-class TestWaiting(contract.WaitingContract):
+class TestWaiting(contract.WatchContract):
     """Run the contract against etcd."""
 
 

@@ -58,7 +58,7 @@ def other(etcd_cluster: EtcdCluster, prefix: str) -> Iterator[EtcdSettings]:
         yield store
 
 
-class TestChanging(contract.ChangingContract):
+class TestChanging(contract.UpdateContract):
     """Run the contract while members are killed."""
 
 
@@ -66,7 +66,7 @@ class TestHistory(contract.HistoryContract):
     """Run the contract while members are killed."""
 
 
-class TestWaiting(contract.WaitingContract):
+class TestWaiting(contract.WatchContract):
     """Run the contract while members are killed."""
 
 

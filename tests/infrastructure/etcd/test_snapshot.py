@@ -17,7 +17,7 @@ from orderwright.infrastructure.etcd.leases import EtcdLeases
 from orderwright.infrastructure.postgres import database as postgres
 from orderwright.infrastructure.postgres.fences import Fences
 from tests.conftest import REQUIRE_ETCD
-from tests.contracts.leases import TIME, take
+from tests.contracts.leases import TTL, acquire
 from tests.contracts.settings import put
 from tests.infrastructure.etcd.conftest import Connect
 from tests.servers.etcd import EtcdCluster, find_etcdctl
@@ -55,13 +55,13 @@ def test_fencing_tokens_stay_unique_when_revisions_repeat(
 ) -> None:
     """The former owner was frozen during the restore, so by its own clock it still holds the lease."""
     first, second = (EtcdLeases(connect(), Fences(module_database)) for _ in range(2))
-    take(first, first.enter("first", TIME), "another thing")
+    acquire(first, first.register("first", TTL), "another thing")
     etcd.snapshot(snapshot)
-    former = take(first, first.enter("first again", TIME))
+    former = acquire(first, first.register("first again", TTL))
     etcd.restore(snapshot)
-    rival = second.enter("second", TIME)
-    assert second.take("thing", rival, TIME) is None, "this would reuse the former owner's fencing token"
-    grant = take(second, rival)
+    rival = second.register("second", TTL)
+    assert second.acquire("thing", rival, TTL) is None, "this would reuse the former owner's fencing token"
+    grant = acquire(second, rival)
     assert grant.epoch > former.epoch
     write(second, grant, module_database)
     with pytest.raises(LeaseLost):
@@ -71,15 +71,15 @@ def test_fencing_tokens_stay_unique_when_revisions_repeat(
 def test_processes_keep_newer_settings_after_a_snapshot_restore(
     etcd: EtcdCluster, snapshot: Path, runtime: Runtime
 ) -> None:
-    store, live = runtime.live.store(), runtime.live.followed()
+    store, live = runtime.live_settings.store(), runtime.live_settings.watcher()
     put(store, {"batch": 11})
     etcd.snapshot(snapshot)
     newest = put(store, {"batch": 22})
-    await_that(lambda: live.now().version == newest.version, within_s=TIMEOUT_S)
+    await_that(lambda: live.current().version == newest.version, within_s=TIMEOUT_S)
     with capture_logs() as logs:
         etcd.restore(snapshot)
         await_that(lambda: any("lost versions" in entry["event"] for entry in logs), within_s=TIMEOUT_S)
-    assert (live.now().version, live.now().settings.batch) == (newest.version, 22)
-    restored = runtime.live.restore(who="cli:ada", why="the disk was lost")
-    await_that(lambda: live.now().version == restored.version, within_s=TIMEOUT_S)
-    assert live.now().settings.batch == 22
+    assert (live.current().version, live.current().settings.batch) == (newest.version, 22)
+    restored = runtime.live_settings.restore(who="cli:ada", why="the disk was lost")
+    await_that(lambda: live.current().version == restored.version, within_s=TIMEOUT_S)
+    assert live.current().settings.batch == 22

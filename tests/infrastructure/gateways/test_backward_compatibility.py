@@ -9,7 +9,7 @@ from orderwright.domain import outside
 from orderwright.domain.outside import Request
 from orderwright.domain.personal import Person
 from orderwright.domain.values import Address, Money
-from orderwright.infrastructure.gateways.connection import HttpAnswer
+from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.http import HttpCarrier, HttpNotifier, HttpPaymentGateway, HttpRiskAssessor
 from orderwright.infrastructure.gateways.router import GatewayRouter
 
@@ -108,8 +108,8 @@ def test_legacy_adapter_receives_the_key_for_status_lookups() -> None:
 
 def test_gateway_without_refund_support_returns_not_offered() -> None:
     class Legacy:
-        def post(self, path: str, *, key: str, body: bytes) -> HttpAnswer:
-            return HttpAnswer(status=404, headers={}, body=b"no such page")
+        def post(self, path: str, *, key: str, body: bytes) -> HttpResponse:
+            return HttpResponse(status=404, headers={}, body=b"no such page")
 
     legacy: Any = Legacy()
     refund = outside.RefundPayment(key="o+1:refund:1:1", authorization="a", capture="c", amount=EUR)

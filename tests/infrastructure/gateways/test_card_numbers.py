@@ -8,7 +8,7 @@ import pytest
 from orderwright.domain.errors import Incident, OrderwrightError
 from orderwright.infrastructure.gateways.card_numbers import contains_card_number, mask_card_numbers
 from orderwright.infrastructure.gateways.classify import parse
-from orderwright.infrastructure.gateways.connection import HttpAnswer
+from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.responses import (
     ASSESSED,
     AUTHORIZED,
@@ -52,8 +52,8 @@ def test_identifier_is_not_mistaken_for_a_card_number(text: str) -> None:
     assert mask_card_numbers(text) == text
 
 
-def json_response(status: int, *, kind: str = "application/json", **fields: Any) -> HttpAnswer:
-    return HttpAnswer(status=status, headers={"content-type": kind}, body=json.dumps(fields).encode())
+def json_response(status: int, *, kind: str = "application/json", **fields: Any) -> HttpResponse:
+    return HttpResponse(status=status, headers={"content-type": kind}, body=json.dumps(fields).encode())
 
 
 MONEY: dict[str, Any] = {"amount": 500, "currency": "EUR"}
@@ -73,7 +73,7 @@ EXPIRY = "2026-05-08T12:00:00Z"
         (json_response(200, result="assessed", decision="review", score=50, reasons=["velocity", CARD]), ASSESSED),
     ],
 )
-def test_card_number_in_a_response_raises_incident_without_leaking_it(response: HttpAnswer, expected: object) -> None:
+def test_card_number_in_a_response_raises_incident_without_leaking_it(response: HttpResponse, expected: object) -> None:
     with pytest.raises(Incident, match="card number") as caught:
         parse(response, expected)  # type: ignore[arg-type]
     assert_no_card_number(caught.value)
@@ -96,7 +96,7 @@ def test_tracking_number_may_look_like_a_card_number() -> None:
         json_response(200, result=CARD),
     ],
 )
-def test_error_message_omits_card_numbers(response: HttpAnswer) -> None:
+def test_error_message_omits_card_numbers(response: HttpResponse) -> None:
     with pytest.raises(OrderwrightError) as failed:
         parse(response, TRACKED)
     assert_no_card_number(failed.value)

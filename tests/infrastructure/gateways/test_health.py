@@ -8,7 +8,7 @@ from threading import Thread
 import pytest
 
 from orderwright.domain.errors import Misconfigured, Transient
-from orderwright.infrastructure.gateways.health import health, trouble
+from orderwright.infrastructure.gateways.health import health, health_error
 from tests.servers.simulator import Simulator
 
 AUTH_HEADERS = {"authorization": "Bearer ours"}
@@ -40,18 +40,18 @@ def service(status: int, body: bytes) -> Iterator[str]:
 
 
 def test_simulator_is_healthy_and_in_test_mode(shared_simulator: Simulator) -> None:
-    assert trouble(shared_simulator.url) is None
+    assert health_error(shared_simulator.url) is None
     assert health(shared_simulator.url).mode == "test"
 
 
 def test_unreachable_service_is_reported() -> None:
     with service(200, b"{}") as url:
         pass
-    assert trouble(url) is not None
+    assert health_error(url) is not None
 
 
 def test_invalid_url_is_reported() -> None:
-    assert trouble("not a url") is not None
+    assert health_error("not a url") is not None
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from orderwright.domain.outside import CustomerNotified
-from orderwright.infrastructure.gateways.http import http_world
+from orderwright.infrastructure.gateways.http import http_gateways
 from tests.contracts.gateways import GatewayContract, Harness, mail, pick
 from tests.servers.simulator import Simulator
 
@@ -16,7 +16,7 @@ _FAULTS = {"lost_answer": "drop_after", "error_before": "error_before", "too_man
 
 class HttpHarness(Harness):
     def __init__(self, simulator: Simulator) -> None:
-        self.outside = http_world(simulator.url, threads=8, deadline_s=10, warehouse_url=simulator.url)
+        self.outside = http_gateways(simulator.url, threads=8, deadline_s=10, warehouse_url=simulator.url)
         self._simulator = simulator
 
     def behave(self, **changes: Any) -> None:
@@ -35,13 +35,13 @@ def harness(shared_simulator: Simulator) -> Iterator[HttpHarness]:
 
 
 def test_zero_threads_still_provides_a_connection(shared_simulator: Simulator) -> None:
-    with closing(http_world(shared_simulator.url, threads=0, deadline_s=10)) as router:
+    with closing(http_gateways(shared_simulator.url, threads=0, deadline_s=10)) as router:
         request = mail("order-without-threads")
         assert isinstance(router.call(request, inquire_first=False), CustomerNotified)
 
 
 def test_warehouse_request_fails_without_a_warehouse_url(shared_simulator: Simulator) -> None:
-    with closing(http_world(shared_simulator.url, threads=0, deadline_s=10)) as router:
+    with closing(http_gateways(shared_simulator.url, threads=0, deadline_s=10)) as router:
         for inquire_first in (False, True):
             with pytest.raises(RuntimeError, match="no warehouse service is configured"):
                 router.call(pick("order-without-warehouse"), inquire_first=inquire_first)

@@ -8,15 +8,15 @@ from hypothesis import strategies as st
 
 from orderwright.domain.outside import CapturePayment, VoidPayment
 from orderwright.domain.values import Money
-from orderwright.infrastructure.gateways.inprocess import InProcessWorld
-from orderwright.infrastructure.simulator import Behaviour, Faults
+from orderwright.infrastructure.gateways.inprocess import InProcessServices
+from orderwright.infrastructure.simulator import Behavior, Faults
 from tests.contracts.gateways import GatewayContract, Harness, authorization
 
 
 class InProcessHarness(Harness):
     def __init__(self) -> None:
-        self._services = InProcessWorld()
-        self.outside = self._services.outside()
+        self._services = InProcessServices()
+        self.outside = self._services.gateways()
 
     def behave(self, **changes: Any) -> None:
         changes["drop_after"] = changes.pop("lost_answer", 0.0)
@@ -38,7 +38,7 @@ class TestInProcessGateways(GatewayContract):
 
 @given(amounts=st.lists(st.integers(1, 700), max_size=8), void_at=st.integers(0, 8))
 def test_captured_and_voided_never_exceed_the_authorized_amount(amounts: list[int], void_at: int) -> None:
-    services = InProcessWorld()
+    services = InProcessServices()
     services.payments.authorize(authorization("o-1"))
     [(reference,)] = services.simulator.ledger.sql("SELECT reference FROM authorizations")
     for number, amount in enumerate(amounts):
@@ -51,9 +51,9 @@ def test_captured_and_voided_never_exceed_the_authorized_amount(amounts: list[in
 
 
 def test_outcomes_depend_only_on_seed_and_order_id() -> None:
-    behaviour = Behaviour(hard_decline_share=0.5)
+    behaviour = Behavior(hard_decline_share=0.5)
     orders = [f"o-{number}" for number in range(40)]
-    forward, backward = InProcessWorld(behaviour, seed=7).payments, InProcessWorld(behaviour, seed=7).payments
+    forward, backward = InProcessServices(behaviour, seed=7).payments, InProcessServices(behaviour, seed=7).payments
     forward_outcomes = {order: type(forward.authorize(authorization(order))) for order in orders}
     backward_outcomes = {order: type(backward.authorize(authorization(order))) for order in reversed(orders)}
     assert forward_outcomes == backward_outcomes
@@ -62,4 +62,4 @@ def test_outcomes_depend_only_on_seed_and_order_id() -> None:
 
 def test_probability_above_one_is_rejected() -> None:
     with pytest.raises(ValueError, match="drop_after"):
-        InProcessWorld().behave(faults={"drop_after": 1.5})
+        InProcessServices().behave(faults={"drop_after": 1.5})

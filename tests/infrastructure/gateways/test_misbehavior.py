@@ -26,65 +26,76 @@ from orderwright.domain.outside import (
     Refused,
 )
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
-from orderwright.infrastructure.gateways.http import HttpPaymentGateway, http_world
+from orderwright.infrastructure.gateways.http import HttpPaymentGateway, http_gateways
 from tests.contracts.gateways import authorization, capture, pick
-from tests.infrastructure.gateways.hostile import HostileServer, Peer, answer, answering, hostile, playing
+from tests.greenlet_future import submit_greenlet
+from tests.infrastructure.gateways.scripted_server import (
+    Peer,
+    ScriptedServer,
+    http_response,
+    in_sequence,
+    respond_with,
+    scripted_server,
+)
 from tests.servers.certificates import Certificates
 from tests.servers.closed_port import CLOSED_ADDRESS
-from tests.strand import begun
 
 CAPTURED = json.dumps({"result": "captured", "reference": "cap_1", "amount": 500, "currency": "EUR"}).encode()
 PROBLEM = json.dumps({"error": "invalid", "message": "no"}).encode()
 CHUNKED = b"HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ntransfer-encoding: chunked\r\n\r\n"
-ENDLESS = answer(b"").replace(b"length: 0", b"length: 1000000000")
+ENDLESS = http_response(b"").replace(b"length: 0", b"length: 1000000000")
 REQUEST = capture("auth_1", "o-1:cap:1", 500)
 
 MAY_HAVE_ACTED = {
-    "closes without a response": answering(),
-    "returns 500": answering(answer(PROBLEM, status="500 Internal Server Error")),
-    "returns 502 in HTML": answering(answer(b"<html>", status="502 Bad Gateway", kind="text/html")),
-    "returns 503 without Retry-After": answering(answer(PROBLEM, status="503 Service Unavailable")),
-    "returns 503 with an invalid Retry-After": answering(
-        answer(PROBLEM, status="503 Service Unavailable", more="retry-after: soon\r\n")
+    "closes without a response": respond_with(),
+    "returns 500": respond_with(http_response(PROBLEM, status="500 Internal Server Error")),
+    "returns 502 in HTML": respond_with(http_response(b"<html>", status="502 Bad Gateway", kind="text/html")),
+    "returns 503 without Retry-After": respond_with(http_response(PROBLEM, status="503 Service Unavailable")),
+    "returns 503 with an invalid Retry-After": respond_with(
+        http_response(PROBLEM, status="503 Service Unavailable", more="retry-after: soon\r\n")
     ),
-    "returns 200 in HTML": answering(answer(b"<html>Success!</html>", kind="text/html")),
-    "returns JSON labeled as HTML": answering(answer(CAPTURED, kind="text/html")),
-    "returns UTF-16": answering(answer(CAPTURED.decode().encode("utf-16"), kind="application/json; charset=utf-16")),
-    "returns invalid UTF-8": answering(answer(b'{"result": "captured", "reference": "\xff\xfe"}')),
-    "returns a compressed body": answering(answer(CAPTURED, more="content-encoding: gzip\r\n")),
-    "returns truncated JSON": answering(answer(CAPTURED[:20])),
-    "returns no body": answering(answer(b"")),
-    "returns null": answering(answer(b"null")),
-    "returns deeply nested JSON": answering(answer(b"[" * 100_000)),
-    "returns success without an amount": answering(answer(b'{"result": "captured", "reference": "cap_1"}')),
-    "returns an amount in text": answering(answer(CAPTURED.replace(b"500", b'"500"'))),
-    "returns an amount with a fraction": answering(answer(CAPTURED.replace(b"500", b"500.0"))),
-    "returns a result of another operation": answering(answer(b'{"result": "voided", "reference": "v"}')),
-    "returns 201 to a capture": answering(answer(CAPTURED, status="201 Created")),
-    "declares more body than it sends": answering(answer(CAPTURED)[:-1]),
-    "disconnects in the headers": answering(b"HTTP/1.1 200 OK\r\ncontent-ty"),
-    "disconnects in a chunk": answering(CHUNKED, b"ff\r\n" + CAPTURED),
-    "sends garbage as chunks": answering(CHUNKED, b"zz\r\n" + CAPTURED),
-    "sends garbage instead of HTTP": answering(b"\x15\x03\x01\x00\x02\x02\x16"),
-    "sends two different lengths": answering(answer(CAPTURED, more="content-length: 5\r\n")),
-    "redirects": answering(answer(b"", status="302 Found", more=f"location: http://{CLOSED_ADDRESS}/\r\n")),
-    "returns 408": answering(answer(PROBLEM, status="408 Request Timeout")),
-    "lets a proxy answer 404": answering(answer(b"<html>", status="404 Not Found", kind="text/html")),
-    "sends only an interim response": answering(b"HTTP/1.1 102 Processing\r\n\r\n"),
-    "switches protocols": answering(b"HTTP/1.1 101 Switching Protocols\r\nupgrade: x\r\nconnection: upgrade\r\n\r\n"),
-    "declares 1 GB": answering(ENDLESS, b"x" * 2_000_000),
-    "sends chunks without end": answering(CHUNKED, *[b"fa00\r\n" + b" " * 64_000 + b"\r\n"] * 40),
-    "sends headers without end": answering(b"HTTP/1.1 200 OK\r\n", *[b"a: " + b"b" * 1000 + b"\r\n"] * 400),
-    "sends one header without end": answering(b"HTTP/1.1 200 OK\r\na: ", *[b"b" * 1000] * 400),
-    "resets the connection": playing(Peer.read_request, Peer.reset),
+    "returns 200 in HTML": respond_with(http_response(b"<html>Success!</html>", kind="text/html")),
+    "returns JSON labeled as HTML": respond_with(http_response(CAPTURED, kind="text/html")),
+    "returns UTF-16": respond_with(
+        http_response(CAPTURED.decode().encode("utf-16"), kind="application/json; charset=utf-16")
+    ),
+    "returns invalid UTF-8": respond_with(http_response(b'{"result": "captured", "reference": "\xff\xfe"}')),
+    "returns a compressed body": respond_with(http_response(CAPTURED, more="content-encoding: gzip\r\n")),
+    "returns truncated JSON": respond_with(http_response(CAPTURED[:20])),
+    "returns no body": respond_with(http_response(b"")),
+    "returns null": respond_with(http_response(b"null")),
+    "returns deeply nested JSON": respond_with(http_response(b"[" * 100_000)),
+    "returns success without an amount": respond_with(http_response(b'{"result": "captured", "reference": "cap_1"}')),
+    "returns an amount in text": respond_with(http_response(CAPTURED.replace(b"500", b'"500"'))),
+    "returns an amount with a fraction": respond_with(http_response(CAPTURED.replace(b"500", b"500.0"))),
+    "returns a result of another operation": respond_with(http_response(b'{"result": "voided", "reference": "v"}')),
+    "returns 201 to a capture": respond_with(http_response(CAPTURED, status="201 Created")),
+    "declares more body than it sends": respond_with(http_response(CAPTURED)[:-1]),
+    "disconnects in the headers": respond_with(b"HTTP/1.1 200 OK\r\ncontent-ty"),
+    "disconnects in a chunk": respond_with(CHUNKED, b"ff\r\n" + CAPTURED),
+    "sends garbage as chunks": respond_with(CHUNKED, b"zz\r\n" + CAPTURED),
+    "sends garbage instead of HTTP": respond_with(b"\x15\x03\x01\x00\x02\x02\x16"),
+    "sends two different lengths": respond_with(http_response(CAPTURED, more="content-length: 5\r\n")),
+    "redirects": respond_with(http_response(b"", status="302 Found", more=f"location: http://{CLOSED_ADDRESS}/\r\n")),
+    "returns 408": respond_with(http_response(PROBLEM, status="408 Request Timeout")),
+    "lets a proxy answer 404": respond_with(http_response(b"<html>", status="404 Not Found", kind="text/html")),
+    "sends only an interim response": respond_with(b"HTTP/1.1 102 Processing\r\n\r\n"),
+    "switches protocols": respond_with(
+        b"HTTP/1.1 101 Switching Protocols\r\nupgrade: x\r\nconnection: upgrade\r\n\r\n"
+    ),
+    "declares 1 GB": respond_with(ENDLESS, b"x" * 2_000_000),
+    "sends chunks without end": respond_with(CHUNKED, *[b"fa00\r\n" + b" " * 64_000 + b"\r\n"] * 40),
+    "sends headers without end": respond_with(b"HTTP/1.1 200 OK\r\n", *[b"a: " + b"b" * 1000 + b"\r\n"] * 400),
+    "sends one header without end": respond_with(b"HTTP/1.1 200 OK\r\na: ", *[b"b" * 1000] * 400),
+    "resets the connection": in_sequence(Peer.read_request, Peer.reset),
 }
 
 STALLED_RESPONSES = {
-    "never responds": playing(Peer.read_request, Peer.freeze),
-    "does not even read": playing(Peer.freeze),
-    "drips its head": playing(Peer.read_request, lambda peer: peer.drip(b"HTTP/1.1 200 OK\r\nx: ")),
-    "drips its body": answering(ENDLESS, then=lambda peer: peer.drip(b" ")),
-    "freezes in its body": answering(answer(CAPTURED)[:-5], then=Peer.freeze),
+    "never responds": in_sequence(Peer.read_request, Peer.freeze),
+    "does not even read": in_sequence(Peer.freeze),
+    "drips its head": in_sequence(Peer.read_request, lambda peer: peer.drip(b"HTTP/1.1 200 OK\r\nx: ")),
+    "drips its body": respond_with(ENDLESS, then=lambda peer: peer.drip(b" ")),
+    "freezes in its body": respond_with(http_response(CAPTURED)[:-5], then=Peer.freeze),
 }
 
 
@@ -102,15 +113,15 @@ def run_call(call: Callable[[], Any]) -> Any:
     if CALL_MODE == ["thread"]:
         return call()
     with closing(GreenletScheduler(pytest.fail)) as scheduler:
-        return begun(scheduler, call).result(60)
+        return submit_greenlet(scheduler, call).result(60)
 
 
-def call(server: HostileServer, deadline_s: float = 20.0) -> Answer:
+def call(server: ScriptedServer, deadline_s: float = 20.0) -> Answer:
     return call_url(server.url, deadline_s)
 
 
 def call_url(url: str, deadline_s: float) -> Answer:
-    with closing(http_world(url, threads=2, deadline_s=deadline_s)) as router:
+    with closing(http_gateways(url, threads=2, deadline_s=deadline_s)) as router:
         return run_call(lambda: router.call(REQUEST, inquire_first=False))
 
 
@@ -122,13 +133,13 @@ def gateway(url: str) -> Iterator[HttpPaymentGateway]:
 
 @pytest.mark.parametrize("how", MAY_HAVE_ACTED)
 def test_the_outcome_is_unknown_when_the_service(how: str) -> None:
-    with hostile(MAY_HAVE_ACTED[how]) as server, pytest.raises(OutcomeUnknown):
+    with scripted_server(MAY_HAVE_ACTED[how]) as server, pytest.raises(OutcomeUnknown):
         call(server)
 
 
 @pytest.mark.parametrize("how", STALLED_RESPONSES)
 def test_the_deadline_holds_while_the_service(how: str) -> None:
-    with hostile(STALLED_RESPONSES[how]) as server:
+    with scripted_server(STALLED_RESPONSES[how]) as server:
         with pytest.raises(OutcomeUnknown, match=r"within 0\.2 s"):
             call(server, deadline_s=0.2)
         assert not server.closing.is_set()  # only the deadline can have ended the call
@@ -137,18 +148,23 @@ def test_the_deadline_holds_while_the_service(how: str) -> None:
 def test_decline_is_accepted_with_status_200_or_402() -> None:
     declined = b'{"result": "declined", "code": "insufficient_funds", "hard": false, "new_field": 1}'
     for status in ("402 Payment Required", "200 OK"):
-        with hostile(answering(answer(declined, status=status))) as server, gateway(server.url) as payments:
+        with (
+            scripted_server(respond_with(http_response(declined, status=status))) as server,
+            gateway(server.url) as payments,
+        ):
             assert payments.authorize(authorization("o-1")) == PaymentDeclined(code="insufficient_funds", hard=False)
 
 
 def test_valid_rejection_returns_refused() -> None:
-    with hostile(answering(answer(b'{"result": "refused", "code": "no"}', status="402 Payment Required"))) as server:
+    with scripted_server(
+        respond_with(http_response(b'{"result": "refused", "code": "no"}', status="402 Payment Required"))
+    ) as server:
         assert call(server) == Refused(code="no")
 
 
 def test_pending_response_is_parsed() -> None:
     pending = {"result": "pending", "reference": "op_1", "after_s": 60, "new_field": 1}
-    with hostile(answering(answer(json.dumps(pending).encode()))) as server:
+    with scripted_server(respond_with(http_response(json.dumps(pending).encode()))) as server:
         assert call(server) == Pending(reference="op_1", after=timedelta(minutes=1))
 
 
@@ -171,7 +187,10 @@ CUP = {"line": 1, "sku": "CUP", "quantity": 1}
     ],
 )
 def test_invalid_pick_response_is_an_unknown_outcome(payload: dict[str, object]) -> None:
-    with hostile(answering(answer(json.dumps(payload).encode()))) as server, pytest.raises(OutcomeUnknown):
+    with (
+        scripted_server(respond_with(http_response(json.dumps(payload).encode()))) as server,
+        pytest.raises(OutcomeUnknown),
+    ):
         call_warehouse(server, pick("o-1"))
 
 
@@ -187,52 +206,64 @@ def test_invalid_pick_response_is_an_unknown_outcome(payload: dict[str, object])
     ],
 )
 def test_invalid_pick_status_is_an_unknown_outcome(payload: dict[str, object]) -> None:
-    with hostile(answering(answer(json.dumps(payload).encode()))) as server, pytest.raises(OutcomeUnknown):
+    with (
+        scripted_server(respond_with(http_response(json.dumps(payload).encode()))) as server,
+        pytest.raises(OutcomeUnknown),
+    ):
         call_warehouse(server, FollowPick(reference="pick_1"))
 
 
-def call_warehouse(server: HostileServer, request: PickParcel | FollowPick) -> Answer:
-    with closing(http_world(server.url, threads=1, deadline_s=20, warehouse_url=server.url)) as router:
+def call_warehouse(server: ScriptedServer, request: PickParcel | FollowPick) -> Answer:
+    with closing(http_gateways(server.url, threads=1, deadline_s=20, warehouse_url=server.url)) as router:
         return router.call(request, inquire_first=False)
 
 
 @pytest.mark.parametrize("after_s", ["60", -1, 1e99, float("nan"), None])
 def test_invalid_poll_delay_is_an_unknown_outcome(after_s: object) -> None:
     pending = {"result": "pending", "reference": "op_1", "after_s": after_s}
-    with hostile(answering(answer(json.dumps(pending).encode()))) as server, pytest.raises(OutcomeUnknown):
+    with (
+        scripted_server(respond_with(http_response(json.dumps(pending).encode()))) as server,
+        pytest.raises(OutcomeUnknown),
+    ):
         call(server)
 
 
 @pytest.mark.parametrize("status", ["400 Bad Request", "409 Conflict", "422 Unprocessable Content", "404 Not Found"])
 def test_client_error_raises_poison(status: str) -> None:
-    with hostile(answering(answer(PROBLEM, status=status))) as server, pytest.raises(Poison, match="invalid"):
+    with (
+        scripted_server(respond_with(http_response(PROBLEM, status=status))) as server,
+        pytest.raises(Poison, match="invalid"),
+    ):
         call(server)
 
 
 def test_authentication_failure_is_transient() -> None:
-    with hostile(answering(answer(PROBLEM, status="401 Unauthorized"))) as server, pytest.raises(Transient) as caught:
+    with (
+        scripted_server(respond_with(http_response(PROBLEM, status="401 Unauthorized"))) as server,
+        pytest.raises(Transient) as caught,
+    ):
         call(server)
     assert type(caught.value) is Transient
 
 
 @pytest.mark.parametrize("status", ["429 Too Many Requests", "503 Service Unavailable"])
 def test_retry_after_header_is_honored(status: str) -> None:
-    script = answering(answer(PROBLEM, status=status, more="Retry-After: 120\r\n"))
-    with hostile(script) as server, pytest.raises(RateLimited) as caught:
+    script = respond_with(http_response(PROBLEM, status=status, more="Retry-After: 120\r\n"))
+    with scripted_server(script) as server, pytest.raises(RateLimited) as caught:
         call(server)
     assert caught.value.retry_after_s == 120
 
 
 def test_retry_after_may_be_a_date_and_is_bounded() -> None:
     date = "Fri, 31 Dec 2100 23:59:59 GMT"
-    script = answering(answer(PROBLEM, status="429 Too Many Requests", more=f"retry-after: {date}\r\n"))
-    with hostile(script) as server, pytest.raises(RateLimited) as caught:
+    script = respond_with(http_response(PROBLEM, status="429 Too Many Requests", more=f"retry-after: {date}\r\n"))
+    with scripted_server(script) as server, pytest.raises(RateLimited) as caught:
         call(server)
     assert caught.value.retry_after_s == 86_400
 
 
 def test_429_without_retry_after_is_rate_limited() -> None:
-    with hostile(answering(answer(PROBLEM, status="429 Too Many Requests"))) as server:
+    with scripted_server(respond_with(http_response(PROBLEM, status="429 Too Many Requests"))) as server:
         with pytest.raises(RateLimited) as caught:
             call(server)
         assert caught.value.retry_after_s is None
@@ -240,7 +271,7 @@ def test_429_without_retry_after_is_rate_limited() -> None:
 
 @pytest.mark.parametrize("status", ["500 Internal Server Error", "502 Bad Gateway", "504 Gateway Timeout"])
 def test_server_error_with_retry_after_is_still_an_unknown_outcome(status: str) -> None:
-    with hostile(answering(answer(PROBLEM, status=status, more="Retry-After: 5\r\n"))) as server:
+    with scripted_server(respond_with(http_response(PROBLEM, status=status, more="Retry-After: 5\r\n"))) as server:
         with pytest.raises(OutcomeUnknown) as caught:
             call(server)
         assert caught.value.retry_after_s == 5
@@ -254,8 +285,8 @@ EARLY_HINTS = b"HTTP/1.1 103 Early Hints\r\nlink: </style.css>; rel=preload\r\nr
 )
 @pytest.mark.parametrize("apart", [False, True])
 def test_interim_responses_are_skipped(before: bytes, apart: bool) -> None:
-    final = answer(CAPTURED)
-    with hostile(answering(before, final) if apart else answering(before + final)) as server:
+    final = http_response(CAPTURED)
+    with scripted_server(respond_with(before, final) if apart else respond_with(before + final)) as server:
         result = call(server)
     assert isinstance(result, PaymentCaptured)
     assert result.reference == "cap_1"
@@ -263,7 +294,7 @@ def test_interim_responses_are_skipped(before: bytes, apart: bool) -> None:
 
 def test_endless_interim_responses_hit_the_header_limit() -> None:
     with (
-        hostile(answering(EARLY_HINTS * 2_000)) as server,
+        scripted_server(respond_with(EARLY_HINTS * 2_000)) as server,
         pytest.raises(OutcomeUnknown, match="response headers exceed"),
     ):
         call(server)
@@ -271,15 +302,15 @@ def test_endless_interim_responses_hit_the_header_limit() -> None:
 
 def test_protocol_upgrade_is_rejected() -> None:
     switch = b"HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: h2c\r\n\r\n"
-    with hostile(answering(switch + answer(CAPTURED))) as server, pytest.raises(OutcomeUnknown):
+    with scripted_server(respond_with(switch + http_response(CAPTURED))) as server, pytest.raises(OutcomeUnknown):
         call(server)
 
 
 def test_a_redirect_is_not_followed() -> None:
     with ExitStack() as stack:
-        target = stack.enter_context(hostile(answering(answer(CAPTURED))))
-        script = answering(answer(b"", status="307 Temporary Redirect", more=f"location: {target.url}\r\n"))
-        server = stack.enter_context(hostile(script))
+        target = stack.enter_context(scripted_server(respond_with(http_response(CAPTURED))))
+        script = respond_with(http_response(b"", status="307 Temporary Redirect", more=f"location: {target.url}\r\n"))
+        server = stack.enter_context(scripted_server(script))
         with pytest.raises(OutcomeUnknown):
             call(server)
         assert target.connections == 0
@@ -287,8 +318,8 @@ def test_a_redirect_is_not_followed() -> None:
 
 def test_generic_404_does_not_mean_that_the_key_is_unknown() -> None:
     for body, kind in ((b"<html>not found</html>", "text/html"), (PROBLEM, "application/json")):
-        script = answering(answer(body, status="404 Not Found", kind=kind))
-        with hostile(script) as server, gateway(server.url) as payments, pytest.raises(OutcomeUnknown):
+        script = respond_with(http_response(body, status="404 Not Found", kind=kind))
+        with scripted_server(script) as server, gateway(server.url) as payments, pytest.raises(OutcomeUnknown):
             payments.inquire(REQUEST)
 
 
@@ -321,7 +352,7 @@ def test_connect_timeout_raises_unavailable() -> None:
 
 @pytest.mark.parametrize("script", [lambda peer: peer.freeze(), lambda peer: peer.send(b"HTTP/1.1 400 Bad\r\n\r\n")])
 def test_tls_handshake_failure_raises_unavailable(script: Callable[[Peer], None]) -> None:
-    with hostile(script) as server, pytest.raises(Unavailable):
+    with scripted_server(script) as server, pytest.raises(Unavailable):
         call_url(server.url.replace("http:", "https:"), 0.5)
 
 
@@ -345,13 +376,13 @@ def test_connections_are_bounded_and_reused() -> None:
     def script(peer: Peer) -> None:
         while True:
             peer.read_request()
-            peer.send(answer(CAPTURED))
+            peer.send(http_response(CAPTURED))
 
-    with hostile(script) as server, closing(http_world(server.url, threads=3, deadline_s=20)) as router:
+    with scripted_server(script) as server, closing(http_gateways(server.url, threads=3, deadline_s=20)) as router:
         with ThreadPoolExecutor(12) as pool:
             responses = list(pool.map(lambda _: router.call(REQUEST, inquire_first=False), range(60)))
         assert len(responses) == 60
-        assert server.most_open <= 3
+        assert server.max_open <= 3
         assert server.connections <= 3
 
 
@@ -359,18 +390,18 @@ def test_greenlets_share_a_connection() -> None:
     def script(peer: Peer) -> None:
         while True:
             peer.read_request()
-            peer.send(answer(CAPTURED))
+            peer.send(http_response(CAPTURED))
 
-    with hostile(script) as server, closing(http_world(server.url, threads=1, deadline_s=20)) as router:
+    with scripted_server(script) as server, closing(http_gateways(server.url, threads=1, deadline_s=20)) as router:
         with closing(GreenletScheduler(pytest.fail)) as scheduler:
-            calls = [begun(scheduler, lambda: router.call(REQUEST, inquire_first=False)) for _ in range(9)]
+            calls = [submit_greenlet(scheduler, lambda: router.call(REQUEST, inquire_first=False)) for _ in range(9)]
             assert len({call.result(30) for call in calls}) == 1
         assert server.connections == 1
 
 
 def test_exhausted_pool_raises_unavailable_without_sending() -> None:
     with (
-        hostile(answering(answer(CAPTURED))) as server,
+        scripted_server(respond_with(http_response(CAPTURED))) as server,
         closing(ConnectionPool(server.url, threads=1, deadline_s=0.1)) as pool,
     ):
         pool._slots.acquire()
@@ -380,8 +411,8 @@ def test_exhausted_pool_raises_unavailable_without_sending() -> None:
 
 
 def test_closed_idle_connection_is_replaced_transparently() -> None:
-    script = answering(answer(CAPTURED))  # implies keep-alive, then closes
-    with hostile(script) as server, closing(http_world(server.url, threads=1, deadline_s=20)) as router:
+    script = respond_with(http_response(CAPTURED))  # implies keep-alive, then closes
+    with scripted_server(script) as server, closing(http_gateways(server.url, threads=1, deadline_s=20)) as router:
         for _ in range(5):
             router.call(REQUEST, inquire_first=False)
             while server.open:  # until the close has happened
@@ -399,10 +430,10 @@ def test_large_requests_and_responses_are_transferred_completely(certificates: C
     def script(peer: Peer) -> None:
         while True:
             peer.read_request()
-            peer.send(answer(payload))
+            peer.send(http_response(payload))
 
     with (
-        hostile(script, server_tls if over_tls else None) as server,
+        scripted_server(script, server_tls if over_tls else None) as server,
         closing(ConnectionPool(server.url, threads=1, deadline_s=30, tls=client_tls)) as pool,
     ):
         for _ in range(2):

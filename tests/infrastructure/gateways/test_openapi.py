@@ -8,19 +8,19 @@ import pytest
 from jsonschema import Draft202012Validator, FormatChecker
 from openapi_spec_validator import OpenAPIV31SpecValidator
 
-from orderwright.application.conformance import PROMISES, CheckRunner, examine
-from orderwright.infrastructure.gateways.connection import HttpAnswer
+from orderwright.application.conformance import CHECKS, CheckRunner, run_checks
+from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
-from orderwright.infrastructure.gateways.http import http_world
+from orderwright.infrastructure.gateways.http import http_gateways
 from orderwright.infrastructure.gateways.openapi import document
+from orderwright.infrastructure.gateways.payment_ledger import fetch_ledger_pages
 from orderwright.infrastructure.gateways.protocol import OPERATIONS
-from orderwright.infrastructure.gateways.statement import pages_over_http
 from tests.servers.simulator import Simulator
 
 DOCUMENT = document()
 METHODS = {"get", "post"}
 
-Exchange = tuple[str, str, dict[str, str], bytes, HttpAnswer]
+Exchange = tuple[str, str, dict[str, str], bytes, HttpResponse]
 
 
 @pytest.fixture
@@ -29,7 +29,7 @@ def recorded(monkeypatch: pytest.MonkeyPatch) -> list[Exchange]:
     exchanges: list[Exchange] = []
     exchange = ConnectionPool._exchange
 
-    def recording(pool: ConnectionPool, request: bytes) -> HttpAnswer:
+    def recording(pool: ConnectionPool, request: bytes) -> HttpResponse:
         response = exchange(pool, request)
         head, _, body = request.partition(b"\r\n\r\n")
         first, *lines = head.decode().split("\r\n")
@@ -90,18 +90,18 @@ SCENARIOS: list[dict[str, Any]] = [
 
 
 def test_all_client_and_simulator_traffic_is_documented(simulator: Simulator, recorded: list[Exchange]) -> None:
-    router = http_world(simulator.url, threads=8, deadline_s=10, warehouse_url=simulator.url)
-    runner = CheckRunner(outside=router, patience_s=0.1, pause=lambda _: None)
+    router = http_gateways(simulator.url, threads=8, deadline_s=10, warehouse_url=simulator.url)
+    runner = CheckRunner(service=router, timeout_s=0.1, sleep=lambda _: None)
     simulator.behave(pick_ms=3_600_000)  # keep picks open so that they can be cancelled
-    for checks in PROMISES.values():
-        assert "fail" not in {result.state for result in examine(checks, runner)}
+    for checks in CHECKS.values():
+        assert "fail" not in {result.state for result in run_checks(checks, runner)}
     for scenario in SCENARIOS:
         simulator.reset()
         simulator.behave(**scenario)
-        for checks in PROMISES.values():
-            list(examine(checks[:1], runner))
+        for checks in CHECKS.values():
+            list(run_checks(checks[:1], runner))
     simulator.reset()
-    assert list(pages_over_http(simulator.url, deadline_s=10))
+    assert list(fetch_ledger_pages(simulator.url, deadline_s=10))
     router.close()
     documented = {assert_documented(exchange) for exchange in recorded}
     expected = {
@@ -128,7 +128,7 @@ def test_document_is_valid_openapi_and_filtered_by_service(service: str) -> None
 
 
 def test_undocumented_response_or_field_fails_validation() -> None:
-    response = HttpAnswer(status=200, headers={}, body=b'{"result": "captured"}')
+    response = HttpResponse(status=200, headers={}, body=b'{"result": "captured"}')
     request = {"authorization": "a", "amount": 1, "currency": "EUR"}
     headers = {"idempotency-key": "k"}
     with pytest.raises(Exception, match="is not valid under any"):

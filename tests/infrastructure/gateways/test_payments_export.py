@@ -7,7 +7,7 @@ import pytest
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.values import Money
-from orderwright.infrastructure.gateways.payments_export import is_table, payments_of
+from orderwright.infrastructure.gateways.payments_export import is_csv, read_payments
 
 HEADER = "id,Description,Created (UTC),Amount,Amount Refunded,Currency,Status,Captured,Card Last4,PaymentIntent ID\n"
 
@@ -19,11 +19,15 @@ def write_export(path: Path, *rows: str, header: str = HEADER) -> Path:
 
 def test_payment_has_both_charge_and_intent_references(tmp_path: Path) -> None:
     row = 'ch_tent,Order N-7,2026-03-02 09:15,"2,049.50",49.50,eur,Paid,true,4242,pi_tent'
-    (payment,) = payments_of(write_export(tmp_path / "p.csv", row, "", ",Total,,2049.50,49.50,,,,,"))
+    (payment,) = read_payments(write_export(tmp_path / "p.csv", row, "", ",Total,,2049.50,49.50,,,,,"))
     assert payment.references == ("ch_tent", "pi_tent")
-    assert (payment.amount, payment.returned, payment.took) == (Money(amount=204_950, currency="EUR"), 4_950, True)
+    assert (payment.amount, payment.returned, payment.is_captured) == (
+        Money(amount=204_950, currency="EUR"),
+        4_950,
+        True,
+    )
     assert payment.at == datetime(2026, 3, 2, 9, 15, tzinfo=UTC)
-    assert "Order N-7" in payment.told()
+    assert "Order N-7" in payment.describe()
 
 
 @pytest.mark.parametrize(
@@ -40,14 +44,16 @@ def test_payment_has_both_charge_and_intent_references(tmp_path: Path) -> None:
     ],
 )
 def test_amounts_are_minor_units(tmp_path: Path, text: str, currency: str, units: int) -> None:
-    (payment,) = payments_of(write_export(tmp_path / "p.csv", f"ch_1,,2026-03-02 09:15,{text},,{currency},Paid,TRUE,,"))
+    (payment,) = read_payments(
+        write_export(tmp_path / "p.csv", f"ch_1,,2026-03-02 09:15,{text},,{currency},Paid,TRUE,,")
+    )
     assert payment.amount.amount == units
 
 
 @pytest.mark.parametrize(("status", "holds"), [("Failed", False), ("Canceled", False), ("Uncaptured", True)])
 def test_uncaptured_payment_holds_funds_unless_failed_or_cancelled(tmp_path: Path, status: str, holds: bool) -> None:
-    (payment,) = payments_of(write_export(tmp_path / "p.csv", f"ch_1,,2026-03-02 09:15,5,,eur,{status},false,,"))
-    assert (payment.took, payment.holds, payment.has_money()) == (False, holds, holds)
+    (payment,) = read_payments(write_export(tmp_path / "p.csv", f"ch_1,,2026-03-02 09:15,5,,eur,{status},false,,"))
+    assert (payment.is_captured, payment.is_authorized, payment.has_money()) == (False, holds, holds)
 
 
 @pytest.mark.parametrize(
@@ -60,10 +66,10 @@ def test_uncaptured_payment_holds_funds_unless_failed_or_cancelled(tmp_path: Pat
 )
 def test_invalid_row_is_reported_with_its_line_number(tmp_path: Path, row: str, reason: str) -> None:
     with pytest.raises(CommandRefused, match=reason):
-        list(payments_of(write_export(tmp_path / "p.csv", row)))
+        list(read_payments(write_export(tmp_path / "p.csv", row)))
 
 
 def test_csv_is_distinguished_from_json(tmp_path: Path) -> None:
-    assert is_table(write_export(tmp_path / "p"))
-    assert not is_table(write_export(tmp_path / "p", header='\n {"key": 1}'))
-    assert not is_table(write_export(tmp_path / "p", header=""))
+    assert is_csv(write_export(tmp_path / "p"))
+    assert not is_csv(write_export(tmp_path / "p", header='\n {"key": 1}'))
+    assert not is_csv(write_export(tmp_path / "p", header=""))

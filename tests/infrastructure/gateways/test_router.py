@@ -8,7 +8,7 @@ from orderwright.domain.errors import Incident, KeyExpired, OrderwrightError, Ou
 from orderwright.domain.outside import Request
 from orderwright.domain.personal import Person
 from orderwright.domain.values import Money
-from orderwright.infrastructure.gateways.inprocess import InProcessWorld
+from orderwright.infrastructure.gateways.inprocess import InProcessServices
 from tests.contracts.gateways import capture, pick
 from tests.domain.examples import OSLO
 from tests.support.service_faults import unreachable
@@ -32,28 +32,28 @@ REQUESTS: list[Request] = [
 
 @pytest.mark.parametrize("request_", REQUESTS)
 def test_unknown_request_is_not_sent_after_key_expiry(request_: Request) -> None:
-    fake = InProcessWorld()
+    fake = InProcessServices()
     with pytest.raises(KeyExpired, match="never arrived, or the key expired"):
-        fake.outside().call(request_, inquire_first=True, act=False)
-    assert fake.outside().inquire(request_) is None
+        fake.gateways().call(request_, inquire_first=True, act=False)
+    assert fake.gateways().inquire(request_) is None
     assert not any(fake.summary()["counts"].values())
 
 
 def test_known_outcome_is_returned_after_key_expiry() -> None:
-    router = InProcessWorld().outside()
+    router = InProcessServices().gateways()
     response = router.call(REQUESTS[0], inquire_first=False)
     assert router.call(REQUESTS[0], inquire_first=True, act=False) == response
 
 
 def test_lookup_only_mode_applies_without_inquire_first() -> None:
-    fake = InProcessWorld()
+    fake = InProcessServices()
     with pytest.raises(KeyExpired):
-        fake.outside().call(REQUESTS[0], inquire_first=False, act=False)
+        fake.gateways().call(REQUESTS[0], inquire_first=False, act=False)
     assert not fake.summary()["authorized"]
 
 
 def test_email_is_sent_regardless_of_key_expiry() -> None:
-    router = InProcessWorld().outside()
+    router = InProcessServices().gateways()
     email = outside.NotifyCustomer(
         key="o-1:notify:1:1", order_id="o-1", person=Person(customer_id="c-1", ship_to=OSLO), template="parcel_shipped"
     )
@@ -65,18 +65,18 @@ def test_email_is_sent_regardless_of_key_expiry() -> None:
 )
 @pytest.mark.parametrize("act", [True, False])
 def test_failed_status_lookup_never_sends_the_request(fault: str, error: type[OrderwrightError], *, act: bool) -> None:
-    fake = InProcessWorld()
+    fake = InProcessServices()
     if fault == "unreachable":
         fake.simulator.intercept = lambda call: unreachable(call) if call.operation == "inquire" else call
     else:
         fake.behave(faults_of={"inquire": {fault: 1.0}})
     with pytest.raises(error):
-        fake.outside().call(REQUESTS[0], inquire_first=True, act=act)
+        fake.gateways().call(REQUESTS[0], inquire_first=True, act=act)
     assert not fake.summary()["authorized"]
 
 
 def test_key_used_for_a_different_request_raises_incident() -> None:
-    router = InProcessWorld().outside()
+    router = InProcessServices().gateways()
     router.call(REQUESTS[0], inquire_first=False)
     with pytest.raises(Incident):
         router.call(replace(AUTHORIZATION, token="another"), inquire_first=False)
@@ -85,11 +85,11 @@ def test_key_used_for_a_different_request_raises_incident() -> None:
 
 
 def test_before_acting_callback_can_abort_the_call() -> None:
-    fake = InProcessWorld()
+    fake = InProcessServices()
 
     def lose_lease() -> None:
         raise Unavailable("the lease was lost")
 
     with pytest.raises(Unavailable):
-        fake.outside().call(REQUESTS[0], inquire_first=True, before_acting=lose_lease)
-    assert fake.outside().inquire(REQUESTS[0]) is None
+        fake.gateways().call(REQUESTS[0], inquire_first=True, before_acting=lose_lease)
+    assert fake.gateways().inquire(REQUESTS[0]) is None

@@ -6,7 +6,7 @@ import pytest
 
 from orderwright.domain import outside
 from orderwright.domain.outside import Answer, Request
-from orderwright.infrastructure.gateways.inprocess import StatelessWorld
+from orderwright.infrastructure.gateways.inprocess import StatelessServices
 from tests.contracts.gateways import authorization, capture, label, mail, pick, refund
 from tests.support.faulty_stores import FaultyMemory
 from tests.support.shop import Shop, drive
@@ -16,7 +16,7 @@ class InstancePerCall:
     """Uses a new instance for every call, as if each came from a different process."""
 
     def call(self, request: Request, **options: Any) -> Answer:
-        return StatelessWorld().outside().call(request, **options)
+        return StatelessServices().gateways().call(request, **options)
 
 
 def test_order_completes_with_a_new_instance_for_every_call() -> None:
@@ -27,7 +27,7 @@ def test_order_completes_with_a_new_instance_for_every_call() -> None:
         shop.place("o1", "o2")
         shop.wake(shop.worker(), "o1")
         shop.wake(shop.worker(), "o2")
-        drive(shop, lambda: shop.closed("o1", "o2") and shop.at_rest())
+        drive(shop, lambda: shop.closed("o1", "o2") and shop.is_idle())
         assert not shop.store.dead_letters()
     finally:
         shop.close()
@@ -47,12 +47,14 @@ def test_order_completes_with_a_new_instance_for_every_call() -> None:
     ],
 )
 def test_retry_gets_the_same_response_from_any_instance(request_: Request) -> None:
-    first, second = (StatelessWorld().outside().call(request_, inquire_first=is_retry) for is_retry in (False, True))
+    first, second = (
+        StatelessServices().gateways().call(request_, inquire_first=is_retry) for is_retry in (False, True)
+    )
     assert first == second
 
 
 def test_different_keys_get_different_references() -> None:
-    gateways = StatelessWorld().outside()
+    gateways = StatelessServices().gateways()
     first, second = (gateways.payments.authorize(authorization("o-1", ordinal)) for ordinal in (1, 2))
     assert isinstance(first, outside.PaymentAuthorized)
     assert isinstance(second, outside.PaymentAuthorized)

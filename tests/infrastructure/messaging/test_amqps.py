@@ -14,7 +14,7 @@ from orderwright.application.ports.messaging import Outbound
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.settings import BrokerSettings
-from tests.contracts.inbox import PATIENCE_S, Inbox, receiving
+from tests.contracts.inbox import TIMEOUT_S, Inbox, receiving
 from tests.servers.certificates import Certificates
 from tests.servers.rabbitmq import RabbitNode, required_script
 from tests.waiting import await_that
@@ -40,7 +40,7 @@ def test_idle_consumer_receives_messages_over_tls(broker: Broker) -> None:
     with broker.publisher() as publisher, receiving(broker, "ow_tls", inbox):
         for number in range(3):
             publisher.publish([Outbound(queue="ow_tls", body=b"%d" % number * 10_000)] * 20)
-            assert inbox.has(20 * (number + 1))
+            assert inbox.wait_for(20 * (number + 1))
 
 
 def test_valid_client_certificate_is_accepted(broker: Broker, certificates: Certificates) -> None:
@@ -50,7 +50,7 @@ def test_valid_client_certificate_is_accepted(broker: Broker, certificates: Cert
 
 
 def test_broker_rejects_a_client_certificate_from_another_ca(broker: Broker, certificates: Certificates) -> None:
-    certificate, key = certificates.impostor().client("worker")
+    certificate, key = certificates.untrusted_ca().client("worker")
     with (
         connect(replace(broker.settings, certificate=certificate, key=key)).publisher() as publisher,
         pytest.raises(BrokerUnavailable),
@@ -59,7 +59,7 @@ def test_broker_rejects_a_client_certificate_from_another_ca(broker: Broker, cer
 
 
 def test_broker_certificate_from_another_ca_is_rejected_with_advice(broker: Broker, certificates: Certificates) -> None:
-    untrusted = connect(replace(broker.settings, ca=certificates.impostor().ca))
+    untrusted = connect(replace(broker.settings, ca=certificates.untrusted_ca().ca))
     with (
         untrusted.publisher() as publisher,
         pytest.raises(BrokerUnavailable, match="cannot verify the broker certificate.*broker_ca"),
@@ -79,7 +79,9 @@ def test_system_trust_store_is_the_default(broker: Broker) -> None:
 def test_invalid_broker_certificate_is_rejected(
     defect: str, certificates: Certificates, make_tls_listener: Callable[[tuple[Path, Path]], int]
 ) -> None:
-    pair = certificates.stranger() if defect == "self-signed" else certificates.server("other", hosts=["other.example"])
+    pair = (
+        certificates.self_signed() if defect == "self-signed" else certificates.server("other", hosts=["other.example"])
+    )
     url = f"amqps://worker:secret@localhost:{make_tls_listener(pair)}//"
     broker = connect(BrokerSettings(url=url, ca=certificates.ca))
     with (
@@ -100,15 +102,15 @@ def test_consumer_logs_an_untrusted_broker_and_keeps_retrying(
     broker: Broker, certificates: Certificates, caplog: pytest.LogCaptureFixture
 ) -> None:
     inbox = Inbox()
-    untrusted = connect(replace(broker.settings, ca=certificates.impostor().ca))
-    consumer = untrusted.consumer(["ow_tls"], on_unreadable=inbox.refuse)
-    consumer.start(inbox.take)
+    untrusted = connect(replace(broker.settings, ca=certificates.untrusted_ca().ca))
+    consumer = untrusted.consumer(["ow_tls"], on_unreadable=inbox.reject)
+    consumer.start(inbox.accept)
     await_that(
         lambda: sum("cannot verify the broker certificate" in record.getMessage() for record in caplog.records) > 1,
-        within_s=PATIENCE_S,
+        within_s=TIMEOUT_S,
     )
     assert not consumer.connected
-    assert consumer.stop(PATIENCE_S)
+    assert consumer.stop(TIMEOUT_S)
 
 
 @pytest.fixture
@@ -122,7 +124,7 @@ def make_tls_listener() -> Iterator[Callable[[tuple[Path, Path]], int]]:
             listener = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
             thread = threading.Thread(target=_serve_handshakes, args=(listener, context))
             thread.start()
-            stack.callback(thread.join, PATIENCE_S)
+            stack.callback(thread.join, TIMEOUT_S)
             stack.callback(listener.shutdown, socket.SHUT_RDWR)
             return int(listener.getsockname()[1])
 
@@ -133,6 +135,6 @@ def _serve_handshakes(listener: socket.socket, context: ssl.SSLContext) -> None:
     with suppress(OSError):
         while True:
             accepted, _ = listener.accept()
-            accepted.settimeout(PATIENCE_S)
+            accepted.settimeout(TIMEOUT_S)
             with accepted, suppress(OSError):
                 context.wrap_socket(accepted, server_side=True).close()

@@ -28,13 +28,13 @@ def unresponsive_node() -> Iterator[str]:
 
 
 def test_any_node_can_be_tried_first() -> None:
-    assert {node_selection.in_order([ONE, TWO, THREE])[0] for _ in range(200)} == {ONE, TWO, THREE}
+    assert {node_selection.connection_order([ONE, TWO, THREE])[0] for _ in range(200)} == {ONE, TWO, THREE}
 
 
 def test_a_node_that_has_just_failed_is_tried_last() -> None:
-    node_selection.has_failed(ONE)
-    node_selection.has_failed(TWO)
-    assert all(node_selection.in_order([ONE, TWO, THREE]) == [THREE, ONE, TWO] for _ in range(50))
+    node_selection.record_failure(ONE)
+    node_selection.record_failure(TWO)
+    assert all(node_selection.connection_order([ONE, TWO, THREE]) == [THREE, ONE, TWO] for _ in range(50))
 
 
 def test_a_url_may_name_several_nodes() -> None:
@@ -87,7 +87,7 @@ def test_connection_fails_if_no_node_responds(unresponsive_node: str) -> None:
 
 def test_guest_logins_and_unencrypted_hosts_are_detected() -> None:
     settings = BrokerSettings(url="amqp://guest:guest@one.example;amqp://127.0.0.1;amqp://worker:secret@[::1]:5672")
-    assert settings.exposed == ("one.example",)
-    assert settings.guests == ("one.example", "127.0.0.1")
-    assert BrokerSettings(url="amqps://worker:secret@one.example").exposed == ()
-    assert BrokerSettings(url="pgmq://").guests == BrokerSettings(url="memory://").exposed == ()
+    assert settings.unencrypted_hosts == ("one.example",)
+    assert settings.guest_hosts == ("one.example", "127.0.0.1")
+    assert BrokerSettings(url="amqps://worker:secret@one.example").unencrypted_hosts == ()
+    assert BrokerSettings(url="pgmq://").guest_hosts == BrokerSettings(url="memory://").unencrypted_hosts == ()

@@ -13,18 +13,18 @@ import pytest
 from psycopg import sql
 from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from orderwright.application.ports.messaging import TEMPORARY_REPLIES, Outbound
+from orderwright.application.ports.messaging import TEMPORARY_REPLY_PREFIX, Outbound
 from orderwright.application.support.waker import Waker
 from orderwright.domain.errors import BrokerUnavailable, Misconfigured
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.consumer_session import Handlers, Session
-from orderwright.infrastructure.messaging.hardening import anything
+from orderwright.infrastructure.messaging.hardening import accept_all
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.infrastructure.postgres import pgmq_install
 from tests.contracts.broker import BrokerContract
-from tests.contracts.inbox import PATIENCE_S, Inbox, receiving
-from tests.contracts.killers import KillersContract
+from tests.contracts.inbox import TIMEOUT_S, Inbox, receiving
+from tests.contracts.poison_messages import PoisonMessageContract
 from tests.faults import signals
 from tests.waiting import await_that
 
@@ -67,7 +67,7 @@ def frozen(dsn: str) -> Iterator[None]:
         yield
 
 
-class TestPoisonMessages(KillersContract):
+class TestPoisonMessages(PoisonMessageContract):
     @pytest.fixture
     def broker(self, database: str) -> Broker:
         return connect(BrokerSettings(url="pgmq://", dsn=database, visibility_timeout_s=60))
@@ -97,9 +97,9 @@ class TestPgmqBroker(BrokerContract):
             broker.declare([queue])
             run(database, "SELECT pgmq.send(%s, %s::jsonb)", queue, malformed_rows[name])
             publisher.publish([Outbound(queue=queue, body=b"{}")])
-            await_that(lambda: len(inbox.messages) + len(inbox.refused) == 2, within_s=PATIENCE_S)
-            await_that(lambda: publisher.depth(queue) == 0, within_s=PATIENCE_S)
-        assert all([*inbox.bodies(), *(inbound.body for inbound, _ in inbox.refused)])
+            await_that(lambda: len(inbox.messages) + len(inbox.rejected) == 2, within_s=TIMEOUT_S)
+            await_that(lambda: publisher.depth(queue) == 0, within_s=TIMEOUT_S)
+        assert all([*inbox.bodies(), *(inbound.body for inbound, _ in inbox.rejected)])
 
     def test_message_in_progress_is_not_redelivered(self, broker: Broker, database: str, queue: str) -> None:
         """A consumer may hold an order for hours during a database outage; 20 redeliveries would dead-letter it."""
@@ -110,7 +110,7 @@ class TestPgmqBroker(BrokerContract):
         with short_timeout.publisher() as publisher, receiving(short_timeout, queue, unacked):
             publisher.publish([Outbound(queue=queue, body=b"1")])
             await_that(
-                lambda: run(database, visibility_query)[0][1], "the visibility timeout is extended", within_s=PATIENCE_S
+                lambda: run(database, visibility_query)[0][1], "the visibility timeout is extended", within_s=TIMEOUT_S
             )
             assert run(database, visibility_query) == [(1, True)]
         assert unacked.bodies() == [b"1"]
@@ -126,33 +126,33 @@ class TestPgmqBroker(BrokerContract):
         for kind in ("integer", "timestamptz"):
             run(database, sql.SQL("DROP FUNCTION pgmq.set_vt(text, bigint[], {})").format(sql.SQL(kind)))
         with receiving(long_timeout, queue, unacked):
-            assert unacked.has(5)
+            assert unacked.wait_for(5)
         with receiving(long_timeout, queue, inbox):
-            assert inbox.has(5)
+            assert inbox.wait_for(5)
 
     def test_consumer_reconnects_after_its_backend_is_killed(self, broker: Broker, database: str, queue: str) -> None:
         unacked, inbox = Inbox(settling=False), Inbox()
         with broker.publisher() as publisher:
             with receiving(broker, queue, unacked):
                 publisher.publish([Outbound(queue=queue, body=b"1")])
-                assert unacked.has(1)
+                assert unacked.wait_for(1)
                 run(database, "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid IN (" + SESSIONS + ")")
-                assert unacked.has(2), "the message is redelivered after the visibility timeout"
+                assert unacked.wait_for(2), "the message is redelivered after the visibility timeout"
             with receiving(broker, queue, inbox):
                 publisher.publish([Outbound(queue=queue, body=b"2")])
-                assert inbox.has(2)
+                assert inbox.wait_for(2)
 
     def test_consumer_with_unacknowledged_messages_stops_while_the_server_is_frozen(
         self, broker: Broker, database: str, queue: str
     ) -> None:
         inbox = Inbox(settling=False)
-        consumer = broker.consumer([queue], on_unreadable=inbox.refuse)
-        consumer.start(inbox.take)
+        consumer = broker.consumer([queue], on_unreadable=inbox.reject)
+        consumer.start(inbox.accept)
         with broker.publisher() as publisher:
             publisher.publish([Outbound(queue=queue, body=b"1")])
-            assert inbox.has(1)
+            assert inbox.wait_for(1)
         with frozen(database):
-            assert consumer.stop(PATIENCE_S)
+            assert consumer.stop(TIMEOUT_S)
 
     def test_publish_to_a_frozen_server_times_out_and_recovers(self, broker: Broker, database: str, queue: str) -> None:
         with broker.publisher() as publisher:
@@ -168,14 +168,14 @@ class TestPgmqBroker(BrokerContract):
         broker = _broker_on(server)
         with broker.publisher() as publisher, receiving(broker, queue, inbox) as consumer:
             publisher.publish([Outbound(queue=queue, body=b"1")])
-            assert inbox.has(1)
+            assert inbox.wait_for(1)
             server.stop()
             with pytest.raises(BrokerUnavailable):
                 publisher.publish([Outbound(queue=queue, body=b"lost")])
-            await_that(lambda: not consumer.connected, within_s=PATIENCE_S)
+            await_that(lambda: not consumer.connected, within_s=TIMEOUT_S)
             server.start()
             publisher.publish([Outbound(queue=queue, body=b"2")])
-            assert inbox.has(2)
+            assert inbox.wait_for(2)
         assert inbox.bodies() == [b"1", b"2"]
 
     def test_a_consumer_stops_while_the_server_is_down(
@@ -184,10 +184,10 @@ class TestPgmqBroker(BrokerContract):
         server, inbox = make_postgres(), Inbox()
         broker = _broker_on(server)
         with receiving(broker, queue, inbox) as consumer:
-            await_that(lambda: consumer.connected, within_s=PATIENCE_S)
+            await_that(lambda: consumer.connected, within_s=TIMEOUT_S)
             server.stop()
-            await_that(lambda: not consumer.connected, within_s=PATIENCE_S)
-            assert consumer.stop(PATIENCE_S)
+            await_that(lambda: not consumer.connected, within_s=TIMEOUT_S)
+            assert consumer.stop(TIMEOUT_S)
 
     def test_pgmq_insert_trigger_wakes_the_consumer(self, broker: Broker, database: str, queue: str) -> None:
         inbox = Inbox()
@@ -196,7 +196,7 @@ class TestPgmqBroker(BrokerContract):
         with receiving(broker, queue, inbox):
             row = '{"body": "{}", "content-type": "application/json", "properties": {}}'
             run(database, "SELECT pgmq.send(%s, %s::jsonb)", queue, row)
-            assert inbox.has(1)
+            assert inbox.wait_for(1)
 
     def test_message_without_a_notification_is_found_by_polling(
         self, broker: Broker, database: str, queue: str
@@ -205,7 +205,7 @@ class TestPgmqBroker(BrokerContract):
         with receiving(broker, queue, inbox):
             row = '{"body": "{}", "content-type": "application/json", "properties": {}}'
             run(database, "SELECT pgmq.send(%s, %s::jsonb)", queue, row)
-            assert inbox.has(1)
+            assert inbox.wait_for(1)
 
     def test_messages_requeued_on_close_wake_another_consumer(self, database: str, queue: str) -> None:
         broker = connect(BrokerSettings(url="pgmq://", dsn=database, visibility_timeout_s=60, poll_interval_s=3_600.0))
@@ -214,9 +214,9 @@ class TestPgmqBroker(BrokerContract):
             publisher.publish([Outbound(queue=queue, body=b"{}")])
         with ExitStack() as stack:
             with receiving(broker, queue, first):
-                assert first.has(1)
+                assert first.wait_for(1)
                 stack.enter_context(receiving(broker, queue, second))
-            assert second.has(1)
+            assert second.wait_for(1)
 
     def test_notification_received_while_reading_another_queue_is_handled(self, broker: Broker, queue: str) -> None:
         first, other = f"{queue}_1", f"{queue}_2"
@@ -227,7 +227,7 @@ class TestPgmqBroker(BrokerContract):
         assert not broker_connection.drain()
         with broker.publisher() as publisher:
             publisher.publish([Outbound(queue=first, body=b"{}")])
-        assert select.select([broker_connection.transport.link], [], [], PATIENCE_S)[0]
+        assert select.select([broker_connection.transport.link], [], [], TIMEOUT_S)[0]
         broker_connection.transport.ready_queues.add(other)
         assert broker_connection.drain()
         assert received == [first]
@@ -237,23 +237,23 @@ class TestPgmqBroker(BrokerContract):
         self, broker: Broker, database: str, queue: str
     ) -> None:
         active, abandoned, recent, other = (
-            *(f"{TEMPORARY_REPLIES}{name}" for name in ("read", "left", "young")),
+            *(f"{TEMPORARY_REPLY_PREFIX}{name}" for name in ("read", "left", "young")),
             "ow_reply_third_party",
         )
         inbox = Inbox()
         with broker.publisher() as publisher, receiving(broker, active, inbox):
             publisher.declare([abandoned, recent, other])
             publisher.publish([Outbound(queue=name, body=b"{}") for name in (active, abandoned, recent, other)])
-            assert inbox.has(1)
+            assert inbox.wait_for(1)
             run(
                 database,
                 "UPDATE pgmq.meta SET created_at = created_at - interval '11 minutes' WHERE queue_name <> %s",
                 recent,
             )
-            assert publisher.tidy() == 1
+            assert publisher.delete_abandoned_queues() == 1
             assert [publisher.depth(name) for name in (active, abandoned, recent, other)] == [0, None, 1, 1]
         with broker.publisher() as publisher:
-            await_that(lambda: publisher.tidy() == 1, "the reader is gone", within_s=PATIENCE_S)
+            await_that(lambda: publisher.delete_abandoned_queues() == 1, "the reader is gone", within_s=TIMEOUT_S)
 
     def test_without_pgmq_the_error_says_what_to_do(self, empty_database: str, queue: str) -> None:
         broker = connect(BrokerSettings(url="pgmq://", dsn=empty_database))
@@ -286,7 +286,9 @@ class TestPgmqBroker(BrokerContract):
             for _ in range(60):
                 broker_connection = broker._new_connection(consuming=True)
                 session = Session(
-                    broker_connection, waker := Waker(), Handlers(on_message=_drop, on_unreadable=_drop, check=anything)
+                    broker_connection,
+                    waker := Waker(),
+                    Handlers(on_message=_drop, on_unreadable=_drop, check=accept_all),
                 )
                 session.open([queue], prefetch=5)
                 session.collect()
@@ -300,9 +302,9 @@ class TestPgmqBroker(BrokerContract):
         inbox = Inbox()
         with broker.publisher() as publisher, receiving(broker, queue, inbox):
             publisher.publish([Outbound(queue=queue, body=b"1")])
-            assert inbox.has(1)
+            assert inbox.wait_for(1)
             assert len(run(database, SESSIONS)) == 2
-        await_that(lambda: not run(database, SESSIONS), within_s=PATIENCE_S)
+        await_that(lambda: not run(database, SESSIONS), within_s=TIMEOUT_S)
 
 
 def _drop(*_: object) -> None:

@@ -12,13 +12,13 @@ from orderwright.application.ports.messaging import Inbound, Outbound
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.infrastructure.messaging.amqp_connection import AmqpConnection
 from orderwright.infrastructure.messaging.broker import Broker, connect
-from orderwright.infrastructure.messaging.hardening import anything
+from orderwright.infrastructure.messaging.hardening import accept_all
 from orderwright.infrastructure.messaging.publisher import KombuPublisher
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from tests.contracts.broker import BrokerContract
-from tests.contracts.inbox import PATIENCE_S, Inbox, receiving, send_raw
-from tests.contracts.killers import KillersContract
-from tests.servers.choice import Node
+from tests.contracts.inbox import TIMEOUT_S, Inbox, receiving, send_raw
+from tests.contracts.poison_messages import PoisonMessageContract
+from tests.servers.selection import Node
 from tests.waiting import await_that
 
 FULL = {"x-max-length": 0, "x-overflow": "reject-publish"}
@@ -48,7 +48,7 @@ class StuckChannelConnection(AmqpConnection):
         super().put(message)
 
 
-class TestPoisonMessages(KillersContract):
+class TestPoisonMessages(PoisonMessageContract):
     @pytest.fixture
     def broker(self, rabbitmq: str) -> Broker:
         return connect(replace(settings_for(rabbitmq), confirm_timeout_s=10.0, io_timeout_s=10.0, heartbeat_s=10))
@@ -76,7 +76,7 @@ class TestRabbitMQBroker(BrokerContract):
             before = connection._raw.bytes_recv
             await_that(
                 lambda: consumer._connection is not connection or connection._raw.bytes_recv > before + 5,
-                within_s=PATIENCE_S,
+                within_s=TIMEOUT_S,
             )
             assert consumer._connection is connection
 
@@ -86,15 +86,15 @@ class TestRabbitMQBroker(BrokerContract):
             send_raw(
                 broker, queue, b" " * 32_000_000, {"content_type": "application/json", "content_encoding": "utf-8"}
             )
-            assert inbox.has_refused(1)
-        assert inbox.refused[0][1] == "the body has 32000000 bytes, more than 2621440"
+            assert inbox.wait_for_rejected(1)
+        assert inbox.rejected[0][1] == "the body has 32000000 bytes, more than 2621440"
 
     def test_unparseable_headers_are_stripped_without_disconnecting(self, broker: Broker, queue: str) -> None:
         inbox = Inbox()
         with receiving(broker, queue, inbox) as consumer:
             _send_with_deep_headers(broker, queue, depth=2_000)
             send_raw(broker, queue, b"{}", {"content_type": "application/json", "content_encoding": "utf-8"})
-            assert inbox.has(2)
+            assert inbox.wait_for(2)
             assert consumer.connected
         assert (inbox.bodies(), inbox.messages[0].headers) == ([b"deep", b"{}"], {})
 
@@ -111,7 +111,7 @@ class TestRabbitMQBroker(BrokerContract):
                     errors.append(error.reason)
                 return bool(errors)
 
-            await_that(is_full, within_s=PATIENCE_S)
+            await_that(is_full, within_s=TIMEOUT_S)
             assert "rejected" in errors[0]
             self.delete_queue(broker, queue)
             publisher.publish([Outbound(queue=queue, body=b"{}")])
@@ -119,7 +119,7 @@ class TestRabbitMQBroker(BrokerContract):
     def test_channel_is_replaced_after_a_rejection(self, broker: Broker, queue: str) -> None:
         with KombuPublisher(lambda: StuckChannelConnection(broker.settings, consuming=False)) as publisher:
             publisher.publish([Outbound(queue=queue, body=b"1"), Outbound(queue=queue, body=b"2")])
-            await_that(lambda: publisher.depth(queue) == 2, within_s=PATIENCE_S)
+            await_that(lambda: publisher.depth(queue) == 2, within_s=TIMEOUT_S)
 
     def test_a_queue_that_an_operator_declared_differently_is_used_as_it_is(self, broker: Broker, queue: str) -> None:
         inbox = Inbox()
@@ -127,7 +127,7 @@ class TestRabbitMQBroker(BrokerContract):
             connection.channel().queue_declare(queue, durable=True, auto_delete=False)
         with broker.publisher() as publisher, receiving(broker, queue, inbox):
             publisher.publish([Outbound(queue=queue, body=b"1")])
-            assert inbox.has(1)
+            assert inbox.wait_for(1)
 
     def test_reply_queue_without_a_consumer_expires(self, broker: Broker, queue: str) -> None:
         """RabbitMQ checks expiry only every few seconds. Querying the depth does not count as use."""
@@ -136,9 +136,9 @@ class TestRabbitMQBroker(BrokerContract):
         with short_expiry.publisher() as publisher, receiving(short_expiry, active, inbox):
             publisher.declare([abandoned])
             publisher.publish([Outbound(queue=active, body=b"{}"), Outbound(queue=abandoned, body=b"{}")])
-            await_that(lambda: publisher.depth(abandoned) is None, within_s=PATIENCE_S)
+            await_that(lambda: publisher.depth(abandoned) is None, within_s=TIMEOUT_S)
             publisher.publish([Outbound(queue=active, body=b"{}")])
-            assert inbox.has(2)
+            assert inbox.wait_for(2)
 
     def test_full_reply_queue_drops_the_oldest_replies(self, broker: Broker, queue: str) -> None:
         small, reply_queue, inbox = connect(replace(broker.settings, max_length=5)), f"ow_reply_{queue}", Inbox()
@@ -146,7 +146,7 @@ class TestRabbitMQBroker(BrokerContract):
             publisher.declare([reply_queue])
             publisher.publish([Outbound(queue=reply_queue, body=b"%d" % number) for number in range(20)])
             with receiving(small, reply_queue, inbox):
-                assert inbox.has(5)
+                assert inbox.wait_for(5)
         assert inbox.bodies()[-1] == b"19"
 
     def test_exclusive_queue_of_another_client_accepts_messages(self, broker: Broker, queue: str) -> None:
@@ -171,11 +171,11 @@ class TestRabbitMQBroker(BrokerContract):
             )
             request = channel.prepare_message(b"{}", properties={"reply_to": "amq.rabbitmq.reply-to"})
             channel.basic_publish(request, exchange="", routing_key=queue)
-            assert inbox.has(1)
+            assert inbox.wait_for(1)
             address = inbox.messages[0].reply_to
             assert address is not None
-            assert publisher.answer([Outbound(queue=address, body=b"yes")]) == []
-            client.drain_events(timeout=PATIENCE_S)
+            assert publisher.reply([Outbound(queue=address, body=b"yes")]) == []
+            client.drain_events(timeout=TIMEOUT_S)
         assert replies == ["yes"]
 
     def test_a_message_that_is_released_too_often_ends_in_the_dead_letter_queue(
@@ -184,12 +184,12 @@ class TestRabbitMQBroker(BrokerContract):
         low_limit = connect(replace(broker.settings, delivery_limit=2, dead_queue=f"{queue}_dead"))
         low_limit.declare([queue])
         inbox = Inbox()
-        consumer = low_limit.consumer([queue], on_unreadable=inbox.refuse)
+        consumer = low_limit.consumer([queue], on_unreadable=inbox.reject)
         consumer.start(lambda inbound: inbound.release())
         with low_limit.publisher() as publisher:
             publisher.publish([Outbound(queue=queue, body=b"1")])
-            await_that(lambda: publisher.depth(f"{queue}_dead") == 1, within_s=PATIENCE_S)
-        assert consumer.stop(PATIENCE_S)
+            await_that(lambda: publisher.depth(f"{queue}_dead") == 1, within_s=TIMEOUT_S)
+        assert consumer.stop(TIMEOUT_S)
 
     def test_dead_letter_queue_has_no_redelivery_limit(self, broker: Broker, queue: str) -> None:
         """RabbitMQ 4 has a limit of 20 by default."""
@@ -198,18 +198,18 @@ class TestRabbitMQBroker(BrokerContract):
         inbox = Inbox(settling=False)
 
         def requeue_until_last(inbound: Inbound) -> None:
-            inbox.take(inbound)
+            inbox.accept(inbound)
             if len(inbox.messages) < 30:
                 inbound.release()
             else:
-                inbound.settle()
+                inbound.ack()
 
-        consumer = dlq_broker.consumer([queue], on_unreadable=inbox.refuse, check=anything)
+        consumer = dlq_broker.consumer([queue], on_unreadable=inbox.reject, check=accept_all)
         consumer.start(requeue_until_last)
         with dlq_broker.publisher() as publisher:
             publisher.publish([Outbound(queue=queue, body=b"1")])
-            assert inbox.has(30)
-        assert consumer.stop(PATIENCE_S)
+            assert inbox.wait_for(30)
+        assert consumer.stop(TIMEOUT_S)
 
 
 @pytest.mark.night
@@ -228,16 +228,16 @@ class TestRabbitMQNodeFailures:
         with broker.publisher() as publisher, receiving(broker, "ow_test", inbox) as consumer:
             publisher.publish([Outbound(queue="ow_test", body=b"1")])
             publisher.publish([Outbound(queue="ow_kept", body=b"kept")])
-            assert inbox.has(1)
+            assert inbox.wait_for(1)
             node.kill()
             with pytest.raises(BrokerUnavailable):
                 publisher.publish([Outbound(queue="ow_test", body=b"lost")])
-            await_that(lambda: not consumer.connected, within_s=PATIENCE_S)
+            await_that(lambda: not consumer.connected, within_s=TIMEOUT_S)
             node.start()
-            await_that(lambda: consumer.connected, within_s=PATIENCE_S)
+            await_that(lambda: consumer.connected, within_s=TIMEOUT_S)
             publisher.publish([Outbound(queue="ow_test", body=b"2")])
-            assert inbox.has(2)
-            await_that(lambda: publisher.depth("ow_kept") == 1, within_s=PATIENCE_S)
+            assert inbox.wait_for(2)
+            await_that(lambda: publisher.depth("ow_kept") == 1, within_s=TIMEOUT_S)
 
     def test_frozen_node_blocks_neither_publisher_nor_consumer(self, make_rabbitmq: Callable[[], Node]) -> None:
         node, inbox = make_rabbitmq(), Inbox(settling=False)
@@ -249,26 +249,26 @@ class TestRabbitMQNodeFailures:
             receiving(broker, "ow_other", later) as running,
         ):
             publisher.publish([Outbound(queue="ow_test", body=b"1"), Outbound(queue="ow_other", body=b"1")])
-            assert inbox.has(1)
-            assert later.has(1)
+            assert inbox.wait_for(1)
+            assert later.wait_for(1)
             with frozen(node):
                 with pytest.raises(BrokerUnavailable):
                     publisher.publish([Outbound(queue="ow_other", body=b"unknown")])
                 with pytest.raises(BrokerUnavailable):
                     publisher.publish([Outbound(queue="ow_other", body=b" " * 200_000)] * 100)
-                assert stopped.stop(PATIENCE_S)
-                await_that(lambda: not running.connected, "the heartbeat times out", within_s=PATIENCE_S)
+                assert stopped.stop(TIMEOUT_S)
+                await_that(lambda: not running.connected, "the heartbeat times out", within_s=TIMEOUT_S)
             _publish_when_back(broker, "ow_other", b"2")
-            await_that(lambda: b"2" in later.bodies(), within_s=PATIENCE_S)
+            await_that(lambda: b"2" in later.bodies(), within_s=TIMEOUT_S)
 
     def test_a_consumer_stops_while_the_node_is_down(self, make_rabbitmq: Callable[[], Node]) -> None:
         node, inbox = make_rabbitmq(), Inbox()
         broker = connect(settings_for(node.start()))
         with receiving(broker, "ow_test", inbox) as consumer:
-            await_that(lambda: consumer.connected, within_s=PATIENCE_S)
+            await_that(lambda: consumer.connected, within_s=TIMEOUT_S)
             node.stop()
-            await_that(lambda: not consumer.connected, within_s=PATIENCE_S)
-            assert consumer.stop(PATIENCE_S)
+            await_that(lambda: not consumer.connected, within_s=TIMEOUT_S)
+            assert consumer.stop(TIMEOUT_S)
 
 
 def _publish_when_back(broker: Broker, queue: str, body: bytes) -> None:
@@ -280,7 +280,7 @@ def _publish_when_back(broker: Broker, queue: str, body: bytes) -> None:
             return False
         return True
 
-    await_that(publishes, within_s=PATIENCE_S)
+    await_that(publishes, within_s=TIMEOUT_S)
 
 
 def _send_with_deep_headers(broker: Broker, queue: str, *, depth: int) -> None:

@@ -13,7 +13,7 @@ from orderwright.application.support.secret_files import FileText
 from orderwright.domain.errors import BrokerUnavailable
 from orderwright.infrastructure.messaging.broker import connect
 from orderwright.infrastructure.messaging.settings import BrokerSettings
-from tests.contracts.inbox import PATIENCE_S, Inbox
+from tests.contracts.inbox import TIMEOUT_S, Inbox
 from tests.waiting import await_that
 
 
@@ -26,15 +26,15 @@ def check_rotation(path: Path, before: str, after: str) -> None:
     path.write_text(before)
     broker = connect(BrokerSettings(url=FileText.read(path)))
     queue, inbox = f"ow_test_{random.randrange(10**9)}", Inbox()
-    consumer = broker.consumer([queue], on_unreadable=inbox.refuse)
+    consumer = broker.consumer([queue], on_unreadable=inbox.reject)
     with broker.publisher() as publisher:
-        consumer.start(inbox.take)
+        consumer.start(inbox.accept)
         with pytest.raises(BrokerUnavailable):
             publisher.publish([Outbound(queue=queue, body=b"1")])
         path.write_text(after)
         publisher.publish([Outbound(queue=queue, body=b"2")])
-        await_that(lambda: inbox.bodies() == [b"2"], within_s=PATIENCE_S)
-        assert consumer.stop(PATIENCE_S)
+        await_that(lambda: inbox.bodies() == [b"2"], within_s=TIMEOUT_S)
+        assert consumer.stop(TIMEOUT_S)
         publisher.drop(queue)
 
 

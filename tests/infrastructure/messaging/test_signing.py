@@ -67,7 +67,7 @@ def test_keys_are_read_in_file_order(tmp_path: Path) -> None:
 
 def test_signature_format_is_stable(keyring: Keyring) -> None:
     """Producers in other languages implement this format; see docs/operations/rabbitmq.md."""
-    signed = keyring.signed(Outbound(queue="ow_orders", body=b"{}", correlation_id="c", reply_to="ow_reply_tmp_1"))
+    signed = keyring.sign(Outbound(queue="ow_orders", body=b"{}", correlation_id="c", reply_to="ow_reply_tmp_1"))
     assert signed.headers["ow-signature"] == "44ef7ee2296cdb5b635bc166638ac5fc6cdff227a5757d57043aa3a827044cf8"
 
 
@@ -85,17 +85,19 @@ messages = st.builds(
 
 @given(sent=messages)
 def test_signed_message_verifies(keyring: Keyring, sent: Outbound) -> None:
-    assert keyring.trouble(as_inbound(keyring.signed(sent))) is None
+    assert keyring.signature_error(as_inbound(keyring.sign(sent))) is None
 
 
 @given(sent=messages, other=messages)
 def test_signature_is_invalid_for_any_other_message(keyring: Keyring, sent: Outbound, other: Outbound) -> None:
-    signed = keyring.signed(sent)
+    signed = keyring.sign(sent)
     copied = {name: signed.headers[name] for name in ("ow-key", "ow-signature")}
-    trusted = keyring.trouble(as_inbound(replace(other, headers={**other.headers, **copied}))) is None
+    trusted = keyring.signature_error(as_inbound(replace(other, headers={**other.headers, **copied}))) is None
     assert trusted == (sent == other)
 
 
 def test_headers_added_by_the_broker_do_not_invalidate_the_signature(keyring: Keyring) -> None:
-    signed = keyring.signed(Outbound(queue="ow_a", body=b"{}"))
-    assert keyring.trouble(as_inbound(replace(signed, headers={**signed.headers, "x-delivery-count": 3}))) is None
+    signed = keyring.sign(Outbound(queue="ow_a", body=b"{}"))
+    assert (
+        keyring.signature_error(as_inbound(replace(signed, headers={**signed.headers, "x-delivery-count": 3}))) is None
+    )

@@ -7,7 +7,12 @@ from pydantic import ValidationError
 
 from orderwright.application.ports.messaging import WakeUpBatch
 from orderwright.domain.errors import UndecodableMessage
-from orderwright.infrastructure.messaging.wakeup_codec import MAX_BYTES, decode_wakeups, encode_wakeups, frames
+from orderwright.infrastructure.messaging.wakeup_codec import (
+    MAX_BYTES,
+    decode_wakeups,
+    encode_wakeups,
+    split_into_batches,
+)
 
 order_ids = st.from_regex(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}", fullmatch=True) | st.sampled_from(
     ["%231001", "%F0" * 256]
@@ -72,6 +77,6 @@ def test_invalid_batch_cannot_be_encoded(batch: WakeUpBatch) -> None:
 
 
 def test_orders_are_split_into_batches_in_order() -> None:
-    batches = list(frames("risk", (str(number) for number in range(5)), size=2))
+    batches = list(split_into_batches("risk", (str(number) for number in range(5)), size=2))
     assert [batch.orders for batch in batches] == [("0", "1"), ("2", "3"), ("4",)]
-    assert list(frames("risk", [])) == []
+    assert list(split_into_batches("risk", [])) == []

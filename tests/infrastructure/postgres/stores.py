@@ -19,14 +19,14 @@ AGE = (
 )
 
 
-def safe_of(store: PostgresStore) -> EnvelopeKeyStore:
+def make_key_store(store: PostgresStore) -> EnvelopeKeyStore:
     """Return a key store without a master key."""
     return EnvelopeKeyStore(store.person_keys, MasterKeys([]))
 
 
-def letters_of(store: PostgresStore) -> PostgresDeadLetters:
+def make_dead_letter_store(store: PostgresStore) -> PostgresDeadLetters:
     """Return a dead-letter store with encryption, as in production."""
-    return PostgresDeadLetters(store, safe_of(store))
+    return PostgresDeadLetters(store, make_key_store(store))
 
 
 def age(dsn: str, time: timedelta) -> None:

@@ -46,7 +46,7 @@ def deliver(store: PostgresStore, sku: str) -> AppendRequest:
 
 def test_append_wakes_the_listener(database: str, store: PostgresStore) -> None:
     with listening(database) as (listener, notified):
-        await_that(listener.is_quiet)
+        await_that(listener.can_sleep)
         assert not notified.is_set()
         store.append([deliver(store, "mug")])
         await_that(notified.is_set)
@@ -54,14 +54,14 @@ def test_append_wakes_the_listener(database: str, store: PostgresStore) -> None:
 
 def test_committed_transaction_wakes_the_listener(database: str, store: PostgresStore) -> None:
     with listening(database) as (listener, notified):
-        await_that(listener.is_quiet)
+        await_that(listener.can_sleep)
         with store.transaction() as transaction:
             transaction.append([deliver(store, "mug")])
         await_that(notified.is_set)
 
 
 def test_notifications_are_rate_limited(database: str, store: PostgresStore, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(append_notifier, "RING_EVERY_S", 3600.0)
+    monkeypatch.setattr(append_notifier, "NOTIFY_INTERVAL_S", 3600.0)
     with psycopg.connect(database, autocommit=True) as connection:
         connection.execute("LISTEN orderwright_bell")
         for number in range(5):
@@ -72,28 +72,28 @@ def test_notifications_are_rate_limited(database: str, store: PostgresStore, mon
 
 def test_listener_wakes_the_caller_and_reconnects_after_a_disconnect(database: str) -> None:
     with listening(database) as (listener, notified), psycopg.connect(database, autocommit=True) as connection:
-        await_that(listener.is_quiet)
+        await_that(listener.can_sleep)
         connection.execute(f"SELECT pg_terminate_backend(p.pid, 5000) FROM ({SESSIONS}) p")
         await_that(notified.is_set)
-        await_that(listener.is_quiet, "the listener reconnects")
+        await_that(listener.can_sleep, "the listener reconnects")
 
 
 def test_listener_never_allows_sleep_behind_a_pooler(pooled: str) -> None:
     with listening(pooled) as (listener, _):
         listener._thread.join(30)
         assert not listener._thread.is_alive()
-        assert not listener.is_quiet()
+        assert not listener.can_sleep()
 
 
 def test_failed_notification_is_ignored_and_retried_on_the_next_append(database: str) -> None:
     notifier = AppendNotifier()
     with psycopg.connect(database, autocommit=True) as closed:
         pass
-    notifier.ring(closed)
+    notifier.notify(closed)
     with (
         psycopg.connect(database, autocommit=True) as connection,
         psycopg.connect(database, autocommit=True) as listener,
     ):
         listener.execute("LISTEN orderwright_bell")
-        notifier.ring(connection)
+        notifier.notify(connection)
         assert len(list(listener.notifies(timeout=30, stop_after=1))) == 1

@@ -10,7 +10,7 @@ import pytest
 
 from orderwright.domain.process.runs import Step
 from orderwright.infrastructure.postgres.store import PostgresStore
-from tests.contracts.stores import AT, claim, run_key, want
+from tests.contracts.store_helpers import AT, claim, enqueue, run_key
 
 A_MINUTE = timedelta(minutes=1)
 
@@ -40,39 +40,39 @@ def test_empty_job_queue_has_no_backlog(connection: psycopg.Connection[Any]) -> 
 
 
 def test_due_runs_are_counted_by_step(store: PostgresStore, connection: psycopg.Connection[Any]) -> None:
-    want(store, run_key("o1", Step.LABEL), run_key("o2", Step.LABEL), run_key("o3", Step.CAPTURE))
+    enqueue(store, run_key("o1", Step.LABEL), run_key("o2", Step.LABEL), run_key("o3", Step.CAPTURE))
     assert backlog(connection) == (3, 3)
     assert backlog(connection, Step.LABEL) == (2, 2)
     assert backlog(connection, Step.VOID) == (0, 0)
 
 
 def test_claimed_run_counts_as_load_but_not_backlog(store: PostgresStore, connection: psycopg.Connection[Any]) -> None:
-    want(store, run_key("o1"), run_key("o2"))
+    enqueue(store, run_key("o1"), run_key("o2"))
     claim(store, run_key("o1"), store.register("w", A_MINUTE))
     assert backlog(connection) == (1, 2)
 
 
 def test_future_runs_are_not_counted(store: PostgresStore, connection: psycopg.Connection[Any]) -> None:
     now = store.now()
-    want(store, run_key("soon"), due=now + timedelta(seconds=5))
-    want(store, run_key("later"), due=now + A_MINUTE)
+    enqueue(store, run_key("soon"), due=now + timedelta(seconds=5))
+    enqueue(store, run_key("later"), due=now + A_MINUTE)
     assert backlog(connection) == (0, 0)
-    want(store, run_key("overdue"), due=AT)
+    enqueue(store, run_key("overdue"), due=AT)
     assert backlog(connection) == (1, 1)
 
 
 def test_unclaimed_run_stays_in_the_backlog_after_its_wakeup(
     store: PostgresStore, connection: psycopg.Connection[Any]
 ) -> None:
-    want(store, run_key("o1"), due=AT)
-    assert store.wake(10, list(Step))
+    enqueue(store, run_key("o1"), due=AT)
+    assert store.take_due_wakeups(10, list(Step))
     assert backlog(connection) == (1, 1)
 
 
 def test_autoscaler_role_needs_execute_and_cannot_read_tables(
     store: PostgresStore, connection: psycopg.Connection[Any], database: str
 ) -> None:
-    want(store, run_key("o1"))
+    enqueue(store, run_key("o1"))
     name = "scaler_" + connection.info.dbname
     connection.execute(f"CREATE ROLE {name}")
     try:
@@ -91,7 +91,7 @@ def test_autoscaler_role_needs_execute_and_cannot_read_tables(
 
 
 def test_temporary_table_cannot_shadow_step_runs(store: PostgresStore, connection: psycopg.Connection[Any]) -> None:
-    want(store, run_key("o1"))
+    enqueue(store, run_key("o1"))
     connection.execute("CREATE TEMP TABLE step_runs AS SELECT * FROM step_runs WHERE false")
     assert backlog(connection) == (1, 1)
 
@@ -102,7 +102,7 @@ def test_backlog_query_uses_the_wakeup_index(store: PostgresStore, connection: p
         "SELECT 'later-' || n, 'label', 0, 1, 'ready', now() + interval '1 day', now() + interval '1 day' "
         "FROM generate_series(1, 20000) AS n"
     )
-    want(store, run_key("o1"))
+    enqueue(store, run_key("o1"))
     connection.execute("ANALYZE step_runs")
     row = connection.execute("SELECT prosrc FROM pg_proc WHERE proname = 'orderwright_backlog'").fetchone()
     assert row is not None

@@ -22,11 +22,11 @@ def board(database: str) -> Iterator[PostgresBreakers]:
     pool.close()
 
 
-class TestBoard(breakers.BoardContract):
+class TestBoard(breakers.BreakerStoreContract):
     """Runs the contract against PostgreSQL."""
 
 
-class TestFleet(breakers.FleetContract):
+class TestFleet(breakers.SharedBreakerContract):
     """Runs the contract against PostgreSQL."""
 
 
@@ -34,25 +34,25 @@ def test_waiting_count_includes_only_due_unclaimed_runs_of_the_steps(board: Post
     store = PostgresStore(database)
     later = store.now() + timedelta(hours=1)
     wants = [DesiredRun(RunKey(f"o-{number}", Step.CAPTURE)) for number in range(5)]
-    store.want([*wants, DesiredRun(RunKey("o-1", Step.VOID), later), DesiredRun(RunKey("o-1", Step.NOTIFY))])
+    store.enqueue_missing([*wants, DesiredRun(RunKey("o-1", Step.VOID), later), DesiredRun(RunKey("o-1", Step.NOTIFY))])
     store.claim(["o-0"], [Step.CAPTURE], store.register("w", timedelta(seconds=30)))
-    assert board.waiting([Step.CAPTURE, Step.VOID], 100) == 4
-    assert board.waiting([Step.CAPTURE, Step.VOID], 2) == 2
+    assert board.count_waiting([Step.CAPTURE, Step.VOID], 100) == 4
+    assert board.count_waiting([Step.CAPTURE, Step.VOID], 2) == 2
     store.close()
 
 
 @pytest.mark.parametrize("statement", ["UPDATE breaker_transitions SET why = ''", "DELETE FROM breaker_transitions"])
 def test_transition_log_is_append_only(board: PostgresBreakers, database: str, statement: str) -> None:
     changed = Changed(before=State.CLOSED, after=State.OPEN, why="x")
-    board.change(breakers.FULL, [changed], process="w")
+    board.compare_and_set(breakers.FULL_BREAKER, [changed], process="w")
     with psycopg.connect(database) as connection, pytest.raises(psycopg.errors.InsufficientPrivilege):
         connection.execute(statement)
 
 
 def test_old_call_counts_are_deleted(board: PostgresBreakers, database: str) -> None:
     slot = int(board.read()[0].timestamp() // 2)
-    board.count({("payment", slot - 5000): 1}, slot_s=2.0)
-    board.count({("payment", slot): 1}, slot_s=2.0)
+    board.add_call_counts({("payment", slot - 5000): 1}, slot_s=2.0)
+    board.add_call_counts({("payment", slot): 1}, slot_s=2.0)
     with psycopg.connect(database) as connection:
         rows = connection.execute("SELECT slot FROM breaker_calls").fetchall()
     assert rows == [(slot,)]

@@ -45,7 +45,7 @@ def test_unrequested_tokens_stay_in_the_bucket(rates: PostgresCallRates) -> None
 
 def test_returned_tokens_can_be_taken_again(rates: PostgresCallRates) -> None:
     assert rates.take("payment", 1, 0.2) == 1
-    rates.give_back("payment", 1, 0.2)
+    rates.return_unused("payment", 1, 0.2)
     assert rates.take("payment", 1, 0.2) == 1
 
 

@@ -23,7 +23,18 @@ from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.embedded.waiting import wait_until
 from orderwright.infrastructure.postgres import migrate
 from orderwright.infrastructure.postgres.store import PostgresStore, PostgresTransaction
-from tests.contracts.stores import HOUR, claim, outcomes, run_key, settle, state, texts, unit, want, work
+from tests.contracts.store_helpers import (
+    HOUR,
+    append_request,
+    claim,
+    enqueue,
+    outcomes,
+    queue_request,
+    run_key,
+    settle,
+    state,
+    texts,
+)
 from tests.contracts.transactions import in_threads
 from tests.waiting import await_that
 
@@ -162,8 +173,8 @@ def test_open_append_holds_back_the_low_water_mark_until_rollback(database: str,
 
 def _append_read_and_fail(other: PostgresStore, store: PostgresStore, reader: Reader) -> None:
     with other.transaction() as transaction:
-        transaction.append([unit({}, ("order-o1", "undone"))])
-        store.append([unit({}, ("order-o2", "after"), lock="o2")])
+        transaction.append([append_request({}, ("order-o1", "undone"))])
+        store.append([append_request({}, ("order-o2", "after"), lock="o2")])
         for _ in range(5):
             reader.poll()
         assert reader.events == []
@@ -173,8 +184,8 @@ def _append_read_and_fail(other: PostgresStore, store: PostgresStore, reader: Re
 def test_an_append_that_commits_late_is_read_before_what_follows_it(database: str, store: PostgresStore) -> None:
     reader = Reader(store)
     with closing(PostgresStore(database)) as other, other.transaction() as transaction:
-        transaction.append([unit({}, ("order-o1", "late"))])
-        store.append([unit({}, ("order-o2", "after"), lock="o2")])
+        transaction.append([append_request({}, ("order-o1", "late"))])
+        store.append([append_request({}, ("order-o2", "after"), lock="o2")])
         reader.poll()
         reader.poll()
         assert reader.events == []
@@ -189,8 +200,8 @@ def prepared_append(dsn: str, reader: Reader) -> Iterator[None]:
         if connection.execute("SHOW max_prepared_transactions").fetchone() == ("0",):
             pytest.skip("this server takes no prepared transactions")
         connection.execute("BEGIN")
-        PostgresTransaction(store, connection).append([unit({}, ("order-o1", "in doubt"))])
-        store.append([unit({}, ("order-o2", "after"), lock="o2")])
+        PostgresTransaction(store, connection).append([append_request({}, ("order-o1", "in doubt"))])
+        store.append([append_request({}, ("order-o2", "after"), lock="o2")])
         reader.poll()
         connection.execute(sql.SQL("PREPARE TRANSACTION {}").format(f"in doubt in {connection.info.dbname}"))
     try:
@@ -256,7 +267,9 @@ def test_concurrent_requests_cannot_cause_write_skew(store: PostgresStore) -> No
             mine, theirs = (f"{kind}-{n}+x" for kind in ("ab" if number else "ba"))
             expected = {f"stock-{mine}": 0, f"stock-{theirs}": 0}
             barrier.wait()
-            results[number] += outcomes(store.append([unit(expected, (f"stock-{mine}", "x"), lock=f"{number}")]))
+            results[number] += outcomes(
+                store.append([append_request(expected, (f"stock-{mine}", "x"), lock=f"{number}")])
+            )
 
     in_threads(2, write)
     assert ("appended", "appended") not in list(zip(*results, strict=True))
@@ -270,7 +283,7 @@ def test_requests_with_different_locks_on_one_stream_conflict(store: PostgresSto
     def write(number: int) -> None:
         for n in range(rounds):
             barrier.wait()
-            results[number] += outcomes(store.append([unit({}, (f"order-{n}", "x"), lock=f"{number}")]))
+            results[number] += outcomes(store.append([append_request({}, (f"order-{n}", "x"), lock=f"{number}")]))
 
     in_threads(2, write)
     assert {tuple(sorted(pair)) for pair in zip(*results, strict=True)} == {("appended", "conflict")}
@@ -284,7 +297,7 @@ def test_many_streams_in_any_order_never_deadlock(store: PostgresStore) -> None:
         for _ in range(15):
             sample = order.sample(streams, 5)
             versions = {event.stream: event.version for event in store.read(dict.fromkeys(sample, 0))}
-            units = [unit({stream: versions.get(stream, 0)}, (stream, "x"), lock=stream) for stream in sample]
+            units = [append_request({stream: versions.get(stream, 0)}, (stream, "x"), lock=stream) for stream in sample]
             with store.transaction() as transaction:  # unlike append, this does not retry
                 transaction.append(units)
 
@@ -300,20 +313,20 @@ def test_new_stock_for_the_same_orders_in_any_order_never_deadlocks(store: Postg
         for _ in range(10):
             waiting = [DesiredRun(key, store.now() + HOUR) for key in plans]
             with store.transaction() as transaction:
-                transaction.append([work(dropped=plans, wanted=waiting, lock="plans")])
+                transaction.append([queue_request(dropped=plans, wanted=waiting, lock="plans")])
             with store.transaction() as transaction:
-                transaction.append([work(due_now=order.sample(orders, 30), lock=f"stock-w+{number}")])
+                transaction.append([queue_request(due_now=order.sample(orders, 30), lock=f"stock-w+{number}")])
 
     in_threads(4, expedite)
 
 
 def test_runs_are_orphaned_as_soon_as_their_owner_disconnects(database: str, store: PostgresStore) -> None:
-    want(store, run_key())
+    enqueue(store, run_key())
     with closing(PostgresStore(database)) as gone:
         holder = gone.register("worker", HOUR)
         claim(gone, run_key(), holder)
-        assert store.orphans() == 0
-    await_that(lambda: store.orphans() == 1)
+        assert store.requeue_orphans() == 0
+    await_that(lambda: store.requeue_orphans() == 1)
     assert state(store, run_key()) == "ready"
 
 
@@ -321,7 +334,7 @@ def test_runs_are_orphaned_as_soon_as_their_owner_disconnects(database: str, sto
 def test_completing_a_run_waits_for_a_concurrent_takeover(
     database: str, store: PostgresStore, ending: str, outcome: str
 ) -> None:
-    want(store, run_key())
+    enqueue(store, run_key())
     run = claim(store, run_key(), store.register("worker", HOUR))
     blocked = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND datname = current_database()"
     with psycopg.connect(database, autocommit=True) as new_owner, ThreadPoolExecutor(1) as pool:

@@ -6,8 +6,8 @@ from functools import partial
 import pytest
 
 from orderwright.infrastructure.postgres.store import PostgresStore
-from tests.contracts import event_store, settling, stock, suspects, transactions, work_list
-from tests.contracts.stores import Advance
+from tests.contracts import event_store, job_queue, poison_runs, run_disposition, stock, transactions
+from tests.contracts.store_helpers import Advance
 from tests.infrastructure.postgres.stores import age
 
 
@@ -27,7 +27,7 @@ class TestAppending(event_store.AppendingContract):
     """Runs the contract against PostgreSQL."""
 
 
-class TestBatchAppend(event_store.TogetherContract):
+class TestBatchAppend(event_store.BatchAppendContract):
     """Runs the contract against PostgreSQL."""
 
 
@@ -39,27 +39,27 @@ class TestTransaction(transactions.TransactionContract):
     """Runs the contract against PostgreSQL."""
 
 
-class TestClaiming(work_list.ClaimingContract):
+class TestClaiming(job_queue.ClaimingContract):
     """Runs the contract against PostgreSQL."""
 
 
-class TestRunCompletion(settling.SettlingContract):
+class TestRunCompletion(run_disposition.RunDispositionContract):
     """Runs the contract against PostgreSQL."""
 
 
-class TestWakeUps(work_list.AnnouncingContract):
+class TestWakeUps(job_queue.WakeupContract):
     """Runs the contract against PostgreSQL."""
 
 
-class TestLeaseOwners(work_list.HoldingContract):
+class TestLeaseOwners(job_queue.WorkerLeaseContract):
     """Runs the contract against PostgreSQL."""
 
 
-class TestPoisonRuns(suspects.SuspectContract):
+class TestPoisonRuns(poison_runs.PoisonRunContract):
     """Runs the contract against PostgreSQL."""
 
 
-class TestRepair(suspects.MendingContract):
+class TestRepair(poison_runs.RebuildContract):
     """Runs the contract against PostgreSQL."""
 
 

@@ -8,19 +8,19 @@ import psycopg
 from orderwright.application.ports.alerts import DailyStats
 from orderwright.domain.order import OrderClosed, OrderPlaced
 from orderwright.domain.payment import Captured
-from orderwright.infrastructure.postgres.daily_stats import day
-from tests.application.projections.histories import Company, store_events
-from tests.infrastructure.postgres.projections.read_side import catch_up
+from orderwright.infrastructure.postgres.daily_stats import read_daily_stats
+from tests.application.projections.histories import HistoryGenerator, store_events
+from tests.infrastructure.postgres.projections.helpers import catch_up
 
 EMPTY = DailyStats(accepted=0, closed=0, cancelled=0, captured={}, refunded={}, waiting=[])
 
 
 def test_daily_stats_match_the_events(database: str) -> None:
-    company = Company(Random(7)).live(400)
+    company = HistoryGenerator(Random(7)).generate(400)
     store_events(database, company.appended)
     catch_up(database)
     now = datetime.now(UTC)
-    stats = day(database, now - timedelta(days=1), now + timedelta(days=1))
+    stats = read_daily_stats(database, now - timedelta(days=1), now + timedelta(days=1))
     events = [event for _, event in company.appended]
     outcomes = [event.outcome for event in events if isinstance(event, OrderClosed)]
     assert stats.accepted == sum(isinstance(event, OrderPlaced) for event in events)
@@ -34,7 +34,7 @@ def test_daily_stats_match_the_events(database: str) -> None:
 
 def test_daily_stats_count_only_events_in_the_period(database: str) -> None:
     now = datetime.now(UTC).replace(microsecond=0)
-    assert day(database, now - timedelta(days=1), now) == EMPTY
+    assert read_daily_stats(database, now - timedelta(days=1), now) == EMPTY
     with psycopg.connect(database) as connection:
         for hours in range(48, 0, -1):
             connection.execute(
@@ -42,6 +42,6 @@ def test_daily_stats_count_only_events_in_the_period(database: str) -> None:
                 " VALUES (%s, 1, 'OrderPlaced', 2, '{}', '{}', %s)",
                 [f"order-{hours}", now - timedelta(hours=hours)],
             )
-    assert day(database, now - timedelta(hours=24), now).accepted == 24
-    assert day(database, now - timedelta(hours=30), now - timedelta(hours=24)).accepted == 6
-    assert day(database, now - timedelta(days=9), now).accepted == 48
+    assert read_daily_stats(database, now - timedelta(hours=24), now).accepted == 24
+    assert read_daily_stats(database, now - timedelta(hours=30), now - timedelta(hours=24)).accepted == 6
+    assert read_daily_stats(database, now - timedelta(days=9), now).accepted == 48

@@ -9,7 +9,7 @@ import pytest
 from psycopg.conninfo import make_conninfo
 
 from orderwright.domain.errors import Misconfigured, Poison, StoreUnavailable
-from orderwright.infrastructure.postgres.database import Connection, Database, readable
+from orderwright.infrastructure.postgres.database import Connection, Database, validate_dsn
 from tests.waiting import await_that
 
 GONE = "SELECT NOT EXISTS (SELECT FROM pg_stat_activity WHERE pid = %s)"
@@ -56,6 +56,6 @@ def test_data_error_does_not_include_the_rejected_value(database: str) -> None:
 
 def test_invalid_dsn_error_does_not_include_the_password() -> None:
     with pytest.raises(Misconfigured) as raised:
-        readable("mysql://u:secretpw@localhost/x")
+        validate_dsn("mysql://u:secretpw@localhost/x")
     assert "secretpw" not in str(raised.value)
     assert raised.value.__suppress_context__

@@ -7,13 +7,13 @@ from functools import partial
 import psycopg
 import pytest
 
-from orderwright.application.ports.dead_letters import DeadLetterState, Filter, Letters, Note, Term
+from orderwright.application.ports.dead_letters import DeadLetterState, DeadLetterStore, Filter, FilterTerm, Resolution
 from orderwright.infrastructure.postgres.dead_letters import PostgresDeadLetters
 from orderwright.infrastructure.postgres.store import PostgresStore
-from tests.contracts.letters import LettersContract, message
-from tests.contracts.stores import Advance
-from tests.infrastructure.postgres.stores import age, letters_of, safe_of
-from tests.memory.causes import cause_of, group_of, words_of
+from tests.contracts.dead_letters import DeadLetterContract, message
+from tests.contracts.store_helpers import Advance
+from tests.infrastructure.postgres.stores import age, make_dead_letter_store, make_key_store
+from tests.memory.dead_letter_grouping import cause_of, group_of, normalize_reason
 
 REASONS = (
     "",
@@ -37,8 +37,8 @@ def store(database: str) -> Iterator[PostgresStore]:
 
 
 @pytest.fixture
-def letters(store: PostgresStore) -> Letters:
-    return letters_of(store)
+def letters(store: PostgresStore) -> DeadLetterStore:
+    return make_dead_letter_store(store)
 
 
 @pytest.fixture
@@ -46,7 +46,7 @@ def advance(database: str) -> Advance:
     return partial(age, database)
 
 
-class TestDeadLetters(LettersContract):
+class TestDeadLetters(DeadLetterContract):
     """Runs the contract against PostgreSQL."""
 
 
@@ -55,16 +55,16 @@ def test_sql_and_python_grouping_agree(module_database: str) -> None:
     with psycopg.connect(module_database) as connection:
         for reason in REASONS:
             row = connection.execute(query, {"r": reason}).fetchone()
-            assert row == (cause_of(reason), words_of(reason), group_of("label", reason))
+            assert row == (cause_of(reason), normalize_reason(reason), group_of("label", reason))
 
 
 def test_normalized_reasons_still_distinguish_causes() -> None:
-    assert words_of(REASONS[2]) == "Transient: HTTP 503 for order # after # s"
+    assert normalize_reason(REASONS[2]) == "Transient: HTTP 503 for order # after # s"
     assert len({group_of("label", reason) for reason in REASONS}) == len(REASONS)
     assert group_of("label", "HTTP 503 at 1") == group_of("label", "HTTP 503 at 2") != group_of("void", "HTTP 503 at 2")
 
 
-def test_dead_letter_list_uses_the_state_index(database: str, letters: Letters) -> None:
+def test_dead_letter_list_uses_the_state_index(database: str, letters: DeadLetterStore) -> None:
     with psycopg.connect(database) as connection:
         connection.execute(
             "INSERT INTO dead_letters (kind, reason, origin, body_sha256)"
@@ -80,36 +80,36 @@ def test_dead_letter_list_uses_the_state_index(database: str, letters: Letters) 
     assert "dead_letters_state" in str(plan)
     [group] = letters.groups(Filter())
     assert group.letters == 20_000
-    assert len(letters.page(Filter((Term("state", ("open",)),)), limit=100)) == 11
+    assert len(letters.page(Filter((FilterTerm("state", ("open",)),)), limit=100)) == 11
 
 
 def test_each_message_is_encrypted_with_its_own_key(database: str, store: PostgresStore) -> None:
-    letters = letters_of(store)
+    letters = make_dead_letter_store(store)
     secrets = b"Ada Lovelace", b"Ada Byron"
-    first, second = (letters.keep(message(secret, headers={"x-customer": "c-77"})) for secret in secrets)
+    first, second = (letters.add(message(secret, headers={"x-customer": "c-77"})) for secret in secrets)
     with psycopg.connect(database) as connection:
         rows = connection.execute("SELECT owner, body, d::text FROM dead_letters d ORDER BY id").fetchall()
     assert len({owner for owner, _, _ in rows}) == 2
     assert not any(word in body + row.encode() for _, body, row in rows for word in (b"Ada", b"c-77", b"416461"))
     store.person_keys.destroy([rows[0][0]])
-    [erased, intact] = letters_of(store).get([first, second])
-    assert (erased.body, erased.headers, erased.is_whole) == (None, {}, False)
+    [erased, intact] = make_dead_letter_store(store).get([first, second])
+    assert (erased.body, erased.headers, erased.has_full_body) == (None, {}, False)
     assert (intact.body, intact.headers) == (b"Ada Byron", {"x-customer": "c-77"})
 
 
-def test_redelivered_message_reuses_its_key(database: str, letters: Letters) -> None:
-    assert len({letters.keep(message(copy_id=copy)) for copy in ("a", "b", "c")}) == 1
+def test_redelivered_message_reuses_its_key(database: str, letters: DeadLetterStore) -> None:
+    assert len({letters.add(message(copy_id=copy)) for copy in ("a", "b", "c")}) == 1
     with psycopg.connect(database) as connection:
         assert connection.execute("SELECT count(*) FROM person_keys WHERE owner <> 'index'").fetchone() == (1,)
 
 
 def test_unencrypted_dead_letters_can_be_read_and_copied(store: PostgresStore) -> None:
-    letter_id = PostgresDeadLetters(store).keep(message(b"{", headers={"content-type": "text/plain"}))
-    letters = letters_of(store)
+    letter_id = PostgresDeadLetters(store).add(message(b"{", headers={"content-type": "text/plain"}))
+    letters = make_dead_letter_store(store)
     [legacy] = letters.get([letter_id])
     assert (legacy.body, legacy.headers, legacy.owner) == (b"{", {"content-type": "text/plain"}, "")
-    with letters.deciding() as decision:
-        note = Note(letter_id=letter_id, state=DeadLetterState.EDITED, by="ada", reason="comma")
+    with letters.transaction() as decision:
+        note = Resolution(letter_id=letter_id, state=DeadLetterState.EDITED, by="ada", reason="comma")
         copy = decision.copy(legacy, b"{}", hashlib.sha256(b"{}").hexdigest(), note)
     [edited] = letters.get([copy])
     assert (edited.body, edited.headers, edited.noted_reason) == (b"{}", legacy.headers, "comma")
@@ -117,11 +117,13 @@ def test_unencrypted_dead_letters_can_be_read_and_copied(store: PostgresStore) -
 
 
 def test_operator_notes_are_stored_encrypted(database: str, store: PostgresStore) -> None:
-    letters, key_store = letters_of(store), safe_of(store)
-    letter_id = letters.keep(message())
-    encrypted_note = key_store.note(letters.get([letter_id])[0].owner, "Mrs Lovelace called")
-    with letters.deciding() as decision:
-        decision.note([Note(letter_id=letter_id, state=DeadLetterState.DISCARDED, by="ada", reason=encrypted_note)])
+    letters, key_store = make_dead_letter_store(store), make_key_store(store)
+    letter_id = letters.add(message())
+    encrypted_note = key_store.encrypt_note(letters.get([letter_id])[0].owner, "Mrs Lovelace called")
+    with letters.transaction() as decision:
+        decision.resolve(
+            [Resolution(letter_id=letter_id, state=DeadLetterState.DISCARDED, by="ada", reason=encrypted_note)]
+        )
     assert [letter.noted_reason for letter in letters.page(Filter())] == ["Mrs Lovelace called"]
     with psycopg.connect(database) as connection:
         assert "Lovelace" not in str(connection.execute("SELECT noted_reason FROM dead_letters").fetchall())

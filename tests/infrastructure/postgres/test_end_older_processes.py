@@ -6,7 +6,7 @@ from datetime import timedelta
 import psycopg
 import pytest
 
-from orderwright.application.ports.store import Holder
+from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.process.runs import DesiredRun, RunKey, Step
 from orderwright.infrastructure.postgres import diagnosis, liveness_lock
@@ -27,10 +27,10 @@ def store(database: str) -> Iterator[PostgresStore]:
 
 
 @pytest.fixture
-def holder(store: PostgresStore) -> Holder:
+def holder(store: PostgresStore) -> LeaseOwner:
     """A lease owner of the current release that has claimed one run."""
     holder = store.register("worker", LEASE)
-    store.want([DesiredRun(key=KEY)])
+    store.enqueue_missing([DesiredRun(key=KEY)])
     assert [run.key for run in store.claim_due(10, list(Step), holder)] == [KEY]
     return holder
 
@@ -44,21 +44,23 @@ def apply_next_migration(dsn: str) -> None:
         )
 
 
-def test_an_older_process_cannot_hold_claim_or_register(database: str, store: PostgresStore, holder: Holder) -> None:
-    store.want([DesiredRun(key=RunKey("A-2", Step.RISK, 0, 1))])
+def test_an_older_process_cannot_hold_claim_or_register(
+    database: str, store: PostgresStore, holder: LeaseOwner
+) -> None:
+    store.enqueue_missing([DesiredRun(key=RunKey("A-2", Step.RISK, 0, 1))])
     apply_next_migration(database)
     assert not store.renew(holder, LEASE)
     for attempt in (
         lambda: store.claim(["A-2"], list(Step), holder),
         lambda: store.register("worker", LEASE),
-        lambda: PostgresLeases(database).enter("relay", LEASE),
+        lambda: PostgresLeases(database).register("relay", LEASE),
     ):
         with pytest.raises(Misconfigured, match="newer release"):
             attempt()
 
 
 def test_runs_of_an_older_process_become_due_when_its_lease_expires(
-    database: str, store: PostgresStore, holder: Holder
+    database: str, store: PostgresStore, holder: LeaseOwner
 ) -> None:
     with psycopg.connect(database) as connection:
         (expires_at,) = connection.execute("SELECT expires_at FROM holders WHERE id = %s", [holder.id]).fetchone() or ()
@@ -70,23 +72,23 @@ def test_runs_of_an_older_process_become_due_when_its_lease_expires(
 
 def test_leases_of_an_older_process_are_freed_immediately(database: str, monkeypatch: pytest.MonkeyPatch) -> None:
     older, newer = PostgresLeases(database), PostgresLeases(database)
-    former = older.enter("older", LEASE)
-    assert older.take("projector:orders", former, LEASE) is not None
+    former = older.register("older", LEASE)
+    assert older.acquire("projector:orders", former, LEASE) is not None
     apply_next_migration(database)
     assert older.rows() == []
     monkeypatch.setattr(liveness_lock, "newest_migration", lambda: newest_migration() + 1)
-    successor = newer.enter("newer", LEASE)
-    assert newer.take("projector:orders", successor, LEASE) is not None
-    older.forget(former)
-    newer.forget(successor)
+    successor = newer.register("newer", LEASE)
+    assert newer.acquire("projector:orders", successor, LEASE) is not None
+    older.abandon(former)
+    newer.abandon(successor)
 
 
 def test_next_release_can_work_and_can_be_locked_out_in_turn(
-    database: str, store: PostgresStore, holder: Holder, monkeypatch: pytest.MonkeyPatch
+    database: str, store: PostgresStore, holder: LeaseOwner, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     apply_next_migration(database)
     monkeypatch.setattr(liveness_lock, "newest_migration", lambda: newest_migration() + 1)
-    store.want([DesiredRun(key=RunKey("A-2", Step.RISK, 0, 1))])
+    store.enqueue_missing([DesiredRun(key=RunKey("A-2", Step.RISK, 0, 1))])
     successor = store.register("worker", LEASE)
     assert len(store.claim(["A-2"], list(Step), successor)) == 1
     with psycopg.connect(database) as connection:

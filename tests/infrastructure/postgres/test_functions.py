@@ -8,7 +8,7 @@ import psycopg
 import pytest
 
 from orderwright.infrastructure.postgres import migrate
-from tests.servers.postgres import GIVEN_SERVER, PostgresServer
+from tests.servers.postgres import DATABASE_URL_ENV, PostgresServer
 from tools import migration
 from tools.migration import CannotReplace, Connection, functions_in, functions_of, migration_to
 
@@ -68,7 +68,7 @@ def test_generated_migration_contains_only_the_changed_functions(
     migrations = shutil.copytree(migration.MIGRATIONS, tmp_path / "migrations")
     monkeypatch.setattr(migration, "FUNCTIONS", directory)
     monkeypatch.setattr(migration, "MIGRATIONS", migrations)
-    monkeypatch.setenv(GIVEN_SERVER, postgres_server.dsn)
+    monkeypatch.setenv(DATABASE_URL_ENV, postgres_server.dsn)
     migration.main("other_locks")
     (generated,) = migrate.up(database, folder=migrations)
     assert generated.endswith("_other_locks")

@@ -13,8 +13,9 @@ from orderwright.application.ports.leases import Grant
 from orderwright.infrastructure.postgres.database import connect
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from tests.contracts import leases
-from tests.contracts.leases import TIME, Write, take
-from tests.contracts.stores import Advance
+from tests.contracts.leases import TTL, FencedWrite
+from tests.contracts.leases import acquire as take
+from tests.contracts.store_helpers import Advance
 from tests.waiting import await_that
 
 AGE = (
@@ -37,7 +38,7 @@ def table(database: str) -> Iterator[PostgresLeases]:
     table = PostgresLeases(database)
     yield table
     for holder in list(table._liveness_locks.values()):
-        table.forget(holder.holder)
+        table.abandon(holder.holder)
 
 
 @pytest.fixture
@@ -46,7 +47,7 @@ def advance(database: str) -> Advance:
 
 
 @pytest.fixture
-def write(database: str, table: PostgresLeases) -> Write:
+def write(database: str, table: PostgresLeases) -> FencedWrite:
     def write(grant: Grant, meanwhile: Callable[[], object] = lambda: None) -> None:
         with closing(connect(database, application="test")) as connection, connection.transaction():
             table.guard(connection, grant)
@@ -58,65 +59,65 @@ def write(database: str, table: PostgresLeases) -> Write:
 holder, rival, vanish = leases.holder, leases.rival, leases.vanish
 
 
-class TestAcquisition(leases.TakingContract):
+class TestAcquisition(leases.AcquisitionContract):
     """Runs the contract against PostgreSQL."""
 
 
-class TestRenewal(leases.KeepingContract):
+class TestRenewal(leases.RenewalContract):
     """Runs the contract against PostgreSQL."""
 
 
-class TestGuarding(leases.GuardingContract):
+class TestGuarding(leases.FencingContract):
     """Runs the contract against PostgreSQL."""
 
 
 def test_lease_cannot_be_taken_over_during_a_guarded_transaction(
-    database: str, table: PostgresLeases, write: Write
+    database: str, table: PostgresLeases, write: FencedWrite
 ) -> None:
-    holder, rival = table.enter("first", TIME), table.enter("second", TIME)
+    holder, rival = table.register("first", TTL), table.register("second", TTL)
     grant = take(table, holder)
 
     def expire_and_try_takeover() -> None:
-        age(database, TIME)
-        assert table.take("thing", rival, TIME) is None
+        age(database, TTL)
+        assert table.acquire("thing", rival, TTL) is None
 
     write(grant, expire_and_try_takeover)
-    rival = table.enter("third", TIME)
-    assert table.take("thing", rival, TIME) is not None
+    rival = table.register("third", TTL)
+    assert table.acquire("thing", rival, TTL) is not None
 
 
 def test_frozen_guarded_transaction_is_terminated_when_the_lease_expires(database: str, table: PostgresLeases) -> None:
     short = timedelta(seconds=1)
-    holder, rival = table.enter("first", short), table.enter("second", TIME)
-    grant = table.take("thing", holder, short)
+    holder, rival = table.register("first", short), table.register("second", TTL)
+    grant = table.acquire("thing", holder, short)
     assert grant is not None
     with closing(connect(database, application="test")) as frozen:
         frozen.execute("BEGIN")
         table.guard(frozen, grant)
-        await_that(lambda: table.take("thing", rival, TIME))
+        await_that(lambda: table.acquire("thing", rival, TTL))
         with pytest.raises(psycopg.errors.IdleInTransactionSessionTimeout):
             frozen.execute("COMMIT")
 
 
 def test_terminated_session_loses_its_liveness_lock_and_lease(database: str, table: PostgresLeases) -> None:
-    holder = table.enter("first", TIME)
+    holder = table.register("first", TTL)
     grant = take(table, holder)
     with psycopg.connect(database, autocommit=True) as operator:
         operator.execute(f"SELECT pg_terminate_backend(pid) FROM ({LIVENESS_SESSIONS}) AS b")
-    await_that(lambda: not table.is_lit(holder))
-    rival = table.enter("second", TIME)
-    await_that(lambda: table.take("thing", rival, TIME))
+    await_that(lambda: not table.is_connected(holder))
+    rival = table.register("second", TTL)
+    await_that(lambda: table.acquire("thing", rival, TTL))
     assert table.release(grant) is False
 
 
 def test_exactly_one_concurrent_acquisition_succeeds(table: PostgresLeases) -> None:
-    holders = [table.enter(f"holder {number}", TIME) for number in range(8)]
+    holders = [table.register(f"holder {number}", TTL) for number in range(8)]
     grants: list[Grant | None] = []
     gate = threading.Barrier(len(holders))
 
     def acquire(number: int) -> None:
         gate.wait(10)
-        grants.append(table.take("thing", holders[number], TIME))
+        grants.append(table.acquire("thing", holders[number], TTL))
 
     threads = [threading.Thread(target=acquire, args=(number,)) for number in range(len(holders))]
     for thread in threads:
@@ -128,16 +129,16 @@ def test_exactly_one_concurrent_acquisition_succeeds(table: PostgresLeases) -> N
 
 
 def test_unregistering_deletes_the_owner_and_closes_its_session(database: str, table: PostgresLeases) -> None:
-    holder = table.enter("first", TIME)
+    holder = table.register("first", TTL)
     take(table, holder)
-    table.leave(holder)
+    table.unregister(holder)
     with psycopg.connect(database) as observer:
         assert observer.execute("SELECT count(*) FROM holders").fetchone() == (0,)
         await_that(lambda: observer.execute(LIVENESS_SESSIONS).fetchall() == [])
 
 
 def test_guard_sets_a_transaction_timeout(database: str, table: PostgresLeases) -> None:
-    grant = take(table, table.enter("first", TIME))
+    grant = take(table, table.register("first", TTL))
     with closing(connect(database, application="test")) as connection, connection.transaction():
         if connection.info.server_version < 170_000:
             pytest.skip("the server has no time-out for transactions")
@@ -146,4 +147,4 @@ def test_guard_sets_a_transaction_timeout(database: str, table: PostgresLeases) 
             "SELECT setting::integer FROM pg_settings WHERE name = 'transaction_timeout'"
         ).fetchone()
         assert row is not None
-        assert TIME.total_seconds() < row[0] / 1000 <= TIME.total_seconds() + 20
+        assert TTL.total_seconds() < row[0] / 1000 <= TTL.total_seconds() + 20

@@ -18,8 +18,8 @@ from orderwright.infrastructure.postgres.database import _warn_pooled_once, conn
 from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.projections import PostgresProjector, PostgresRebuild, verify
 from orderwright.infrastructure.postgres.store import PostgresStore
-from tests.application.projections.histories import company, store_events
-from tests.contracts.stores import claim, outcomes, run_key, settle, unit, want
+from tests.application.projections.histories import generate_history, store_events
+from tests.contracts.store_helpers import append_request, claim, enqueue, outcomes, run_key, settle
 from tests.infrastructure.postgres.test_leases import age
 
 ROOT = Path(__file__).parents[3]
@@ -62,14 +62,14 @@ def test_pooled_transaction_has_timeouts_that_do_not_leak(store: PostgresStore, 
 
 def test_pooled_owner_has_no_liveness_lock_and_must_expire(database: str, store: PostgresStore) -> None:
     holder = store.register("worker", TIME)
-    want(store, run_key())
+    enqueue(store, run_key())
     run = claim(store, run_key(), holder)
-    store.forget(holder)
+    store.abandon(holder)
     with psycopg.connect(database) as observer:
         assert observer.execute("SELECT has_beacon FROM holders").fetchall() == [(False,)]
-    assert store.orphans() == 0
+    assert store.requeue_orphans() == 0
     age(database, timedelta(seconds=11))
-    assert store.orphans() == 1
+    assert store.requeue_orphans() == 1
     assert settle(store, run, "done") == "fenced"
 
 
@@ -82,12 +82,12 @@ def test_direct_dsn_enables_the_liveness_lock(database: str, pooled: str) -> Non
 
 def test_store_works_behind_a_pooler(store: PostgresStore) -> None:
     holder = store.register("worker", TIME)
-    assert outcomes(store.append([unit({}, ("order-o1", "a"), ("order-o1", "b"))])) == ["appended"]
-    assert outcomes(store.append([unit({"order-o1": 1}, ("order-o1", "c"))])) == ["conflict"]
+    assert outcomes(store.append([append_request({}, ("order-o1", "a"), ("order-o1", "b"))])) == ["appended"]
+    assert outcomes(store.append([append_request({"order-o1": 1}, ("order-o1", "c"))])) == ["conflict"]
     for number in range(20):  # more than it takes to prepare a statement
-        assert outcomes(store.append([unit({}, (f"order-x{number}", "a"))])) == ["appended"]
+        assert outcomes(store.append([append_request({}, (f"order-x{number}", "a"))])) == ["appended"]
     assert len(store.read_all(after=0)) == 22
-    want(store, run_key())
+    enqueue(store, run_key())
     run = claim(store, run_key(), holder)
     assert store.renew(holder, TIME)
     assert settle(store, run, "done") == "appended"
@@ -96,24 +96,24 @@ def test_store_works_behind_a_pooler(store: PostgresStore) -> None:
 
 def test_a_lease_is_kept_guarded_and_taken_over_after_its_time(database: str, pooled: str) -> None:
     table = PostgresLeases(pooled)
-    holder, rival = table.enter("first", TIME), table.enter("second", TIME)
-    grant = table.take("thing", holder, TIME)
+    holder, rival = table.register("first", TIME), table.register("second", TIME)
+    grant = table.acquire("thing", holder, TIME)
     assert grant is not None
     assert table.renew(holder, TIME) == frozenset({grant.epoch})
     with closing(connect(pooled, application="test")) as connection, connection.transaction():
         table.guard(connection, grant)
-    table.forget(holder)
+    table.abandon(holder)
     assert [row.beacon for row in table.rows()] == [None]
-    assert table.take("thing", rival, TIME) is None
+    assert table.acquire("thing", rival, TIME) is None
     age(database, timedelta(seconds=11))
-    assert table.take("thing", rival, TIME) is not None
+    assert table.acquire("thing", rival, TIME) is not None
     with closing(connect(pooled, application="test")) as connection, pytest.raises(LeaseLost), connection.transaction():
         table.guard(connection, grant)
-    table.leave(rival)
+    table.unregister(rival)
 
 
 def test_a_projector_works_and_leaves_nothing_in_the_session(database: str, pooled: str) -> None:
-    store_events(database, company(8, 200).appended)
+    store_events(database, generate_history(8, 200).appended)
     projector = PostgresProjector(pooled, page=50)
     while projector.advance().more:
         pass
@@ -133,7 +133,7 @@ def test_session_operations_fail_and_suggest_direct_url(pooled: str) -> None:
 
 def test_no_session_of_the_pooler_keeps_a_lock_or_a_setting(database: str, pooled: str, store: PostgresStore) -> None:
     store.register("worker", TIME)
-    store.append([unit({}, ("order-o1", "a"))])
+    store.append([append_request({}, ("order-o1", "a"))])
     with psycopg.connect(database) as observer:
         assert observer.execute(IDLE_ADVISORY_LOCKS).fetchone() == (0,)
     with psycopg.connect(pooled, autocommit=True, prepare_threshold=None) as other_client:

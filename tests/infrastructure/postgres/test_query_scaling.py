@@ -9,17 +9,17 @@ from typing import Any
 
 import pytest
 
-from orderwright.application.ports.store import Holder, RunDisposition
+from orderwright.application.ports.store import LeaseOwner, RunDisposition
 from orderwright.domain.process.runs import DesiredRun, Step
 from orderwright.infrastructure.postgres.database import Connection, connect
 from orderwright.infrastructure.postgres.event_rows import AppendCall
 from orderwright.infrastructure.postgres.queries import load
-from tests.contracts.stores import run_key, unit
+from tests.contracts.store_helpers import append_request, run_key
 
 SQL = load("events") | load("job_queue")
 USES_UNTIL_PLAN_IS_CACHED = 7
 FILLER_ROWS = 20_000
-HOLDER = Holder(id=1_000_000, epoch=7)
+HOLDER = LeaseOwner(id=1_000_000, epoch=7)
 BATCH_SIZE = 100
 GROW = (
     """INSERT INTO events (stream, version, type, schema, data, meta)
@@ -55,7 +55,9 @@ def read_orders(number: int) -> tuple[str, Mapping[str, Any]]:
 
 def enqueue_run(number: int) -> tuple[str, Mapping[str, Any]]:
     key = run_key(f"mine{number}")
-    requests = [unit({}, (f"order-mine{number}", "text"), lock=key.order_id, wanted=[DesiredRun(key)], carried=[key])]
+    requests = [
+        append_request({}, (f"order-mine{number}", "text"), lock=key.order_id, wanted=[DesiredRun(key)], carried=[key])
+    ]
     return "append", AppendCall(requests, HOLDER).arguments()
 
 
@@ -63,7 +65,9 @@ def complete_run(number: int) -> tuple[str, Mapping[str, Any]]:
     key = run_key(f"mine{number}")
     settled = [RunDisposition(key=key, epoch=HOLDER.epoch, state="done")]
     written = (f"order-mine{number}", "text")
-    requests = [unit({f"order-mine{number}": 1}, written, lock=key.order_id, settled=settled, due_now=["nobody"])]
+    requests = [
+        append_request({f"order-mine{number}": 1}, written, lock=key.order_id, settled=settled, due_now=["nobody"])
+    ]
     return "append", AppendCall(requests, None).arguments()
 
 

@@ -11,7 +11,7 @@ from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres.settings_store import PostgresSettings
 from tests.contracts import settings
 from tests.contracts.settings import put
-from tests.contracts.settings_machine import run_settings_machine
+from tests.contracts.settings_state_machine import run_settings_machine
 
 SESSIONS = (
     "SELECT pid FROM pg_stat_activity "
@@ -31,7 +31,7 @@ def other(module_database: str) -> Iterator[PostgresSettings]:
         yield store
 
 
-class TestChanging(settings.ChangingContract):
+class TestChanging(settings.UpdateContract):
     """Runs the contract against PostgreSQL."""
 
 
@@ -39,7 +39,7 @@ class TestHistory(settings.HistoryContract):
     """Runs the contract against PostgreSQL."""
 
 
-class TestWaiting(settings.WaitingContract):
+class TestWaiting(settings.WatchContract):
     """Runs the contract against PostgreSQL."""
 
 

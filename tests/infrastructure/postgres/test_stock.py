@@ -7,7 +7,7 @@ import pytest
 
 from orderwright.application.engine.stock_cache import FRESH_FOR, StockCache
 from orderwright.infrastructure.postgres.store import PostgresStore
-from tests.contracts.stock import CUPS, TEN, happen
+from tests.contracts.stock import CUPS, TEN_RECEIVED, append_stock_events
 
 
 @pytest.fixture
@@ -31,8 +31,8 @@ def store(database: str) -> Iterator[PostgresStore]:
 def test_stock_is_read_from_events_when_the_snapshot_is_unusable(
     store: PostgresStore, database: str, corruption: str
 ) -> None:
-    state = happen(store, CUPS, *[TEN] * 3)
-    store.stock.keep({CUPS: (state, 3)})
+    state = append_stock_events(store, CUPS, *[TEN_RECEIVED] * 3)
+    store.stock.save_snapshots({CUPS: (state, 3)})
     with psycopg.connect(database) as connection:
         connection.execute(corruption.encode())
     cache = StockCache(store.stock, store.now)
@@ -41,7 +41,7 @@ def test_stock_is_read_from_events_when_the_snapshot_is_unusable(
 
 
 def test_only_events_after_the_snapshot_are_read(store: PostgresStore, monkeypatch: pytest.MonkeyPatch) -> None:
-    state = happen(store, CUPS, *[TEN] * 250)
+    state = append_stock_events(store, CUPS, *[TEN_RECEIVED] * 250)
     StockCache(store.stock, store.now).read([CUPS])
     read_from: list[int] = []
     events = store.stock.events
@@ -59,12 +59,12 @@ def test_recently_read_stock_is_refreshed_only_under_lock(
     monkeypatch.setattr(store.stock, "events", lambda after, most: read_from.append(after[CUPS]) or events(after, most))
     cache = StockCache(store.stock, lambda: now[0])
     cache.read([CUPS])
-    state = happen(store, CUPS, TEN, TEN, TEN)
+    state = append_stock_events(store, CUPS, TEN_RECEIVED, TEN_RECEIVED, TEN_RECEIVED)
     cache.read([CUPS])
     with store.transaction() as transaction:
-        book = cache.locked_book(transaction, [CUPS], beside=())
+        book = cache.locked_book(transaction, [CUPS], extra_locks=())
         assert (book[CUPS], book.version(CUPS)) == (state, 3)
-    cache.settle([CUPS])
+    cache.mark_committed([CUPS])
     assert read_from == [0]
     now[0] += 2 * FRESH_FOR
     cache.read([CUPS])

@@ -7,7 +7,7 @@ from itertools import count
 import psycopg
 
 from orderwright.infrastructure.postgres.store import PostgresStore
-from tests.contracts.store_machine import Harness, run_store_machine
+from tests.contracts.store_state_machine import Harness, run_store_machine
 from tests.infrastructure.postgres.stores import age
 
 

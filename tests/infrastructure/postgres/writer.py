@@ -13,7 +13,7 @@ from contextlib import closing, suppress
 
 from orderwright.application.ports.store import AppendRequest
 from orderwright.infrastructure.postgres.store import PostgresStore
-from tests.contracts.stores import meta, note
+from tests.contracts.store_helpers import meta, text_event
 
 THREADS = 4
 STREAMS = [f"{kind}-{n}" for kind in ("order", "payment", "stock") for n in range(30)]
@@ -48,7 +48,7 @@ class Writer:
         events = []
         for stream in written:
             self._count += 1
-            events.append((stream, note(f"{self._name}:{self._count}")))
+            events.append((stream, text_event(f"{self._name}:{self._count}")))
         command = meta(f"{self._name}:{self._count}")
         expected = {stream: self._versions[stream] for stream in read_streams}
         return AppendRequest(lock=self._random.choice(STREAMS), expected=expected, events=events, meta=command)

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from orderwright.infrastructure.simulator.batch_processor import BatchProcessor
-from orderwright.infrastructure.simulator.behaviour import Behaviour, Faults, Latency, random_fraction
+from orderwright.infrastructure.simulator.behavior import Behavior, Faults, Latency, random_fraction
 from orderwright.infrastructure.simulator.calls import Mutation
 from orderwright.infrastructure.simulator.ledger import Ledger
 from orderwright.infrastructure.simulator.payments import authorize
@@ -18,11 +18,11 @@ ORDERS = [f"o-{number}" for number in range(60)]
 
 
 def outcomes(path: Path, orders: Iterable[str], *, seed: int) -> dict[str, tuple[int, str | None, float]]:
-    behaviour = Behaviour(
+    behaviour = Behavior(
         hard_decline_share=0.3, faults=Faults(error_after=0.2, drop_before=0.2), latency=Latency(jitter_ms=50)
     )
     ledger = Ledger(path)
-    processor = BatchProcessor(ledger, seed=seed, behaviour=behaviour, clock_ms=lambda: 0)
+    processor = BatchProcessor(ledger, seed=seed, behavior=behaviour, clock_ms=lambda: 0)
     replies = {order: processor.serve([authorize_call(order)])[0] for order in orders}
     ledger.close()
     return {order: (reply.status, reply.fault, reply.delay_s) for order, reply in replies.items()}
@@ -45,7 +45,7 @@ def test_different_seeds_give_different_outcomes(tmp_path: Path) -> None:
 
 def test_failed_attempt_can_succeed_on_retry(tmp_path: Path) -> None:
     ledger = Ledger(tmp_path / "ledger.db")
-    processor = BatchProcessor(ledger, seed=1, behaviour=Behaviour(faults=Faults(error_before=0.5)), clock_ms=lambda: 0)
+    processor = BatchProcessor(ledger, seed=1, behavior=Behavior(faults=Faults(error_before=0.5)), clock_ms=lambda: 0)
     statuses = [processor.serve([authorize_call("o-1")])[0].status for _ in range(30)]
     ledger.close()
     assert set(statuses) == {200, 500}
@@ -53,7 +53,7 @@ def test_failed_attempt_can_succeed_on_retry(tmp_path: Path) -> None:
 
 def test_batch_replies_in_order_and_deduplicates_keys(tmp_path: Path) -> None:
     ledger = Ledger(tmp_path / "ledger.db")
-    processor = BatchProcessor(ledger, seed=1, behaviour=Behaviour(), clock_ms=lambda: 0)
+    processor = BatchProcessor(ledger, seed=1, behavior=Behavior(), clock_ms=lambda: 0)
     replies = processor.serve([authorize_call("o-1"), authorize_call("o-2"), authorize_call("o-1")])
     ledger.close()
     assert replies[0].body == replies[2].body != replies[1].body
@@ -61,7 +61,7 @@ def test_batch_replies_in_order_and_deduplicates_keys(tmp_path: Path) -> None:
 
 def test_write_failure_rolls_back_the_whole_batch(tmp_path: Path) -> None:
     ledger = Ledger(tmp_path / "ledger.db")
-    processor = BatchProcessor(ledger, seed=1, behaviour=Behaviour(), clock_ms=lambda: 0)
+    processor = BatchProcessor(ledger, seed=1, behavior=Behavior(), clock_ms=lambda: 0)
     ledger._db.execute("DROP TABLE authorizations")
     assert [reply.status for reply in processor.serve([authorize_call("o-1"), authorize_call("o-2")])] == [500, 500]
     assert ledger.row("find_request", service="payments", key="o-1:auth:1") is None

@@ -4,9 +4,9 @@ import sqlite3
 from contextlib import closing
 
 from orderwright.domain.outside import PaymentAuthorized, PaymentCaptured, PaymentRefunded
-from orderwright.infrastructure.gateways.http import http_world
+from orderwright.infrastructure.gateways.http import http_gateways
+from orderwright.infrastructure.gateways.payment_ledger import fetch_ledger_pages
 from orderwright.infrastructure.gateways.router import GatewayRouter
-from orderwright.infrastructure.gateways.statement import pages_over_http
 from tests.contracts.gateways import authorization, capture, refund
 from tests.servers.simulator import Simulator
 
@@ -15,22 +15,22 @@ NEWER_TABLES = ("refunds", "stand_downs", "picks")
 
 
 def test_ledger_of_the_first_release_is_upgraded(simulator: Simulator) -> None:
-    with closing(http_world(simulator.url, threads=1, deadline_s=10)) as gateways:
+    with closing(http_gateways(simulator.url, threads=1, deadline_s=10)) as gateways:
         captured = pay(gateways)
     simulator.stop()
     with closing(sqlite3.connect(simulator.ledger)) as ledger:
         for table in NEWER_TABLES:
             ledger.execute(f"DROP TABLE {table}")
     simulator.restart()
-    with closing(http_world(simulator.url, threads=1, deadline_s=10)) as gateways:
+    with closing(http_gateways(simulator.url, threads=1, deadline_s=10)) as gateways:
         assert isinstance(gateways.payments.refund(refund(captured, "o-1:refund", 300)), PaymentRefunded)
     assert simulator.summary()["refunded"] == {"EUR": 300}
 
 
 def test_transaction_list_includes_every_payment_operation(simulator: Simulator) -> None:
-    with closing(http_world(simulator.url, threads=1, deadline_s=10)) as gateways:
+    with closing(http_gateways(simulator.url, threads=1, deadline_s=10)) as gateways:
         gateways.payments.refund(refund(pay(gateways), "o-1:refund", 300))
-    movements = [movement for page in pages_over_http(simulator.url, deadline_s=10) for movement in page]
+    movements = [movement for page in fetch_ledger_pages(simulator.url, deadline_s=10) for movement in page]
     assert [(movement.operation, movement.key, movement.amount.amount) for movement in movements] == [
         ("authorize", "o-1:auth:1", 1000),
         ("capture", "o-1:cap", 1000),

@@ -14,7 +14,7 @@ import pytest
 
 from orderwright.domain.errors import Transient
 from orderwright.domain.outside import LabelBought, PaymentAuthorized, PaymentCaptured
-from orderwright.infrastructure.gateways.http import http_world
+from orderwright.infrastructure.gateways.http import http_gateways
 from tests.contracts.gateways import authorization, capture, label
 from tests.servers.simulator import ROOT, Simulator
 from tests.waiting import await_that
@@ -45,7 +45,7 @@ print([name for name in sys.modules if name.endswith(('.domain.outside', '.infra
 
 def test_acknowledged_captures_survive_sigkill(simulator: Simulator) -> None:
     acknowledged: set[str] = set()
-    with closing(http_world(simulator.url, threads=8, deadline_s=10)) as gateways:
+    with closing(http_gateways(simulator.url, threads=8, deadline_s=10)) as gateways:
 
         def work(thread: int) -> None:
             for number in range(10_000):
@@ -74,7 +74,7 @@ def test_acknowledged_captures_survive_sigkill(simulator: Simulator) -> None:
 
 def test_shutdown_finishes_in_flight_calls(simulator: Simulator) -> None:
     simulator.behave(latency={"fixed_ms": 400})
-    with closing(http_world(simulator.url, threads=1, deadline_s=10)) as gateways, ThreadPoolExecutor(1) as pool:
+    with closing(http_gateways(simulator.url, threads=1, deadline_s=10)) as gateways, ThreadPoolExecutor(1) as pool:
         response = pool.submit(gateways.payments.authorize, authorization("o-1"))
         await_that(lambda: simulator.rows("SELECT 1 FROM authorizations") != [])
         assert simulator.stop() == 0
@@ -130,7 +130,7 @@ def test_invalid_behavior_change_is_rejected(shared_simulator: Simulator, change
 
 def test_faults_can_target_one_operation_and_are_counted(shared_simulator: Simulator) -> None:
     shared_simulator.behave(faults_of={"capture": {"error_before": 1.0}})
-    with closing(http_world(shared_simulator.url, threads=1, deadline_s=10)) as gateways:
+    with closing(http_gateways(shared_simulator.url, threads=1, deadline_s=10)) as gateways:
         authorized = gateways.payments.authorize(authorization("counted"))
         assert isinstance(authorized, PaymentAuthorized)
         with pytest.raises(Transient):
@@ -141,7 +141,7 @@ def test_faults_can_target_one_operation_and_are_counted(shared_simulator: Simul
 @pytest.mark.parametrize("fault", [*TRANSIENT_FAULTS, "drip"])
 def test_faults_are_transient_and_retries_authorize_once(shared_simulator: Simulator, fault: str) -> None:
     shared_simulator.behave(faults={fault: 1.0}, drip_interval_ms=50)
-    with closing(http_world(shared_simulator.url, threads=1, deadline_s=1.0)) as gateways:
+    with closing(http_gateways(shared_simulator.url, threads=1, deadline_s=1.0)) as gateways:
         for _ in range(2):
             with pytest.raises(Transient):
                 gateways.payments.authorize(authorization(fault))
@@ -153,7 +153,7 @@ def test_faults_are_transient_and_retries_authorize_once(shared_simulator: Simul
 
 def test_other_amount_fault_changes_only_the_response(shared_simulator: Simulator) -> None:
     shared_simulator.behave(faults={"other_amount": 1.0})
-    with closing(http_world(shared_simulator.url, threads=1, deadline_s=10)) as gateways:
+    with closing(http_gateways(shared_simulator.url, threads=1, deadline_s=10)) as gateways:
         authorized = gateways.payments.authorize(authorization("mistaken", amount=1000))
         assert isinstance(authorized, PaymentAuthorized)
         assert authorized.amount.amount == 1001
@@ -162,7 +162,7 @@ def test_other_amount_fault_changes_only_the_response(shared_simulator: Simulato
 
 def test_carrier_can_issue_a_duplicate_tracking_number(simulator: Simulator) -> None:
     simulator.behave(same_tracking_share=1.0)
-    with closing(http_world(simulator.url, threads=1, deadline_s=10)) as gateways:
+    with closing(http_gateways(simulator.url, threads=1, deadline_s=10)) as gateways:
         one, two = (gateways.carrier.buy_label(label(order_id)) for order_id in ("one", "two"))
         assert isinstance(one, LabelBought)
         assert isinstance(two, LabelBought)
@@ -173,7 +173,7 @@ def test_carrier_can_issue_a_duplicate_tracking_number(simulator: Simulator) -> 
 
 def test_rates_report_calls_per_operation_and_second(simulator: Simulator) -> None:
     simulator.behave(faults_of={"authorize": {"unavailable": 1.0}})
-    with closing(http_world(simulator.url, threads=1, deadline_s=10)) as gateways:
+    with closing(http_gateways(simulator.url, threads=1, deadline_s=10)) as gateways:
         for _ in range(3):
             with pytest.raises(Transient):
                 gateways.payments.authorize(authorization("rated"))

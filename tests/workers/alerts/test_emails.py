@@ -4,10 +4,10 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from orderwright.application.doctor import Finding
-from orderwright.application.ports.alerts import DailyStats, Waiting
-from orderwright.workers.alerts.disk_usage import disks, judge
-from orderwright.workers.alerts.emails import write
-from orderwright.workers.alerts.rules import saw_all, troubles
+from orderwright.application.ports.alerts import DailyStats, StageBacklog
+from orderwright.workers.alerts.disk_usage import check_disks, check_free_space
+from orderwright.workers.alerts.emails import render_email
+from orderwright.workers.alerts.rules import all_checks_ran, select_alerts
 from orderwright.workers.alerts.state import Alert, AlertEmail, AlertState, TrackedAlert
 
 GB = 1024**3
@@ -20,8 +20,8 @@ STATE = AlertState(known={"dead letters": DEAD_LETTERS, "breaker mail": MAIL})
 
 
 def test_alert_email_includes_the_fix() -> None:
-    email = AlertEmail(news=["dead letters"], lasting=[], over=["breaker mail"])
-    assert write(email, STATE, None, SEVEN) == (
+    email = AlertEmail(new=["dead letters"], ongoing=[], resolved=["breaker mail"])
+    assert render_email(email, STATE, None, SEVEN) == (
         "Orderwright alert: dead letters",
         """\
 * dead letters: 3
@@ -35,8 +35,8 @@ Resolved:
 
 
 def test_alert_email_uses_the_display_name_of_a_check() -> None:
-    email = AlertEmail(news=["orphans"], lasting=[], over=[])
-    subject, body = write(email, AlertState(known={"orphans": DEAD_LETTERS}), None, SEVEN)
+    email = AlertEmail(new=["orphans"], ongoing=[], resolved=[])
+    subject, body = render_email(email, AlertState(known={"orphans": DEAD_LETTERS}), None, SEVEN)
     assert (subject, body.splitlines()[0]) == ("Orderwright alert: orphaned jobs", "* orphaned jobs: 3")
 
 
@@ -47,10 +47,10 @@ def test_daily_summary_lists_orders_and_payments() -> None:
         cancelled=1,
         captured={"EUR": 123456, "JPY": 900},
         refunded={},
-        waiting=[Waiting(stage="held", orders=2, since=SEVEN - timedelta(days=3, hours=5))],
+        waiting=[StageBacklog(stage="held", orders=2, since=SEVEN - timedelta(days=3, hours=5))],
     )
-    email = AlertEmail(news=[], lasting=[], over=[], day=(SEVEN - timedelta(days=1), SEVEN))
-    assert write(email, STATE, day, SEVEN) == (
+    email = AlertEmail(new=[], ongoing=[], resolved=[], period=(SEVEN - timedelta(days=1), SEVEN))
+    assert render_email(email, STATE, day, SEVEN) == (
         "Orderwright, 2026-05-02: no alerts",
         """\
 No action is needed.
@@ -74,20 +74,20 @@ def test_configuration_warnings_raise_no_alert() -> None:
         Finding(check="gateway", state="fail", why="down\nBcc: all", fix=""),
         Finding(check="orders", state="ok", why="", fix=""),
     ]
-    alerts = troubles(findings)
+    alerts = select_alerts(findings)
     assert list(alerts) == ["dead letters", "breaker mail", "gateway"]
     assert alerts["gateway"].why == r"down\nBcc: all"
-    assert saw_all(findings)
-    assert not saw_all([Finding(check="database", state="fail", why="down")])
+    assert all_checks_ran(findings)
+    assert not all_checks_ran([Finding(check="database", state="fail", why="down")])
 
 
 def test_low_disk_space_fails_before_the_disk_is_full() -> None:
-    assert judge(Path("/data"), total=100 * GB, free=9 * GB).state == "fail"
-    assert judge(Path("/data"), total=100 * GB, free=11 * GB).state == "ok"
-    assert judge(Path("/data"), total=4000 * GB, free=50 * GB).state == "ok"
+    assert check_free_space(Path("/data"), total=100 * GB, free=9 * GB).state == "fail"
+    assert check_free_space(Path("/data"), total=100 * GB, free=11 * GB).state == "ok"
+    assert check_free_space(Path("/data"), total=4000 * GB, free=50 * GB).state == "ok"
 
 
 def test_each_disk_is_reported_once(tmp_path: Path) -> None:
     (tmp_path / "inner").mkdir()
-    [finding] = disks([tmp_path / "missing", tmp_path, tmp_path / "inner"])
+    [finding] = check_disks([tmp_path / "missing", tmp_path, tmp_path / "inner"])
     assert finding.check == f"disk of {tmp_path}"

@@ -4,7 +4,15 @@ from datetime import UTC, datetime, timedelta
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from orderwright.workers.alerts.state import Alert, AlertEmail, AlertState, begun, due, looked, told
+from orderwright.workers.alerts.state import (
+    Alert,
+    AlertEmail,
+    AlertState,
+    due_email,
+    record_scan,
+    record_sent,
+    start_schedule,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -18,7 +26,7 @@ class AlertSimulation:
     """Simulates one scan per minute and records the emails sent."""
 
     def __init__(self) -> None:
-        self.state = begun(AlertState(), NOON, hour=HOUR)
+        self.state = start_schedule(AlertState(), NOON, hour=HOUR)
         self.now = NOON
         self.emails: list[tuple[datetime, AlertEmail]] = []
 
@@ -30,17 +38,17 @@ class AlertSimulation:
         active: Mapping[str, Alert] = {name: Alert(why="why", fix="fix") for name in names}
         for _ in range(minutes):
             self.now += timedelta(minutes=1)
-            self.state = looked(self.state, active, self.now, saw_all=saw_all)
-            email = due(self.state, self.now, hour=HOUR, daily=saw_all)
+            self.state = record_scan(self.state, active, self.now, complete=saw_all)
+            email = due_email(self.state, self.now, hour=HOUR, daily=saw_all)
             if email and mail_available:
-                self.state = told(self.state, email, self.now)
+                self.state = record_sent(self.state, email, self.now)
                 self.emails.append((self.now, email))
         return [email for _, email in self.emails[before:]]
 
 
 def test_persistent_alert_is_reported_once() -> None:
     [email] = AlertSimulation().advance("dead letters", minutes=600)
-    assert email == AlertEmail(news=["dead letters"], lasting=[], over=[])
+    assert email == AlertEmail(new=["dead letters"], ongoing=[], resolved=[])
 
 
 def test_brief_alert_is_not_reported() -> None:
@@ -54,7 +62,7 @@ def test_alerts_close_in_time_share_one_email() -> None:
     simulation = AlertSimulation()
     simulation.advance("database", minutes=2)
     [email] = simulation.advance("database", "breaker payment", minutes=5)
-    assert email.news == ["breaker payment", "database"]
+    assert email.new == ["breaker payment", "database"]
 
 
 def test_emails_are_rate_limited() -> None:
@@ -66,7 +74,7 @@ def test_emails_are_rate_limited() -> None:
     times = [at for at, _ in simulation.emails]
     assert len(times) == 3
     assert all(later - earlier >= timedelta(minutes=10) for earlier, later in pairwise(times))
-    assert sum(len(email.news) for _, email in simulation.emails) > 20
+    assert sum(len(email.new) for _, email in simulation.emails) > 20
 
 
 def test_flapping_alert_is_reported_once() -> None:
@@ -91,7 +99,7 @@ def test_next_email_lists_resolved_alerts() -> None:
     simulation.advance("breaker mail", minutes=20)
     assert not simulation.advance(minutes=20)
     [email] = simulation.advance("dead letters", minutes=5)
-    assert (email.news, email.over) == (["dead letters"], ["breaker mail"])
+    assert (email.new, email.resolved) == (["dead letters"], ["breaker mail"])
     assert not simulation.advance("dead letters", minutes=60)
     assert list(simulation.state.known) == ["dead letters"]
 
@@ -99,36 +107,36 @@ def test_next_email_lists_resolved_alerts() -> None:
 def test_daily_summary_repeats_active_alerts() -> None:
     simulation = AlertSimulation()
     simulation.advance("dead letters", minutes=20 * 60)
-    daily = [(at, email) for at, email in simulation.emails if email.day]
+    daily = [(at, email) for at, email in simulation.emails if email.period]
     assert daily == [
-        (SEVEN, AlertEmail(news=[], lasting=["dead letters"], over=[], day=(SEVEN - timedelta(days=1), SEVEN)))
+        (SEVEN, AlertEmail(new=[], ongoing=["dead letters"], resolved=[], period=(SEVEN - timedelta(days=1), SEVEN)))
     ]
 
 
 def test_daily_summary_is_sent_without_alerts() -> None:
     simulation = AlertSimulation()
     emails = simulation.advance(minutes=3 * 24 * 60)
-    assert [email.day and email.day[1] for email in emails] == [SEVEN + timedelta(days=day) for day in range(3)]
+    assert [email.period and email.period[1] for email in emails] == [SEVEN + timedelta(days=day) for day in range(3)]
 
 
 def test_missed_daily_summary_is_sent_late() -> None:
     simulation = AlertSimulation()
     simulation.advance(minutes=30 * 60, mail_available=False)
     [email] = simulation.advance()
-    assert email.day == (SEVEN - timedelta(days=1), SEVEN)
+    assert email.period == (SEVEN - timedelta(days=1), SEVEN)
 
 
 def test_alerts_survive_a_mail_server_outage() -> None:
     simulation = AlertSimulation()
     simulation.advance("dead letters", minutes=60, mail_available=False)
     [email] = simulation.advance("dead letters", "sent, not paid")
-    assert email.news == ["dead letters", "sent, not paid"]
+    assert email.new == ["dead letters", "sent, not paid"]
 
 
 def test_incomplete_scan_resolves_no_alerts() -> None:
     simulation = AlertSimulation()
     simulation.advance("dead letters", minutes=20)
     [email] = simulation.advance("database", minutes=60, saw_all=False)
-    assert (email.news, email.over) == (["database"], [])
+    assert (email.new, email.resolved) == (["database"], [])
     simulation.advance("dead letters", minutes=20)
     assert simulation.state.known["dead letters"].since == NOON + timedelta(minutes=1)

@@ -13,11 +13,11 @@ from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.alert_role import alert_worker, health_scanner
 from orderwright.workers.alerts.scanner import ScanResult
 from orderwright.workers.alerts.worker import AlertWorker
-from tests.contracts.letters import message
+from tests.contracts.dead_letters import message
 from tests.servers.closed_port import CLOSED_ADDRESS
-from tests.servers.postbox import Postbox, postbox
+from tests.servers.smtp import SmtpServer, smtp_server
 from tests.waiting import await_that
-from tests.workers.test_pulse import running
+from tests.workers.test_heartbeats import running
 
 NOON = datetime(2026, 5, 1, 12, tzinfo=UTC)
 UNREACHABLE_DSN = f"postgresql://nobody@{CLOSED_ADDRESS}/nothing"
@@ -32,7 +32,7 @@ class Clock:
 
 
 @contextmanager
-def open_worker(database: str, smtp: Postbox, clock: Clock) -> Iterator[AlertWorker]:
+def open_worker(database: str, smtp: SmtpServer, clock: Clock) -> Iterator[AlertWorker]:
     settings = {
         "database_url": database,
         "mail_service": f"smtp://127.0.0.1:{smtp.port}",
@@ -41,17 +41,17 @@ def open_worker(database: str, smtp: Postbox, clock: Clock) -> Iterator[AlertWor
     }
     with Runtime(load(settings, environment={})[0]) as runtime:
         yield AlertWorker(
-            runtime.staff,
+            runtime.alerts,
             runtime.coordination.leases,
             hour=runtime.settings.alert_hour,
-            look=health_scanner(runtime.settings).look,
+            run_scan=health_scanner(runtime.settings).scan,
             clock=clock,
         )
 
 
 def scan_after(worker: AlertWorker, clock: Clock, *, minutes: int) -> None:
     clock.now += timedelta(minutes=minutes)
-    worker.turn()
+    worker.run_once()
 
 
 def text(mail: EmailMessage) -> str:
@@ -61,38 +61,38 @@ def text(mail: EmailMessage) -> str:
 def test_dead_letter_is_reported_once_across_restarts_and_mail_outages(database: str) -> None:
     clock = Clock()
     with Runtime(load({"database_url": database}, environment={})[0]) as runtime:
-        runtime.storage.letters().keep(message())
-    with postbox() as smtp:
+        runtime.storage.dead_letters().add(message())
+    with smtp_server() as smtp:
         with open_worker(database, smtp, clock) as worker:
-            worker.turn()
-            assert not smtp.taken
+            worker.run_once()
+            assert not smtp.messages
             smtp.replies["DATA"] = "451 later"
             scan_after(worker, clock, minutes=4)
-            assert not smtp.taken
+            assert not smtp.messages
         smtp.replies.clear()
         with open_worker(database, smtp, clock) as worker, open_worker(database, smtp, clock) as other:
             scan_after(worker, clock, minutes=1)
             scan_after(other, clock, minutes=1)
-            [email] = smtp.taken
+            [email] = smtp.messages
             assert smtp.recipients == ["staff@shop.example"]
             assert email["From"] == '"Tea & Co." <orders@shop.example>'
             assert "dead letters: 1" in text(email)
             assert "orderwright dlq list" in text(email)
         with open_worker(database, smtp, clock) as worker:
             scan_after(worker, clock, minutes=60)
-            assert len(smtp.taken) == 1
+            assert len(smtp.messages) == 1
             scan_after(worker, clock, minutes=18 * 60)
-        assert [mail["Subject"].split(":")[0] for mail in smtp.taken[1:]] == ["Orderwright, 2026-05-02"]
-        assert "dead letters: 1" in text(smtp.taken[1])
+        assert [mail["Subject"].split(":")[0] for mail in smtp.messages[1:]] == ["Orderwright, 2026-05-02"]
+        assert "dead letters: 1" in text(smtp.messages[1])
 
 
 def test_database_outage_is_reported() -> None:
     clock = Clock()
-    with postbox() as smtp, open_worker(UNREACHABLE_DSN, smtp, clock) as worker:
-        worker.turn()
+    with smtp_server() as smtp, open_worker(UNREACHABLE_DSN, smtp, clock) as worker:
+        worker.run_once()
         scan_after(worker, clock, minutes=4)
         scan_after(worker, clock, minutes=4)
-        [email] = smtp.taken
+        [email] = smtp.messages
     assert "database: " in text(email)
 
 
@@ -100,14 +100,18 @@ def test_worker_runs_until_stopped(database: str) -> None:
     scans: list[ScanResult] = []
 
     def scan() -> ScanResult:
-        scans.append(ScanResult(troubles={}, all=True))
+        scans.append(ScanResult(alerts={}, complete=True))
         return scans[-1]
 
     settings = {"database_url": database, "mail_service": f"smtp://{CLOSED_ADDRESS}", "mail_from": "a@b.example"}
     with Runtime(load({**settings, "alert_mail": "c@b.example"}, environment={})[0]) as runtime:
         with running(
             lambda pulse: AlertWorker(
-                runtime.staff, runtime.coordination.leases, hour=runtime.settings.alert_hour, look=scan, pulse=pulse
+                runtime.alerts,
+                runtime.coordination.leases,
+                hour=runtime.settings.alert_hour,
+                run_scan=scan,
+                heartbeat=pulse,
             )
         ) as heartbeats:
             await_that(lambda: heartbeats.last() is True)

@@ -22,9 +22,9 @@ from orderwright.infrastructure.messaging.broker import Broker, connect
 from orderwright.infrastructure.messaging.memory_connection import QueueRegistry
 from orderwright.infrastructure.messaging.settings import BrokerSettings
 from orderwright.workers.intake import consumer
-from orderwright.workers.intake.consumer import INTAKE_QUEUE, IntakeConsumer, open_message
-from orderwright.workers.intake.replies import Replies
-from tests.application.intake.world import FaultyStore, Graveyard, new_intake, once
+from orderwright.workers.intake.consumer import INTAKE_QUEUE, IntakeConsumer, parse_message
+from orderwright.workers.intake.replies import ReplySender
+from tests.application.intake.fakes import FakeDeadLetters, FaultyStore, fail_once, new_intake
 from tests.corpus import document, encoded
 from tests.waiting import await_that
 
@@ -40,26 +40,26 @@ class IntakeHarness:
         self.store = store
         self.publisher = self.broker.publisher()
         self.publisher.declare([INTAKE_QUEUE, REPLY_QUEUE])
-        self.dead_letter_sink = Graveyard()
+        self.dead_letter_sink = FakeDeadLetters()
         consumer = self.broker.consumer([INTAKE_QUEUE], on_unreadable=self.refuse, prefetch=100)
         self.worker = IntakeConsumer(
-            consumer, new_intake(store), Replies(self.broker.publisher()), self.dead_letter_sink
+            consumer, new_intake(store), ReplySender(self.broker.publisher()), self.dead_letter_sink
         )
 
     def refuse(self, inbound: Inbound, reason: str) -> None:
-        self.worker.refuse(inbound, reason)
+        self.worker.reject(inbound, reason)
 
     @property
     def dead_letters(self) -> list[tuple[bytes, str]]:
-        return self.dead_letter_sink.letters
+        return self.dead_letter_sink.dead_letters
 
     def send(self, body: bytes, **properties: Any) -> None:
         self.publisher.publish([Outbound(queue=INTAKE_QUEUE, body=body, **properties)])
 
     def replies(self, count: int) -> list[Inbound]:
         received: list[Inbound] = []
-        consumer = self.broker.consumer([REPLY_QUEUE], on_unreadable=lambda inbound, _: inbound.settle())
-        consumer.start(lambda inbound: (received.append(inbound), inbound.settle())[0])  # type: ignore[func-returns-value]
+        consumer = self.broker.consumer([REPLY_QUEUE], on_unreadable=lambda inbound, _: inbound.ack())
+        consumer.start(lambda inbound: (received.append(inbound), inbound.ack())[0])  # type: ignore[func-returns-value]
         await_that(lambda: len(received) >= count)
         consumer.stop(3.0)
         return received
@@ -188,7 +188,7 @@ def test_reply_goes_to_a_custom_queue(harness: IntakeHarness, reply_to: str) -> 
 
 def test_database_outage_delays_orders_without_loss() -> None:
     store = FaultyStore()
-    store.before = once(StoreUnavailable("restarting"))
+    store.before = fail_once(StoreUnavailable("restarting"))
     with IntakeHarness(store).open() as harness:
         harness.send(line("A"))
         await_that(lambda: store.orders() == ["A"])
@@ -211,7 +211,7 @@ def test_orders_stay_queued_after_shutdown_during_a_database_outage() -> None:
 
 
 def test_message_is_redelivered_when_dead_lettering_fails(harness: IntakeHarness) -> None:
-    harness.dead_letter_sink.before = once(BrokerUnavailable("away"))
+    harness.dead_letter_sink.before = fail_once(BrokerUnavailable("away"))
     harness.send(b"{")
     await_that(lambda: len(harness.dead_letters) == 1)
 
@@ -225,7 +225,7 @@ class FlakyPublisher:
         self.unblock = threading.Event()
         self.unblock.set()
 
-    def answer(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
+    def reply(self, messages: Sequence[Outbound]) -> Sequence[Outbound]:
         assert self.unblock.wait(DEADLINE_S)
         if self.failures > 0:
             self.failures -= 1
@@ -241,16 +241,16 @@ def request_message(correlation_id: str = "", done: list[str] | None = None) -> 
         body=b"",
         reply_to=REPLY_QUEUE,
         correlation_id=correlation_id,
-        settle=lambda: settled.append(correlation_id),
+        ack=lambda: settled.append(correlation_id),
     )
 
 
 def test_unsendable_replies_are_dropped() -> None:
-    replies = Replies(FlakyPublisher(failures=inf))  # type: ignore[arg-type]
+    replies = ReplySender(FlakyPublisher(failures=inf))  # type: ignore[arg-type]
     replies.start()
     done: list[str] = []
     for _ in range(20_000):
-        replies.answer(request_message(done=done), [Accepted(order_id="A")])
+        replies.reply(request_message(done=done), [Accepted(order_id="A")])
     assert replies.stop(DEADLINE_S)
     assert (replies.dropped, len(done)) == (20_000, 20_000)
 
@@ -258,9 +258,9 @@ def test_unsendable_replies_are_dropped() -> None:
 def test_message_is_acknowledged_only_after_its_reply() -> None:
     publisher, done = FlakyPublisher(failures=2), list[str]()
     publisher.unblock.clear()
-    replies = Replies(publisher)  # type: ignore[arg-type]
+    replies = ReplySender(publisher)  # type: ignore[arg-type]
     replies.start()
-    replies.answer(request_message("7", done), [Accepted(order_id="A")])
+    replies.reply(request_message("7", done), [Accepted(order_id="A")])
     assert done == []
     publisher.unblock.set()
     await_that(lambda: done == ["7"])
@@ -271,12 +271,12 @@ def test_message_is_acknowledged_only_after_its_reply() -> None:
 
 def test_orders_are_republished_during_a_long_database_outage(monkeypatch: pytest.MonkeyPatch) -> None:
     """Otherwise the broker would count the redeliveries and treat them as poison messages."""
-    monkeypatch.setattr(consumer, "HELD_S", 0.3)
+    monkeypatch.setattr(consumer, "MAX_HOLD_S", 0.3)
     store = FaultyStore()
     harness = IntakeHarness(store)
 
     def unavailable(_: object) -> None:
-        if len(harness.dead_letter_sink.renewed) < 3:
+        if len(harness.dead_letter_sink.republished) < 3:
             raise StoreUnavailable("away")
 
     store.before = unavailable
@@ -284,7 +284,7 @@ def test_orders_are_republished_during_a_long_database_outage(monkeypatch: pytes
         harness.send(line("A"))
         await_that(lambda: store.orders() == ["A"])
         await_that(harness.is_empty)
-    assert [inbound.body for inbound in harness.dead_letter_sink.renewed] == [line("A")] * 3
+    assert [inbound.body for inbound in harness.dead_letter_sink.republished] == [line("A")] * 3
     assert harness.dead_letters == []
 
 
@@ -296,7 +296,7 @@ def test_outcome_survives_a_round_trip(outcome: Outcome) -> None:
 
 
 def test_a_message_that_is_too_large_is_not_parsed() -> None:
-    parsed = open_message(Inbound(queue=INTAKE_QUEUE, body=line("A") + b" " * 3_000_000))
+    parsed = parse_message(Inbound(queue=INTAKE_QUEUE, body=line("A") + b" " * 3_000_000))
     assert parsed.is_unreadable()
 
 
@@ -305,13 +305,13 @@ def test_a_message_that_is_too_large_is_not_parsed() -> None:
 @pytest.mark.parametrize("indent", [None, 2])
 def test_arrays_json_lines_and_concatenated_json_are_parsed(encoding: str, form: str, indent: int | None) -> None:
     text = form.format(*(json.dumps(document(order_id=f"A{number}"), indent=indent) for number in range(3)))
-    parsed = open_message(Inbound(queue=INTAKE_QUEUE, body=text.encode(encoding)))
+    parsed = parse_message(Inbound(queue=INTAKE_QUEUE, body=text.encode(encoding)))
     assert [order.order_id for order in parsed.orders()] == ["A0", "A1", "A2"]
 
 
 @pytest.mark.parametrize("body", [b"[]", b"[" * 100_000, b"PK\x03\x04", b"7", b"\x00\xff\xfe"])
 def test_message_without_orders_gives_one_rejection(body: bytes) -> None:
-    parsed = open_message(Inbound(queue=INTAKE_QUEUE, body=body))
+    parsed = parse_message(Inbound(queue=INTAKE_QUEUE, body=body))
     assert [type(part) for part in parsed.parts] == [Refusal]
     assert parsed.documents == [body]
 
@@ -322,7 +322,7 @@ def test_message_without_orders_gives_one_rejection(body: bytes) -> None:
 @pytest.fixture
 def producer(harness: IntakeHarness) -> Iterator[OrderProducer]:
     harness.publisher.declare(["ow_reply_producer"])
-    replies = harness.broker.consumer(["ow_reply_producer"], on_unreadable=lambda inbound, _: inbound.settle())
+    replies = harness.broker.consumer(["ow_reply_producer"], on_unreadable=lambda inbound, _: inbound.ack())
     with OrderProducer(BrokerTransport(harness.broker.publisher(), replies, "ow_reply_producer")) as producer:
         yield producer
 
@@ -357,7 +357,7 @@ def test_producer_raises_for_a_conflicting_duplicate(producer: OrderProducer) ->
 def test_producer_deletes_its_reply_queue(harness: IntakeHarness) -> None:
     reply_to = "ow_reply_tmp_1"
     harness.publisher.declare([reply_to])
-    replies = harness.broker.consumer([reply_to], on_unreadable=lambda inbound, _: inbound.settle())
+    replies = harness.broker.consumer([reply_to], on_unreadable=lambda inbound, _: inbound.ack())
     with OrderProducer(BrokerTransport(harness.broker.publisher(), replies, reply_to)) as producer:
         producer.submit(document())
         assert harness.publisher.depth(reply_to) == 0
@@ -366,7 +366,7 @@ def test_producer_deletes_its_reply_queue(harness: IntakeHarness) -> None:
 
 def test_producer_timeout_says_that_retrying_is_safe() -> None:
     broker = connect(BrokerSettings(url=f"memory:///{random.randrange(10**9)}"))
-    replies = broker.consumer([REPLY_QUEUE], on_unreadable=lambda inbound, _: inbound.settle())
+    replies = broker.consumer([REPLY_QUEUE], on_unreadable=lambda inbound, _: inbound.ack())
     with (
         OrderProducer(BrokerTransport(broker.publisher(), replies, REPLY_QUEUE, timeout_s=0.05)) as producer,
         pytest.raises(OutcomeUnknown, match="safe to submit the order again"),
@@ -377,7 +377,7 @@ def test_producer_timeout_says_that_retrying_is_safe() -> None:
 def test_database_transport_retries_until_its_timeout() -> None:
     closed: list[bool] = []
     store = FaultyStore()
-    store.before = once(StoreUnavailable("restarting"))
+    store.before = fail_once(StoreUnavailable("restarting"))
     with OrderProducer(DatabaseTransport(new_intake(store), lambda: closed.append(True))) as producer:
         assert producer.submit(document()) == "SHOP-1"
     assert closed == [True]
@@ -387,13 +387,13 @@ def test_database_transport_retries_until_its_timeout() -> None:
             raise StoreUnavailable("away")
 
     with pytest.raises(StoreUnavailable):
-        OrderProducer(DatabaseTransport(UnavailableIntake(), lambda: None, patience_s=0.0)).submit(document())
+        OrderProducer(DatabaseTransport(UnavailableIntake(), lambda: None, timeout_s=0.0)).submit(document())
 
 
 def test_batch_size_is_limited_in_bytes() -> None:
     broker = connect(BrokerSettings(url="memory://"))
-    consumer = broker.consumer([INTAKE_QUEUE], on_unreadable=Graveyard())
-    worker = IntakeConsumer(consumer, new_intake(FaultyStore()), Replies(broker.publisher()), Graveyard())
+    consumer = broker.consumer([INTAKE_QUEUE], on_unreadable=FakeDeadLetters())
+    worker = IntakeConsumer(consumer, new_intake(FaultyStore()), ReplySender(broker.publisher()), FakeDeadLetters())
     for _ in range(5):
         worker._inbox.put(Inbound(queue=INTAKE_QUEUE, body=b" " * 1_500_000))
     assert [len(worker._next_batch()) for _ in range(3)] == [3, 2, 0]

@@ -13,20 +13,20 @@ import pytest
 import structlog
 
 from orderwright.application.leases.balancer import PartitionBalancer
-from orderwright.application.leases.manager import Leases
-from orderwright.application.ports.append_listener import SLEEP_S
+from orderwright.application.leases.manager import LeaseManager
+from orderwright.application.ports.append_listener import MAX_SLEEP_S
 from orderwright.application.ports.leases import Grant
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.postgres import migrate
-from orderwright.infrastructure.postgres.projections import PostgresProjector, Round, Stopped, status, verify
+from orderwright.infrastructure.postgres.projections import AdvanceResult, PostgresProjector, Stopped, status, verify
 from orderwright.workers.projector import projector as module
-from orderwright.workers.projector.projector import BUSY_S, IDLE_S, Projector
-from tests.application.projections.histories import company, store_events
+from orderwright.workers.projector.projector import MAX_PAUSE_S, MIN_PAUSE_S, Projector
+from tests.application.projections.histories import generate_history, store_events
 from tests.memory.clock import Clock
 from tests.memory.leases import MemoryLeases
 from tests.waiting import await_that
-from tests.workers.deaf import Deaf
+from tests.workers.silent_listener import SilentAppendListener
 
 DEADLINE_S = 60.0
 LEASE_DURATION = timedelta(seconds=10)
@@ -36,17 +36,17 @@ LEASE_DURATION = timedelta(seconds=10)
 class ScriptedProjections:
     """Fake projections that return predefined results, then stop the projector."""
 
-    rounds: list[Round | StoreUnavailable]
+    rounds: list[AdvanceResult | StoreUnavailable]
     done: Callable[[], None] = lambda: None
     closed: int = 0
     held: list[Mapping[str, Grant] | None] = field(default_factory=list)
-    taken: list[Round | StoreUnavailable] = field(default_factory=list)
+    taken: list[AdvanceResult | StoreUnavailable] = field(default_factory=list)
 
-    def advance(self, held: Mapping[str, Grant] | None = None) -> Round:
+    def advance(self, held: Mapping[str, Grant] | None = None) -> AdvanceResult:
         self.held.append(held)
         if not self.rounds:
             self.done()
-            return Round()
+            return AdvanceResult()
         self.taken.append(self.rounds.pop(0))
         if isinstance(self.taken[-1], StoreUnavailable):
             raise self.taken[-1]
@@ -56,7 +56,7 @@ class ScriptedProjections:
         self.closed += 1
 
 
-def run(*rounds: Round | StoreUnavailable) -> ScriptedProjections:
+def run(*rounds: AdvanceResult | StoreUnavailable) -> ScriptedProjections:
     script = ScriptedProjections(list(rounds))
     projector = Projector(script)
     script.done = projector.stop
@@ -64,39 +64,46 @@ def run(*rounds: Round | StoreUnavailable) -> ScriptedProjections:
     return script
 
 
-def pause_after(projector: Projector, done: Round, elapsed_s: float = 0.0) -> float:
+def pause_after(projector: Projector, done: AdvanceResult, elapsed_s: float = 0.0) -> float:
     return projector._next_pause_s(done, elapsed_s)
 
 
 def test_no_pause_after_full_page() -> None:
-    assert pause_after(Projector(ScriptedProjections([])), Round(events=100, more=True), elapsed_s=1.0) == 0
+    assert pause_after(Projector(ScriptedProjections([])), AdvanceResult(events=100, more=True), elapsed_s=1.0) == 0
 
 
 def test_the_pause_after_work_is_as_long_as_the_work_within_bounds() -> None:
     projector = Projector(ScriptedProjections([]))
-    pauses = [pause_after(projector, Round(events=1), elapsed_s) for elapsed_s in (0.001, 0.1, 10.0)]
-    assert pauses == [BUSY_S, 0.1, IDLE_S]
+    pauses = [pause_after(projector, AdvanceResult(events=1), elapsed_s) for elapsed_s in (0.001, 0.1, 10.0)]
+    assert pauses == [MIN_PAUSE_S, 0.1, MAX_PAUSE_S]
 
 
 def test_the_pause_doubles_while_nothing_happens_and_starts_over_after_work() -> None:
     projector = Projector(ScriptedProjections([]))
-    assert [pause_after(projector, Round()) for _ in range(6)] == [0.02, 0.04, 0.08, 0.16, 0.25, 0.25]
-    pause_after(projector, Round(events=1))
-    assert pause_after(projector, Round()) == 0.02
+    assert [pause_after(projector, AdvanceResult()) for _ in range(6)] == [0.02, 0.04, 0.08, 0.16, 0.25, 0.25]
+    pause_after(projector, AdvanceResult(events=1))
+    assert pause_after(projector, AdvanceResult()) == 0.02
 
 
 def test_long_sleep_when_idle_and_no_events_are_pending() -> None:
-    projector = Projector(ScriptedProjections([]), bell=Deaf())
-    assert [pause_after(projector, Round()) for _ in range(6)] == [0.02, 0.04, 0.08, 0.16, SLEEP_S, SLEEP_S]
-    assert pause_after(projector, Round(held_back=True)) == IDLE_S
+    projector = Projector(ScriptedProjections([]), listener=SilentAppendListener())
+    assert [pause_after(projector, AdvanceResult()) for _ in range(6)] == [
+        0.02,
+        0.04,
+        0.08,
+        0.16,
+        MAX_SLEEP_S,
+        MAX_SLEEP_S,
+    ]
+    assert pause_after(projector, AdvanceResult(held_back=True)) == MAX_PAUSE_S
 
 
 def test_events_are_projected_without_append_notifications(database: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "SLEEP_S", 0.01)
-    projector = Projector(PostgresProjector(database), bell=Deaf())
+    monkeypatch.setattr(module, "MAX_SLEEP_S", 0.01)
+    projector = Projector(PostgresProjector(database), listener=SilentAppendListener())
     thread = threading.Thread(target=projector.run)
     thread.start()
-    store_events(database, company(seed=1, happenings=30).appended)
+    store_events(database, generate_history(seed=1, actions=30).appended)
     await_that(lambda: caught_up(database) and status(database)[0].position > 0)
     projector.stop()
     thread.join(DEADLINE_S)
@@ -114,7 +121,7 @@ def test_database_outage_backs_off_and_is_logged_once() -> None:
 
 def test_projector_resumes_after_database_outage() -> None:
     with structlog.testing.capture_logs() as logs:
-        script = run(StoreUnavailable("gone"), Round(events=1))
+        script = run(StoreUnavailable("gone"), AdvanceResult(events=1))
     assert len(script.taken) == 2
     assert [entry["event"] for entry in logs] == ["projector.waiting", "projector.recovered"]
 
@@ -122,7 +129,7 @@ def test_projector_resumes_after_database_outage() -> None:
 def test_a_stopped_projection_is_logged_with_position_and_reason() -> None:
     stop = Stopped(name="order_summary", position=7, reason="unknown")
     with structlog.testing.capture_logs() as logs:
-        run(Round(stopped=[stop]))
+        run(AdvanceResult(stopped=[stop]))
     (entry,) = logs
     assert (entry["log_level"], entry["projection"], entry["position"]) == ("error", "order_summary", 7)
 
@@ -136,7 +143,7 @@ def test_repeated_stop_closes_projections_once() -> None:
 
 
 def test_a_wake_up_ends_an_idle_pause() -> None:
-    projector = Projector(script := ScriptedProjections([Round() for _ in range(6)]))
+    projector = Projector(script := ScriptedProjections([AdvanceResult() for _ in range(6)]))
     script.done = projector.stop
     thread = threading.Thread(target=projector.run)
     thread.start()
@@ -149,22 +156,28 @@ def test_a_wake_up_ends_an_idle_pause() -> None:
 
 def test_projector_releases_lost_lease_and_stands_by_without_one() -> None:
     balancer = PartitionBalancer(
-        Leases(MemoryLeases(Clock()), "a", LEASE_DURATION), "projector", lambda: ["orders"], look_every_s=0.0
+        LeaseManager(MemoryLeases(Clock()), "a", LEASE_DURATION),
+        "projector",
+        lambda: ["orders"],
+        rebalance_interval_s=0.0,
     )
-    script = ScriptedProjections([Round(lost=["orders"]), Round()])
+    script = ScriptedProjections([AdvanceResult(lost=["orders"]), AdvanceResult()])
     projector = Projector(script, balancer)
     script.done = projector.stop
     projector.run()
     epochs = [grant.epoch for held in script.held for grant in (held or {}).values()]
     assert len(epochs) == 3
     assert epochs[0] < epochs[1] == epochs[2]
-    other = Leases(table := MemoryLeases(Clock()), "b", LEASE_DURATION)
+    other = LeaseManager(table := MemoryLeases(Clock()), "b", LEASE_DURATION)
     assert other.take("projector:orders") is not None
     idle = Projector(
-        script, PartitionBalancer(Leases(table, "a", LEASE_DURATION), "projector", lambda: ["orders"], look_every_s=0.0)
+        script,
+        PartitionBalancer(
+            LeaseManager(table, "a", LEASE_DURATION), "projector", lambda: ["orders"], rebalance_interval_s=0.0
+        ),
     )
-    script.rounds, script.held = [Round()], []
-    assert idle._run_once() == IDLE_S
+    script.rounds, script.held = [AdvanceResult()], []
+    assert idle._run_once() == MAX_PAUSE_S
     assert script.held == []
 
 
@@ -191,7 +204,7 @@ def has_begun(dsn: str) -> bool:
 
 
 def test_killed_projector_is_replaced_without_lost_or_duplicate_updates(database: str) -> None:
-    store_events(database, company(41, 600).appended)
+    store_events(database, generate_history(41, 600).appended)
     first = start_projector(database)
     await_that(lambda: has_begun(database))
     first.kill()
@@ -207,7 +220,7 @@ def test_the_projector_survives_a_restart_of_the_database(make_postgres: Callabl
     server = make_postgres()
     dsn = server.start().dsn
     migrate.up(dsn)
-    history = company(42, 300).appended
+    history = generate_history(42, 300).appended
     store_events(dsn, history[:100])
     projector = Projector(PostgresProjector(dsn, page=20))
     thread = threading.Thread(target=projector.run)

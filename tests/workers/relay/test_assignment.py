@@ -4,11 +4,11 @@ from datetime import timedelta
 
 import pytest
 
-from orderwright.application.leases.manager import Leases
+from orderwright.application.leases.manager import LeaseManager
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process.runs import DesiredRun, Step
 from orderwright.domain.process.runs import RunKey as Key
-from orderwright.workers.relay.assignment import Assignment, RelayAssigner, everything
+from orderwright.workers.relay.assignment import Assignment, RelayAssigner, full_assignment
 from orderwright.workers.relay.relay import Relay, RelaySettings
 from tests.memory.clock import Clock
 from tests.memory.leases import MemoryLeases
@@ -31,15 +31,19 @@ class Cluster:
         self.elapsed_s = 0.0
 
     def relay(self, name: str) -> Relay:
-        assigner = RelayAssigner(Leases(self.table, name, LEASE_DURATION), lambda: self.partitions, look_every_s=0.0)
+        assigner = RelayAssigner(
+            LeaseManager(self.table, name, LEASE_DURATION), lambda: self.partitions, rebalance_interval_s=0.0
+        )
         self.assigners.append(assigner)
         return self.relay_with(assigner)
 
     def relay_with(self, assigner: RelayAssigner) -> Relay:
-        return Relay(self.store, self.sent, lambda _step: 0, SETTINGS, share=assigner, clock=lambda: self.elapsed_s)
+        return Relay(
+            self.store, self.sent, lambda _step: 0, SETTINGS, assignment=assigner, clock=lambda: self.elapsed_s
+        )
 
     def want(self, *orders: str) -> None:
-        self.store.want([DesiredRun(Key(order_id, Step.RISK)) for order_id in orders])
+        self.store.enqueue_missing([DesiredRun(Key(order_id, Step.RISK)) for order_id in orders])
 
     def advance(self, time: timedelta) -> None:
         self.store.clock.advance(time)
@@ -65,12 +69,12 @@ def test_relays_together_send_one_wakeup_per_order(orders: list[str]) -> None:
     relays = [cluster.relay(name) for name in "abc"]
     for _ in range(3):
         for relay in relays:
-            relay.look()
+            relay.poll()
     cluster.want(*orders)
     counts = []
     for relay in relays:
-        relay.look()
-        counts.append(relay.announced)
+        relay.poll()
+        counts.append(relay.wakeups_sent)
     assert sorted(order_id for _, order_id in cluster.sent.pairs) == sorted(orders)
     assert sum(count > 0 for count in counts) >= 2
     cluster.close()
@@ -80,27 +84,27 @@ def test_partitions_of_stopped_relay_are_taken_over_on_next_poll(orders: list[st
     cluster = Cluster(partitions=3)
     first, second = cluster.relay("a"), cluster.relay("b")
     for relay in (first, second, first, second):
-        relay.look()
+        relay.poll()
     cluster.assigners[0].close()
     cluster.want(*orders)
-    second.look()
+    second.poll()
     assert sorted(order_id for _, order_id in cluster.sent.pairs) == sorted(orders)
-    assert assignment_of(second) == Assignment(portion=None, sweeps=True)
+    assert assignment_of(second) == Assignment(partitions=None, sweeps=True)
     cluster.close()
 
 
 def test_single_relay_owns_everything_and_surplus_relay_stands_by(orders: list[str]) -> None:
     cluster = Cluster(partitions=1)
     first, second, third = (cluster.relay(name) for name in "abc")
-    assert assignment_of(first) == everything()
+    assert assignment_of(first) == full_assignment()
     for relay in (second, first, second, third):
-        relay.look()
-    assert [assignment_of(first).stands_by, assignment_of(second).stands_by, assignment_of(third).stands_by].count(
+        relay.poll()
+    assert [assignment_of(first).is_standby, assignment_of(second).is_standby, assignment_of(third).is_standby].count(
         False
     ) == 1
-    assert assignment_of(third).stands_by
+    assert assignment_of(third).is_standby
     cluster.want(*orders)
-    third.look()
+    third.poll()
     assert cluster.sent.pairs == []
     cluster.close()
 
@@ -109,15 +113,15 @@ def test_neglected_partition_is_handled_by_others_after_lease_duration(
     orders: list[str],
 ) -> None:
     cluster = Cluster(partitions=2)
-    absent = Leases(cluster.table, "has the leases and does nothing", LEASE_DURATION)
+    absent = LeaseManager(cluster.table, "has the leases and does nothing", LEASE_DURATION)
     for name in ("relay-member:1", "relay:0", "relay:1", "relay:sweep"):
         assert absent.take(name) is not None
     relay = cluster.relay("b")
     cluster.want(*orders)
-    relay.look()
+    relay.poll()
     assert cluster.sent.pairs == []
     cluster.advance(LEASE_DURATION)
-    relay.look()
+    relay.poll()
     assert sorted(order_id for _, order_id in cluster.sent.pairs) == sorted(orders)
     absent.close()
     cluster.close()
@@ -129,12 +133,12 @@ def test_relays_adapt_to_new_partition_count(orders: list[str]) -> None:
     cluster.partitions = 6
     for _ in range(3):
         for relay in relays:
-            relay.look()
-    partition_sets = [assignment_of(relay).portion for relay in relays]
-    assert set.union(*(set(portion.mine) for portion in partition_sets if portion)) == set(range(6))
+            relay.poll()
+    partition_sets = [assignment_of(relay).partitions for relay in relays]
+    assert set.union(*(set(portion.owned) for portion in partition_sets if portion)) == set(range(6))
     cluster.want(*orders)
     for relay in relays:
-        relay.look()
+        relay.poll()
     assert sorted(order_id for _, order_id in cluster.sent.pairs) == sorted(orders)
     cluster.close()
 
@@ -145,9 +149,11 @@ def test_relay_handles_all_partitions_when_leases_are_unavailable(orders: list[s
     def unavailable() -> int:
         raise StoreUnavailable("away")
 
-    relay = cluster.relay_with(RelayAssigner(Leases(cluster.table, "b", LEASE_DURATION), unavailable, look_every_s=0.0))
+    relay = cluster.relay_with(
+        RelayAssigner(LeaseManager(cluster.table, "b", LEASE_DURATION), unavailable, rebalance_interval_s=0.0)
+    )
     cluster.want(*orders)
-    relay.look()
+    relay.poll()
     assert sorted(order_id for _, order_id in cluster.sent.pairs) == sorted(orders)
     cluster.close()
 
@@ -157,18 +163,18 @@ def test_only_sweep_owner_scans_for_orphans_on_every_poll() -> None:
     scans: list[str] = []
     first, second = cluster.relay("a"), cluster.relay("b")
     for relay in (first, second, first, second):
-        relay.look()
+        relay.poll()
     assert assignment_of(first).sweeps != assignment_of(second).sweeps
     sweeper, other = (first, second) if assignment_of(first).sweeps else (second, first)
     names = {id(sweeper): "sweeper", id(other): "other"}
     for relay in (sweeper, other):
         relay._store = OrphanScanRecorder(cluster.store, scans, names[id(relay)])  # type: ignore[assignment]
     for _ in range(3):
-        sweeper.look()
-        other.look()
+        sweeper.poll()
+        other.poll()
     assert scans == ["sweeper"] * 3
-    cluster.advance(timedelta(seconds=SETTINGS.spare_every_s))
-    other.look()
+    cluster.advance(timedelta(seconds=SETTINGS.fallback_interval_s))
+    other.poll()
     assert scans[3:] == ["other"]
     cluster.close()
 
@@ -181,9 +187,9 @@ class OrphanScanRecorder:
         self._scans = scans
         self._name = name
 
-    def orphans(self, *, thorough: bool = False) -> int:
+    def requeue_orphans(self, *, thorough: bool = False) -> int:
         self._scans.append(self._name)
-        return self._store.orphans(thorough=thorough)
+        return self._store.requeue_orphans(thorough=thorough)
 
     def __getattr__(self, name: str) -> object:
         return getattr(self._store, name)

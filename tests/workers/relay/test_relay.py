@@ -7,19 +7,19 @@ from datetime import timedelta
 import pytest
 from structlog.testing import capture_logs
 
-from orderwright.application.engine.wakeups import patiently
-from orderwright.application.ports.append_listener import SLEEP_S
+from orderwright.application.engine.wakeups import best_effort
+from orderwright.application.ports.append_listener import MAX_SLEEP_S
 from orderwright.domain import outside
 from orderwright.domain.errors import BrokerUnavailable, StoreUnavailable, Transient
 from orderwright.domain.process.runs import DesiredRun, RunKey, Step
 from orderwright.workers.relay import relay as module
 from orderwright.workers.relay.relay import Relay, RelaySettings
-from tests.support.shop import PostgresShop, drive, hasten, rounds_until
+from tests.support.shop import PostgresShop, drive, expedite_runs, loop_until
 from tests.waiting import await_that
-from tests.workers.deaf import Deaf
+from tests.workers.silent_listener import SilentAppendListener
 
 HOUR = timedelta(hours=1)
-FAST_SETTINGS = RelaySettings(interval_s=0.001, orphans_every_s=0.0, tidy_every_s=0.0, limit=3)
+FAST_SETTINGS = RelaySettings(interval_s=0.001, orphans_every_s=0.0, cleanup_interval_s=0.0, limit=3)
 
 
 class WakeUpRecorder:
@@ -47,10 +47,10 @@ def fail() -> None:
 def test_sends_wakeup_that_appender_failed_to_send(shop: PostgresShop) -> None:
     shop.place("o1")
     sent = WakeUpRecorder()
-    assert not relay(shop, sent).look()
+    assert not relay(shop, sent).poll()
     assert sent.pairs == [], "the appender has time to send the wake-up first"
-    hasten(shop)
-    relay(shop, sent).look()
+    expedite_runs(shop)
+    relay(shop, sent).poll()
     assert sent.pairs == [("risk", "o1")]
 
 
@@ -61,20 +61,20 @@ def test_sends_wakeup_for_due_retry(shop: PostgresShop) -> None:
     shop.wake(worker, "o1")
     drive(shop, lambda: bool(shop.world.calls) and [row.state for row in shop.store.runs()] == ["ready"])
     sent = WakeUpRecorder()
-    relay(shop, sent).look()
+    relay(shop, sent).poll()
     assert sent.pairs == []
-    hasten(shop)
-    relay(shop, sent).look()
+    expedite_runs(shop)
+    relay(shop, sent).poll()
     assert sent.pairs == [("risk", "o1")]
 
 
 def test_sends_wakeup_for_due_timer(shop: PostgresShop) -> None:
     sent = WakeUpRecorder()
-    shop.store.want([DesiredRun(RunKey("o1", Step.EXPIRE), shop.store.now() + HOUR)])
-    relay(shop, sent).look()
+    shop.store.enqueue_missing([DesiredRun(RunKey("o1", Step.EXPIRE), shop.store.now() + HOUR)])
+    relay(shop, sent).poll()
     assert sent.pairs == []
-    hasten(shop)
-    relay(shop, sent).look()
+    expedite_runs(shop)
+    relay(shop, sent).poll()
     assert sent.pairs == [("expire", "o1")]
 
 
@@ -84,7 +84,7 @@ def test_sends_wakeups_for_runs_of_dead_worker(shop: PostgresShop, how: str) -> 
     holder = shop.store.register("doomed", HOUR)
     shop.store.claim(["o1"], list(Step), holder)
     sent = WakeUpRecorder()
-    relay(shop, sent).look()
+    relay(shop, sent).poll()
     assert sent.pairs == []
     match how:
         case "owner row deleted":
@@ -92,36 +92,36 @@ def test_sends_wakeups_for_runs_of_dead_worker(shop: PostgresShop, how: str) -> 
         case "lease expired":
             shop.store.sql("UPDATE holders SET expires_at = clock_timestamp()")
         case _:
-            shop.store.forget(holder)
+            shop.store.abandon(holder)
             count_liveness_locks = (
                 "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND classid = 7302 AND granted"
             )
             await_that(lambda: shop.store.sql(count_liveness_locks) == [(0,)], "the server noticed")
-    pending = rounds_until(lambda: bool(sent.pairs))
+    pending = loop_until(lambda: bool(sent.pairs))
     with capture_logs() as logs:
         while pending():
-            relay(shop, sent).look()
+            relay(shop, sent).poll()
     assert sent.pairs == [("risk", "o1")]
     assert [(entry["log_level"], entry["runs"]) for entry in logs] == [("warning", 1)]
 
 
 def test_polls_again_immediately_after_full_batch(shop: PostgresShop) -> None:
     shop.place(*[f"o{number}" for number in range(7)])
-    hasten(shop)
+    expedite_runs(shop)
     sent = WakeUpRecorder()
     instance = relay(shop, sent)
-    assert [instance.look(), instance.look(), instance.look()] == [True, True, False]
+    assert [instance.poll(), instance.poll(), instance.poll()] == [True, True, False]
     assert len(set(sent.pairs)) == 7
-    assert instance.announced == 7
+    assert instance.wakeups_sent == 7
 
 
 def test_sends_nothing_to_backlogged_queue(shop: PostgresShop) -> None:
     shop.place("o1")
-    hasten(shop)
+    expedite_runs(shop)
     sent = WakeUpRecorder()
-    assert not relay(shop, sent, backlog=50).look()
+    assert not relay(shop, sent, backlog=50).poll()
     assert sent.pairs == []
-    relay(shop, sent, backlog=49).look()
+    relay(shop, sent, backlog=49).poll()
     assert sent.pairs == [("risk", "o1")]
 
 
@@ -129,9 +129,9 @@ def test_backlog_of_one_step_does_not_delay_others(shop: PostgresShop) -> None:
     shop.place("o1")
     shop.place("o2")
     shop.store.sql("UPDATE step_runs SET step = 'label', part = 1 WHERE order_id = 'o2'")
-    hasten(shop)
+    expedite_runs(shop)
     sent = WakeUpRecorder()
-    Relay(shop.store, sent, lambda step: 1_000 if step == "risk" else 0, FAST_SETTINGS).look()
+    Relay(shop.store, sent, lambda step: 1_000 if step == "risk" else 0, FAST_SETTINGS).poll()
     assert sent.pairs == [("label", "o2")]
 
 
@@ -139,13 +139,13 @@ def test_requeues_orphans_despite_backlog(shop: PostgresShop) -> None:
     shop.place("o1")
     shop.store.claim(["o1"], list(Step), shop.store.register("doomed", HOUR))
     shop.store.sql("DELETE FROM holders")
-    relay(shop, WakeUpRecorder(), backlog=1_000).look()
+    relay(shop, WakeUpRecorder(), backlog=1_000).poll()
     assert [row.state for row in shop.store.runs()] == ["ready"]
 
 
 def test_backs_off_during_broker_or_store_outage(shop: PostgresShop) -> None:
     shop.place("o1")
-    hasten(shop)
+    expedite_runs(shop)
     sent = WakeUpRecorder()
     errors: list[Exception] = [BrokerUnavailable("away"), StoreUnavailable("away"), BrokerUnavailable("away")]
     depth_checks: list[int] = []
@@ -169,21 +169,21 @@ def test_backs_off_during_broker_or_store_outage(shop: PostgresShop) -> None:
 
 def test_resends_wakeups_after_publish_failure(shop: PostgresShop) -> None:
     shop.place("o1")
-    hasten(shop)
+    expedite_runs(shop)
     sent = WakeUpRecorder()
     sent.fail = fail
     with pytest.raises(BrokerUnavailable):
-        relay(shop, sent).look()
+        relay(shop, sent).poll()
     sent.fail = lambda: None
-    hasten(shop)
-    relay(shop, sent).look()
+    expedite_runs(shop)
+    relay(shop, sent).poll()
     assert sent.pairs == [("risk", "o1")]
 
 
 def test_deletes_long_expired_lease_owners(shop: PostgresShop) -> None:
     shop.store.register("old", HOUR)
     shop.store.sql("UPDATE holders SET expires_at = clock_timestamp() - interval '2 h'")
-    relay(shop, WakeUpRecorder()).look()
+    relay(shop, WakeUpRecorder()).poll()
     assert shop.store.sql("SELECT count(*) FROM holders") == [(0,)]
 
 
@@ -191,7 +191,7 @@ def test_publish_failure_after_commit_is_only_logged() -> None:
     sent = WakeUpRecorder()
     sent.fail = fail
     with capture_logs() as logs:
-        patiently(sent)([("risk", "o1")])
+        best_effort(sent)([("risk", "o1")])
     assert [(entry["log_level"], entry["wake_ups"]) for entry in logs] == [("warning", 1)]
 
 
@@ -199,35 +199,42 @@ def test_empty_batch_does_not_contact_broker() -> None:
     sent = WakeUpRecorder()
     sent.fail = fail
     with capture_logs() as logs:
-        patiently(sent)([])
+        best_effort(sent)([])
     assert logs == []
 
 
 def test_sleeps_until_next_run_is_due(shop: PostgresShop) -> None:
-    instance = Relay(shop.store, WakeUpRecorder(), lambda _step: None, FAST_SETTINGS, bell=Deaf())
-    assert instance._next_pause_s() == SLEEP_S, "there is nothing to do"
-    shop.store.want([DesiredRun(RunKey("o1", Step.EXPIRE), shop.store.now() + HOUR)])
-    assert instance._next_pause_s() == SLEEP_S
+    instance = Relay(shop.store, WakeUpRecorder(), lambda _step: None, FAST_SETTINGS, listener=SilentAppendListener())
+    assert instance._next_pause_s() == MAX_SLEEP_S, "there is nothing to do"
+    shop.store.enqueue_missing([DesiredRun(RunKey("o1", Step.EXPIRE), shop.store.now() + HOUR)])
+    assert instance._next_pause_s() == MAX_SLEEP_S
     shop.store.sql("UPDATE step_runs SET wake_at = clock_timestamp() + interval '3 s'")
     assert instance._next_pause_s() <= 3.0
-    hasten(shop)
+    expedite_runs(shop)
     assert instance._next_pause_s() < 0.01, "something is due"
 
 
 def test_keeps_polling_while_a_run_is_claimed(shop: PostgresShop) -> None:
     shop.place("o1")
     shop.store.claim(["o1"], list(Step), shop.store.register("doomed", HOUR))
-    assert Relay(shop.store, WakeUpRecorder(), lambda _step: None, FAST_SETTINGS, bell=Deaf())._next_pause_s() < 0.01
+    assert (
+        Relay(
+            shop.store, WakeUpRecorder(), lambda _step: None, FAST_SETTINGS, listener=SilentAppendListener()
+        )._next_pause_s()
+        < 0.01
+    )
 
 
 def test_sends_wakeups_without_append_notifications(shop: PostgresShop, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(module, "SLEEP_S", 0.01)
+    monkeypatch.setattr(module, "MAX_SLEEP_S", 0.01)
     sent = WakeUpRecorder()
-    instance = Relay(shop.store, sent, lambda _step: None, RelaySettings(interval_s=0.001), bell=Deaf())
+    instance = Relay(
+        shop.store, sent, lambda _step: None, RelaySettings(interval_s=0.001), listener=SilentAppendListener()
+    )
     thread = threading.Thread(target=instance.run)
     thread.start()
     shop.place("o1")
-    hasten(shop)
+    expedite_runs(shop)
     await_that(lambda: sent.pairs == [("risk", "o1")])
     instance.stop()
     thread.join(10)

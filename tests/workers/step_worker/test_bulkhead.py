@@ -47,7 +47,7 @@ def test_finishing_run_frees_slot_for_next_step() -> None:
     run = Run(RunKey("o1", Step.LABEL), 1, 1)
     runs.hold(run)
     assert not Bulkhead(runs, 1).take(Step.CAPTURE)
-    assert Bulkhead(runs, 1, {"o1": Inputs(answers=[(run, Transient("x"))])}).take(Step.CAPTURE)
+    assert Bulkhead(runs, 1, {"o1": Inputs(responses=[(run, Transient("x"))])}).take(Step.CAPTURE)
 
 
 @given(st.lists(st.sampled_from(ONE_OF_EACH), max_size=40), st.integers(1, 20))

@@ -11,7 +11,7 @@ import pytest
 
 from orderwright.application.engine.order_runner import Call
 from orderwright.application.engine.retry import Retry, RetryDecider, RetryPolicy
-from orderwright.application.support.greenlets import aside
+from orderwright.application.support.greenlets import run_blocking
 from orderwright.domain import outside
 from orderwright.domain.errors import StepPaused, Transient, Unavailable
 from orderwright.domain.outside import Answer, Request
@@ -19,7 +19,7 @@ from orderwright.domain.process.runs import Run, RunKey, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.domain.values import Money
 from orderwright.workers.step_worker.call_pools import Caller
-from orderwright.workers.step_worker.calls import CallsNeverEnd, CallThreads
+from orderwright.workers.step_worker.calls import CallDispatcher, HungCalls
 from tests.domain.examples import ADA, NOON
 from tests.waiting import await_that
 
@@ -39,7 +39,7 @@ class BlockingGateway:
         self.started.append(type(request).__name__)
         self.inquired.append(inquire_first)
         gate = self.mail_gate if isinstance(request, outside.NotifyCustomer) else self.other_gate
-        assert aside(lambda: gate.wait(30))
+        assert run_blocking(lambda: gate.wait(30))
         if self.error:
             raise self.error
         return outside.Refused(code=type(request).__name__)
@@ -69,24 +69,25 @@ def gateway() -> BlockingGateway:
 
 
 @pytest.fixture(params=["threads", "greenlets"])
-def make_dispatcher(request: pytest.FixtureRequest) -> Callable[..., CallThreads]:
+def make_dispatcher(request: pytest.FixtureRequest) -> Callable[..., CallDispatcher]:
     """Return a dispatcher factory that uses either threads or greenlets."""
     return partial(
-        CallThreads, together=frozenset(DEPENDENCY.values()) if request.param == "greenlets" else frozenset()
+        CallDispatcher,
+        cooperative_services=frozenset(DEPENDENCY.values()) if request.param == "greenlets" else frozenset(),
     )
 
 
 @pytest.mark.parametrize("threads", [0, 1])
 def test_call_is_not_started_after_lease_loss(
-    gateway: BlockingGateway, threads: int, make_dispatcher: Callable[..., CallThreads]
+    gateway: BlockingGateway, threads: int, make_dispatcher: Callable[..., CallDispatcher]
 ) -> None:
     recorder, lost = ResultRecorder(), threading.Event()
     gateway.other_gate.set()
     calls = make_dispatcher(gateway, recorder, threads=threads, lease=lambda: None if lost.is_set() else 1)
-    calls.make(void(1))
+    calls.submit(void(1))
     await_that(lambda: len(recorder.results) == 1)
     lost.set()
-    calls.make(void(2))
+    calls.submit(void(2))
     await_that(lambda: len(recorder.results) == 2)
     calls.close()
     assert gateway.started == ["VoidPayment"]
@@ -94,15 +95,15 @@ def test_call_is_not_started_after_lease_loss(
 
 
 def test_call_queued_under_old_lease_is_not_started_under_new_lease(
-    gateway: BlockingGateway, make_dispatcher: Callable[..., CallThreads]
+    gateway: BlockingGateway, make_dispatcher: Callable[..., CallDispatcher]
 ) -> None:
     recorder, lease = ResultRecorder(), [1]
     calls = make_dispatcher(gateway, recorder, threads=1, lease=lambda: lease[0])
-    calls.make(void(1))
+    calls.submit(void(1))
     await_that(lambda: gateway.started == ["VoidPayment"])
-    calls.make(void(2))  # still queued when the worker loses its lease and registers again
+    calls.submit(void(2))  # still queued when the worker loses its lease and registers again
     lease[0] = 2
-    calls.make(void(3))
+    calls.submit(void(3))
     gateway.other_gate.set()
     await_that(lambda: len(recorder.results) == 3)
     calls.close()
@@ -112,21 +113,21 @@ def test_call_queued_under_old_lease_is_not_started_under_new_lease(
 
 @pytest.mark.parametrize("threads", [0, 1])
 def test_paused_step_rejects_call_without_using_an_attempt(
-    gateway: BlockingGateway, threads: int, make_dispatcher: Callable[..., CallThreads]
+    gateway: BlockingGateway, threads: int, make_dispatcher: Callable[..., CallDispatcher]
 ) -> None:
     recorder = ResultRecorder()
     gateway.other_gate.set()
     calls = make_dispatcher(gateway, recorder, threads=threads, paused=frozenset({Step.VOID}))
-    calls.make(void(1))
+    calls.submit(void(1))
     await_that(lambda: len(recorder.results) == 1)
     calls.pause(frozenset({Step.NOTIFY}))
-    calls.make(void(2))
+    calls.submit(void(2))
     await_that(lambda: len(recorder.results) == 2)
     calls.close()
     assert gateway.started == ["VoidPayment"]
     run, error = recorder.results[0]
     assert isinstance(error, StepPaused)
-    decision = RetryDecider(retries=RetryPolicy(attempts=1), random=lambda: 0.5).fate(error, run, NOON)
+    decision = RetryDecider(retries=RetryPolicy(attempts=1), random=lambda: 0.5).decide(error, run, NOON)
     assert isinstance(decision, Retry)
     assert (decision.keep_attempt, decision.due_in.total_seconds(), decision.parked_on, decision.unknown) == (
         False,
@@ -158,9 +159,9 @@ def test_no_mutation_if_status_lookup_outlasts_idempotency_window(
     within_s: float | None, takes_s: float, mutations: int
 ) -> None:
     recorder, gateway = ResultRecorder(), SlowLookupGateway(takes_s)
-    calls = CallThreads(gateway, recorder, threads=0, clock=lambda: gateway.now)
+    calls = CallDispatcher(gateway, recorder, threads=0, clock=lambda: gateway.now)
     within = None if within_s is None else timedelta(seconds=within_s)
-    calls.make(replace(void(1, inquire=True), act_within=within))
+    calls.submit(replace(void(1, inquire=True), act_within=within))
     assert gateway.mutations == mutations
     assert isinstance(recorder.results[0][1], Unavailable) == (mutations == 0)
 
@@ -168,9 +169,9 @@ def test_no_mutation_if_status_lookup_outlasts_idempotency_window(
 def test_no_mutation_if_queue_wait_outlasts_idempotency_window() -> None:
     recorder, gateway = ResultRecorder(), SlowLookupGateway(5)
     gateway.gate.clear()
-    calls = CallThreads(gateway, recorder, threads=1, clock=lambda: gateway.now)
-    calls.make(void(1))
-    calls.make(replace(void(2), act_within=timedelta(seconds=7)))  # the status lookup alone takes 5 s
+    calls = CallDispatcher(gateway, recorder, threads=1, clock=lambda: gateway.now)
+    calls.submit(void(1))
+    calls.submit(replace(void(2), act_within=timedelta(seconds=7)))  # the status lookup alone takes 5 s
     gateway.gate.set()
     await_that(lambda: len(recorder.results) == 2)
     calls.close()
@@ -185,8 +186,8 @@ def recorder() -> ResultRecorder:
 
 @pytest.fixture
 def calls(
-    gateway: BlockingGateway, recorder: ResultRecorder, make_dispatcher: Callable[..., CallThreads]
-) -> Iterator[CallThreads]:
+    gateway: BlockingGateway, recorder: ResultRecorder, make_dispatcher: Callable[..., CallDispatcher]
+) -> Iterator[CallDispatcher]:
     calls = make_dispatcher(gateway, recorder, threads=2)
     yield calls
     gateway.mail_gate.set()
@@ -195,22 +196,22 @@ def calls(
 
 
 def test_slow_service_does_not_delay_others(
-    gateway: BlockingGateway, recorder: ResultRecorder, calls: CallThreads
+    gateway: BlockingGateway, recorder: ResultRecorder, calls: CallDispatcher
 ) -> None:
     gateway.other_gate.set()
     for number in range(5):
-        calls.make(email(number))
-    calls.make(void(9))
+        calls.submit(email(number))
+    calls.submit(void(9))
     await_that(lambda: [run.key.step for run, _ in recorder.results] == [Step.VOID])
     gateway.mail_gate.set()
     await_that(lambda: len(recorder.results) == 6)
 
 
 def test_concurrency_is_limited_to_pool_size(
-    gateway: BlockingGateway, recorder: ResultRecorder, calls: CallThreads
+    gateway: BlockingGateway, recorder: ResultRecorder, calls: CallDispatcher
 ) -> None:
     for number in range(5):
-        calls.make(email(number))
+        calls.submit(email(number))
     await_that(lambda: len(gateway.started) == 2)
     gateway.mail_gate.set()
     await_that(lambda: len(recorder.results) == 5)
@@ -218,10 +219,10 @@ def test_concurrency_is_limited_to_pool_size(
 
 
 def test_unstarted_calls_can_be_cancelled(
-    gateway: BlockingGateway, recorder: ResultRecorder, calls: CallThreads
+    gateway: BlockingGateway, recorder: ResultRecorder, calls: CallDispatcher
 ) -> None:
     for number in range(5):
-        calls.make(email(number))
+        calls.submit(email(number))
     await_that(lambda: len(gateway.started) == 2)
     assert len(calls.cancel()) == 3
     gateway.mail_gate.set()
@@ -237,16 +238,16 @@ def test_errors_are_delivered_as_results(
     recorder: ResultRecorder,
     threads: int,
     error: Exception,
-    make_dispatcher: Callable[..., CallThreads],
+    make_dispatcher: Callable[..., CallDispatcher],
 ) -> None:
     gateway.other_gate.set()
     gateway.error = error
     calls = make_dispatcher(gateway, recorder, threads=threads)
-    calls.make(void(1))
+    calls.submit(void(1))
     await_that(lambda: len(recorder.results) == 1)
     assert recorder.results[0][1] is error
     gateway.error = None
-    calls.make(void(2, inquire=True))
+    calls.submit(void(2, inquire=True))
     await_that(lambda: len(recorder.results) == 2)
     assert gateway.inquired == [False, True]
     calls.close()
@@ -254,15 +255,15 @@ def test_errors_are_delivered_as_results(
 
 def test_pool_size_zero_executes_inline(gateway: BlockingGateway, recorder: ResultRecorder) -> None:
     gateway.other_gate.set()
-    calls = CallThreads(gateway, recorder, threads=0)
-    calls.make(void(1))
+    calls = CallDispatcher(gateway, recorder, threads=0)
+    calls.submit(void(1))
     assert len(recorder.results) == 1
     assert calls.cancel() == []
 
 
 def test_close_stops_idle_threads(gateway: BlockingGateway, recorder: ResultRecorder) -> None:
     before = set(threading.enumerate())
-    calls = CallThreads(gateway, recorder, threads=3)
+    calls = CallDispatcher(gateway, recorder, threads=3)
     started = set(threading.enumerate()) - before
     assert len(started) == 15
     calls.close()
@@ -272,10 +273,10 @@ def test_close_stops_idle_threads(gateway: BlockingGateway, recorder: ResultReco
 
 
 def test_growing_pool_starts_queued_calls(
-    gateway: BlockingGateway, recorder: ResultRecorder, calls: CallThreads
+    gateway: BlockingGateway, recorder: ResultRecorder, calls: CallDispatcher
 ) -> None:
     for number in range(5):
-        calls.make(email(number))
+        calls.submit(email(number))
     await_that(lambda: len(gateway.started) == 2)
     calls.resize(4)
     await_that(lambda: len(gateway.started) == 4)
@@ -283,10 +284,12 @@ def test_growing_pool_starts_queued_calls(
     await_that(lambda: len(recorder.results) == 5)
 
 
-def test_shrinking_pool_loses_no_calls(gateway: BlockingGateway, recorder: ResultRecorder, calls: CallThreads) -> None:
+def test_shrinking_pool_loses_no_calls(
+    gateway: BlockingGateway, recorder: ResultRecorder, calls: CallDispatcher
+) -> None:
     calls.resize(6)
     for number in range(6):
-        calls.make(email(number))
+        calls.submit(email(number))
     await_that(lambda: len(gateway.started) == 6)
     calls.resize(1)
     gateway.mail_gate.set()
@@ -294,7 +297,7 @@ def test_shrinking_pool_loses_no_calls(gateway: BlockingGateway, recorder: Resul
     gateway.mail_gate.clear()
     await_that(lambda: len(calls._pools["mail"].callers()) <= 1)
     for number in range(6, 9):
-        calls.make(email(number))
+        calls.submit(email(number))
     await_that(lambda: len(gateway.started) == 7)
     assert len(calls.cancel()) == 2
     gateway.mail_gate.set()
@@ -302,29 +305,29 @@ def test_shrinking_pool_loses_no_calls(gateway: BlockingGateway, recorder: Resul
 
 
 def test_resize_to_zero_finishes_queued_calls_then_executes_inline(
-    gateway: BlockingGateway, recorder: ResultRecorder, calls: CallThreads
+    gateway: BlockingGateway, recorder: ResultRecorder, calls: CallDispatcher
 ) -> None:
     for number in range(4):
-        calls.make(email(number))
+        calls.submit(email(number))
     await_that(lambda: len(gateway.started) == 2)
     calls.resize(0)
     gateway.mail_gate.set()
     await_that(lambda: len(recorder.results) == 4)
-    calls.make(email(9))
+    calls.submit(email(9))
     assert recorder.results[-1][0].key.ordinal == 9
     await_that(lambda: not calls._pools["mail"].callers())
     calls.resize(1)
-    calls.make(email(10))
+    calls.submit(email(10))
     await_that(lambda: len(recorder.results) == 6)
 
 
 def test_close_finishes_queued_calls_and_stops_threads(gateway: BlockingGateway, recorder: ResultRecorder) -> None:
     before = threading.active_count()
-    calls = CallThreads(gateway, recorder, threads=3)
+    calls = CallDispatcher(gateway, recorder, threads=3)
     calls.resize(2)
     gateway.mail_gate.set()
     for number in range(4):
-        calls.make(email(number))
+        calls.submit(email(number))
     calls.close()
     await_that(lambda: len(recorder.results) == 4)
     await_that(lambda: threading.active_count() <= before)
@@ -334,16 +337,16 @@ def test_call_that_blocks_greenlet_scheduler_is_fatal(recorder: ResultRecorder) 
     """The call uses a blocking wait that does not yield to other greenlets."""
     gateway, now = SlowLookupGateway(0), [100.0]
     gateway.gate.clear()
-    calls = CallThreads(
-        gateway, recorder, threads=2, limit_s=0.01, clock=lambda: now[0], together=frozenset({"payment"})
+    calls = CallDispatcher(
+        gateway, recorder, threads=2, timeout_s=0.01, clock=lambda: now[0], cooperative_services=frozenset({"payment"})
     )
-    calls.make(void(1))
+    calls.submit(void(1))
 
     def detects_hang() -> bool:
         now[0] += 1
         try:
-            calls.look_after()
-        except CallsNeverEnd:
+            calls.poll()
+        except HungCalls:
             return True
         return False
 
@@ -354,11 +357,11 @@ def test_call_that_blocks_greenlet_scheduler_is_fatal(recorder: ResultRecorder) 
 
 def test_greenlet_pools_share_one_thread(gateway: BlockingGateway, recorder: ResultRecorder) -> None:
     before = set(threading.enumerate())
-    calls = CallThreads(gateway, recorder, threads=500, together=frozenset(DEPENDENCY.values()))
+    calls = CallDispatcher(gateway, recorder, threads=500, cooperative_services=frozenset(DEPENDENCY.values()))
     assert len(set(threading.enumerate()) - before) == 1
     gateway.mail_gate.set()
     for number in range(500):
-        calls.make(email(number))
+        calls.submit(email(number))
     await_that(lambda: len(recorder.results) == 500)
     calls.close()
     await_that(lambda: set(threading.enumerate()) <= before)
@@ -377,16 +380,16 @@ def test_only_overdue_call_is_abandoned() -> None:
 
 
 def test_queued_call_runs_after_last_caller_is_abandoned(
-    gateway: BlockingGateway, recorder: ResultRecorder, make_dispatcher: Callable[..., CallThreads]
+    gateway: BlockingGateway, recorder: ResultRecorder, make_dispatcher: Callable[..., CallDispatcher]
 ) -> None:
     now = [0.0]
-    calls = make_dispatcher(gateway, recorder, threads=1, limit_s=5.0, clock=lambda: now[0])
-    calls.make(email(1))
+    calls = make_dispatcher(gateway, recorder, threads=1, timeout_s=5.0, clock=lambda: now[0])
+    calls.submit(email(1))
     await_that(lambda: len(gateway.started) == 1)
-    calls.make(email(2))
+    calls.submit(email(2))
     calls.resize(0)
     now[0] = 10.0
-    calls.look_after()
+    calls.poll()
     await_that(lambda: len(gateway.started) == 2)
     gateway.mail_gate.set()
     await_that(lambda: [run.key.ordinal for run, _ in recorder.results] == [1, 2])
@@ -396,12 +399,12 @@ def test_queued_call_runs_after_last_caller_is_abandoned(
 def test_slow_inline_calls_are_spread_over_iterations(recorder: ResultRecorder) -> None:
     """This lets the worker check for shutdown and send heartbeats between calls."""
     gateway = SlowLookupGateway(takes_s=1.5)
-    calls = CallThreads(gateway, recorder, threads=0, clock=lambda: gateway.now)
+    calls = CallDispatcher(gateway, recorder, threads=0, clock=lambda: gateway.now)
     for number in range(4):
-        calls.make(void(number))
+        calls.submit(void(number))
     assert gateway.mutations == 1
-    calls.look_after()
+    calls.poll()
     assert gateway.mutations == 2
     assert [call.run.key.ordinal for call in calls.cancel()] == [2, 3]
-    calls.look_after()
+    calls.poll()
     assert [run.key.ordinal for run, _ in recorder.results] == [0, 1]

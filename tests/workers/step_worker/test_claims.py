@@ -8,7 +8,7 @@ import pytest
 from orderwright.application.breakers.interfaces import AllClosed
 from orderwright.application.engine.order_runner import Call
 from orderwright.domain.process.runs import DesiredRun, RunKey, Step
-from orderwright.workers.step_worker.claims import ASK_AGAIN_S, Claims
+from orderwright.workers.step_worker.claims import GRANT_INTERVAL_S, Claims
 from orderwright.workers.step_worker.dependencies import Dependencies
 from orderwright.workers.step_worker.in_flight import InFlightRuns
 from orderwright.workers.step_worker.lease import WorkerLease
@@ -31,19 +31,19 @@ class PaymentLimited(AllClosed):
     def grant(self, dependency: str, wanted: int, /) -> int:
         return min(self.grants_per_request, wanted)
 
-    def give_back(self, dependency: str, count: int, /) -> None:
+    def return_unused(self, dependency: str, count: int, /) -> None:
         self.returned += count
 
 
 class NoCalls:
     """Call executor that does nothing."""
 
-    def make(self, call: Call) -> None: ...
+    def submit(self, call: Call) -> None: ...
 
     def cancel(self) -> list[Call]:
         return []
 
-    def look_after(self) -> None: ...
+    def poll(self) -> None: ...
 
 
 class Worker:
@@ -59,9 +59,9 @@ class Worker:
         deps = Dependencies(
             store=self.store,
             calls=NoCalls(),
-            announce=lambda _: None,
+            send_wakeups=lambda _: None,
             mailbox=Mailbox(),
-            holding=lease,
+            lease=lease,
             breakers=self.breakers,
             grants=self.breakers,
             clock=lambda: self.seconds,
@@ -69,12 +69,12 @@ class Worker:
         self.claims = Claims(deps, WorkerSettings(name="w", in_flight=in_flight), self.in_flight, Counters())
 
     def want(self, step: Step, count: int) -> None:
-        self.store.want([DesiredRun(RunKey(f"{step}-{number:03}", step)) for number in range(count)])
+        self.store.enqueue_missing([DesiredRun(RunKey(f"{step}-{number:03}", step)) for number in range(count)])
 
     def poll(self, times: int) -> Counter[str]:
         for _ in range(times):
-            self.seconds += ASK_AGAIN_S
-            self.claims.look()
+            self.seconds += GRANT_INTERVAL_S
+            self.claims.poll()
         return Counter(key.step.value for key in self.in_flight.held)
 
 
@@ -117,7 +117,7 @@ def test_stale_wakeup_is_acknowledged_and_run_stays_ready() -> None:
         small.poll(1)
     held = len(small.in_flight)
     small.want(Step.RISK, 1)
-    small.claims.woken(WakeUp(["risk-000"], lambda: acks.append("acknowledged")))
+    small.claims.add_wakeup(WakeUp(["risk-000"], lambda: acks.append("acknowledged")))
     small.poll(90)
     assert acks == []
     small.poll(20)
@@ -132,6 +132,6 @@ def test_wakeup_without_runs_is_acknowledged_and_reported(worker: Worker) -> Non
         wakeup = WakeUp(
             [order_id], lambda: callbacks.append("acknowledged"), lambda order_id=order_id: callbacks.append(order_id)
         )  # type: ignore[misc]
-        worker.claims.woken(wakeup)
+        worker.claims.add_wakeup(wakeup)
         worker.poll(1)
     assert callbacks == ["acknowledged", "acknowledged", "unknown-order"]

@@ -38,15 +38,15 @@ def test_requeued_inputs_precede_newer_inputs_of_same_order(in_flight: InFlightR
     taken = in_flight.take(1)
     in_flight.begin([run("o1", Step.NOTIFY)])
     in_flight.put_back(taken)
-    assert [tracked.key.step for tracked in in_flight.waiting["o1"].begin] == [Step.RISK, Step.NOTIFY]
+    assert [tracked.key.step for tracked in in_flight.waiting["o1"].to_start] == [Step.RISK, Step.NOTIFY]
 
 
 @pytest.mark.parametrize(("epoch", "kept"), [(1, 1), (2, 0)])
 def test_response_for_stale_claim_is_discarded(in_flight: InFlightRuns, epoch: int, kept: int) -> None:
     in_flight.take(9)
-    in_flight.conclude(run("o1", epoch=epoch), Transient("later"))
-    in_flight.conclude(run("stranger"), Transient("later"))
-    assert len(in_flight.waiting.get("o1", Inputs()).answers) == kept
+    in_flight.add_response(run("o1", epoch=epoch), Transient("later"))
+    in_flight.add_response(run("stranger"), Transient("later"))
+    assert len(in_flight.waiting.get("o1", Inputs()).responses) == kept
     assert "stranger" not in in_flight.waiting
 
 
@@ -60,17 +60,17 @@ def test_drop_removes_all_runs_of_order(in_flight: InFlightRuns) -> None:
 
 def test_dropping_unstarted_runs_keeps_responses(in_flight: InFlightRuns) -> None:
     in_flight.take(1)
-    in_flight.conclude(run("o1"), Transient("later"))
-    in_flight.drop_unbegun()
+    in_flight.add_response(run("o1"), Transient("later"))
+    in_flight.drop_unstarted()
     assert (list(in_flight.held), list(in_flight.waiting)) == ([run("o1").key], ["o1"])
 
 
 def test_runs_are_counted_per_service(in_flight: InFlightRuns) -> None:
     in_flight.hold(run("o1"))
     in_flight.begin([run("o1", Step.LABEL), run("o1", Step.ALLOCATE)])
-    assert in_flight.calling == {"risk": 3, "carrier": 1}
+    assert in_flight.runs_by_service == {"risk": 3, "carrier": 1}
     in_flight.finish([run("o2").key, run("o2").key, run("stranger").key])
     in_flight.drop("o1")
-    assert +in_flight.calling == {"risk": 1}
+    assert +in_flight.runs_by_service == {"risk": 1}
     in_flight.clear()
-    assert +in_flight.calling == {}
+    assert +in_flight.runs_by_service == {}

@@ -7,13 +7,13 @@ from datetime import timedelta
 import pytest
 from structlog.testing import capture_logs
 
-from orderwright.application.ports.store import Holder
+from orderwright.application.ports.store import LeaseOwner
 from orderwright.domain import outside
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.domain.process.runs import Step
 from orderwright.workers.step_worker.lease import WorkerLease
 from tests.support.faulty_stores import BEFORE
-from tests.support.shop import PostgresShop, drive, round_of, rounds_until, working
+from tests.support.shop import PostgresShop, drive, loop_until, running_workers, step_once
 from tests.waiting import await_that
 
 SECOND = timedelta(seconds=1)
@@ -30,26 +30,26 @@ class FakeRegistry:
         self.forgotten: list[int] = []
         self.on_renew: Callable[[], bool] = lambda: True
 
-    def register(self, name: str, lease: timedelta) -> Holder:
+    def register(self, name: str, lease: timedelta) -> LeaseOwner:
         self.registered += 1
-        return Holder(id=self.registered, epoch=self.registered)
+        return LeaseOwner(id=self.registered, epoch=self.registered)
 
-    def renew(self, holder: Holder, lease: timedelta) -> bool:
+    def renew(self, holder: LeaseOwner, lease: timedelta) -> bool:
         self.renewals += 1
         return self.on_renew()
 
-    def release(self, holder: Holder) -> int:
+    def release(self, holder: LeaseOwner) -> int:
         return 0
 
-    def excuse(self, former: Holder) -> int:
+    def clear_false_crashes(self, former: LeaseOwner) -> int:
         return 0
 
-    def forget(self, holder: Holder) -> None:
+    def abandon(self, holder: LeaseOwner) -> None:
         self.forgotten.append(holder.id)
 
 
 def start_renewal(lease: WorkerLease) -> None:
-    threading.Thread(target=lease.keep, daemon=True).start()
+    threading.Thread(target=lease.renew_until_stopped, daemon=True).start()
 
 
 def raising(error: Exception) -> Callable[[], bool]:
@@ -141,12 +141,12 @@ def test_a_worker_that_lost_its_lease_starts_over_and_finishes(shop: PostgresSho
     orders = [f"o{number}" for number in range(5)]
     shop.place(*orders)
     worker = shop.worker(lease=SECOND, threads=2)
-    shop.world.meanwhile[outside.AuthorizePayment] = lambda: shop.store.sql(loss)
-    with working(worker) as drained:
+    shop.world.after_call[outside.AuthorizePayment] = lambda: shop.store.sql(loss)
+    with running_workers(worker) as drained:
         shop.wake(worker, *orders)
-        pending = rounds_until(lambda: shop.closed(*orders) and shop.at_rest())
+        pending = loop_until(lambda: shop.closed(*orders) and shop.is_idle())
         while pending():
-            shop.relay.look()
+            shop.relay.poll()
     assert drained == [True]
     assert shop.world.captures() == {f"{order_id}+1": 1 for order_id in orders}
 
@@ -155,16 +155,16 @@ def test_results_under_lost_lease_are_not_written(shop: PostgresShop) -> None:
     shop.place("o1")
     worker = shop.worker()
     shop.wake(worker, "o1")
-    pending = rounds_until(lambda: bool(shop.world.calls))
+    pending = loop_until(lambda: bool(shop.world.calls))
     while pending():
-        round_of(worker)
-    worker.holding._renewed_at = float("-inf")
-    round_of(worker)
-    assert len(worker.conductor.desk) == 0
-    assert shop.store.orphans() == 0
+        step_once(worker)
+    worker.lease._renewed_at = float("-inf")
+    step_once(worker)
+    assert len(worker.loop.in_flight) == 0
+    assert shop.store.requeue_orphans() == 0
     assert {(row.state, row.attempts, row.crashes) for row in shop.store.runs()} == {("ready", 0, 0)}
-    drive(shop, lambda: "RiskAssessed" in shop.names("o1"))
-    assert shop.names("o1").count("RiskAssessed") == 1
+    drive(shop, lambda: "RiskAssessed" in shop.event_types("o1"))
+    assert shop.event_types("o1").count("RiskAssessed") == 1
 
 
 def test_shutdown_finishes_active_calls_and_releases_other_runs(
@@ -179,16 +179,16 @@ def test_shutdown_finishes_active_calls_and_releases_other_runs(
         entered.set()
         assert unblock.wait(30)
 
-    shop.world.meanwhile[outside.AssessRisk] = block_call
-    with working(worker) as drained:
+    shop.world.after_call[outside.AssessRisk] = block_call
+    with running_workers(worker) as drained:
         shop.wake(worker, *orders)
         await_that(entered.is_set)
         worker.stop()
-        await_that(lambda: len(worker.conductor.desk) == 1, "unstarted runs are dropped")
+        await_that(lambda: len(worker.loop.in_flight) == 1, "unstarted runs are dropped")
         unblock.set()
     assert drained == [True]
     assert len(shop.world.calls) == 1
-    assert [order_id for order_id in orders if "RiskAssessed" in shop.names(order_id)] == ["o0"]
+    assert [order_id for order_id in orders if "RiskAssessed" in shop.event_types(order_id)] == ["o0"]
     assert {(row.state, row.attempts, row.holder) for row in shop.store.runs()} == {("ready", 0, None)}
     assert shop.store.sql("SELECT count(*) FROM holders") == [(0,)]
 
@@ -196,8 +196,8 @@ def test_shutdown_finishes_active_calls_and_releases_other_runs(
 def test_shutdown_respects_grace_period_when_store_is_down(shop: PostgresShop) -> None:
     shop.place("o1")
     worker = shop.worker(grace=timedelta(milliseconds=500))
-    with working(worker) as drained:
-        await_that(lambda: worker.holding._current is not None)
+    with running_workers(worker) as drained:
+        await_that(lambda: worker.lease._current is not None)
         shop.store.faults.down = True
         worker.stop()
         await_that(lambda: bool(drained))
@@ -208,8 +208,8 @@ def test_shutdown_respects_grace_period_when_store_hangs(shop: PostgresShop) -> 
     shop.place("o1")
     unblock = threading.Event()
     worker = shop.worker(grace=timedelta(milliseconds=200))
-    shop.store.faults.silence["claim"] = unblock
-    with working(worker) as drained:
+    shop.store.faults.blocked["claim"] = unblock
+    with running_workers(worker) as drained:
         shop.wake(worker, "o1")
         await_that(lambda: shop.store.faults.calls["claim"] == 1)
         worker.stop()
@@ -221,7 +221,7 @@ def test_shutdown_respects_grace_period_when_store_hangs(shop: PostgresShop) -> 
 def test_shutdown_succeeds_before_registration(shop: PostgresShop) -> None:
     shop.store.faults.down = True
     worker = shop.worker()
-    with working(worker) as drained:
+    with running_workers(worker) as drained:
         await_that(lambda: shop.store.faults.calls["register"] > 0)
     assert drained == [True]
 
@@ -229,9 +229,9 @@ def test_shutdown_succeeds_before_registration(shop: PostgresShop) -> None:
 def test_shutdown_retries_failed_release(shop: PostgresShop) -> None:
     shop.place("o1")
     worker = shop.worker()
-    shop.store.faults.of["release"] = [BEFORE, BEFORE]
-    with working(worker) as drained:
-        await_that(lambda: worker.holding._current is not None)
+    shop.store.faults.queued["release"] = [BEFORE, BEFORE]
+    with running_workers(worker) as drained:
+        await_that(lambda: worker.lease._current is not None)
     assert drained == [True]
     assert shop.store.sql("SELECT count(*) FROM holders") == [(0,)]
 
@@ -239,7 +239,7 @@ def test_shutdown_retries_failed_release(shop: PostgresShop) -> None:
 def test_worker_backs_off_while_store_is_unavailable(shop: PostgresShop) -> None:
     shop.store.faults.down = True
     worker = shop.worker()
-    with capture_logs() as logs, working(worker):
+    with capture_logs() as logs, running_workers(worker):
         await_that(lambda: shop.store.faults.calls["register"] >= 4)
     failures = [entry["failures"] for entry in logs if entry["event"] == "store unavailable"]
     assert failures[:4] == [1, 2, 3, 4]
@@ -250,13 +250,13 @@ def test_shutdown_does_not_start_claimed_runs(shop: PostgresShop) -> None:
     shop.place("o1")
     first = shop.worker(steps=frozenset({Step.RISK}))
     shop.wake(first, "o1")
-    drive(shop, lambda: "RiskAssessed" in shop.names("o1"), first)
+    drive(shop, lambda: "RiskAssessed" in shop.event_types("o1"), first)
     worker = shop.worker()
-    round_of(worker)
-    shop.store.faults.of["append"] = [BEFORE]
+    step_once(worker)
+    shop.store.faults.queued["append"] = [BEFORE]
     shop.wake(worker, "o1")
-    round_of(worker)
-    assert len(worker.conductor.desk) == 1, "the authorization is claimed, its intent was not stored"
+    step_once(worker)
+    assert len(worker.loop.in_flight) == 1, "the authorization is claimed, its intent was not stored"
     worker.stop()
     assert worker.run()
     assert shop.world.requests(outside.AuthorizePayment) == []

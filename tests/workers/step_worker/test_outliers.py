@@ -12,16 +12,16 @@ from orderwright.application.engine.retry import RetryPolicy
 from orderwright.domain.errors import OutcomeUnknown
 from orderwright.domain.outside import Answer, AuthorizePayment, Request
 from orderwright.domain.process.runs import RunRow, Step
-from orderwright.workers.step_worker.calls import CallThreads
+from orderwright.workers.step_worker.calls import CallDispatcher
 from orderwright.workers.step_worker.dependencies import Dependencies
 from orderwright.workers.step_worker.lease import WorkerLease
 from orderwright.workers.step_worker.loop import WorkerLoop
-from orderwright.workers.step_worker.mailbox import Answered, Mailbox
+from orderwright.workers.step_worker.mailbox import CallResult, Mailbox
 from orderwright.workers.step_worker.settings import WorkerSettings
 from tests.domain.examples import NOON
 from tests.memory.breakers import MemoryBreakers
 from tests.memory.store import MemoryStore
-from tests.support.shop import WatchedWorld, placing
+from tests.support.shop import RecordingGateway, new_order_request
 
 BAD = ("bad-1", "bad-2")
 ORDER_INTERVAL_S = 60.0
@@ -29,7 +29,7 @@ ITERATION_S = 0.5
 HOUR_S = 3600.0
 
 
-class SelectivelyFailingGateway(WatchedWorld):
+class SelectivelyFailingGateway(RecordingGateway):
     """Fake gateway that fails every authorization of the `BAD` orders."""
 
     def call(self, request: Request, *, inquire_first: bool, **kwargs: object) -> Answer:
@@ -49,23 +49,27 @@ class LowTrafficShop:
         self.breaker_store = MemoryBreakers(self.store.now, lambda steps, limit: len(self._waiting(steps)[:limit]))
         self.gateway, mailbox = SelectivelyFailingGateway(), Mailbox()
         breakers = FleetBreakers(
-            self.breaker_store, process="w", forgive=self.store.forgive, clock=lambda: self.seconds, random=rng.random
+            self.breaker_store,
+            process="w",
+            restore_attempts=self.store.restore_attempts,
+            clock=lambda: self.seconds,
+            random=rng.random,
         )
         lease = WorkerLease(self.store, "w", timedelta(days=1), lambda: None, lambda: self.seconds)
-        calls = CallThreads(
+        calls = CallDispatcher(
             self.gateway,
-            lambda run, answer: mailbox.put(Answered(run, answer)),
+            lambda run, answer: mailbox.put(CallResult(run, answer)),
             threads=0,
             breakers=breakers,
             clock=lambda: self.seconds,
-            lease=lease.in_force,
+            lease=lease.current_epoch,
         )
         deps = Dependencies(
             store=self.store,
             calls=calls,
-            announce=lambda _: None,
+            send_wakeups=lambda _: None,
             mailbox=mailbox,
-            holding=lease,
+            lease=lease,
             breakers=breakers,
             grants=breakers,
             clock=lambda: self.seconds,
@@ -79,7 +83,7 @@ class LowTrafficShop:
         return [row for row in rows if row.state == "ready" and row.due_at <= now and row.key.step in steps]
 
     def place(self, *order_ids: str) -> None:
-        self.store.append([placing(order_id, self.store) for order_id in order_ids])
+        self.store.append([new_order_request(order_id, self.store) for order_id in order_ids])
 
     def simulate(self, hours: float) -> None:
         until = self.seconds + hours * HOUR_S
@@ -87,7 +91,7 @@ class LowTrafficShop:
             if self.seconds >= self.good * ORDER_INTERVAL_S:
                 self.good += 1
                 self.place(f"good-{self.good}")
-            self.worker.once()
+            self.worker.run_once()
             self.seconds += ITERATION_S
 
 

@@ -5,8 +5,8 @@ from datetime import timedelta
 
 from orderwright.domain.process.runs import Step
 from orderwright.workers.relay.relay import Relay, RelaySettings
-from tests.support.shop import PostgresShop, drive, hasten, round_of, rounds_until
-from tests.workers.step_worker.test_limited import rows
+from tests.support.shop import PostgresShop, drive, expedite_runs, loop_until, step_once
+from tests.workers.step_worker.test_limited_services import rows
 
 NO_DELAY = timedelta(0)
 
@@ -18,32 +18,32 @@ def test_paused_step_is_not_started_and_gets_no_wakeups(shop: PostgresShop) -> N
     relay = Relay(shop.store, wakeups.extend, lambda _step: None, RelaySettings())
     relay.pause(frozenset({Step.AUTHORIZE}))
     shop.wake(worker, "o1", "o2")
-    pending = rounds_until(lambda: len(rows(shop, Step.AUTHORIZE)) == 2)
+    pending = loop_until(lambda: len(rows(shop, Step.AUTHORIZE)) == 2)
     while pending():
-        round_of(worker)
-    hasten(shop)
+        step_once(worker)
+    expedite_runs(shop)
     shop.wake(worker, "o1", "o2")
     for _ in range(3):
-        round_of(worker)
-        relay.look()
+        step_once(worker)
+        relay.poll()
     assert rows(shop, Step.AUTHORIZE) == [("ready", 0, None)] * 2
     assert not any(step == Step.AUTHORIZE for step, _ in wakeups)
     relay.pause(frozenset())
-    relay.look()
+    relay.poll()
     assert sum(step == Step.AUTHORIZE for step, _ in wakeups) == 2
 
 
 def test_step_resumes_after_settings_change(shop: PostgresShop) -> None:
     shop.place("o1")
     worker = shop.worker(sweep=NO_DELAY, paused=frozenset(Step))
-    hasten(shop)
+    expedite_runs(shop)
     shop.wake(worker, "o1")
     for _ in range(3):
-        round_of(worker)
+        step_once(worker)
     assert rows(shop, Step.RISK) == [("ready", 0, None)]
-    worker.adopt(replace(worker.conductor.settings, paused=frozenset()))
-    pending = rounds_until(lambda: rows(shop, Step.RISK) == [])
+    worker.apply_settings(replace(worker.loop.settings, paused=frozenset()))
+    pending = loop_until(lambda: rows(shop, Step.RISK) == [])
     while pending():
-        round_of(worker)
-    hasten(shop)
-    drive(shop, lambda: "Authorized" in shop.names("o1"))
+        step_once(worker)
+    expedite_runs(shop)
+    drive(shop, lambda: "Authorized" in shop.event_types("o1"))

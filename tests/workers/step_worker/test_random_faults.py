@@ -17,7 +17,7 @@ from orderwright.domain.outside import Answer, Request
 from orderwright.domain.process.runs import Step
 from orderwright.workers.step_worker.worker import StepWorker
 from tests.support.faulty_stores import AFTER, BEFORE, FaultyMemory
-from tests.support.shop import Shop, WatchedWorld, round_of, rounds_until
+from tests.support.shop import RecordingGateway, Shop, loop_until, step_once
 
 ORDERS = ("o1", "o2", "o3")
 REQUEST_TYPES = (
@@ -29,14 +29,14 @@ REQUEST_TYPES = (
     outside.NotifyCustomer,
     outside.TrackParcel,
 )
-STORE_METHODS = ("append", "claim", "claim_due", "transaction", "disown", "register")
+STORE_METHODS = ("append", "claim", "claim_due", "transaction", "release_untracked", "register")
 store_faults = st.fixed_dictionaries(
     {name: st.lists(st.sampled_from([None, BEFORE, AFTER]), max_size=8) for name in STORE_METHODS}
 )
 gateway_faults = st.dictionaries(st.sampled_from(REQUEST_TYPES), st.lists(st.sampled_from("-utol"), max_size=4))
 
 
-class FaultyGateway(WatchedWorld):
+class FaultyGateway(RecordingGateway):
     """Fake gateway with one fault code per call: `u` unavailable, `t` transient, `o` unknown, `l` response lost."""
 
     def __init__(self) -> None:
@@ -67,22 +67,22 @@ def test_all_orders_complete_under_random_faults(
     shop.receive("cup", 9)
     shop.receive("pot", 3)
     shop.place(*ORDERS)
-    shop.store.faults.of |= {name: list(faults) for name, faults in store.items()}
+    shop.store.faults.queued |= {name: list(faults) for name, faults in store.items()}
     shop.world.fault_codes = {kind: list(faults) for kind, faults in world.items()}
     workers = _workers(shop, batch, divided)
     shop.announce([("risk", order_id) for order_id in ORDERS])
-    pending = rounds_until(lambda: shop.at_rest() and shop.closed(*ORDERS))
+    pending = loop_until(lambda: shop.is_idle() and shop.closed(*ORDERS))
     while pending():
-        shop.relay.look()
+        shop.relay.poll()
         for worker in workers:
-            round_of(worker)
+            step_once(worker)
         shop.store.clock.advance(timedelta(seconds=1))
     assert shop.world.captures() == {f"{order_id}+1": 1 for order_id in ORDERS}
     assert [(shop.stock(sku).on_hand, shop.stock(sku).allocated) for sku in ("cup", "pot")] == [(0, 0), (0, 0)]
     assert shop.store.dead_letters() == []
     shop.close()
     for worker in workers:
-        assert (shop.unknown_runs(worker), worker.conductor.batch.known) == ([], {})
+        assert (shop.untracked_runs(worker), worker.loop.batch.orders) == ([], {})
 
 
 def _workers(shop: Shop[FaultyMemory, FaultyGateway], batch: int, divided: bool) -> list[StepWorker]:

@@ -42,7 +42,7 @@ def test_wakeup_for_unknown_order_is_dead_lettered(backend: FakeBackend) -> None
     handler = UnknownOrderHandler(backend.find, backend.dead_letter)
     handler.start()
     for orders in (["failed lookup"], ["A-1"], ["X-1"], ["A-1", "X-1", "X-2"]):
-        handler.came(WAKEUP, orders)
+        handler.submit(WAKEUP, orders)
     await_that(lambda: len(backend.lookups) == 4)
     assert handler.stop(10)
     assert backend.dead_letters == ["unknown order 'X-1'", "unknown order 'X-1' and 1 more"]
@@ -51,7 +51,7 @@ def test_wakeup_for_unknown_order_is_dead_lettered(backend: FakeBackend) -> None
 def test_full_check_queue_does_not_block(backend: FakeBackend) -> None:
     handler = UnknownOrderHandler(backend.find, backend.dead_letter)
     for _ in range(500):
-        handler.came(WAKEUP, ["X-1"])
+        handler.submit(WAKEUP, ["X-1"])
     assert handler._wakeups.qsize() == 100
 
 

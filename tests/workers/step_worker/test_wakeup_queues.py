@@ -8,8 +8,8 @@ import pytest
 from orderwright.domain.process.runs import Step
 from orderwright.workers.step_worker.wakeup_queues import WakeUpQueues
 from orderwright.workers.step_worker.worker import StepWorker
-from tests.support.shop import PostgresShop, round_of
-from tests.workers.step_worker.test_limited import FakeBreakers
+from tests.support.shop import PostgresShop, step_once
+from tests.workers.step_worker.test_limited_services import FakeBreakers
 
 STEPS = frozenset({Step.NOTIFY, Step.CAPTURE, Step.AUTHORIZE})
 
@@ -38,8 +38,8 @@ def worker_of(shop: PostgresShop, consumer: FakeConsumer, breakers: FakeBreakers
 
 
 def pause(worker: StepWorker, *steps: Step) -> None:
-    worker.adopt(replace(worker.conductor.settings, paused=frozenset(steps)))
-    round_of(worker)
+    worker.apply_settings(replace(worker.loop.settings, paused=frozenset(steps)))
+    step_once(worker)
 
 
 def test_queues_of_paused_steps_and_limited_services_are_paused(shop: PostgresShop, consumer: FakeConsumer) -> None:
@@ -50,10 +50,10 @@ def test_queues_of_paused_steps_and_limited_services_are_paused(shop: PostgresSh
     pause(worker)
     assert consumer.paused == {"q.notify"}
     breakers.now_limited = {"payment"}
-    round_of(worker)
+    step_once(worker)
     assert consumer.paused == {"q.authorize", "q.capture"}
     breakers.now_limited.clear()
-    round_of(worker)
+    step_once(worker)
     assert consumer.paused == set()
 
 
@@ -62,7 +62,7 @@ def test_queue_resumes_only_when_neither_paused_nor_limited(shop: PostgresShop, 
     worker = worker_of(shop, consumer, breakers)
     pause(worker, Step.CAPTURE)
     breakers.now_limited.clear()
-    round_of(worker)
+    step_once(worker)
     assert consumer.paused == {"q.capture"}
     pause(worker)
     assert consumer.paused == set()

@@ -8,17 +8,17 @@ from msgspec.structs import replace
 
 from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
 from orderwright.application.engine.retry import RetryPolicy
-from orderwright.application.ports.store import AppendRequest, AppendResult, Holder
+from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Poison, Transient, Unavailable
 from orderwright.domain.process.runs import DesiredRun, RunKey, Step
-from orderwright.workers.step_worker.loop import CONFLICTS
+from orderwright.workers.step_worker.loop import MAX_CONFLICTS
 from orderwright.workers.step_worker.wakeup_queues import UnfilteredWakeUps
 from tests.support.faulty_stores import AFTER, BEFORE
-from tests.support.shop import PostgresShop, drive, hasten, round_of, rounds_until, working
+from tests.support.shop import PostgresShop, drive, expedite_runs, loop_until, running_workers, step_once
 from tests.waiting import await_that
 
-STORE_METHODS = ["append", "claim", "claim_due", "transaction", "disown", "register"]
+STORE_METHODS = ["append", "claim", "claim_due", "transaction", "release_untracked", "register"]
 
 
 def cancel(shop: PostgresShop, order_id: str = "o1") -> None:
@@ -31,13 +31,13 @@ def test_an_order_goes_from_acceptance_to_close(shop: PostgresShop, threads: int
     shop.receive("pot")
     shop.place("o1")
     worker = shop.worker(threads=threads)
-    with working(worker) as drained:
+    with running_workers(worker) as drained:
         shop.wake(worker, "o1")
         await_that(lambda: shop.closed("o1"), "the order is closed")
-        await_that(shop.at_rest, "nothing is left to do")
+        await_that(shop.is_idle, "nothing is left to do")
     assert drained == [True]
     assert shop.world.captures() == {"o1+1": 1}
-    assert shop.names("o1").count("OrderClosed") == 1
+    assert shop.event_types("o1").count("OrderClosed") == 1
     assert (shop.stock("cup").on_hand, shop.stock("pot").on_hand) == (997, 999)
 
 
@@ -48,12 +48,12 @@ def test_authorization_that_completes_after_cancellation_is_voided(
     shop.receive("pot")
     shop.place("o1")
     worker = shop.worker()
-    shop.world.meanwhile[outside.AuthorizePayment] = lambda: cancel(shop)
+    shop.world.after_call[outside.AuthorizePayment] = lambda: cancel(shop)
     shop.wake(worker, "o1")
-    drive(shop, lambda: shop.closed("o1") and shop.at_rest())
+    drive(shop, lambda: shop.closed("o1") and shop.is_idle())
     assert worker.counters.conflicts >= 1
-    assert worker.conductor.desk.conflicts == {}
-    names = shop.names("o1")
+    assert worker.loop.in_flight.conflicts == {}
+    names = shop.event_types("o1")
     assert names.index("CancellationRequested") < names.index("Authorized") < names.index("Voided")
     assert shop.world.captures() == {}
     assert shop.stock("cup").on_hand == 1_000
@@ -66,10 +66,10 @@ def test_response_during_hold_is_recorded_and_order_waits_for_release(
     shop.receive("pot")
     shop.place("o1")
     worker = shop.worker()
-    shop.world.meanwhile[outside.BuyLabel] = lambda: shop.handler.execute(HoldOrder("o1"), key="h", actor="ada")
+    shop.world.after_call[outside.BuyLabel] = lambda: shop.handler.execute(HoldOrder("o1"), key="h", actor="ada")
     shop.wake(worker, "o1")
-    drive(shop, lambda: "LabelPurchased" in shop.names("o1") and shop.at_rest())
-    assert "HandOverStarted" not in shop.names("o1")
+    drive(shop, lambda: "LabelPurchased" in shop.event_types("o1") and shop.is_idle())
+    assert "HandOverStarted" not in shop.event_types("o1")
     shop.handler.execute(ReleaseOrder("o1"), key="r", actor="ada")
     drive(shop, lambda: shop.closed("o1"))
     assert shop.world.captures() == {"o1+1": 1}
@@ -81,14 +81,14 @@ def test_fenced_worker_writes_nothing_and_releases_runs(shop: PostgresShop) -> N
     shop.place("o1")
     worker = shop.worker()
     stolen = "UPDATE step_runs SET epoch = 999999 WHERE step = 'authorize'"
-    shop.world.meanwhile[outside.AuthorizePayment] = lambda: shop.store.sql(stolen)
+    shop.world.after_call[outside.AuthorizePayment] = lambda: shop.store.sql(stolen)
     shop.wake(worker, "o1")
     while not worker.counters.fenced:
-        round_of(worker)
-    assert "Authorized" not in shop.names("o1")
-    round_of(worker)
-    assert shop.unknown_runs(worker) == []
-    drive(shop, lambda: shop.closed("o1") and shop.at_rest())
+        step_once(worker)
+    assert "Authorized" not in shop.event_types("o1")
+    step_once(worker)
+    assert shop.untracked_runs(worker) == []
+    drive(shop, lambda: shop.closed("o1") and shop.is_idle())
     assert shop.world.captures() == {"o1+1": 1}
 
 
@@ -101,12 +101,12 @@ def test_lost_store_response_causes_no_duplicate_effect_or_leaked_run(
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1", "o2")
-    shop.store.faults.of[name] = [None] * nth + [when]
+    shop.store.faults.queued[name] = [None] * nth + [when]
     worker = shop.worker(sweep=timedelta(0))
     shop.wake(worker, "o1", "o2")
-    drive(shop, lambda: shop.at_rest() and shop.closed("o1", "o2"))
+    drive(shop, lambda: shop.is_idle() and shop.closed("o1", "o2"))
     assert shop.world.captures() == {"o1+1": 1, "o2+1": 1}
-    assert shop.unknown_runs(worker) == []
+    assert shop.untracked_runs(worker) == []
     assert (shop.stock("cup").on_hand, shop.stock("cup").allocated) == (994, 0)
 
 
@@ -117,32 +117,32 @@ def test_repeated_store_failures_only_delay_orders(shop: PostgresShop) -> None:
     shop.place(*orders)
     worker = shop.worker(sweep=timedelta(0), batch=3)
     for name in STORE_METHODS:
-        shop.store.faults.of[name] = [AFTER, None, BEFORE, AFTER, None, None] * 4
+        shop.store.faults.queued[name] = [AFTER, None, BEFORE, AFTER, None, None] * 4
     shop.wake(worker, *orders)
-    drive(shop, lambda: shop.at_rest() and shop.closed(*orders))
+    drive(shop, lambda: shop.is_idle() and shop.closed(*orders))
     assert shop.world.captures() == {f"{order_id}+1": 1 for order_id in orders}
-    assert shop.unknown_runs(worker) == []
+    assert shop.untracked_runs(worker) == []
 
 
 def test_claim_committed_after_client_timeout_is_released(shop: PostgresShop) -> None:
     shop.place("o1")
-    worker = shop.worker(disown=timedelta(0))
-    round_of(worker)
-    shop.store.claim(["o1"], list(Step), worker.holding.current)
-    assert shop.unknown_runs(worker) != []
-    round_of(worker)
-    assert shop.unknown_runs(worker) == []
+    worker = shop.worker(resync_interval=timedelta(0))
+    step_once(worker)
+    shop.store.claim(["o1"], list(Step), worker.lease.current)
+    assert shop.untracked_runs(worker) != []
+    step_once(worker)
+    assert shop.untracked_runs(worker) == []
 
 
 def test_sweep_claim_with_lost_response_is_released(shop: PostgresShop) -> None:
     shop.place("o1")
-    hasten(shop)
+    expedite_runs(shop)
     worker = shop.worker(sweep=timedelta(0))
-    shop.store.faults.of["claim_due"] = [AFTER]
-    round_of(worker)
-    assert shop.unknown_runs(worker) != []
-    round_of(worker)
-    assert shop.unknown_runs(worker) == []
+    shop.store.faults.queued["claim_due"] = [AFTER]
+    step_once(worker)
+    assert shop.untracked_runs(worker) != []
+    step_once(worker)
+    assert shop.untracked_runs(worker) == []
 
 
 def test_unreachable_service_uses_no_attempts(shop: PostgresShop) -> None:
@@ -151,7 +151,7 @@ def test_unreachable_service_uses_no_attempts(shop: PostgresShop) -> None:
     shop.world.faults[outside.AssessRisk] = [Unavailable("no route")] * 7
     shop.wake(worker, "o1")
     drive(shop, lambda: not shop.world.faults[outside.AssessRisk])
-    drive(shop, lambda: "RiskAssessed" in shop.names("o1"))
+    drive(shop, lambda: "RiskAssessed" in shop.event_types("o1"))
     assert shop.store.dead_letters() == []
 
 
@@ -167,7 +167,7 @@ def test_run_is_dead_lettered_after_last_attempt(
     [dead_letter] = shop.store.dead_letters()
     assert (dead_letter.order_id, dead_letter.step, dead_letter.attempts) == ("o1", "risk", 3)
     assert "later" in dead_letter.reason
-    assert shop.names("o1") == ["OrderPlaced", "StepFailed"]
+    assert shop.event_types("o1") == ["OrderPlaced", "StepFailed"]
     assert [row.state for row in shop.store.runs()] == ["dead"]
 
 
@@ -197,11 +197,11 @@ def test_unknown_outcome_triggers_status_lookup_with_same_key(shop: PostgresShop
     worker = shop.worker()
     shop.world.faults[outside.CapturePayment] = [OutcomeUnknown("lost")]
     shop.wake(worker, "o1")
-    drive(shop, lambda: shop.closed("o1") and shop.at_rest())
+    drive(shop, lambda: shop.closed("o1") and shop.is_idle())
     (first, inquired), (second, inquired_again) = shop.world.requests(outside.CapturePayment)
     assert first == second
     assert (inquired, inquired_again) == (False, True)
-    assert "OutcomeUnknown" in shop.names("o1")
+    assert "OutcomeUnknown" in shop.event_types("o1")
     assert shop.world.captures() == {"o1+1": 1}
 
 
@@ -212,7 +212,7 @@ def test_the_reason_of_a_failure_may_be_any_text(shop: PostgresShop) -> None:
     shop.wake(worker, "o1")
     drive(shop, lambda: bool(shop.store.dead_letters()))
     assert len(shop.world.calls) == 2
-    assert "StepFailed" in shop.names("o1")
+    assert "StepFailed" in shop.event_types("o1")
 
 
 def test_unknown_outcome_is_recorded_before_dead_lettering(shop: PostgresShop) -> None:
@@ -221,11 +221,11 @@ def test_unknown_outcome_is_recorded_before_dead_lettering(shop: PostgresShop) -
     worker = shop.worker(retry=RetryPolicy(attempts=1))
     shop.wake(worker, "o1")
     drive(shop, lambda: bool(shop.store.dead_letters()))
-    assert shop.names("o1")[-2:] == ["OutcomeUnknown", "StepFailed"]
+    assert shop.event_types("o1")[-2:] == ["OutcomeUnknown", "StepFailed"]
 
 
 def test_a_run_of_an_order_that_does_not_exist_is_a_dead_letter(shop: PostgresShop) -> None:
-    shop.store.want([DesiredRun(RunKey("nobody", Step.LABEL, 1))])
+    shop.store.enqueue_missing([DesiredRun(RunKey("nobody", Step.LABEL, 1))])
     shop.wake(shop.worker(), "nobody")
     drive(shop, lambda: bool(shop.store.dead_letters()))
     [dead_letter] = shop.store.dead_letters()
@@ -240,24 +240,24 @@ def test_duplicate_late_and_unknown_wakeups_have_no_effect(shop: PostgresShop) -
     worker = shop.worker()
     shop.wake(worker, "o1", "o1", "nobody")
     shop.wake(worker, "o1")
-    drive(shop, lambda: shop.closed("o1") and shop.at_rest())
-    before, calls = shop.names("o1"), len(shop.world.calls)
+    drive(shop, lambda: shop.closed("o1") and shop.is_idle())
+    before, calls = shop.event_types("o1"), len(shop.world.calls)
     shop.wake(worker, "o1")
     drive(shop, lambda: len(shop.settled) == 5)
-    assert (shop.names("o1"), len(shop.world.calls)) == (before, calls)
+    assert (shop.event_types("o1"), len(shop.world.calls)) == (before, calls)
     assert shop.store.dead_letters() == []
 
 
 def test_wakeup_is_acknowledged_only_after_claim(shop: PostgresShop) -> None:
     shop.place("o1")
     worker = shop.worker()
-    round_of(worker)
-    shop.store.faults.of["claim"] = [BEFORE, AFTER]
+    step_once(worker)
+    shop.store.faults.queued["claim"] = [BEFORE, AFTER]
     shop.wake(worker, "o1")
     for _ in range(2):
-        round_of(worker)
+        step_once(worker)
         assert shop.settled == []
-    round_of(worker)
+    step_once(worker)
     assert shop.settled == ["o1"]
 
 
@@ -265,11 +265,11 @@ def test_wakeups_during_store_outage_are_acknowledged_afterwards(shop: PostgresS
     orders = [f"o{number}" for number in range(6)]
     shop.place(*orders)
     worker = shop.worker()
-    round_of(worker)
+    step_once(worker)
     shop.store.faults.down = True
     for order_id in orders:
         shop.wake(worker, order_id)
-        round_of(worker)
+        step_once(worker)
     shop.store.faults.down = False
     drive(shop, lambda: sorted(shop.settled) == orders)
 
@@ -278,11 +278,11 @@ def test_sweep_finds_runs_without_wakeup(shop: PostgresShop) -> None:
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
-    hasten(shop)
+    expedite_runs(shop)
     worker = shop.worker(sweep=timedelta(0))
-    pending = rounds_until(lambda: worker.counters.swept == 1)
+    pending = loop_until(lambda: worker.counters.swept == 1)
     while pending():
-        round_of(worker)
+        step_once(worker)
     assert shop.settled == []
 
 
@@ -291,8 +291,8 @@ def test_backlog_without_wakeups_is_processed_without_pauses(shop: PostgresShop)
     shop.receive("cup")
     shop.receive("pot")
     shop.place(*orders)
-    hasten(shop)
-    with working(shop.worker(batch=2, sweep=timedelta(hours=1))):
+    expedite_runs(shop)
+    with running_workers(shop.worker(batch=2, sweep=timedelta(hours=1))):
         await_that(lambda: shop.closed(*orders), "with a pause after each batch it takes a minute")
 
 
@@ -301,7 +301,7 @@ class DisconnectableWakeUps(UnfilteredWakeUps):
 
     disconnected = False
 
-    def can_come(self) -> bool:
+    def is_connected(self) -> bool:
         return not self.disconnected
 
 
@@ -309,21 +309,21 @@ def test_disconnected_worker_claims_runs_marked_as_woken(shop: PostgresShop) -> 
     shop.place("o1")
     wakeups = DisconnectableWakeUps()
     worker = shop.worker(sweep=timedelta(0), frames=wakeups)
-    round_of(worker)
+    step_once(worker)
     assert worker.counters.swept == 0
     wakeups.disconnected = True
-    pending = rounds_until(lambda: worker.counters.swept > 0)
+    pending = loop_until(lambda: worker.counters.swept > 0)
     while pending():
-        round_of(worker)
+        step_once(worker)
 
 
 def test_full_sweep_is_repeated_immediately(shop: PostgresShop) -> None:
     shop.place(*[f"o{number}" for number in range(10)])
-    hasten(shop)
+    expedite_runs(shop)
     worker = shop.worker(sweep=timedelta(hours=1), batch=2)
-    pending = rounds_until(lambda: worker.counters.swept == 10)
+    pending = loop_until(lambda: worker.counters.swept == 10)
     while pending():
-        round_of(worker)
+        step_once(worker)
 
 
 def test_in_flight_limit_is_respected_and_all_orders_complete(shop: PostgresShop) -> None:
@@ -335,10 +335,10 @@ def test_in_flight_limit_is_respected_and_all_orders_complete(shop: PostgresShop
     peak = 0
     for order_id in orders:
         shop.wake(worker, order_id)
-    pending = rounds_until(lambda: shop.at_rest() and shop.closed(*orders) and set(shop.settled) == set(orders))
+    pending = loop_until(lambda: shop.is_idle() and shop.closed(*orders) and set(shop.settled) == set(orders))
     while pending():
-        round_of(worker)
-        peak = max(peak, len({key.order_id for key in worker.conductor.desk.held}))
+        step_once(worker)
+        peak = max(peak, len({key.order_id for key in worker.loop.in_flight.held}))
     assert peak == 4
 
 
@@ -351,7 +351,9 @@ def test_persistent_conflicts_are_retried_then_dead_lettered(
     worker = shop.worker()
     real = shop.store.append
 
-    def append_with_conflict(units: Sequence[AppendRequest], *, holder: Holder | None = None) -> Sequence[AppendResult]:
+    def append_with_conflict(
+        units: Sequence[AppendRequest], *, holder: LeaseOwner | None = None
+    ) -> Sequence[AppendResult]:
         stale = [replace(u, expected={**u.expected, "order-o1": 77}) if "order-o1" in u.expected else u for u in units]
         results: Sequence[AppendResult] = real(stale, holder=holder)
         return results
@@ -361,8 +363,8 @@ def test_persistent_conflicts_are_retried_then_dead_lettered(
     drive(shop, lambda: shop.closed("o2") and bool(shop.store.dead_letters()))
     [dead_letter] = shop.store.dead_letters()
     assert (dead_letter.order_id, dead_letter.attempts) == ("o1", 3)
-    assert worker.counters.conflicts == 3 * CONFLICTS
-    assert shop.unknown_runs(worker) == []
+    assert worker.counters.conflicts == 3 * MAX_CONFLICTS
+    assert shop.untracked_runs(worker) == []
 
 
 def test_finished_orders_are_evicted_from_memory(shop: PostgresShop) -> None:
@@ -373,8 +375,8 @@ def test_finished_orders_are_evicted_from_memory(shop: PostgresShop) -> None:
     shop.world.faults[outside.BuyLabel] = [Poison("no")]
     shop.wake(worker, "o1", "o2", "o3", "nobody")
     drive(shop, lambda: bool(shop.store.dead_letters()) and len(shop.store.runs()) == 1)
-    drive(shop, lambda: not worker.conductor.desk.held)
-    assert (worker.conductor.batch.known, worker.conductor.desk.waiting, dict(worker.conductor.desk.conflicts)) == (
+    drive(shop, lambda: not worker.loop.in_flight.held)
+    assert (worker.loop.batch.orders, worker.loop.in_flight.waiting, dict(worker.loop.in_flight.conflicts)) == (
         {},
         {},
         {},
@@ -386,11 +388,11 @@ def test_worker_sends_wakeups_for_steps_it_does_not_handle(shop: PostgresShop) -
     shop.receive("pot")
     shop.place("o1")
     payment_worker = shop.worker(steps=frozenset({Step.RISK, Step.AUTHORIZE, Step.CAPTURE, Step.VOID}))
-    shipping_worker = shop.worker(steps=frozenset(Step) - payment_worker.conductor.settings.steps)
+    shipping_worker = shop.worker(steps=frozenset(Step) - payment_worker.loop.settings.steps)
     shop.wake(payment_worker, "o1")
-    pending = rounds_until(lambda: shop.closed("o1") and shop.at_rest())
+    pending = loop_until(lambda: shop.closed("o1") and shop.is_idle())
     while pending():
-        round_of(payment_worker)
-        round_of(shipping_worker)
+        step_once(payment_worker)
+        step_once(shipping_worker)
     assert payment_worker.counters.runs > 0
     assert shipping_worker.counters.runs > 0

@@ -8,7 +8,7 @@ from orderwright.entrypoints.web.dashboard.roles import Role
 from tests.entrypoints.web.dashboard.browser import Browser
 from tests.entrypoints.web.dashboard.test_auth import PASSWORD, add_users
 from tests.entrypoints.web.dashboard.test_dead_letters import create_dead_letters
-from tests.infrastructure.postgres.projections.read_side import catch_up
+from tests.infrastructure.postgres.projections.helpers import catch_up
 
 
 def test_legacy_urls_show_the_same_pages(shop, database, admin):

@@ -166,7 +166,7 @@ def test_cross_site_posts_are_rejected(shop: PostgresShop, admin: Browser, heade
     shop.place("o1")
     form = {"id": "0" * 32, "reason": "OTHER"}
     assert admin.post("/hold/o1", form, **headers).status_code == 403
-    assert shop.names("o1") == ["OrderPlaced"]
+    assert shop.event_types("o1") == ["OrderPlaced"]
     assert admin.post("/hold/o1", form, Origin="http://127.0.0.1:8080").status_code == 303
 
 

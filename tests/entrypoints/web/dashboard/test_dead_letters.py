@@ -59,7 +59,7 @@ def test_operator_resolves_an_unknown_outcome(shop: PostgresShop, admin: Browser
     attributes, values = forms[happened]
     fields = {**values, "reference": "cap_1", "note": "it is in their ledger"}
     assert "Resolved manually" in admin.follow(admin.post(attributes["action"] or "", fields))
-    assert event in shop.names("o1")
+    assert event in shop.event_types("o1")
 
 
 def test_discarded_dead_letters_can_be_bulk_restored_but_not_retried(shop: PostgresShop, admin: Browser) -> None:

@@ -9,7 +9,7 @@ from orderwright.domain.errors import Poison
 from orderwright.entrypoints.web.dashboard.routes import ROUTES
 from tests.domain.examples import CUPS
 from tests.entrypoints.web.dashboard.browser import Browser
-from tests.infrastructure.postgres.projections.read_side import catch_up
+from tests.infrastructure.postgres.projections.helpers import catch_up
 from tests.support.shop import PostgresShop, drive
 
 MARKUP = "'\"><script>x</script>{{ 7 * 7 }}"

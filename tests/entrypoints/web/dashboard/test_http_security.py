@@ -13,12 +13,12 @@ from orderwright.application.settings.model import load
 from orderwright.application.support.health import NullHeartbeat
 from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.bootstrap.web_users import web_users
-from orderwright.entrypoints.web.dashboard.passwords import hashed
+from orderwright.entrypoints.web.dashboard.passwords import hash_password
 from orderwright.entrypoints.web.dashboard.routes import ROUTES
 from orderwright.entrypoints.web.role import web_role
 from orderwright.entrypoints.web.server import MAX_BODY_BYTES, MAX_HEADER_BYTES, Address
 from tests.entrypoints.web.conftest import Web
-from tests.infrastructure.postgres.projections.read_side import execute
+from tests.infrastructure.postgres.projections.helpers import execute
 
 PASSWORD = "four plain words here"
 SAME_ORIGIN = {"Sec-Fetch-Site": "same-origin"}
@@ -60,8 +60,8 @@ class SessionClient:
 def client(database: str) -> Iterator[SessionClient]:
     """A client for a user with the operate role, not yet signed in."""
     with Runtime(load({"database_url": database, "broker_url": "memory://"})[0]) as runtime:
-        web_users(runtime).add("ada", "operate", hashed(PASSWORD))
-        web = Web(web_role(runtime, ["dashboard"], Address(), pulse=NullHeartbeat()), runtime)
+        web_users(runtime).add("ada", "operate", hash_password(PASSWORD))
+        web = Web(web_role(runtime, ["dashboard"], Address(), heartbeat=NullHeartbeat()), runtime)
         yield SessionClient(web.port)
         web.stop()
 

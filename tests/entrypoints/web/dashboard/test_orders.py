@@ -14,8 +14,8 @@ from orderwright.domain.personal import CustomerIdentity
 from orderwright.entrypoints.bootstrap import Runtime
 from tests.domain.examples import CUPS
 from tests.entrypoints.web.dashboard.browser import Browser
-from tests.infrastructure.postgres.projections.read_side import catch_up
-from tests.infrastructure.postgres.stores import safe_of
+from tests.infrastructure.postgres.projections.helpers import catch_up
+from tests.infrastructure.postgres.stores import make_key_store
 from tests.support.shop import PostgresShop, drive
 
 
@@ -54,7 +54,9 @@ def test_order_list_filters_by_sku(shop: PostgresShop, database: str, admin: Bro
 
 def test_email_search_keeps_the_email_address_out_of_the_url(shop: PostgresShop, database: str, admin: Browser) -> None:
     shop.place("hers", "other")
-    [key] = safe_of(shop.store).keys_of([CustomerIdentity(customer_id="c-79", email="grace@example.com")])
+    [key] = make_key_store(shop.store).get_or_create_keys(
+        [CustomerIdentity(customer_id="c-79", email="grace@example.com")]
+    )
     catch_up(database)
     shop.store.sql("UPDATE order_summary_v1 SET customer_id = %s WHERE order_id = 'hers'", key.owner)
     found = admin.post("/find", {"email": " Grace@example.com"})
@@ -80,7 +82,7 @@ def test_order_page_shows_the_blocking_reason(shop: PostgresShop, admin: Browser
 
 def test_order_page_shows_an_open_circuit_breaker(shop: PostgresShop, runtime: Runtime, admin: Browser) -> None:
     shop.place("o1")
-    runtime.breaking.control().force("risk", State.OPEN, lasting=None, who="cli:ada", why="they called")
+    runtime.breakers.control().force("risk", State.OPEN, duration=None, who="cli:ada", why="they called")
     page = admin.page("/order/o1").text
     assert "Waiting to assess the fraud risk: the circuit breaker for the risk service is open" in page
     assert "they called" in page
@@ -116,12 +118,12 @@ def test_holds_can_expire_and_are_released_individually(shop: PostgresShop, admi
 
 
 def test_operator_records_a_lost_parcel(shop: PostgresShop, admin: Browser) -> None:
-    shop.world.inside.behave(transit_ms=86_400_000)
+    shop.world.services.behave(transit_ms=86_400_000)
     shop.receive("cup")
     shop.receive("pot")
     shop.place("o1")
     shop.worker()
-    drive(shop, lambda: "Captured" in shop.names("o1"), woken=True)
+    drive(shop, lambda: "Captured" in shop.event_types("o1"), woken=True)
     assert "Parcel 1 was lost." in admin.follow(admin.submit("/order/o1", "/parcel/1/o1", outcome="lost"))
     assert last_event(shop, "o1", "Undelivered").fate == "lost"
 
@@ -166,7 +168,7 @@ def test_unpaid_parcel_can_be_marked_paid_elsewhere(
     shop.receive("pot")
     shop.place("o1")
     shop.worker()
-    drive(shop, lambda: "CaptureFailed" in shop.names("o1"), woken=True)
+    drive(shop, lambda: "CaptureFailed" in shop.event_types("o1"), woken=True)
     assert "Shipped but not paid" in admin.get("/order/o1").text.partition('class="status ')[2][:300]
     assert "Recorded as paid elsewhere. Effect: settle EUR 44.99." in admin.follow(
         admin.submit("/order/o1", "/collect/", resolution="elsewhere", note="a transfer")

@@ -3,7 +3,7 @@
 import pytest
 
 from orderwright.domain.errors import CommandRefused
-from orderwright.entrypoints.web.dashboard.passwords import hashed, verify_password
+from orderwright.entrypoints.web.dashboard.passwords import hash_password, verify_password
 
 
 @pytest.mark.parametrize(
@@ -21,11 +21,11 @@ from orderwright.entrypoints.web.dashboard.passwords import hashed, verify_passw
 )
 def test_weak_password_is_rejected(password: str, message: str) -> None:
     with pytest.raises(CommandRefused, match=message):
-        hashed(password, "grace")
+        hash_password(password, "grace")
 
 
 def test_hash_verifies_only_the_exact_password() -> None:
-    stored = hashed("a dragon in four words", "grace")
+    stored = hash_password("a dragon in four words", "grace")
     assert "dragon" not in stored
     assert verify_password("a dragon in four words", stored)
     assert not verify_password("A dragon in four words", stored)

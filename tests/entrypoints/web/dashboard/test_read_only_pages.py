@@ -15,7 +15,7 @@ from orderwright.entrypoints.bootstrap import Runtime
 from orderwright.entrypoints.web.dashboard import labels
 from orderwright.entrypoints.web.dashboard.charts import by_minute, chart
 from tests.entrypoints.web.dashboard.browser import Browser
-from tests.infrastructure.postgres.projections.read_side import catch_up
+from tests.infrastructure.postgres.projections.helpers import catch_up
 from tests.support.shop import PostgresShop
 
 
@@ -95,8 +95,8 @@ def test_audit_log_lists_operator_actions(shop: PostgresShop, database: str, adm
 
 
 def test_audit_log_lists_breaker_and_setting_changes(runtime: Runtime, admin: Browser) -> None:
-    runtime.breaking.control().force("carrier", State.OPEN, lasting=None, who="cli:ada", why="they called")
-    runtime.live.changes().change(lambda values: {**values, "batch": 7}, who="cli:bob", why="a slow database")
+    runtime.breakers.control().force("carrier", State.OPEN, duration=None, who="cli:ada", why="they called")
+    runtime.live_settings.editor().change(lambda values: {**values, "batch": 7}, who="cli:bob", why="a slow database")
     page = " ".join(admin.page("/users").text.split())
     assert "cli:ada carrier: closed to open they called" in page
     assert "cli:bob batch: startup value -> 7 a slow database" in page

@@ -7,7 +7,7 @@ import pytest
 
 from orderwright.domain.process import Policy
 from tests.entrypoints.web.dashboard.browser import Browser
-from tests.infrastructure.postgres.projections.read_side import catch_up
+from tests.infrastructure.postgres.projections.helpers import catch_up
 from tests.support.shop import PostgresShop, drive
 
 
@@ -49,7 +49,7 @@ def test_missing_units_are_recorded_as_a_short_pick(shop: PostgresShop, packer: 
     assert packer.submit("/warehouse", "/short/1/o1").status_code == 409
     missing = packer.submit("/warehouse", "/short/1/o1", **{"line-1": "1"})
     assert "continues without the missing units" in packer.follow(missing)
-    assert "ShortPicked" in shop.names("o1")
+    assert "ShortPicked" in shop.event_types("o1")
 
 
 def test_packing_slips_show_the_address_and_log_the_access(shop: PostgresShop, packer: Browser) -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown
 from orderwright.domain.outside import PaymentVoided, Pending, Refused
-from orderwright.infrastructure.gateways.stripe.webhook_events import hint_of
+from orderwright.infrastructure.gateways.stripe.webhook_events import parse_webhook
 from tests.infrastructure.gateways.stripe.builders import authorization, capture, refund, void
 
 
@@ -34,7 +34,7 @@ def test_void_releases_the_remainder_of_a_multicapture(gateway, stripe_account, 
 
 @pytest.mark.parametrize("last", [False, True])
 def test_expired_multicapture_is_reported_as_expired(gateway, stripe_account, partly_captured, last):
-    stripe_account.later(days=8)
+    stripe_account.advance_clock(days=8)
     request = capture(partly_captured, 300, parcel=2, last=last)
     assert gateway.capture(request) == gateway.inquire(request) == Refused(code="authorization_expired")
 
@@ -54,7 +54,7 @@ def test_null_metadata_is_read_as_empty(gateway, stripe_account):
     payment = stripe_account.paid(capture_method="automatic")
     stripe_account.set_status(stripe_account.post("refunds", {"payment_intent": payment})["id"], "failed")
     assert gateway.inquire(refund(payment)) is None
-    assert hint_of(json.dumps(stripe_account.all("event")[-1]).encode()).payment == payment
+    assert parse_webhook(json.dumps(stripe_account.all("event")[-1]).encode()).payment == payment
     item = {"line_items[0][price_data][currency]": "eur", "line_items[0][price_data][unit_amount]": 1000}
     session = stripe_account.post("checkout/sessions", {"mode": "payment", **item})
     assert isinstance(gateway.authorize(authorization(session["id"])), Pending)

@@ -68,16 +68,16 @@ def test_bank_debit_is_pending_until_it_settles(gateway: StripeGateway, stripe_a
     payment = stripe_account.paid(card="pm_usBankAccount_success", capture_method="automatic")
     request = authorization(payment)
     assert gateway.authorize(request) == Pending(reference=payment, after=timedelta(hours=1))
-    stripe_account.later(days=4)
+    stripe_account.advance_clock(days=4)
     assert gateway.inquire(request) == PaymentCaptured(reference=payment, amount=eur(1000))
 
 
 def test_customer_has_an_hour_to_authenticate(gateway: StripeGateway, stripe_account: StripeAccount) -> None:
     payment = stripe_account.paid(card="pm_card_authenticationRequired")
     assert gateway.authorize(authorization(payment)) == Pending(reference=payment, after=timedelta(minutes=1))
-    stripe_account.later(hours=1)
+    stripe_account.advance_clock(hours=1)
     assert gateway.authorize(authorization(payment)) == soft_decline(MUST_ACT)
-    stripe_account.acts(payment)
+    stripe_account.complete_customer_action(payment)
     assert isinstance(gateway.authorize(authorization(payment, ordinal=2)), PaymentAuthorized)
 
 
@@ -86,7 +86,7 @@ def test_unconfirmed_payment_is_pending_until_the_checkout_timeout(
 ) -> None:
     payment = stripe_account.post("payment_intents", {"amount": 1000, "currency": "eur"})["id"]
     assert isinstance(gateway.authorize(authorization(payment)), Pending)
-    stripe_account.later(hours=2)
+    stripe_account.advance_clock(hours=2)
     assert gateway.authorize(authorization(payment)) == soft_decline(MUST_ACT)
 
 
@@ -101,7 +101,7 @@ def test_checkout_decline_is_reported(gateway: StripeGateway, stripe_account: St
 def test_cancelled_or_expired_payment_is_declined(gateway: StripeGateway, stripe_account: StripeAccount) -> None:
     cancelled, expired = stripe_account.paid(), stripe_account.paid()
     stripe_account.post(f"payment_intents/{cancelled}/cancel")
-    stripe_account.later(days=8)
+    stripe_account.advance_clock(days=8)
     assert gateway.authorize(authorization(cancelled)) == soft_decline("authorization_voided")
     assert gateway.authorize(authorization(expired)) == soft_decline("authorization_expired")
 
@@ -123,7 +123,7 @@ def test_payment_cannot_be_used_for_a_second_order(gateway: StripeGateway, strip
 def test_the_payment_of_a_checkout_session_is_found(gateway: StripeGateway, stripe_account: StripeAccount) -> None:
     session = stripe_account.post("checkout/sessions", {**LINE_ITEMS, **MANUAL_CAPTURE})["id"]
     assert isinstance(gateway.authorize(authorization(session)), Pending)
-    payment = stripe_account.acts(session)["payment_intent"]
+    payment = stripe_account.complete_customer_action(session)["payment_intent"]
     response = gateway.authorize(authorization(session))
     assert isinstance(response, PaymentAuthorized)
     assert response.reference == payment
@@ -131,9 +131,9 @@ def test_the_payment_of_a_checkout_session_is_found(gateway: StripeGateway, stri
 
 def test_unpaid_checkout_session_expires(gateway: StripeGateway, stripe_account: StripeAccount) -> None:
     session = stripe_account.post("checkout/sessions", {**LINE_ITEMS, **MANUAL_CAPTURE})["id"]
-    stripe_account.later(hours=2)
+    stripe_account.advance_clock(hours=2)
     assert gateway.authorize(authorization(session)) == soft_decline(MUST_ACT)
-    stripe_account.later(hours=24)
+    stripe_account.advance_clock(hours=24)
     assert gateway.authorize(authorization(session)) == soft_decline("checkout_expired")
 
 
@@ -198,7 +198,7 @@ def test_reauthorization_uses_the_card_saved_at_checkout(
     elif ends == "voided":
         gateway.void(void(payment))
     else:
-        stripe_account.later(days=8)
+        stripe_account.advance_clock(days=8)
     request = authorization(payment, amount=600, ordinal=2)
     assert gateway.inquire(request) is None
     second = gateway.authorize(request)

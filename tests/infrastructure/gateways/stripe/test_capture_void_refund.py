@@ -63,14 +63,14 @@ def test_capture_is_not_duplicated_after_a_lost_response(
     assert isinstance(result, PaymentCaptured)
     assert result.amount == eur(400)
     assert gateway.capture(request) == result
-    stripe_account.later(hours=25)  # the idempotency key expires, but the capture can still be found
+    stripe_account.advance_clock(hours=25)  # the idempotency key expires, but the capture can still be found
     assert gateway.inquire(request) == gateway.capture(request) == result
     assert stripe_account.all("payment_intent")[0]["amount_received"] == 400
 
 
 def test_capture_after_expiry_is_rejected(gateway: StripeGateway, stripe_account: StripeAccount) -> None:
     payment = stripe_account.paid()
-    stripe_account.later(days=8)
+    stripe_account.advance_clock(days=8)
     for last in (False, True):
         assert gateway.capture(capture(payment, last=last)) == Refused(code="authorization_expired")
     assert gateway.inquire(capture(payment)) == Refused(code="authorization_expired")
@@ -100,7 +100,7 @@ def test_void_succeeds_even_if_already_voided_or_expired(gateway: StripeGateway,
     voided = PaymentVoided(reference=payment)
     assert gateway.void(void(payment)) == gateway.void(void(payment, key="another")) == voided
     assert gateway.inquire(void(payment)) == voided
-    stripe_account.later(days=8)
+    stripe_account.advance_clock(days=8)
     assert gateway.void(void(expired, key="late")) == PaymentVoided(reference=expired)
 
 
@@ -135,7 +135,7 @@ def test_refund_is_pending_until_it_settles(gateway: StripeGateway, stripe_accou
     pending = gateway.refund(request)
     assert isinstance(pending, Pending)
     assert pending == gateway.inquire(request)
-    stripe_account.later(days=4)
+    stripe_account.advance_clock(days=4)
     assert gateway.inquire(request) == PaymentRefunded(reference=pending.reference, amount=eur(1000))
 
 
@@ -144,7 +144,7 @@ def test_status_lookup_reports_a_refund_that_failed_after_success(
 ) -> None:
     request = refund(captured_payment(stripe_account, "pm_card_refundFail"))
     assert isinstance(gateway.refund(request), PaymentRefunded)
-    stripe_account.later(days=4)
+    stripe_account.advance_clock(days=4)
     assert gateway.inquire(request) == Refused(code="expired_or_canceled_card")
 
 
@@ -174,7 +174,7 @@ def test_concurrent_duplicate_has_an_unknown_outcome_until_the_first_finishes(
     stripe_account.behave(slow_s=1)
     with ThreadPoolExecutor(1) as pool:
         first = pool.submit(gateway.capture, request)
-        await_that(lambda: request.key in stripe_account._server.site._idempotency._entries)
+        await_that(lambda: request.key in stripe_account._server.handler._idempotency._entries)
         with pytest.raises(OutcomeUnknown, match="idempotency_key_in_use"):
             gateway.capture(request)
         assert isinstance(first.result(), PaymentCaptured)

@@ -15,11 +15,11 @@ from uuid import uuid4
 import msgspec
 import pytest
 
-from orderwright.application.conformance import PROMISES, Check
+from orderwright.application.conformance import CHECKS, Check
 from orderwright.domain.outside import AuthorizePayment
-from orderwright.infrastructure.gateways.inprocess import InProcessWorld
+from orderwright.infrastructure.gateways.inprocess import InProcessServices
 from orderwright.infrastructure.gateways.stripe import StripeGateway, stripe_gateway
-from tests.contracts.gateways import UNTRIED, GatewayContract, Harness, keep
+from tests.contracts.gateways import EXCLUDED_CHECKS, GatewayContract, Harness, run_check
 from tests.servers.stripe import SECRET_KEY, StripeAccount
 
 
@@ -47,7 +47,7 @@ class StripeHarness(Harness):
         gateway = stripe_gateway(SECRET_KEY, base_url=account.url, threads=8, deadline_s=10)
         self._cards = _TestCardGateway(gateway._client)
         self._cards.customer, self._cards.behavior = account.customer(), {}
-        self.outside = replace(InProcessWorld().outside(), payments=self._cards, closing=(gateway.close,))
+        self.outside = replace(InProcessServices().gateways(), payments=self._cards, close_callbacks=(gateway.close,))
 
     @property
     def token(self) -> str:
@@ -107,10 +107,12 @@ _CONTRACT_CASES = (
 
 
 @pytest.mark.parametrize(
-    "check", [check for check in PROMISES["payment"] if check.words not in UNTRIED], ids=lambda check: check.words
+    "check",
+    [check for check in CHECKS["payment"] if check.description not in EXCLUDED_CHECKS],
+    ids=lambda check: check.description,
 )
 def test_stripe_passes_conformance_check(check: Check, harness: StripeHarness) -> None:
-    keep(check, harness, token=harness.token)
+    run_check(check, harness, token=harness.token)
 
 
 @pytest.mark.parametrize("case", _CONTRACT_CASES, ids=lambda case: case.__name__.removeprefix("test_"))

@@ -4,7 +4,7 @@ import pytest
 
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.values import Money
-from orderwright.infrastructure.gateways.stripe.limits import insist_on_payable
+from orderwright.infrastructure.gateways.stripe.limits import validate_payable
 
 CHECKOUT_TOKEN, SAVED_CARD_TOKEN = "pi_1", "cus_1/pm_1"
 
@@ -22,7 +22,7 @@ CHECKOUT_TOKEN, SAVED_CARD_TOKEN = "pi_1", "cus_1/pm_1"
 )
 def test_unpayable_order_is_rejected(amount: int, currency: str, token: str, message: str) -> None:
     with pytest.raises(CommandRefused) as caught:
-        insist_on_payable(Money(amount=amount, currency=currency), token)
+        validate_payable(Money(amount=amount, currency=currency), token)
     assert str(caught.value).startswith(message)
 
 
@@ -40,4 +40,4 @@ def test_unpayable_order_is_rejected(amount: int, currency: str, token: str, mes
     ],
 )
 def test_payable_order_is_accepted(amount: int, currency: str, token: str) -> None:
-    insist_on_payable(Money(amount=amount, currency=currency), token)
+    validate_payable(Money(amount=amount, currency=currency), token)

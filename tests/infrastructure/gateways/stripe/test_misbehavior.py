@@ -10,7 +10,7 @@ import pytest
 from orderwright.domain.errors import Misconfigured, OrderwrightError, OutcomeUnknown, Poison, Transient, Unavailable
 from orderwright.domain.outside import PaymentDeclined
 from orderwright.infrastructure.gateways.stripe import StripeGateway, stripe_gateway
-from tests.infrastructure.gateways.hostile import HostileServer, answer, answering, hostile
+from tests.infrastructure.gateways.scripted_server import ScriptedServer, http_response, respond_with, scripted_server
 from tests.infrastructure.gateways.stripe.builders import authorization, capture, refund, void
 from tests.infrastructure.gateways.test_misbehavior import MAY_HAVE_ACTED
 from tests.servers.stripe import SECRET_KEY, StripeAccount
@@ -27,25 +27,29 @@ INTENT = {
 FINAL_CAPTURE = capture("pi_1", last=True)
 
 
-def gateway_for(server: HostileServer, secret_key: str = SECRET_KEY) -> StripeGateway:
+def gateway_for(server: ScriptedServer, secret_key: str = SECRET_KEY) -> StripeGateway:
     return stripe_gateway(secret_key, base_url=server.url, threads=1, deadline_s=20)
 
 
 def error_response(status: str, more: str = "", **error: str) -> bytes:
     body = json.dumps({"error": {"type": "invalid_request_error", **error}}).encode()
-    return answer(body, status=status, more=more)
+    return http_response(body, status=status, more=more)
 
 
 @pytest.mark.parametrize("how", MAY_HAVE_ACTED)
 def test_the_outcome_of_a_capture_is_unknown_when_stripe(how: str) -> None:
-    with hostile(MAY_HAVE_ACTED[how]) as server, closing(gateway_for(server)) as gateway, pytest.raises(OutcomeUnknown):
+    with (
+        scripted_server(MAY_HAVE_ACTED[how]) as server,
+        closing(gateway_for(server)) as gateway,
+        pytest.raises(OutcomeUnknown),
+    ):
         gateway.capture(FINAL_CAPTURE)
 
 
 @pytest.mark.parametrize("how", MAY_HAVE_ACTED)
 def test_status_lookup_failure_is_transient_when_stripe(how: str) -> None:
     with (
-        hostile(MAY_HAVE_ACTED[how]) as server,
+        scripted_server(MAY_HAVE_ACTED[how]) as server,
         closing(gateway_for(server)) as gateway,
         pytest.raises(Transient) as caught,
     ):
@@ -67,8 +71,8 @@ def test_status_lookup_failure_is_transient_when_stripe(how: str) -> None:
     ],
 )
 def test_invalid_object_is_an_unknown_outcome(changes: dict[str, object]) -> None:
-    script = answering(answer(json.dumps({**INTENT, **changes}).encode()))
-    with hostile(script) as server, closing(gateway_for(server)) as gateway, pytest.raises(OutcomeUnknown):
+    script = respond_with(http_response(json.dumps({**INTENT, **changes}).encode()))
+    with scripted_server(script) as server, closing(gateway_for(server)) as gateway, pytest.raises(OutcomeUnknown):
         gateway.capture(FINAL_CAPTURE)
 
 
@@ -81,24 +85,24 @@ def test_invalid_object_is_an_unknown_outcome(changes: dict[str, object]) -> Non
         (error_response("403 Forbidden"), Transient),
         (error_response("409 Conflict", code="idempotency_key_in_use"), OutcomeUnknown),
         (error_response("424 Failed Dependency"), OutcomeUnknown),
-        (answer(b"{}", status="400 Bad Request"), OutcomeUnknown),
-        (answer(b"<html>", status="404 Not Found", kind="text/html"), OutcomeUnknown),
+        (http_response(b"{}", status="400 Bad Request"), OutcomeUnknown),
+        (http_response(b"<html>", status="404 Not Found", kind="text/html"), OutcomeUnknown),
     ],
 )
 def test_errors_are_classified(payload: bytes, error: type[OrderwrightError]) -> None:
     for operation in ("capture", "void", "refund"):
         request = {"capture": FINAL_CAPTURE, "void": void("pi_1"), "refund": refund("pi_1")}[operation]
         expected = Transient if (operation, error) == ("void", OutcomeUnknown) else error  # a void reads first
-        with hostile(answering(payload)) as server, closing(gateway_for(server)) as gateway:
+        with scripted_server(respond_with(payload)) as server, closing(gateway_for(server)) as gateway:
             with pytest.raises(expected) as caught:
                 getattr(gateway, operation)(request)
             assert isinstance(caught.value, OutcomeUnknown) == (expected is OutcomeUnknown)
 
 
 def test_error_includes_the_request_id(stripe_account: StripeAccount) -> None:
-    script = answering(error_response("500 Internal Server Error", "Request-Id: req_123\r\n"))
+    script = respond_with(error_response("500 Internal Server Error", "Request-Id: req_123\r\n"))
     with (
-        hostile(script) as server,
+        scripted_server(script) as server,
         closing(gateway_for(server)) as gateway,
         pytest.raises(OutcomeUnknown, match="req_123"),
     ):
@@ -113,14 +117,14 @@ def test_secret_key_never_appears_in_errors_logs_or_results(status: str, caplog:
     """The server echoes the key in every field."""
     caplog.set_level(logging.DEBUG)
     fields = dict.fromkeys(("type", "code", "decline_code", "param", "message"), f"Invalid API Key: {SECRET_KEY}")
-    script = answering(error_response(status, f"Request-Id: {SECRET_KEY}\r\n", **fields))
-    with hostile(script) as server, closing(gateway_for(server)) as gateway:
+    script = respond_with(error_response(status, f"Request-Id: {SECRET_KEY}\r\n", **fields))
+    with scripted_server(script) as server, closing(gateway_for(server)) as gateway:
         with pytest.raises(OrderwrightError) as caught:
             gateway.capture(FINAL_CAPTURE)
         output = "".join(traceback.format_exception(caught.value)) + repr(caught.value) + repr(vars(gateway))
     assert SECRET_KEY not in output + caplog.text
     declined = error_response("402 Payment Required", type="card_error", decline_code=SECRET_KEY)
-    with hostile(answering(declined)) as server, closing(gateway_for(server)) as gateway:
+    with scripted_server(respond_with(declined)) as server, closing(gateway_for(server)) as gateway:
         result = gateway.authorize(authorization("cus_1/pm_1"))
     assert isinstance(result, PaymentDeclined)
     assert SECRET_KEY not in repr(result)
@@ -145,14 +149,14 @@ def test_check_verifies_the_secret_key(stripe_account: StripeAccount, gateway: S
 
 def test_request_has_authentication_version_and_idempotency_headers() -> None:
     received: list[bytes] = []
-    script = answering(answer(json.dumps(INTENT).encode()))
+    script = respond_with(http_response(json.dumps(INTENT).encode()))
 
     def listen(peer: object) -> None:
         read = peer._read  # type: ignore[attr-defined]
         peer._read = lambda: received.append(read()) or received[-1]  # type: ignore[attr-defined]
         script(peer)  # type: ignore[arg-type]
 
-    with hostile(listen) as server, closing(gateway_for(server)) as gateway:
+    with scripted_server(listen) as server, closing(gateway_for(server)) as gateway:
         gateway.capture(FINAL_CAPTURE)
     head, _, body = b"".join(received).partition(b"\r\n\r\n")
     assert f"\r\nauthorization: Bearer {SECRET_KEY}\r\n".encode() in head

@@ -13,20 +13,20 @@ from orderwright.entrypoints.bootstrap.role_config import policy
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 from orderwright.infrastructure.encryption.master_key import MasterKeys
-from orderwright.infrastructure.gateways.inprocess import InProcessWorld
+from orderwright.infrastructure.gateways.inprocess import InProcessServices
 from orderwright.infrastructure.gateways.stripe import StripeGateway
 from tests.domain.examples import CUPS, POT, an_order
-from tests.memory.person_keys import MemoryPersonKeys
+from tests.memory.customer_keys import MemoryPersonKeys
 from tests.servers.stripe import StripeAccount
 from tests.support.faulty_stores import FaultyMemory
-from tests.support.shop import Shop, _placing, drive
+from tests.support.shop import Shop, drive, order_placed_request
 
 PaidShop = Shop[FaultyMemory, Any]
 
 
 @pytest.fixture
 def shop(gateway: StripeGateway) -> Iterator[PaidShop]:
-    world = replace(InProcessWorld().outside(), payments=gateway)
+    world = replace(InProcessServices().gateways(), payments=gateway)
     shop = PaidShop(FaultyMemory(), DecryptingGateway(world, EnvelopeKeyStore(MemoryPersonKeys(), MasterKeys([]))))
     shop.policy = policy(load({"payment_service": "stripe"}, environment={})[0])
     shop.handler = replace(shop.handler, policy=shop.policy)
@@ -38,7 +38,7 @@ def shop(gateway: StripeGateway) -> Iterator[PaidShop]:
 def place(shop: PaidShop, token: str) -> None:
     """Place an order for three cups and a pot, totaling 44.99 EUR."""
     placed = msgspec.structs.replace(an_order(CUPS, POT), payment_token=token)
-    shop.store.append([_placing(placed, shop.store, shop.policy)])
+    shop.store.append([order_placed_request(placed, shop.store, shop.policy)])
     shop.wake(shop.workers[0], "o1")
 
 
@@ -53,7 +53,7 @@ def captures(account: StripeAccount) -> list[tuple[str, int, int]]:
 
 
 def capture_count(shop: PaidShop) -> int:
-    return shop.names("o1").count("Captured")
+    return shop.event_types("o1").count("Captured")
 
 
 def test_payment_is_captured_when_the_order_ships(shop: PaidShop, stripe_account: StripeAccount) -> None:
@@ -98,7 +98,7 @@ def test_immediate_cancellation_voids_or_refunds_the_payment(
     placed = msgspec.structs.replace(
         an_order(CUPS, POT), payment_token=stripe_account.paid(4499, capture_method=method)
     )
-    shop.store.append([_placing(placed, shop.store, shop.policy)])
+    shop.store.append([order_placed_request(placed, shop.store, shop.policy)])
     shop.handler.execute(CancelOrder("o1"), key="1", actor="ada")
     shop.wake(shop.workers[0], "o1")
     run_until(shop, lambda: shop.closed("o1"))

@@ -13,7 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from orderwright.application.ports.partitions import partition_key, partition_of
-from orderwright.application.ports.store import Holder
+from orderwright.application.ports.store import LeaseOwner
 from orderwright.application.projections.envelope import EventEnvelope
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres.leases import PostgresLeases
@@ -25,13 +25,13 @@ from orderwright.infrastructure.postgres.projections import (
     verify,
 )
 from orderwright.infrastructure.postgres.projections.models import OrderSummaries
-from tests.application.projections.histories import company, store_events
-from tests.infrastructure.postgres.projections.read_side import (
+from tests.application.projections.histories import generate_history, store_events
+from tests.infrastructure.postgres.projections.helpers import (
     NAMES,
-    OF_ORDERS,
-    add_event_from_the_future,
+    ORDER_MODEL_NAMES,
     catch_up,
     execute,
+    insert_unknown_event,
     queries,
     tables,
 )
@@ -69,7 +69,7 @@ def test_every_stream_of_an_order_is_in_one_partition_and_orders_are_spread() ->
 
 @pytest.mark.parametrize("partitions", [2, 5, 64])
 def test_partitioned_read_models_match_a_full_replay(database: str, partitions: int) -> None:
-    history = company(61, 300).finish().appended
+    history = generate_history(61, 300).finish().appended
     store_events(database, history[:200])
     catch_up(database, page=40)
     assert all(result.done for result in partition(database, partitions))
@@ -80,15 +80,15 @@ def test_partitioned_read_models_match_a_full_replay(database: str, partitions: 
     assert sum(queries(database).counts().values()) == execute(database, "SELECT count(*) FROM order_summary_v1")[0][0]
 
 
-def acquire_leases(dsn: str, *names: str) -> tuple[PostgresLeases, Holder, dict[str, Any]]:
+def acquire_leases(dsn: str, *names: str) -> tuple[PostgresLeases, LeaseOwner, dict[str, Any]]:
     table = PostgresLeases(dsn)
-    holder = table.enter("some projector", HOUR)
-    return table, holder, {name: table.take(f"projector:{name}", holder, HOUR) for name in names}
+    holder = table.register("some projector", HOUR)
+    return table, holder, {name: table.acquire(f"projector:{name}", holder, HOUR) for name in names}
 
 
 def test_a_projector_moves_the_partitions_that_it_holds_and_no_others(database: str) -> None:
     partition(database, 4)
-    store_events(database, company(62, 200).appended)
+    store_events(database, generate_history(62, 200).appended)
     table, holder, held = acquire_leases(database, "order_summary/1", "order_summary/3", "stock_levels/3")
     projector = PostgresProjector(database, page=50)
     while projector.advance(held).more:
@@ -99,20 +99,20 @@ def test_a_projector_moves_the_partitions_that_it_holds_and_no_others(database: 
     projected = {partition_of(row[0], 4) for row in execute(database, "SELECT order_id FROM order_summary_v1")}
     assert projected == {1, 3}
     assert verify(database) == [], "partitions at different positions must still verify"
-    table.leave(holder)
+    table.unregister(holder)
     catch_up(database, page=30)
     assert verify(database) == []
 
 
 def test_lagging_partitions_catch_up(database: str) -> None:
     partition(database, 3, ["stock_levels"])
-    history = company(63, 300).appended
+    history = generate_history(63, 300).appended
     store_events(database, history[:250])
     table, holder, held = acquire_leases(database, "stock_levels/0")
     first = PostgresProjector(database, ["stock_levels"], page=20)
     while first.advance(held).more:
         pass
-    table.leave(holder)
+    table.unregister(holder)
     store_events(database, history[250:])
     while first.advance().more:
         pass
@@ -125,7 +125,7 @@ def test_lagging_partitions_catch_up(database: str) -> None:
 
 def test_rebuild_never_moves_a_checkpoint_backward(database: str) -> None:
     partition(database, 3, ["stock_levels"])
-    history = company(71, 300).appended
+    history = generate_history(71, 300).appended
     store_events(database, history[:200])
     catch_up(database)
     with PostgresRebuild(database, ["stock_levels"], page=10_000) as rebuild:
@@ -137,7 +137,7 @@ def test_rebuild_never_moves_a_checkpoint_backward(database: str) -> None:
         while projector.advance(held).more:
             pass
         projector.close()
-        table.leave(holder)
+        table.unregister(holder)
         furthest = status(database)[1].head
         assert [result.position for result in rebuild.switch()] == [furthest]
     positions = execute(database, "SELECT position FROM checkpoints WHERE partition >= 0 AND model = 'stock_levels'")
@@ -159,7 +159,7 @@ class RecordingModel(OrderSummaries):
 @pytest.mark.parametrize("seed", range(4))
 def test_events_are_applied_once_in_stream_order_during_repartitioning(database: str, seed: int) -> None:
     random = Random(seed)
-    history, stored = company(64 + seed, 250).appended, 0
+    history, stored = generate_history(64 + seed, 250).appended, 0
     recorder = RecordingModel()
     projectors = [PostgresProjector(database, ["order_summary"], page=page) for page in (3, 17, 400)]
     for projector in projectors:
@@ -185,7 +185,7 @@ def test_events_are_applied_once_in_stream_order_during_repartitioning(database:
 
 def test_partition_count_changes_when_all_partitions_reach_the_barrier(database: str) -> None:
     partition(database, 2, ["order_summary"])
-    store_events(database, company(68, 150).appended)
+    store_events(database, generate_history(68, 150).appended)
     table, holder, held = acquire_leases(database, "order_summary/1")
     projector = PostgresProjector(database, page=10_000)
     projector.advance(held)
@@ -193,10 +193,10 @@ def test_partition_count_changes_when_all_partitions_reach_the_barrier(database:
     assert not request.done
     line = status(database)[0]
     assert (line.state, line.partitions, line.wanted, line.barrier) == ("repartitioning", 2, 3, max(line.positions))
-    store_events(database, company(69, 50).appended)
+    store_events(database, generate_history(69, 50).appended)
     projector.advance(held)
     assert status(database)[0].positions == line.positions, "no partition passes the barrier"
-    table.leave(holder)
+    table.unregister(holder)
     assert projector.advance().changed
     line = status(database)[0]
     assert (line.state, line.partitions, line.wanted, set(line.positions)) == ("running", 3, None, {line.position})
@@ -207,7 +207,7 @@ def test_partition_count_changes_when_all_partitions_reach_the_barrier(database:
 
 def test_repartitioning_is_idempotent_and_can_be_cancelled(database: str) -> None:
     partition(database, 2, ["stock_levels"])
-    store_events(database, company(70, 60).appended)
+    store_events(database, generate_history(70, 60).appended)
     table, holder, held = acquire_leases(database, "stock_levels/0")
     projector = PostgresProjector(database)
     projector.advance(held)
@@ -219,7 +219,7 @@ def test_repartitioning_is_idempotent_and_can_be_cancelled(database: str) -> Non
     line = status(database)[1]
     assert (line.state, line.wanted, line.barrier) == ("running", None, None)
     projector.close()
-    table.leave(holder)
+    table.unregister(holder)
     catch_up(database)
     assert verify(database) == []
 
@@ -231,10 +231,10 @@ def test_out_of_range_partition_count_is_rejected(database: str, number: int) ->
 
 
 def test_an_unknown_event_stops_its_partition_and_no_other(database: str) -> None:
-    history = company(71, 200).appended
+    history = generate_history(71, 200).appended
     partition(database, 4)
     store_events(database, history[:100])
-    position = add_event_from_the_future(database, "order-order.1")
+    position = insert_unknown_event(database, "order-order.1")
     store_events(database, history[100:])
     stopped = partition_of("order.1", 4)
     projector = PostgresProjector(database)
@@ -242,7 +242,9 @@ def test_an_unknown_event_stops_its_partition_and_no_other(database: str) -> Non
     while projector.advance().more:
         pass
     projector.close()
-    assert {(stop.name, stop.position) for stop in results} == {(f"{name}/{stopped}", position) for name in OF_ORDERS}
+    assert {(stop.name, stop.position) for stop in results} == {
+        (f"{name}/{stopped}", position) for name in ORDER_MODEL_NAMES
+    }
     line = status(database)[0]
     assert (line.state, line.positions[stopped]) == ("stopped", position - 1)
     assert f"partition {stopped}: " in line.reason
@@ -252,12 +254,12 @@ def test_an_unknown_event_stops_its_partition_and_no_other(database: str) -> Non
 
 def test_a_rebuild_brings_all_partitions_to_one_position(database: str) -> None:
     partition(database, 4)
-    store_events(database, company(72, 200).appended)
+    store_events(database, generate_history(72, 200).appended)
     table, holder, held = acquire_leases(database, "order_summary/1", "stock_levels/0")
     projector = PostgresProjector(database)
     projector.advance(held)
     projector.close()
-    table.leave(holder)
+    table.unregister(holder)
     with PostgresRebuild(database, ["order_summary", "stock_levels"]) as rebuild:
         while len(set(rebuild.fill())) > 1:
             pass
@@ -270,7 +272,7 @@ def test_a_rebuild_brings_all_partitions_to_one_position(database: str) -> None:
 
 def test_release_without_partition_support_reads_a_null_position(database: str) -> None:
     """Such a release compares the NULL with the low-water mark, so it fails before writing anything."""
-    store_events(database, company(73, 50).appended)
+    store_events(database, generate_history(73, 50).appended)
     catch_up(database)
     legacy_query = "SELECT c.position, c.stopped_at FROM checkpoints c WHERE c.name = %s FOR UPDATE"
     assert execute(database, legacy_query, "order_summary") == [(status(database)[0].head, None)]
@@ -281,7 +283,7 @@ def test_release_without_partition_support_reads_a_null_position(database: str) 
 
 
 def test_partitioned_rows_match_an_unpartitioned_rebuild(database: str) -> None:
-    history = company(74, 300).appended
+    history = generate_history(74, 300).appended
     partition(database, 4)
     store_events(database, history)
     context = multiprocessing.get_context("spawn")

@@ -20,13 +20,13 @@ from orderwright.infrastructure.postgres.leases import PostgresLeases
 from orderwright.infrastructure.postgres.projections import PostgresProjector, Stopped, status, verify
 from orderwright.infrastructure.postgres.projections.models import OrderSummaries, StockLevels
 from orderwright.infrastructure.postgres.projections.queries import ReadModelQueries
-from tests.application.projections.histories import company, store_events
-from tests.infrastructure.postgres.projections.read_side import (
+from tests.application.projections.histories import generate_history, store_events
+from tests.infrastructure.postgres.projections.helpers import (
     NAMES,
-    OF_ORDERS,
-    add_event_from_the_future,
+    ORDER_MODEL_NAMES,
     catch_up,
     execute,
+    insert_unknown_event,
     queries,
     tables,
 )
@@ -35,13 +35,13 @@ HOUR = timedelta(hours=1)
 
 
 def test_the_read_models_are_a_fold_of_the_events(database: str) -> None:
-    store_events(database, company(1, 400).finish().appended)
+    store_events(database, generate_history(1, 400).finish().appended)
     catch_up(database, page=37)
     assert verify(database) == []
 
 
 def test_page_size_does_not_affect_the_rows(database: str) -> None:
-    history = company(2, 300).appended
+    history = generate_history(2, 300).appended
     store_events(database, history[:150])
     catch_up(database, page=1000)
     store_events(database, history[150:])
@@ -50,7 +50,7 @@ def test_page_size_does_not_affect_the_rows(database: str) -> None:
 
 
 def test_counts_of_stages_are_those_of_the_orders(database: str) -> None:
-    store_events(database, company(3, 400).appended)
+    store_events(database, generate_history(3, 400).appended)
     catch_up(database, page=20)
     counted = {stage: orders for stage, orders in queries(database).counts().items() if orders}
     assert counted == dict(execute(database, "SELECT stage, count(*) FROM order_summary_v1 GROUP BY 1"))
@@ -58,7 +58,7 @@ def test_counts_of_stages_are_those_of_the_orders(database: str) -> None:
 
 
 def test_projector_skips_a_locked_read_model(database: str) -> None:
-    store_events(database, company(4, 100).appended)
+    store_events(database, generate_history(4, 100).appended)
     first, second = PostgresProjector(database, page=10), PostgresProjector(database, page=10)
     with psycopg.connect(database) as holder:
         holder.execute("SELECT pg_advisory_xact_lock(7303, hashtext('order_summary'))")
@@ -74,7 +74,7 @@ def test_projector_skips_a_locked_read_model(database: str) -> None:
 
 
 def test_two_projectors_at_once_count_nothing_twice(database: str) -> None:
-    store_events(database, company(5, 400).appended)
+    store_events(database, generate_history(5, 400).appended)
     context = multiprocessing.get_context("spawn")
     processes = [context.Process(target=catch_up, args=(database,), kwargs={"page": 7}) for _ in range(2)]
     for process in processes:
@@ -87,10 +87,10 @@ def test_two_projectors_at_once_count_nothing_twice(database: str) -> None:
 
 
 def test_a_projector_that_lost_its_lease_moves_no_checkpoint(database: str) -> None:
-    store_events(database, company(9, 50).appended)
+    store_events(database, generate_history(9, 50).appended)
     table = PostgresLeases(database)
-    owner = table.enter("owner", HOUR)
-    held = {name: table.take(f"projector:{name}", owner, HOUR) for name in NAMES}
+    owner = table.register("owner", HOUR)
+    held = {name: table.acquire(f"projector:{name}", owner, HOUR) for name in NAMES}
     grants = {name: grant for name, grant in held.items() if grant is not None}
     assert list(grants) == NAMES
     projector = PostgresProjector(database)
@@ -102,7 +102,7 @@ def test_a_projector_that_lost_its_lease_moves_no_checkpoint(database: str) -> N
     assert all(positions.values())
     assert projector.advance({}).events == 0
     projector.close()
-    table.forget(owner)
+    table.abandon(owner)
 
 
 class KilledAfterApplying(OrderSummaries):
@@ -120,7 +120,7 @@ def die_while_projecting(dsn: str) -> None:
 
 
 def test_a_projector_killed_between_rows_and_checkpoint_leaves_neither(database: str) -> None:
-    store_events(database, company(6, 200).appended)
+    store_events(database, generate_history(6, 200).appended)
     projector = PostgresProjector(database, page=30)
     projector.advance()
     projector.close()
@@ -135,13 +135,13 @@ def test_a_projector_killed_between_rows_and_checkpoint_leaves_neither(database:
 
 
 def test_an_unknown_event_stops_the_projections_that_read_it_and_no_other(database: str) -> None:
-    history = company(7, 120).appended
+    history = generate_history(7, 120).appended
     store_events(database, history[:60])
-    position = add_event_from_the_future(database, "order-order.new")
+    position = insert_unknown_event(database, "order-order.new")
     store_events(database, history[60:])
     projector = PostgresProjector(database)
     stopped = projector.advance().stopped
-    assert [(stop.name, stop.position) for stop in stopped] == [(name, position) for name in OF_ORDERS]
+    assert [(stop.name, stop.position) for stop in stopped] == [(name, position) for name in ORDER_MODEL_NAMES]
     lines = {line.name: line for line in status(database)}
     assert (lines["order_summary"].state, lines["order_summary"].position) == ("stopped", position - 1)
     assert "OrderTeleported" in lines["order_summary"].reason
@@ -153,8 +153,8 @@ def test_an_unknown_event_stops_the_projections_that_read_it_and_no_other(databa
 
 
 def test_stopped_projection_resumes_after_an_upgrade(database: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    store_events(database, company(8, 100).appended)
-    add_event_from_the_future(database, "order-order.1")
+    store_events(database, generate_history(8, 100).appended)
+    insert_unknown_event(database, "order-order.1")
     catch_up(database)
     upgrade(monkeypatch)
     catch_up(database)
@@ -165,11 +165,11 @@ def test_stopped_projection_resumes_after_an_upgrade(database: str, monkeypatch:
 def test_old_projector_resumes_after_a_newer_one_passes_the_unknown_event(
     database: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    history = company(9, 160).appended
+    history = generate_history(9, 160).appended
     store_events(database, history[:80])
-    add_event_from_the_future(database, "order-order.1")
+    insert_unknown_event(database, "order-order.1")
     old = PostgresProjector(database)
-    assert len(old.advance().stopped) == len(OF_ORDERS)
+    assert len(old.advance().stopped) == len(ORDER_MODEL_NAMES)
     with monkeypatch.context() as patch:
         upgrade(patch)
         catch_up(database)
@@ -207,7 +207,7 @@ class Poisoned(StockLevels):
 
 
 def test_a_failing_apply_stops_right_before_the_event_at_fault(database: str) -> None:
-    store_events(database, company(10, 100).appended)
+    store_events(database, generate_history(10, 100).appended)
     culprit = execute(database, "SELECT position FROM events WHERE stream LIKE 'stock-%' ORDER BY 1 OFFSET 20")[0][0]
     projector = PostgresProjector(database, ["stock_levels", "order_summary"])
     projector._models[0] = Poisoned(culprit)
@@ -221,7 +221,7 @@ def test_a_failing_apply_stops_right_before_the_event_at_fault(database: str) ->
 
 
 def test_projector_waits_for_an_append_in_progress(database: str) -> None:
-    store_events(database, company(11, 50).appended)
+    store_events(database, generate_history(11, 50).appended)
     with psycopg.connect(database) as appender:
         appender.execute("SELECT pg_advisory_xact_lock_shared(7301, 1)")
         catch_up(database)
@@ -233,7 +233,7 @@ def test_projector_waits_for_an_append_in_progress(database: str) -> None:
 
 
 def test_orders_are_listed_newest_first_and_page_by_page(database: str) -> None:
-    store_events(database, company(12, 400).appended)
+    store_events(database, generate_history(12, 400).appended)
     catch_up(database)
     read = queries(database)
     order_ids, before = list[str](), None
@@ -261,13 +261,13 @@ STUCK = "(stage = 'held' OR payment = 'unpaid' AND outcome IS NULL)"
         (OrderFilter(prefix="order.1"), "order_id LIKE 'order.1%'"),
         (OrderFilter(stage="closed", payment="paid"), "stage = 'closed' AND payment = 'paid'"),
         (OrderFilter(customers=["customer-1", "customer-2"]), "customer_id IN ('customer-1', 'customer-2')"),
-        (OrderFilter(article="mug"), HAS_MUG),
+        (OrderFilter(sku="mug"), HAS_MUG),
         (
-            OrderFilter(article="mug", stage="closed", prefix="order."),
+            OrderFilter(sku="mug", stage="closed", prefix="order."),
             f"{HAS_MUG} AND stage = 'closed' AND order_id LIKE 'order.%'",
         ),
         (OrderFilter(stuck=True), STUCK),
-        (OrderFilter(stuck=True, article="mug", hold="OTHER"), f"{STUCK} AND {HAS_MUG} AND 'OTHER' = ANY (holds)"),
+        (OrderFilter(stuck=True, sku="mug", hold="OTHER"), f"{STUCK} AND {HAS_MUG} AND 'OTHER' = ANY (holds)"),
     ],
 )
 def test_filters_return_matching_orders_across_pages(
@@ -291,8 +291,8 @@ def test_prefix_search_finds_orders_beyond_the_recent_scan_limit(
     (oldest,) = execute(
         many_orders._database.dsn, "SELECT order_id FROM order_summary_v1 ORDER BY placed_position LIMIT 1"
     )[0]
-    monkeypatch.setattr("orderwright.infrastructure.postgres.projections.order_list.LOOKED_THROUGH", 2)
-    monkeypatch.setattr("orderwright.infrastructure.postgres.projections.order_list.MANY", 1)
+    monkeypatch.setattr("orderwright.infrastructure.postgres.projections.order_list.RECENT_SCAN_LIMIT", 2)
+    monkeypatch.setattr("orderwright.infrastructure.postgres.projections.order_list.COMMON_PREFIX_THRESHOLD", 1)
     assert oldest in [row.order_id for row in many_orders.list_orders(OrderFilter(prefix=oldest))]
 
 
@@ -308,7 +308,7 @@ def test_status_lists_match_the_table_constraints(database: str) -> None:
 
 
 def test_orders_are_counted_by_minute(database: str) -> None:
-    history = company(14, 300).appended
+    history = generate_history(14, 300).appended
     store_events(database, history)
     catch_up(database, page=7)
     counted = execute(database, "SELECT sum(accepted), sum(closed), sum(died) FROM order_rates_v1")
@@ -321,7 +321,7 @@ def test_orders_are_counted_by_minute(database: str) -> None:
 
 @pytest.fixture(scope="module")
 def many_orders(module_database: str) -> ReadModelQueries:
-    store_events(module_database, company(13, 600).appended)
+    store_events(module_database, generate_history(13, 600).appended)
     catch_up(module_database)
     return queries(module_database)
 

@@ -10,13 +10,13 @@ import pytest
 from orderwright.domain.errors import CommandRefused, Misconfigured, StoreUnavailable
 from orderwright.infrastructure.postgres.projections import PostgresProjector, PostgresRebuild, session, status, verify
 from orderwright.workers.projector.replay import Replay
-from tests.application.projections.histories import company, store_events
-from tests.infrastructure.postgres.projections.read_side import (
+from tests.application.projections.histories import generate_history, store_events
+from tests.infrastructure.postgres.projections.helpers import (
     NAMES,
-    OF_ORDERS,
-    add_event_from_the_future,
+    ORDER_MODEL_NAMES,
     catch_up,
     execute,
+    insert_unknown_event,
     tables,
 )
 from tests.waiting import await_that
@@ -43,7 +43,7 @@ def table_definitions(dsn: str) -> list[tuple[object, ...]]:
 
 
 def test_rebuild_reproduces_rows_and_table_definitions(database: str) -> None:
-    store_events(database, company(21, 400).appended)
+    store_events(database, generate_history(21, 400).appended)
     catch_up(database)
     before = tables(database), table_definitions(database)
     assert rebuild(database) == []
@@ -51,7 +51,7 @@ def test_rebuild_reproduces_rows_and_table_definitions(database: str) -> None:
 
 
 def test_rebuild_repairs_manually_changed_rows(database: str) -> None:
-    store_events(database, company(22, 200).appended)
+    store_events(database, generate_history(22, 200).appended)
     catch_up(database)
     execute(database, "UPDATE order_summary_v1 SET captured = captured + 1")
     execute(database, "DELETE FROM stock_levels_v1 WHERE position % 2 = 0")
@@ -60,7 +60,7 @@ def test_rebuild_repairs_manually_changed_rows(database: str) -> None:
 
 
 def test_a_second_rebuild_works_like_the_first(database: str) -> None:
-    store_events(database, company(23, 100).appended)
+    store_events(database, generate_history(23, 100).appended)
     before = table_definitions(database)
     assert rebuild(database) == []
     assert rebuild(database) == []
@@ -69,7 +69,7 @@ def test_a_second_rebuild_works_like_the_first(database: str) -> None:
 
 
 def test_projector_continues_on_rebuilt_tables(database: str) -> None:
-    history = company(24, 300).appended
+    history = generate_history(24, 300).appended
     projector = PostgresProjector(database)
     for start in range(0, len(history), 50):
         store_events(database, history[start : start + 50])
@@ -82,7 +82,7 @@ def test_projector_continues_on_rebuilt_tables(database: str) -> None:
 
 
 def test_rebuild_includes_events_appended_while_it_runs(database: str) -> None:
-    history = company(25, 300).appended
+    history = generate_history(25, 300).appended
     store_events(database, history[:200])
     catch_up(database)
     with PostgresRebuild(database, page=50) as rebuilder:
@@ -95,7 +95,7 @@ def test_rebuild_includes_events_appended_while_it_runs(database: str) -> None:
 
 
 def test_readers_see_the_old_rows_until_the_switch(database: str) -> None:
-    store_events(database, company(26, 200).appended)
+    store_events(database, generate_history(26, 200).appended)
     catch_up(database)
     before = tables(database)
     with PostgresRebuild(database, page=10_000) as rebuilder:
@@ -107,7 +107,7 @@ def test_readers_see_the_old_rows_until_the_switch(database: str) -> None:
 
 
 def test_a_rebuild_that_is_stopped_changes_nothing(database: str) -> None:
-    store_events(database, company(27, 200).appended)
+    store_events(database, generate_history(27, 200).appended)
     catch_up(database)
     before = tables(database), table_definitions(database)
     pages = list[tuple[int, int]]()
@@ -129,7 +129,7 @@ def die_half_way(dsn: str) -> None:
 
 
 def test_a_rebuild_killed_half_way_leaves_the_old_tables_and_can_be_started_again(database: str) -> None:
-    store_events(database, company(28, 200).appended)
+    store_events(database, generate_history(28, 200).appended)
     catch_up(database)
     before = tables(database)
     process = multiprocessing.get_context("spawn").Process(target=die_half_way, args=(database,))
@@ -149,12 +149,12 @@ def test_concurrent_rebuild_of_one_projection_is_rejected(database: str) -> None
 
 
 def test_an_unknown_event_keeps_the_old_tables_of_the_projections_that_read_it(database: str) -> None:
-    store_events(database, company(29, 100).appended)
+    store_events(database, generate_history(29, 100).appended)
     catch_up(database)
     before = tables(database)
-    add_event_from_the_future(database, "order-order.1")
+    insert_unknown_event(database, "order-order.1")
     reasons = rebuild(database)
-    assert len(reasons) == len(OF_ORDERS)
+    assert len(reasons) == len(ORDER_MODEL_NAMES)
     assert all("OrderTeleported" in reason for reason in reasons)
     after = tables(database)
     assert {name: after[name] for name in after if name != "checkpoints"} == {
@@ -163,7 +163,7 @@ def test_an_unknown_event_keeps_the_old_tables_of_the_projections_that_read_it(d
 
 
 def test_switch_times_out_behind_a_long_reader(database: str) -> None:
-    store_events(database, company(30, 60).appended)
+    store_events(database, generate_history(30, 60).appended)
     catch_up(database)
     before = tables(database)
     with psycopg.connect(database) as reader, PostgresRebuild(database, switch_timeout_s=0.1) as rebuilder:
@@ -189,7 +189,7 @@ TAMPERINGS = {
 
 @pytest.mark.parametrize("table", TAMPERINGS)
 def test_verify_detects_a_manually_changed_row(database: str, table: str) -> None:
-    store_events(database, company(31, 12).appended)
+    store_events(database, generate_history(31, 12).appended)
     catch_up(database)
     assert verify(database, page=11) == []
     execute(database, TAMPERINGS[table])
@@ -199,7 +199,7 @@ def test_verify_detects_a_manually_changed_row(database: str, table: str) -> Non
 
 
 def test_verify_detects_a_checkpoint_that_skipped_events(database: str) -> None:
-    history = company(32, 100).appended
+    history = generate_history(32, 100).appended
     store_events(database, history[:80])
     catch_up(database)
     store_events(database, history[80:])
@@ -208,7 +208,7 @@ def test_verify_detects_a_checkpoint_that_skipped_events(database: str) -> None:
 
 
 def test_verify_can_run_alongside_the_projector(database: str) -> None:
-    history = company(33, 300).appended
+    history = generate_history(33, 300).appended
     store_events(database, history[:200])
     catch_up(database)
     projector = PostgresProjector(database)
@@ -225,8 +225,8 @@ def test_verify_can_run_alongside_the_projector(database: str) -> None:
 
 
 def test_frozen_rebuild_loses_its_lock_and_cannot_write(database: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    store_events(database, company(19, 50).appended)
-    monkeypatch.setattr(session, "IDLE", "100ms")
+    store_events(database, generate_history(19, 50).appended)
+    monkeypatch.setattr(session, "IDLE_TIMEOUT", "100ms")
     with PostgresRebuild(database, ["order_summary"]) as frozen:
         monkeypatch.undo()
         await_that(lambda: can_begin(database), within_s=20.0)

@@ -7,7 +7,7 @@ import pytest
 
 from tests.application.projections.histories import store_events
 from tests.domain.process.test_corrections import CUPS_NORTH, make_shop, place, restock
-from tests.infrastructure.postgres.projections.read_side import catch_up
+from tests.infrastructure.postgres.projections.helpers import catch_up
 
 MIGRATION = next((Path(__file__).parents[4] / "migrations").glob("*_settled_payments.sql"))
 

@@ -6,19 +6,19 @@ from psycopg.conninfo import make_conninfo
 
 from orderwright.domain.errors import Misconfigured
 from orderwright.infrastructure.postgres.projections import READ_MODELS, verify
-from orderwright.infrastructure.postgres.projections.event_pages import Pages
+from orderwright.infrastructure.postgres.projections.event_pages import EventPageReader
 from orderwright.infrastructure.postgres.projections.models import StockLevels
-from orderwright.infrastructure.postgres.projections.session import connect_alone
-from orderwright.infrastructure.postgres.projections.shadow_tables import BUILD, TEMPORARY, ShadowTables
-from tests.application.projections.histories import company, store_events
-from tests.infrastructure.postgres.projections.read_side import catch_up, execute, row_versions
+from orderwright.infrastructure.postgres.projections.session import connect_dedicated
+from orderwright.infrastructure.postgres.projections.shadow_tables import BUILD_SCHEMA, TEMP_SCHEMA, ShadowTables
+from tests.application.projections.histories import generate_history, store_events
+from tests.infrastructure.postgres.projections.helpers import catch_up, execute, row_versions
 
 LIVE_TABLES_FIRST = "SET search_path = public, pg_temp, orderwright_build"
 
 
 @pytest.fixture
 def stored(database: str) -> str:
-    store_events(database, company(34, 60).appended)
+    store_events(database, generate_history(34, 60).appended)
     catch_up(database)
     return database
 
@@ -31,16 +31,16 @@ def test_verify_leaves_live_tables_unchanged_when_they_are_first_on_the_path(sto
     assert row_versions(stored) == before
 
 
-@pytest.mark.parametrize("schema", [TEMPORARY, BUILD])
+@pytest.mark.parametrize("schema", [TEMP_SCHEMA, BUILD_SCHEMA])
 def test_fill_fails_when_names_resolve_to_live_tables(stored: str, schema: str) -> None:
     before = row_versions(stored)
     model = READ_MODELS["stock_levels"]
-    with connect_alone(stored, application="test") as connection:
+    with connect_dedicated(stored, application="test") as connection:
         connection.execute(LIVE_TABLES_FIRST)
         shadow = ShadowTables(connection, model, schema=schema)
         shadow.create()
         with pytest.raises(Misconfigured, match=r"stock_levels_v1, stock_backorders_v1: .*nothing was written"):
-            shadow.fill(Pages(size=100, models=[model]), up_to=10**9)
+            shadow.fill(EventPageReader(size=100, models=[model]), up_to=10**9)
         shadow.drop()
     assert row_versions(stored) == before
 

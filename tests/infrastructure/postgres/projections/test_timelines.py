@@ -5,10 +5,10 @@ from pathlib import Path
 import psycopg
 
 from orderwright.application.projections import order_timeline
-from orderwright.application.projections.envelope import fact
+from orderwright.application.projections.envelope import make_envelope
 from orderwright.infrastructure.postgres.projections import PostgresRebuild, partition, status, verify
-from tests.application.projections.histories import company, store_events
-from tests.infrastructure.postgres.projections.read_side import NAMES, catch_up, execute, queries
+from tests.application.projections.histories import generate_history, store_events
+from tests.infrastructure.postgres.projections.helpers import NAMES, catch_up, execute, queries
 
 MIGRATION = next((Path(__file__).parents[4] / "migrations").glob("*_timelines_from_events.sql"))
 NAME = ["order_timeline"]
@@ -21,7 +21,7 @@ INSERT INTO checkpoints (name, position, partitions)
 
 def test_migration_drops_the_timeline_table_and_its_checkpoints(database: str) -> None:
     execute(database, FORMER_TABLE)
-    store_events(database, company(83, 60).appended)
+    store_events(database, generate_history(83, 60).appended)
     catch_up(database)
     with psycopg.connect(database, autocommit=True) as connection:
         connection.execute(MIGRATION.read_bytes())
@@ -31,11 +31,12 @@ def test_migration_drops_the_timeline_table_and_its_checkpoints(database: str) -
 
 
 def test_timeline_matches_the_rows_of_the_former_table(database: str) -> None:
-    history = company(84, 300).appended
+    history = generate_history(84, 300).appended
     store_events(database, history)
     rows = execute(database, "SELECT position, stream, version, recorded_at FROM events ORDER BY position")
     envelopes = [
-        fact(at, stream, n, event, time) for (at, stream, n, time), (_, event) in zip(rows, history, strict=True)
+        make_envelope(at, stream, n, event, time)
+        for (at, stream, n, time), (_, event) in zip(rows, history, strict=True)
     ]
     stored = order_timeline.project(envelope for envelope in envelopes if envelope.category != "stock")
     read = queries(database)

@@ -66,7 +66,7 @@ def test_idempotent_response_is_replayed_for_24_hours(
     assert create(1000) == first
     with pytest.raises(stripe.IdempotencyError):
         create(1001)
-    stripe_account.later(hours=24)
+    stripe_account.advance_clock(hours=24)
     assert create(1000) != first
 
 
@@ -95,7 +95,7 @@ def test_a_customer_pays_in_a_checkout_session(client: stripe.StripeClient, stri
     assert (session.status, session.payment_intent) == ("open", None)
     session = client.v1.checkout.sessions.update(session.id, {"metadata": {"order": "o1"}})
     assert session.metadata["order"] == "o1"
-    stripe_account.acts(session.id)
+    stripe_account.complete_customer_action(session.id)
     session = client.v1.checkout.sessions.retrieve(session.id, {"expand": ["payment_intent"]})
     assert (session.status, session.payment_status) == ("complete", "unpaid")
     assert (session.payment_intent.status, session.payment_intent.amount) == ("requires_capture", 1000)
@@ -105,7 +105,7 @@ def test_a_refund_may_fail_after_it_has_succeeded(client: stripe.StripeClient, s
     intent = authorize(client, payment_method="pm_card_refundFail", capture_method="automatic")
     refund = client.v1.refunds.create({"payment_intent": intent.id})
     assert refund.status == "succeeded"
-    stripe_account.later(days=4)
+    stripe_account.advance_clock(days=4)
     refund = client.v1.refunds.retrieve(refund.id)
     assert (refund.status, refund.failure_reason) == ("failed", "expired_or_canceled_card")
 
@@ -164,7 +164,7 @@ def test_disputed_charge_is_refundable_only_after_a_win(client, stripe_account):
 def test_refund_is_pending_while_the_balance_is_low(client, stripe_account):
     stripe_account.behave(low_balance=True)
     refund = client.v1.refunds.create({"payment_intent": authorize(client, capture_method="automatic").id})
-    stripe_account.later(days=9)
+    stripe_account.advance_clock(days=9)
     assert client.v1.refunds.retrieve(refund.id).pending_reason == "insufficient_funds"
     stripe_account.behave(low_balance=False)
     assert client.v1.refunds.retrieve(refund.id).status == "succeeded"
@@ -176,7 +176,7 @@ def test_unpaid_checkout_is_cancelled_by_expiring_its_session(client, stripe_acc
     item = {"price_data": {"currency": "eur", "unit_amount": 500}}
     session = client.v1.checkout.sessions.create({"mode": "payment", "line_items": [item]})
     with pytest.raises(HTTPError, match="402"):
-        stripe_account.acts(session.id, "pm_card_visa_chargeDeclined")
+        stripe_account.complete_customer_action(session.id, "pm_card_visa_chargeDeclined")
     payment = client.v1.checkout.sessions.retrieve(session.id).payment_intent
     with pytest.raises(stripe.InvalidRequestError, match="Expire the session"):
         client.v1.payment_intents.cancel(payment)
@@ -191,7 +191,7 @@ def test_events_are_filtered_paged_and_kept_for_30_days(client, stripe_account):
     newer = client.v1.events.list({**filters, "ending_before": oldest.id}).auto_paging_iter()
     assert [event.data.object.id for event in newer] == payments[1:]
     assert not client.v1.events.list({"created": {"lt": oldest.created}}).data
-    stripe_account.later(days=31)
+    stripe_account.advance_clock(days=31)
     assert not client.v1.events.list(filters).data
 
 

@@ -1,0 +1,73 @@
+"""Read the payment gateway's ledger for reconciliation, over HTTP or from a downloaded file.
+
+`GET /payments/movements/{cursor}` returns `{"movements": [...], "next": cursor or null}`; the first cursor is `start`.
+A file contains such pages or individual entries, as JSON Lines, an array or concatenated JSON. An example entry:
+
+    {"key": "A-1:auth:1", "operation": "authorize", "reference": "auth_1",
+     "amount": 1999, "currency": "EUR", "at": "2026-11-23T10:00:00Z"}
+
+`operation` is `authorize`, `capture`, `void` or `refund`, and `amount` is in minor units.
+"""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import closing
+from itertools import chain, islice
+from pathlib import Path
+
+from pydantic import ValidationError
+
+from orderwright.application.support.json_documents import EndlessLineError, NumberedLine, read_documents
+from orderwright.application.support.text_files import CHUNK, UnreadableTextError, as_utf8
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.reconciliation.ledgers import LedgerEntry
+from orderwright.infrastructure.gateways import protocol, responses
+from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
+
+PAGE_SIZE = 1000
+MAX_DOCUMENT_BYTES = 8 * 1_048_576  # enough for a page of 10,000 entries
+_PAGE_START = re.compile(rb'\s*\{\s*"(?:movements|next)"')
+
+
+def fetch_ledger_pages(
+    base_url: str, *, deadline_s: float, headers: Mapping[str, str] | None = None
+) -> Iterator[Sequence[LedgerEntry]]:
+    """Yield every page of the ledger from the gateway. Gateway errors propagate."""
+    with closing(ConnectionPool(base_url, threads=1, deadline_s=deadline_s, headers=headers)) as pool:
+        cursor: str | None = "start"
+        while cursor is not None:
+            page = protocol.MOVEMENTS.call(pool, cursor)
+            yield [entry.to_domain() for entry in page.movements]
+            cursor = page.next
+
+
+def read_ledger_pages(path: Path) -> Iterator[Sequence[LedgerEntry]]:
+    """Yield the file's entries in pages. Raise `CommandRefused` with the line and field of an invalid value."""
+    with path.open("rb", buffering=0) as file:
+        chunks = as_utf8(iter(lambda: file.read(CHUNK), b""))
+        try:
+            documents = chain.from_iterable(read_documents(chunks, limit=MAX_DOCUMENT_BYTES, key=b'"key"'))
+            movements = chain.from_iterable(
+                _parse_movements(path, document)
+                for document in documents
+                if document.raw is None or document.raw.strip()
+            )
+            while page := list(islice(movements, PAGE_SIZE)):
+                yield page
+        except (UnreadableTextError, EndlessLineError) as error:
+            raise CommandRefused(str(error), field=str(path)) from None
+
+
+def _parse_movements(path: Path, document: NumberedLine) -> Sequence[LedgerEntry]:
+    """Parse a JSON document that contains one entry or a page of entries."""
+    location = f"{path} line {document.number}"
+    if document.raw is None:
+        raise CommandRefused(f"longer than {MAX_DOCUMENT_BYTES} bytes", field=location)
+    try:
+        if _PAGE_START.match(document.raw):
+            return [entry.to_domain() for entry in responses.MOVEMENTS.validate_json(document.raw).movements]
+        return [responses.MOVED.validate_json(document.raw).to_domain()]
+    except ValidationError as error:
+        first = error.errors(include_url=False, include_input=False)[0]
+        field_path = ".".join(map(str, first["loc"]))
+        raise CommandRefused(f"{field_path}: {first['msg']}" if field_path else first["msg"], field=location) from None

@@ -1,0 +1,206 @@
+"""PostgreSQL failover: connect to the current primary and detect a stale one.
+
+A DSN may list several hosts. libpq picks the first writable one (`target_session_attrs=read-write` unless overridden),
+so processes follow a promoted replica automatically. libpq trusts the status reported at login, but PgBouncer replays
+the status from its own first login, so `connect` also queries the server. The last host that responded is tried first,
+to avoid waiting for an unresponsive one on every connection.
+
+A former primary that was paused or partitioned still accepts writes, which will be lost. Every promotion starts a new
+timeline, so each process remembers the newest timeline it has seen and rejects new and existing connections to older
+ones with `StalePrimary`. Timelines are tracked per group of hosts, because a clone has the same system identifier.
+
+This protects only processes that have connected to the new primary. To protect the others, shut the old primary down
+reliably or use synchronous replication, which prevents it from committing. See docs/operations/postgres.md.
+"""
+
+import re
+import threading
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import suppress
+from typing import Any, Self
+
+import psycopg
+from psycopg import errors as pg
+from psycopg.conninfo import conninfo_to_dict, make_conninfo
+
+from orderwright.application.support.deadline import watchdog
+from orderwright.application.support.secret_files import reload_secret
+
+Connection = psycopg.Connection[Any]
+
+WRITABLE = "read-write"
+CHECK_TIMEOUT_S = 3.0
+_IS_READ_ONLY = {
+    "read-write": "SELECT current_setting('transaction_read_only') = 'on'",
+    "primary": "SELECT pg_is_in_recovery()",
+}
+# libpq reports "session is read-only" or "server is in hot standby mode".
+_READ_ONLY_ERROR = re.compile("read-only|hot.standby", re.IGNORECASE)
+_TIMELINE_QUERY = """SELECT (SELECT system_identifier FROM pg_control_system()),
+    ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint"""
+_TIMELINE_ERRORS = (
+    pg.InsufficientPrivilege,
+    pg.UndefinedFunction,
+    pg.FeatureNotSupported,
+    pg.ObjectNotInPrerequisiteState,
+)
+
+Host = tuple[str, str]
+
+
+class StalePrimary(psycopg.OperationalError):
+    """The server is a former primary; another server has been promoted."""
+
+
+class ReadOnly(psycopg.OperationalError):
+    """None of the servers accepts writes."""
+
+
+class _Memory:
+    """Timelines and host groups observed by this process. They only grow, so races are harmless."""
+
+    def __init__(self) -> None:
+        self.lock = threading.Lock()
+        self.timelines: dict[tuple[int, Host], int] = {}
+        self.groups: dict[Host, frozenset[Host]] = {}
+        self.last_connected: dict[tuple[Host, ...], Host] = {}
+
+    def unite(self, hosts: Collection[Host]) -> frozenset[Host]:
+        """Record that these hosts serve the same database, and return all hosts known to serve it."""
+        with self.lock:
+            group = frozenset(hosts).union(*(self.groups.get(host, ()) for host in hosts))
+            self.groups |= dict.fromkeys(group, group)
+            return group
+
+    def newest(self, system: int, hosts: Collection[Host]) -> int:
+        return max(self.timelines.get((system, host), 0) for host in hosts)
+
+    def observe(self, system: int, timeline: int, hosts: Collection[Host]) -> bool:
+        """Record a timeline. Return False if a newer one is known."""
+        with self.lock:
+            newest = max(timeline, self.newest(system, hosts))
+            self.timelines |= dict.fromkeys(((system, host) for host in hosts), newest)
+            return timeline == newest
+
+
+_memory = _Memory()
+
+
+class Primary(psycopg.Connection[Any]):
+    """A connection that verifies by query that its server is writable, if the DSN requires that."""
+
+    @classmethod
+    def connect(cls, conninfo: str = "", **options: Any) -> Self:  # noqa: ANN401 - psycopg's own
+        query = _IS_READ_ONLY.get(str(conninfo_to_dict(conninfo).get("target_session_attrs")))
+        if query is None:
+            return super().connect(conninfo, **options)
+        try:
+            connection = super().connect(conninfo, **options)
+        except psycopg.OperationalError as error:
+            if _READ_ONLY_ERROR.search(str(error)) is None:
+                raise
+        else:
+            if connection._is_writable(query):  # noqa: SLF001 - of this class
+                return connection
+        return cls._try_each_host(conninfo, query, options)
+
+    @classmethod
+    def _try_each_host(cls, conninfo: str, query: str, options: Mapping[str, Any]) -> Self:
+        """Connect to each host in turn and query it, ignoring the status reported at login."""
+        for address in _single_host_dsns(conninfo):
+            with suppress(psycopg.OperationalError):
+                connection = super().connect(address, **options)
+                if connection._is_writable(query):  # noqa: SLF001 - of this class
+                    return connection
+        raise ReadOnly("no server accepts writes")
+
+    def _is_writable(self, query: str) -> bool:
+        """Return whether the server accepts writes. Close the connection if it does not."""
+        try:
+            with watchdog.limit(self.fileno(), CHECK_TIMEOUT_S):
+                [(is_read_only,)] = self.execute(query.encode())
+        except BaseException:
+            self.close()
+            raise
+        if is_read_only:
+            self.close()
+        return not is_read_only
+
+
+def build_dsn(dsn: str, defaults: Mapping[str, str], *, writable: bool = True) -> str:
+    """Build the DSN for a new connection: re-read its file, put the last working host first and apply `defaults`."""
+    session_attrs = {"target_session_attrs": WRITABLE} if writable else {}
+    params = _parse_dsn(reload_secret(dsn))
+    return make_conninfo("", **{**defaults, **session_attrs, **_prefer_last_host(params)})
+
+
+def register_connection(connection: Connection, dsn: str) -> None:
+    """Record a new connection's host and, if readable, its timeline. Raises `StalePrimary` for an old timeline."""
+    history: tuple[int, int] | None = None
+    with suppress(*_TIMELINE_ERRORS):
+        history = connection.execute(_TIMELINE_QUERY).fetchone()
+    connection.__dict__["history"] = history
+    hosts = _hosts(_parse_dsn(dsn))
+    connection.__dict__["places"] = group = _memory.unite(_with_default_port(hosts))
+    if history is not None and not _memory.observe(*history, group):
+        connection.close()
+        raise StalePrimary(f"timeline {history[1]} is stale: another server was promoted")
+    if len(hosts) > 1:
+        _memory.last_connected[tuple(sorted(hosts))] = (connection.info.host, str(connection.info.port))
+
+
+def is_stale_primary(connection: Connection) -> bool:
+    """Return whether another server has been promoted since this connection was opened."""
+    history = connection.__dict__.get("history")
+    return history is not None and _memory.newest(history[0], connection.__dict__["places"]) > history[1]
+
+
+def link_dsns(first_dsn: str, second_dsn: str) -> None:
+    """Record that two DSNs refer to the same database, for example with and without a connection pooler."""
+    _memory.unite([host for dsn in (first_dsn, second_dsn) for host in _with_default_port(_hosts(_parse_dsn(dsn)))])
+
+
+def reject_stale_primary(connection: Connection) -> None:
+    """Close the connection and raise `StalePrimary` if its server is a former primary."""
+    if is_stale_primary(connection):
+        connection.close()
+        raise StalePrimary("another server was promoted")
+
+
+def timeline_of(connection: Connection) -> tuple[int, int] | None:
+    """Return the server's system identifier and timeline, or None if they could not be read."""
+    history: tuple[int, int] | None = connection.__dict__.get("history")
+    return history
+
+
+def _parse_dsn(dsn: str) -> dict[str, str]:
+    return {name: str(value) for name, value in conninfo_to_dict(dsn).items()}
+
+
+def _with_default_port(hosts: Collection[Host]) -> list[Host]:
+    return [(host, port or "5432") for host, port in hosts]
+
+
+def _single_host_dsns(conninfo: str) -> Iterator[str]:
+    """Yield one DSN per host, with `target_session_attrs=any`."""
+    params = {**_parse_dsn(conninfo), "target_session_attrs": "any"}
+    if "hostaddr" in params:
+        yield make_conninfo("", **params)
+        return
+    for host, port in _hosts(params):
+        yield make_conninfo("", **params | ({"host": host} if host else {}) | ({"port": port} if port else {}))
+
+
+def _hosts(params: dict[str, str]) -> list[Host]:
+    hosts = params.get("host", "").split(",")
+    ports = params.get("port", "").split(",")
+    return list(zip(hosts, ports * len(hosts) if len(ports) == 1 else ports, strict=False))
+
+
+def _prefer_last_host(params: dict[str, str]) -> dict[str, str]:
+    hosts = _hosts(params)
+    first = _memory.last_connected.get(tuple(sorted(hosts)))
+    if len(hosts) < 2 or first not in hosts or "hostaddr" in params:
+        return params
+    hosts.sort(key=lambda host: host != first)
+    return {**params, "host": ",".join(host for host, _ in hosts), "port": ",".join(port for _, port in hosts)}

@@ -1,0 +1,99 @@
+"""Convert Stripe objects and received emails to ledger tables, so that the same invariants apply to real adapters.
+
+Stripe objects and events are in the format of its API. The product's requests are identified by the idempotency key in
+Stripe's events and by metadata keys, which are repeated here to avoid importing product code.
+"""
+
+import hashlib
+from collections.abc import Iterable, Mapping, Sequence
+
+from tests.checker.evidence import Evidence, Row
+
+ORDER, KEY = "orderwright_order", "orderwright_key"
+
+
+def stripe_ledger(intents: Iterable[Row], refunds: Iterable[Row], events: Iterable[Row]) -> dict[str, list[Row]]:
+    """Build the payment tables for a single-capture account, where a capture releases the remaining amount."""
+    own_intents = {
+        intent["id"]: intent
+        for intent in intents
+        if intent["latest_charge"] and not intent.get("last_payment_error") and KEY in intent["metadata"]
+    }
+    requested = [event for event in events if event["request"]["idempotency_key"]]
+    return {
+        "authorizations": [_authorization(intent) for intent in own_intents.values()],
+        "captures": [
+            _movement(event, charge, own_intents[charge["payment_intent"]], charge["id"], charge["amount_captured"])
+            for event, charge in _events_with_objects(requested, "charge.captured", "charge.succeeded")
+            if charge["payment_intent"] in own_intents and charge["amount_captured"]
+        ],
+        "voids": [
+            _movement(event, intent, intent, intent["id"], intent["amount"] - intent["amount_received"])
+            for event, intent in _events_with_objects(requested, "payment_intent.canceled")
+            if intent["id"] in own_intents
+        ],
+        "refunds": [
+            _refund(refund, own_intents[refund["payment_intent"]]) for refund in refunds if KEY in refund["metadata"]
+        ],
+    }
+
+
+def _events_with_objects(events: Iterable[Row], *kinds: str) -> list[tuple[Row, Row]]:
+    return [(event, event["data"]["object"]) for event in events if event["type"] in kinds]
+
+
+def _authorization(intent: Row) -> Row:
+    uncaptured = intent["amount"] - intent["amount_received"]
+    return {
+        "reference": intent["id"],
+        "key": intent["metadata"][KEY],
+        "order_id": intent["metadata"][ORDER],
+        "amount": intent["amount"],
+        "currency": intent["currency"].upper(),
+        "captured": intent["amount_received"],
+        "voided": uncaptured if intent["status"] in ("canceled", "succeeded") else 0,
+        "at": intent["created"] * 1000,
+    }
+
+
+def _movement(event: Row, stripe_object: Row, intent: Row, reference: str, amount: int) -> Row:
+    """Build the ledger row of a capture or a void."""
+    return {
+        "reference": reference,
+        "key": event["request"]["idempotency_key"],
+        "authorization": intent["id"],
+        "order_id": intent["metadata"][ORDER],
+        "amount": amount,
+        "currency": stripe_object["currency"].upper(),
+        "at": event["created"] * 1000,
+    }
+
+
+def _refund(refund: Row, intent: Row) -> Row:
+    """Build the ledger row of a refund. `failed` means that the funds returned to the merchant."""
+    return {
+        "reference": refund["id"],
+        "key": refund["metadata"][KEY],
+        "capture": refund["charge"],
+        "order_id": intent["metadata"][ORDER],
+        "amount": refund["amount"],
+        "currency": refund["currency"].upper(),
+        "failed": refund["status"] == "failed",
+        "at": refund["created"] * 1000,
+    }
+
+
+def email_ledger(emails: Sequence[Mapping[str, str]], evidence: Evidence) -> list[Row]:
+    """Build one ledger row per Message-ID, since email clients drop duplicates.
+
+    The idempotency key is recovered from its hash in the X-Order-Key header.
+    """
+    keys = {}
+    for event in evidence.of_type("StepSucceeded"):
+        key = f"{event.order_id}:{event.data['step']}:{event.data['part']}:{event.data['ordinal']}"
+        keys[hashlib.sha256(key.encode()).hexdigest()[:40]] = key, event.order_id
+    rows = []
+    for email in {email["Message-ID"]: email for email in emails}.values():
+        key, order_id = keys.get(email["X-Order-Key"], (email["X-Order-Key"], "unknown-order"))
+        rows.append({"message_id": email["Message-ID"], "key": key, "order_id": order_id, "template": email["Subject"]})
+    return rows

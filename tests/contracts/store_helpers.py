@@ -1,0 +1,115 @@
+"""Types and builders shared by the event store and job queue contract tests.
+
+Tests represent events as strings: `text_event` wraps a string in an event, and `texts` unwraps it. A request's lock key
+is its order ID.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager
+from datetime import UTC, datetime, timedelta
+from itertools import count
+from typing import Any, Protocol
+
+from orderwright.application.ports.store import (
+    AppendRequest,
+    AppendResult,
+    EventStore,
+    JobQueue,
+    LeaseOwner,
+    Meta,
+    RecordedEvent,
+    RunDisposition,
+    Transaction,
+)
+from orderwright.domain.order import HoldPlaced, HoldReason
+from orderwright.domain.process.runs import DeadLetter, DesiredRun, Run, RunKey, RunRow, Step
+
+AT = datetime(2026, 1, 31, 12, 0, 0, 123456, tzinfo=UTC)
+HOUR = timedelta(hours=1)
+_numbers = count(1)
+
+
+class Store(EventStore, JobQueue, Protocol):
+    """An adapter that implements the event store, the job queue and the queue's inspection methods."""
+
+    def transaction(self) -> AbstractContextManager[Transaction]: ...
+
+    def runs(self, order_id: str | None = None) -> Sequence[RunRow]: ...
+
+    def dead_letters(self) -> Sequence[DeadLetter]: ...
+
+    def enqueue_missing(self, wants: Iterable[DesiredRun]) -> int: ...
+
+    def release_untracked(self, holder: int, held: Iterable[tuple[RunKey, int]]) -> int: ...
+
+    def delete_expired_owners(self) -> int: ...
+
+    def close(self) -> None: ...
+
+
+class Advance(Protocol):
+    """Move the store's clock forward."""
+
+    def __call__(self, time: timedelta, /) -> None: ...
+
+
+def text_event(text: str) -> HoldPlaced:
+    return HoldPlaced(reason=HoldReason.OTHER, note=text, by="test", at=AT)
+
+
+def texts(events: Iterable[RecordedEvent]) -> list[str]:
+    return [event.event.note for event in events]
+
+
+def meta(command_id: str | None = None) -> Meta:
+    return Meta(command_id=command_id or f"command-{next(_numbers)}")
+
+
+def append_request(
+    expected: Mapping[str, int], *events: tuple[str, str], command: str | None = None, **fields: Any
+) -> AppendRequest:
+    """Build a request that appends (stream, text) pairs. Streams not listed in `expected` must be new."""
+    versions = {**{stream: 0 for stream, _ in events}, **expected}
+    written = [(stream, text_event(text)) for stream, text in events]
+    fields.setdefault("lock", "o1")
+    return AppendRequest(expected=versions, events=written, meta=meta(command), **fields)
+
+
+def queue_request(**fields: Any) -> AppendRequest:
+    """Build a request that changes only the job queue."""
+    return append_request({}, **fields)
+
+
+def outcomes(results: Iterable[AppendResult]) -> list[str]:
+    return [result.outcome for result in results]
+
+
+def run_key(order_id: str = "o1", step: Step = Step.LABEL, part: int = 0, ordinal: int = 1) -> RunKey:
+    return RunKey(order_id, step, part, ordinal)
+
+
+def enqueue(store: Store, *keys: RunKey, due: datetime | None = None) -> None:
+    """Enqueue ready runs."""
+    assert outcomes(store.append([queue_request(wanted=[DesiredRun(key, due) for key in keys])])) == ["appended"]
+
+
+def claim(store: Store, key: RunKey, holder: LeaseOwner) -> Run:
+    """Claim the run, which must be due."""
+    [run] = [run for run in store.claim([key.order_id], [key.step], holder) if run.key == key]
+    return run
+
+
+def settle(store: Store, run: Run, state: str, **fields: Any) -> str:
+    """Record the result of a claimed run and return the append outcome."""
+    settled = RunDisposition(key=run.key, epoch=run.epoch, state=state, **fields)  # type: ignore[arg-type]
+    [result] = store.append([queue_request(settled=[settled])])
+    return result.outcome
+
+
+def row(store: Store, key: RunKey) -> RunRow | None:
+    return next((row for row in store.runs(key.order_id) if row.key == key), None)
+
+
+def state(store: Store, key: RunKey) -> str | None:
+    stored = row(store, key)
+    return stored and stored.state

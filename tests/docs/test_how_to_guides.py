@@ -1,0 +1,51 @@
+"""Run the commands of the how-to guides in sequence against one installation."""
+
+import re
+import socket
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from orderwright.infrastructure.embedded import EmbeddedPostgres
+from tests.docs.command_runner import command_runner
+from tests.docs.page import Page
+from tests.waiting import await_that
+
+RUNNING = Page("docs/how-to/run-the-pipeline.md")
+LIFECYCLE = Page("docs/design/order-lifecycle.md")
+PAGES = [
+    Page(f"docs/{name}.md")
+    for name in (
+        "how-to/troubleshooting",
+        "how-to/submit-orders",
+        "reference/order-schema",
+        "how-to/manage-orders",
+        "reference/settings",
+    )
+]
+
+
+def free_port() -> int:
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        return int(probe.getsockname()[1])
+
+
+@pytest.mark.e2e
+def test_documented_commands_succeed_and_produce_the_documented_events(
+    tmp_path: Path, make_postgres: Callable[[], EmbeddedPostgres]
+) -> None:
+    start, stop, migrate = RUNNING.blocks("sh")
+    with command_runner(tmp_path, make_postgres().start().dsn) as runner:
+        runner.run(migrate)
+        runner.run(start.replace("8077", str(free_port())))
+        await_that(lambda: runner.call("doctor")[0] == 0, within_s=60)
+        with runner.assert_state_restored():
+            output = runner.run_pages(*PAGES)
+        recorded = {event["type"] for event in runner.json("orders", "timeline", "WEB-2001")}
+        runner.run(stop)
+    assert "WEB-2001" in output
+    documented = set(re.findall(r"`([A-Z]\w+)`", LIFECYCLE.text))
+    assert documented - recorded == {"StockAllocated", "StockShipped"}, "only stock events are absent from the timeline"
+    assert recorded <= documented

@@ -1,0 +1,239 @@
+"""The rows of the in-memory job queue and their state transitions.
+
+Rows are immutable: each change replaces a row and registers an undo action. `wake_at` is when the relay should send a
+wake-up. It is five seconds after the due time if the appending process sends its own wake-up, the due time for timers
+and retries, and ten seconds after each wake-up.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from datetime import datetime, timedelta
+from itertools import chain
+from typing import TypeVar
+
+from orderwright.application.ports.partitions import PartitionSet, partition_of
+from orderwright.application.ports.store import AppendRequest, LeaseOwner, RunDisposition
+from orderwright.domain.process.runs import DesiredRun, Run, RunKey, RunRow, Step
+from tests.memory.dead_letter_table import DeadLetterTable
+from tests.memory.undo_log import UndoLog
+
+T = TypeVar("T")
+
+POISON_CRASH_THRESHOLD = 2
+WAKEUP_GRACE = timedelta(seconds=5)
+WAKEUP_INTERVAL = timedelta(seconds=10)
+
+
+class JobTable:
+    """Job queue rows by order. The caller must hold the store's lock."""
+
+    def __init__(
+        self, changes: UndoLog, clock: Callable[[], datetime], next_epoch: Callable[[], int], letters: DeadLetterTable
+    ) -> None:
+        self._changes = changes
+        self._dead_letters = letters
+        self._clock = clock
+        self._next_epoch = next_epoch
+        self._orders: dict[str, dict[RunKey, RunRow]] = {}
+        self._first_tried: dict[RunKey, datetime] = {}
+        self._failure_times: dict[RunKey, tuple[datetime, ...]] = {}
+        self._crashed_owner: dict[RunKey, int] = {}
+
+    def rows(self, order_id: str | None = None) -> Iterator[RunRow]:
+        orders = self._orders.values() if order_id is None else [self._orders.get(order_id, {})]
+        return (row for order in list(orders) for row in list(order.values()))
+
+    def has_valid_token(self, settled: RunDisposition) -> bool:
+        """Return whether the run is still claimed with the disposition's fencing token."""
+        row = self._row(settled.key)
+        return row is not None and row.state == "running" and row.epoch == settled.epoch
+
+    def change(self, requests: Sequence[AppendRequest], holder: LeaseOwner | None) -> None:
+        """Apply accepted requests in this order: settle, drop, revive, enqueue, expedite."""
+        for settled in chain.from_iterable(request.settled for request in requests):
+            self._settle(settled)
+        for key in chain.from_iterable(request.dropped for request in requests):
+            self._drop(key)
+        for key in chain.from_iterable(request.revived for request in requests):
+            self._revive(key)
+        for request in requests:
+            for want in request.wanted:
+                self.enqueue(want, owner=holder if want.key in request.carried else None, grace=WAKEUP_GRACE)
+        for order_id in chain.from_iterable(request.due_now for request in requests):
+            self._expedite(order_id)
+
+    def due(self, rows: Iterable[RunRow], steps: Sequence[Step]) -> list[RunRow]:
+        """Return the ready, due rows of these steps, excluding suspected poison runs."""
+        return [row for row in self._ready(rows, steps) if row.crashes < POISON_CRASH_THRESHOLD]
+
+    def suspects(self, steps: Sequence[Step]) -> list[RunRow]:
+        """Return the suspected poison runs of these steps that are ready and due."""
+        return [row for row in self._ready(self.rows(), steps) if row.crashes >= POISON_CRASH_THRESHOLD]
+
+    def overdue(self, limit: int, steps: Sequence[Step], partitions: PartitionSet | None = None) -> list[RunRow]:
+        """Return the due rows whose wake-up time has passed, oldest first."""
+        now = self._clock()
+        waiting = [
+            row for row in self.due(self.rows(), steps) if row.wake_at <= now and _in_partitions(row, partitions, now)
+        ]
+        return sorted(waiting, key=lambda row: row.wake_at)[:limit]
+
+    def claim(self, rows: Iterable[RunRow], holder: LeaseOwner) -> list[Run]:
+        runs = []
+        for row in rows:
+            failing_since = next(iter(self._failure_times.get(row.key, ())), None)
+            run = Run(row.key, row.attempts + 1, self._next_epoch(), row.crashes, failing_since)
+            self._record_first_attempt(row.key)
+            self._set_crashed_owner(row.key, None)
+            claimed = row._replace(state="running", attempts=run.attempts, holder=holder.id, epoch=run.epoch)
+            self._put(claimed._replace(parked_on=None))
+            runs.append(run)
+        return runs
+
+    def enqueue(self, want: DesiredRun, *, owner: LeaseOwner | None = None, grace: timedelta = timedelta(0)) -> bool:
+        """Insert the run unless it exists, claimed by `owner` if given. Return whether it was inserted."""
+        if self._row(want.key) is not None:
+            return False
+        now = self._clock()
+        row = RunRow(want.key, "ready", 0, want.due or now, want.due or now + grace, None, None, None)
+        if owner is not None:
+            self._record_first_attempt(want.key)
+            row = row._replace(state="running", attempts=1, holder=owner.id, epoch=owner.epoch)
+        self._put(row)
+        return True
+
+    def record_wakeup(self, row: RunRow) -> None:
+        self._put(row._replace(wake_at=self._clock() + WAKEUP_INTERVAL))
+
+    def requeue(self, row: RunRow, *, keep_attempt: bool) -> None:
+        """Make a running row ready again, due now."""
+        self._put(_requeued(row, keep_attempt=keep_attempt, due=self._clock()))
+
+    def requeue_orphan(self, row: RunRow, *, due: datetime) -> None:
+        """Requeue an orphaned run, restoring its attempt and counting a crash."""
+        if row.holder is not None:
+            self._set_crashed_owner(row.key, row.holder)
+        self._put(_requeued(row, keep_attempt=False, due=due)._replace(crashes=row.crashes + 1))
+
+    def clear_false_crashes(self, holder: int) -> int:
+        """Undo one crash for each run taken from this owner and not claimed since."""
+        orphaned = [row for row in self.rows() if row.state == "ready" and self._crashed_owner.get(row.key) == holder]
+        for row in orphaned:
+            self._set_crashed_owner(row.key, None)
+            self._put(row._replace(crashes=max(row.crashes - 1, 0)))
+        return len(orphaned)
+
+    def restore_attempts(self, row: RunRow, since: datetime) -> bool:
+        """Restore the attempts that failed since the given time. Return whether there were any."""
+        failed = self._failure_times.get(row.key, ())
+        kept = tuple(at for at in failed if at < since)
+        if kept == failed:
+            return False
+        self._set_failed(row.key, kept)
+        self._put(row._replace(attempts=max(row.attempts - len(failed) + len(kept), 0)))
+        return True
+
+    def exclude_outage_time(self, row: RunRow, began: datetime, ended: datetime) -> bool:
+        """Exclude an outage from the age of earlier failures. Return whether there were any."""
+        failed = self._failure_times.get(row.key, ())
+        if not failed or failed[0] >= began:
+            return False
+        self._set_failed(row.key, tuple(sorted(at + (ended - began) if at < began else at for at in failed)))
+        return True
+
+    def _ready(self, rows: Iterable[RunRow], steps: Sequence[Step]) -> list[RunRow]:
+        now = self._clock()
+        return [row for row in rows if row.state == "ready" and row.due_at <= now and row.key.step in steps]
+
+    def _settle(self, settled: RunDisposition) -> None:
+        row = self._row(settled.key)
+        if row is None or settled.state == "running":
+            return
+        if settled.state == "done":
+            self._remove(row.key)
+            return
+        if settled.state == "answered":
+            row = _requeued(row, keep_attempt=False, due=self._clock() + settled.due_in)
+            self._put(row._replace(attempts=0, crashes=0, parked_on=None))
+            self._set_failed(row.key, ())
+            return
+        parked = bool(settled.parked_on)
+        keep = settled.keep_attempt and not parked
+        row = _requeued(row, keep_attempt=keep, due=row.due_at if parked else self._clock() + settled.due_in)
+        crashes = row.crashes if parked else 0
+        error = settled.error or row.last_error
+        row = row._replace(state=settled.state, last_error=error, crashes=crashes, parked_on=settled.parked_on or None)
+        self._put(row)
+        if keep:
+            self._set_failed(row.key, (*self._failure_times.get(row.key, ()), self._clock()))
+        if settled.state == "dead":
+            self._dead_letters.add_run(row, settled.error, self._first_tried.get(row.key))
+
+    def _revive(self, key: RunKey) -> None:
+        row = self._row(key)
+        if row is not None and row.state == "dead":
+            now = self._clock()
+            row = row._replace(state="ready", attempts=0, crashes=0, parked_on=None, due_at=now, wake_at=now)
+            self._put(row)
+            self._set_failed(key, ())
+
+    def _drop(self, key: RunKey) -> None:
+        row = self._row(key)
+        if row is not None and row.state != "running":
+            self._remove(key)
+            self._dead_letters.mark_obsolete(key)
+
+    def _expedite(self, order_id: str) -> None:
+        now = self._clock()
+        for row in self.rows(order_id):
+            if row.key.step is Step.ALLOCATE and row.state == "ready" and row.due_at > now:
+                self._put(row._replace(due_at=now, wake_at=now))
+
+    def _record_first_attempt(self, key: RunKey) -> None:
+        if key not in self._first_tried:
+            self._changes.on_rollback(lambda: self._first_tried.pop(key, None))
+            self._first_tried[key] = self._clock()
+
+    def _set_failed(self, key: RunKey, times: tuple[datetime, ...]) -> None:
+        self._change(self._failure_times, key, times or None)
+
+    def _set_crashed_owner(self, key: RunKey, holder: int | None) -> None:
+        self._change(self._crashed_owner, key, holder)
+
+    def _change(self, table: dict[RunKey, T], key: RunKey, value: T | None) -> None:
+        """Set a run's entry in `table`, or delete it if `value` is None."""
+        before = table.pop(key, None)
+        if value is not None:
+            table[key] = value
+        self._changes.on_rollback(lambda: table.pop(key, None) if before is None else table.update({key: before}))
+
+    def _row(self, key: RunKey) -> RunRow | None:
+        return self._orders.get(key.order_id, {}).get(key)
+
+    def _put(self, row: RunRow) -> None:
+        order = self._orders.setdefault(row.key.order_id, {})
+        before = order.get(row.key)
+        if before is None:
+            self._changes.on_rollback(lambda: order.pop(row.key))
+        else:
+            self._changes.on_rollback(lambda: order.update({before.key: before}))
+        order[row.key] = row
+
+    def _remove(self, key: RunKey) -> None:
+        order = self._orders[key.order_id]
+        before, tried = order.pop(key), self._first_tried.pop(key, None)
+        self._changes.on_rollback(lambda: order.update({key: before}))
+        self._set_failed(key, ())
+        self._set_crashed_owner(key, None)
+        if tried is not None:
+            self._changes.on_rollback(lambda: self._first_tried.update({key: tried}))
+
+
+def _in_partitions(row: RunRow, partitions: PartitionSet | None, now: datetime) -> bool:
+    if partitions is None or row.wake_at <= now - partitions.takeover_after:
+        return True
+    return partition_of(row.key.order_id, partitions.partitions) in partitions.owned
+
+
+def _requeued(row: RunRow, *, keep_attempt: bool, due: datetime) -> RunRow:
+    attempts = row.attempts if keep_attempt else row.attempts - 1
+    return row._replace(state="ready", attempts=attempts, due_at=due, wake_at=due, holder=None, epoch=None)

@@ -1,0 +1,34 @@
+"""Extract and run an earlier release from the Git history."""
+
+import subprocess
+import sys
+from collections.abc import Mapping
+from pathlib import Path
+
+import pytest
+
+from tests.e2e.program import ROOT, Program
+
+FIRST_RELEASE = "864e6a2"
+SECOND_RELEASE = "8a9f0ee"
+
+
+def unpack(commit: str, folder: Path) -> None:
+    """Extract a commit's files. Raise `LookupError` if this clone does not contain the commit."""
+    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=False)
+    if archive.returncode != 0:
+        raise LookupError(f"commit {commit} is not in the history here: {archive.stderr.decode().strip()}")
+    folder.mkdir(parents=True, exist_ok=True)
+    subprocess.run(["tar", "--extract", "--directory", folder], input=archive.stdout, check=True)
+
+
+def checkout_release(commit: str, folder: Path, environment: Mapping[str, str]) -> Program:
+    """Return the release's CLI. Skip the test if this clone does not contain the commit."""
+    source, work = folder / "source", folder / "work"
+    work.mkdir(parents=True)
+    try:
+        unpack(commit, source)
+    except LookupError as error:
+        pytest.skip(str(error))
+    path, package = (source, "workers") if commit == FIRST_RELEASE else (source / "src", "orderwright")
+    return Program(work, {"PYTHONPATH": str(path), **environment}, command=[sys.executable, "-m", package])

@@ -1,0 +1,16 @@
+"""Fake append listener that appears connected but drops every notification."""
+
+from collections.abc import Callable
+
+
+class SilentAppendListener:
+    """An `AppendListener` that never notifies."""
+
+    def listen(self, heard: Callable[[], None]) -> None:
+        """Ignore the callback."""
+
+    def can_sleep(self) -> bool:
+        return True
+
+    def close(self) -> None:
+        """Do nothing."""
