@@ -88,6 +88,10 @@ class WebUsers:
         """Record a login attempt and return the count for the 15-minute window. Call before checking the password."""
         return int(self._rows("record_login_attempt", who=who)[0][0])
 
+    def discount_login_attempt(self, who: str) -> None:
+        """Remove one attempt from the count, because it succeeded."""
+        self._execute("discount_login_attempt", who=who)
+
     def reset_login_attempts(self, who: str) -> None:
         """Reset the count of login attempts."""
         self._execute("reset_login_attempts", who=who)

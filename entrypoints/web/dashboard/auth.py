@@ -79,6 +79,7 @@ class Authenticator:
         if not verify_password(password, user.password if user else None):
             raise CommandRefused("incorrect username or password")
         self._users.reset_login_attempts(throttle_key)
+        self._users.discount_login_attempt(client_ip)  # a reset would let one valid account hide guesses at others
         self.sign_out(request)
         token = secrets.token_urlsafe(32)
         self._users.create_session(_token_hash(token), name)

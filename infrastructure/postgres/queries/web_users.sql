@@ -51,6 +51,9 @@ ON CONFLICT (who) DO UPDATE SET
     since = CASE WHEN t.since <= clock_timestamp() - interval '15 min' THEN clock_timestamp() ELSE t.since END
 RETURNING tries
 
+-- name: discount_login_attempt
+UPDATE web_tries SET tries = tries - 1 WHERE who = %(who)s AND tries > 0
+
 -- name: reset_login_attempts
 DELETE FROM web_tries WHERE who = %(who)s
 

@@ -108,6 +108,18 @@ def test_sign_in_attempts_are_rate_limited(database: str, dashboard: Any) -> Non
     assert Browser(dashboard, address="10.0.0.10").sign_in("look", PASSWORD).status_code == 303
 
 
+def test_only_failed_sign_ins_count_against_a_shared_address(
+    database: str, dashboard: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("orderwright.entrypoints.web.dashboard.auth.MAX_ATTEMPTS_PER_IP", 2)
+    add_users(database, Role.LOOK)
+    office = Browser(dashboard, address="10.0.0.9")
+    assert "incorrect" in office.sign_in("ada", "mistyped").text
+    assert [office.sign_in("look", PASSWORD).status_code for _ in range(2)] == [303, 303]
+    assert "incorrect" in office.sign_in("bob", "mistyped").text
+    assert "too many sign-in attempts" in office.sign_in("eve", "mistyped").text
+
+
 def test_rate_limit_uses_the_forwarded_client_address(database: str, dashboard: Any) -> None:
     add_users(database, Role.LOOK)
     browser = Browser(dashboard)
