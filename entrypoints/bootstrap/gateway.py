@@ -5,6 +5,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.application.settings.model import Settings
 from orderwright.domain.errors import Misconfigured
 
@@ -28,11 +29,11 @@ class Gateway:
         service = self._settings.payment_service
         return (service if "://" in service else None) if service else self._settings.gateway_url
 
-    def router(self) -> "GatewayRouter":
+    def router(self, bindings: PaymentBindings) -> "GatewayRouter":
         """Build a router for all configured services. Raises `Misconfigured`."""
         from orderwright.entrypoints.bootstrap.services import build_router
 
-        return build_router(self._settings, self._exit_stack)
+        return build_router(self._settings, self._exit_stack, bindings)
 
     def single_service(self, name: str) -> "GatewayRouter":
         """Build a router for one service only. Raises `Misconfigured`."""

@@ -41,7 +41,7 @@ def step_worker(
 ) -> WorkerRole:
     """Build a step worker with its consumer. A gateway router, if given, replaces the configured services."""
     log_durability(runtime.storage.durability())
-    gateways = gateways or runtime.gateway.router()
+    gateways = gateways or runtime.gateway.router(runtime.storage.store().payment_bindings)
     return worker_role(
         name or default_name("worker"),
         steps,

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import SecretStr
 
+from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.application.settings.model import Settings
 from orderwright.domain import outside
 from orderwright.domain.errors import Misconfigured
@@ -23,9 +24,9 @@ if TYPE_CHECKING:
 MAX_CONNECTIONS = 1000  # connections open on demand; the worker limits concurrency
 
 
-def build_router(settings: Settings, exit_stack: ExitStack) -> GatewayRouter:
+def build_router(settings: Settings, exit_stack: ExitStack, bindings: PaymentBindings | None = None) -> GatewayRouter:
     """Build a router for all configured services. Raises `Misconfigured`."""
-    services = Services(settings, exit_stack)
+    services = Services(settings, exit_stack, bindings)
     ports = GatewayRouter(
         payments=services.payments(),
         carrier=services.carrier(),
@@ -65,9 +66,9 @@ def invalid_token_router(name: str, settings: Settings, exit_stack: ExitStack) -
     )
 
 
-def stripe_of(settings: Settings, exit_stack: ExitStack) -> "StripeGateway":
+def stripe_of(settings: Settings, exit_stack: ExitStack, bindings: PaymentBindings) -> "StripeGateway":
     """Build only the Stripe adapter. Raises `Misconfigured`."""
-    return Services(settings, exit_stack).stripe()
+    return Services(settings, exit_stack, bindings).stripe()
 
 
 def payment_validator(settings: Settings) -> Callable[[Money, str], object]:
@@ -86,7 +87,8 @@ class Services:
     `ConnectionPool`.
     """
 
-    def __init__(self, settings: Settings, exit_stack: ExitStack) -> None:
+    def __init__(self, settings: Settings, exit_stack: ExitStack, bindings: PaymentBindings | None = None) -> None:
+        self._bindings = bindings
         self._settings = settings
         self._exit_stack = exit_stack
         self.cooperative_services: set[str] = set()
@@ -137,6 +139,7 @@ class Services:
         gateway = stripe_gateway(
             key.get_secret_value(),
             base_url=self._settings.stripe_url,
+            bindings=self._bindings,
             threads=MAX_CONNECTIONS,
             deadline_s=self._settings.call_deadline_s,
         )

@@ -57,7 +57,7 @@ class Webhooks:
             return lambda webhook: PaymentStatus(order_id=webhook.order_id)
         from orderwright.entrypoints.bootstrap.services import stripe_of
 
-        return stripe_of(self._settings, self._exit_stack).look_again
+        return stripe_of(self._settings, self._exit_stack, self._storage.store().payment_bindings).look_again
 
 
 def _split_secrets(secret: "SecretStr") -> Secrets:

@@ -43,6 +43,8 @@ _LOGIN_TABLES = ("web_users", "web_sessions", "web_tries")
 TABLES: Final[Mapping[str, tuple[str, str]]] = {
     "events": (_APPEND, _READ),
     "commands": (_APPEND, ""),
+    "payment_bindings": (_APPEND, ""),
+    "installation": (_READ, ""),
     "holders": (_ALL, _ALL),
     "step_runs": (_ALL, ""),
     "dead_letters": (_WRITE, ""),

@@ -14,6 +14,7 @@ from orderwright.infrastructure.postgres.append_notifier import AppendNotifier
 from orderwright.infrastructure.postgres.database import Connection, Database, TransactionConflict, transaction
 from orderwright.infrastructure.postgres.event_rows import AppendCall, decode_rows
 from orderwright.infrastructure.postgres.job_queue import PostgresJobQueue
+from orderwright.infrastructure.postgres.payment_bindings import PostgresPaymentBindings
 from orderwright.infrastructure.postgres.person_keys import PostgresPersonKeys
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.postgres.stock import PostgresStock
@@ -37,6 +38,7 @@ class PostgresStore(PostgresJobQueue):
         self._clock = _DatabaseClock()
         self._notifier = AppendNotifier()
         self.stock = PostgresStock(self._connection)
+        self.payment_bindings = PostgresPaymentBindings(self._database)
         self.person_keys = PostgresPersonKeys(self._connection)
         self.webhooks = PostgresWebhookInbox(self._connection)
         super().__init__(self._database, self._clock.sync, direct=direct or dsn)

@@ -92,6 +92,18 @@ BEGIN
     WHERE good IS NULL OR e.unit = ANY (good)
     ORDER BY e.n;
 
+    -- The first order to name a payment keeps it. Sorting prevents deadlocks between concurrent batches.
+    IF e_type && '{OrderPlaced,PaymentTokenChanged,Authorized}'::text[] THEN
+        INSERT INTO payment_bindings (payment, order_id)
+        SELECT p.payment, substr(e.stream, strpos(e.stream, '-') + 1)
+        FROM unnest(e_unit, e_stream, e_type, e_data) WITH ORDINALITY AS e(unit, stream, type, data, n),
+            payment_in_event(e.type, e.data::jsonb) AS p(payment)
+        WHERE (strpos(e.data, '"pi_') > 0 OR strpos(e.data, '"cs_') > 0) -- avoids parsing the other events
+          AND p.payment IS NOT NULL AND (good IS NULL OR e.unit = ANY (good))
+        ORDER BY p.payment, e.n
+        ON CONFLICT DO NOTHING;
+    END IF;
+
     INSERT INTO commands (id)
     SELECT u.command FROM unnest(u_command) WITH ORDINALITY AS u(command, n)
     WHERE u.command IS NOT NULL AND (good IS NULL OR u.n - 1 = ANY (good));

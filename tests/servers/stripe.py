@@ -21,6 +21,7 @@ from urllib.parse import urlencode
 import pytest
 import stripe
 
+from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.domain.errors import OutcomeUnknown
 from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.stripe import StripeGateway
@@ -137,9 +138,9 @@ class StripeAccount:
         """Decide a dispute or refund as the bank."""
         return self._request(f"/bank/{object_id}", "POST", json.dumps({"status": status}))
 
-    def gateway(self, secret_key: str = SECRET_KEY) -> StripeGateway:
+    def gateway(self, secret_key: str = SECRET_KEY, bindings: PaymentBindings | None = None) -> StripeGateway:
         """Return a real gateway that uses this account and its clock without sockets."""
-        client = Client(secret_key, base_url=self.url, threads=1, deadline_s=10)
+        client = Client(secret_key, base_url=self.url, threads=1, deadline_s=10, bindings=bindings)
         client.close()
         client._pool = _InProcessPool(self._server.handler, secret_key)  # type: ignore[assignment]
         return StripeGateway(client, now=self.now)

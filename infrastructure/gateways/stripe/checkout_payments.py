@@ -23,6 +23,7 @@ from orderwright.domain.outside import (
 )
 from orderwright.infrastructure.gateways.stripe import metadata as tags
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path, to_stripe_key
+from orderwright.infrastructure.gateways.stripe.installation import ANOTHER_ORDER
 from orderwright.infrastructure.gateways.stripe.intent_status import (
     Authorization,
     incomplete_payment_result,
@@ -51,8 +52,8 @@ class CheckoutPayments:
         )
         if not isinstance(intent, Intent):
             return intent
-        if intent.metadata.get(tags.ORDER, keys.decode_id(request.order_id)) != keys.decode_id(request.order_id):
-            return PaymentDeclined(code="payment_of_another_order", hard=False)
+        if not self._client.installation.claim(intent.id, intent.metadata, request.order_id):
+            return PaymentDeclined(code=ANOTHER_ORDER, hard=False)
         if intent.metadata.get(tags.KEY, to_stripe_key(request.key)) != to_stripe_key(request.key):
             saved_method = _saved_method(intent)
             return (
@@ -78,6 +79,8 @@ class CheckoutPayments:
         `payment_status` is ignored, because it stays `unpaid` with manual capture (/api/checkout/sessions/object).
         """
         session = self._client.find(f"checkout/sessions/{object_id}", Session)
+        if not self._client.installation.claim(session.id, session.metadata, request.order_id):
+            return PaymentDeclined(code=ANOTHER_ORDER, hard=False)
         if session.payment_intent is not None:
             return self._get_intent(session.payment_intent)
         if session.status == "open":

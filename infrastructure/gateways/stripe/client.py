@@ -5,16 +5,18 @@ The secret key is kept only in the connection pool's headers.
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from hashlib import sha256
 from typing import TypeVar
 from urllib.parse import quote, urlencode
 from uuid import uuid4
 
 from pydantic import BaseModel
 
+from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.domain.errors import OutcomeUnknown, Poison, Transient
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.stripe.classify import parse
+from orderwright.infrastructure.gateways.stripe.installation import Installation
+from orderwright.infrastructure.gateways.stripe.metadata import to_stripe_key as to_stripe_key  # noqa: PLC0414
 from orderwright.infrastructure.gateways.stripe.objects import Page, Problem, T
 from orderwright.infrastructure.gateways.stripe.secret_key import is_live
 
@@ -22,7 +24,6 @@ M = TypeVar("M", bound=BaseModel)
 
 VERSION = "2026-11-18.endive"
 """The pinned API version. Only a version with a different release name has breaking changes (/api/versioning)."""
-MAX_KEY_LENGTH = 255
 
 Fields = Mapping[str, str | int]
 WITH_CHARGE: Fields = {"expand[]": "latest_charge"}
@@ -31,7 +32,16 @@ WITH_CHARGE: Fields = {"expand[]": "latest_charge"}
 class Client:
     """Thread-safe Stripe API client."""
 
-    def __init__(self, secret_key: str, *, base_url: str, threads: int, deadline_s: float) -> None:
+    def __init__(
+        self,
+        secret_key: str,
+        *,
+        base_url: str,
+        threads: int,
+        deadline_s: float,
+        bindings: PaymentBindings | None = None,
+    ) -> None:
+        self.installation = Installation(bindings)
         self.is_live = is_live(secret_key)
         self._pool = ConnectionPool(
             base_url,
@@ -43,6 +53,7 @@ class Client:
 
     def send(self, path: str, key: str, fields: Fields, expected: type[M]) -> M | Problem:
         """Send a POST request with an idempotency key."""
+        key, fields = self.installation.scope(key, fields)
         body = urlencode(fields).encode()
         return parse(self._pool.post(f"/v1/{path}", key=key, body=body), expected)
 
@@ -85,11 +96,6 @@ def require_success(response: M | Problem) -> M:
     if isinstance(response, Problem):
         raise Poison(f"Stripe rejected the request: {response.reason}: {response.message[:300]}")
     return response
-
-
-def to_stripe_key(key: str) -> str:
-    """Hash an idempotency key that exceeds Stripe's length limit, as keys of non-Latin order IDs can."""
-    return key if len(key) <= MAX_KEY_LENGTH else f"sha256:{sha256(key.encode()).hexdigest()}"
 
 
 def intent_path(object_id: str) -> str:

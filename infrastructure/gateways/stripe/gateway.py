@@ -4,6 +4,7 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Literal, assert_never
 
+from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.application.ports.webhooks import PaymentStatus, WebhookEvent
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.outside import (
@@ -58,13 +59,13 @@ class StripeGateway:
         return self._checkout_payments.accept(request, payment_method, self._saved_methods.charge)
 
     def capture(self, request: CapturePayment) -> PaymentCaptured | Refused | Pending:
-        return capture.capture(self._client, request, self._now())
+        return self._client.installation.reject_shared(request) or capture.capture(self._client, request, self._now())
 
     def void(self, request: VoidPayment) -> PaymentVoided | Refused | Pending:
-        return void.void(self._client, request)
+        return self._client.installation.reject_shared(request) or void.void(self._client, request)
 
     def refund(self, request: RefundPayment) -> PaymentRefunded | Refused | Pending:
-        return refund.refund(self._client, request)
+        return self._client.installation.reject_shared(request) or refund.refund(self._client, request)
 
     def inquire(self, request: PaymentRequest) -> PaymentAnswer | None:
         """Look up the outcome of a request from object state and metadata; Stripe has no lookup by idempotency key.
@@ -119,10 +120,14 @@ class StripeGateway:
         return self._checkout_payments.accept(request, payment_method, self._saved_methods.find)
 
 
-def stripe_gateway(secret_key: str, *, base_url: str = API, threads: int, deadline_s: float) -> StripeGateway:
+def stripe_gateway(
+    secret_key: str, *, base_url: str = API, threads: int, deadline_s: float, bindings: PaymentBindings | None = None
+) -> StripeGateway:
     """Create a Stripe gateway. Raise `Misconfigured` if the secret key is malformed.
 
     `deadline_s` applies to each API call; an operation makes up to three and a status lookup up to four. `threads=0`
     means a single caller.
     """
-    return StripeGateway(Client(secret_key, base_url=base_url, threads=max(1, threads), deadline_s=deadline_s))
+    return StripeGateway(
+        Client(secret_key, base_url=base_url, threads=max(1, threads), deadline_s=deadline_s, bindings=bindings)
+    )

@@ -4,14 +4,23 @@ Only the latest capture is recorded: an order has one open operation at a time, 
 (docs.stripe.com/api/metadata).
 """
 
-from orderwright.domain import keys
-from orderwright.infrastructure.gateways.stripe.client import to_stripe_key
+from hashlib import sha256
 
+from orderwright.domain import keys
+
+MAX_KEY_LENGTH = 255
+
+INSTALLATION = "orderwright_installation"
 ORDER = "orderwright_order"
 KEY = "orderwright_key"
 CAPTURE = "orderwright_capture"
 EXPECTED = "orderwright_expected_by"
 """The order that is waiting for this payment. It only routes webhooks and does not reserve the payment."""
+
+
+def to_stripe_key(key: str) -> str:
+    """Hash an idempotency key that exceeds Stripe's length limit, as keys of non-Latin order IDs can."""
+    return key if len(key) <= MAX_KEY_LENGTH else f"sha256:{sha256(key.encode()).hexdigest()}"
 
 
 def authorization_fields(order_id: str, key: str) -> dict[str, str]:

@@ -54,7 +54,7 @@ class SavedPaymentMethods:
         since = int((self._now() - LOOK_BACK).timestamp())
         filters: Fields = {"customer": payment_method.customer, "created[gte]": since}
         for summary in self._client.list("payment_intents", Page[IntentSummary], filters):
-            if summary.metadata.get(metadata.KEY) == to_stripe_key(request.key):
+            if self._client.installation.created(summary.metadata, to_stripe_key(request.key)):
                 intent = self._client.find(intent_path(summary.id), Intent, WITH_CHARGE)
                 return to_authorization(intent, request, self._now())
         return None

@@ -77,7 +77,7 @@ def fetch_status(client: Client, webhook: WebhookEvent) -> PaymentStatus:
         return PaymentStatus(order_id=webhook.order_id)
     intent = client.find(intent_path(webhook.payment), Intent, WITH_CHARGE)
     order_id = webhook.order_id or _order_id(intent.metadata)
-    if not order_id:
+    if not order_id or client.installation.is_foreign(intent.metadata):
         return PaymentStatus()  # the payment belongs to another application
     return PaymentStatus(
         order_id=order_id,

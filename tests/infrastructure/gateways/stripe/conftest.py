@@ -7,6 +7,7 @@ import pytest
 
 from orderwright.infrastructure.gateways.stripe import StripeGateway
 from orderwright.infrastructure.gateways.stripe.client import Client
+from tests.infrastructure.gateways.stripe.stripe_shop import StripeShop
 from tests.servers.stripe import SECRET_KEY, StripeAccount
 
 
@@ -15,3 +16,9 @@ def gateway(stripe_account: StripeAccount) -> Iterator[StripeGateway]:
     client = Client(SECRET_KEY, base_url=stripe_account.url, threads=4, deadline_s=10)
     with closing(StripeGateway(client, now=stripe_account.now)) as gateway:
         yield gateway
+
+
+@pytest.fixture
+def stripe_shop(database: str, stripe_account: StripeAccount) -> Iterator[StripeShop]:
+    with closing(StripeShop(database, stripe_account)) as shop:
+        yield shop

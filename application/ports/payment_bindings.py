@@ -1,0 +1,37 @@
+"""The record of which order owns each payment at the provider.
+
+The event store binds a payment in the transaction that stores the first event naming it. A binding is permanent.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Protocol
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class InstallationRecord:
+    """The installation's ID, and what releases without an ID or bindings left behind. It does not change at runtime.
+
+    `legacy_keys` are the idempotency keys of the operations that were open during the upgrade. `shared_payments` gives
+    the owner of each payment that several orders were already using.
+    """
+
+    id: str = ""
+    legacy_keys: Sequence[str] = ()
+    shared_payments: Mapping[str, str] = field(default_factory=dict)
+
+
+class PaymentBindings(Protocol):
+    """Order IDs are encoded. All methods are thread-safe and may raise `StoreUnavailable`."""
+
+    def orders_of(self, payments: Sequence[str]) -> Mapping[str, str]:
+        """Return the order of each payment that is bound."""
+        ...
+
+    def bind(self, payment: str, order_id: str) -> str:
+        """Bind the payment to the order unless it is already bound. Return the order that owns it."""
+        ...
+
+    def installation(self) -> InstallationRecord:
+        """Return the installation's record."""
+        ...

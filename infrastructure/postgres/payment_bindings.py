@@ -1,0 +1,33 @@
+"""Payment bindings in PostgreSQL. `append_units` inserts most of them, together with the events."""
+
+from collections.abc import Mapping, Sequence
+
+from orderwright.application.ports.payment_bindings import InstallationRecord
+from orderwright.infrastructure.postgres.database import Database
+
+_ORDERS_OF = "SELECT payment, order_id FROM payment_bindings WHERE payment = ANY (%s)"
+_BIND = "INSERT INTO payment_bindings (payment, order_id) VALUES (%s, %s) ON CONFLICT DO NOTHING"
+_INSTALLATION = "SELECT id, legacy_keys, shared_payments FROM installation"
+
+
+class PostgresPaymentBindings:
+    """Implements `PaymentBindings`."""
+
+    def __init__(self, database: Database) -> None:
+        self._database = database
+
+    def orders_of(self, payments: Sequence[str]) -> Mapping[str, str]:
+        with self._database.connection() as connection:
+            # A plan cached while the table was small would scan all of it.
+            return dict(connection.execute(_ORDERS_OF, [list(payments)], prepare=False).fetchall())
+
+    def bind(self, payment: str, order_id: str) -> str:
+        while (owner := self.orders_of([payment]).get(payment)) is None:
+            with self._database.connection() as connection:
+                connection.execute(_BIND, [payment, order_id])
+        return owner
+
+    def installation(self) -> InstallationRecord:
+        with self._database.connection() as connection:
+            [(installation_id, legacy_keys, shared_payments)] = connection.execute(_INSTALLATION)
+        return InstallationRecord(id=installation_id, legacy_keys=legacy_keys, shared_payments=shared_payments)
