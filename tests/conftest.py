@@ -23,7 +23,7 @@ from orderwright.infrastructure.embedded import EmbeddedPostgres
 from tests.servers.certificates import Certificates, find_openssl
 from tests.servers.etcd import EtcdCluster, find_etcd
 from tests.servers.pgbouncer import PgBouncer, find_pgbouncer
-from tests.servers.postgres import ACCEPT_DATA_LOSS_ENV, PostgresServer
+from tests.servers.postgres import ACCEPT_DATA_LOSS_ENV, PostgresServer, memory_directory
 from tests.servers.selection import Node, choose, new_rabbitmq, postgres_in
 
 pytest_plugins = [
@@ -69,7 +69,7 @@ def _clean_environment() -> Iterator[None]:
 
 @pytest.fixture(scope="session")
 def postgres_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[PostgresServer]:
-    with postgres_in(tmp_path_factory.mktemp("postgres")) as server:
+    with memory_directory(tmp_path_factory.mktemp("postgres")) as directory, postgres_in(directory) as server:
         yield server
 
 

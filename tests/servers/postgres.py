@@ -4,6 +4,8 @@
 """
 
 import os
+import shutil
+import tempfile
 import uuid
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -18,6 +20,8 @@ from orderwright.infrastructure.embedded import EmbeddedPostgres
 from orderwright.infrastructure.postgres import migrate
 
 DATABASE_URL_ENV = "ORDERWRIGHT_TEST_DATABASE_URL"
+RAM_DISK = "/dev/shm"
+MIN_RAM_DISK_BYTES = 4 << 30
 ACCEPT_DATA_LOSS_ENV = {"ORDERWRIGHT_ACCEPT_DATA_LOSS": "true"}
 """Test servers are not durable, so Orderwright does not write orders to them without this setting."""
 
@@ -97,4 +101,23 @@ def postgres_server_in(folder: Path) -> Iterator[PostgresServer]:
             yield server
         return
     with EmbeddedPostgres(folder, durable=False, listen_tcp=True) as address:
+        _use_cheap_password_hash(address.dsn)
         yield PostgresServer(address.dsn)
+
+
+def _use_cheap_password_hash(dsn: str) -> None:
+    """Tests open thousands of connections, and each one computes the SCRAM hash."""
+    with psycopg.connect(dsn) as connection:
+        if connection.info.server_version >= 160000:
+            connection.execute("SET scram_iterations = 1")
+            connection.execute(sql.SQL("ALTER ROLE CURRENT_USER PASSWORD {}").format(connection.info.password))
+
+
+@contextmanager
+def memory_directory(fallback: Path) -> Iterator[Path]:
+    """Yield a directory on a RAM disk, where databases are copied faster, or `fallback` if there is too little space."""
+    if not os.access(RAM_DISK, os.W_OK) or shutil.disk_usage(RAM_DISK).free < MIN_RAM_DISK_BYTES:
+        yield fallback
+        return
+    with tempfile.TemporaryDirectory(prefix="orderwright-test-", dir=RAM_DISK) as directory:
+        yield Path(directory)
