@@ -144,8 +144,11 @@ class Intake:
             if self._key_store is None
             else self._key_store.get_or_create_keys([customer_identity(order) for order in batch])
         )
-        optional_emails = self._policy.letters
-        return [to_placed(order, now, key, optional_emails) for order, key in zip(batch, customer_keys, strict=True)]
+        optional_emails, steps = self._policy.letters, dict(self._policy.amount_steps)
+        return [
+            to_placed(order, now, key, optional_emails, steps.get(order.currency, 1))
+            for order, key in zip(batch, customer_keys, strict=True)
+        ]
 
     def _append(self, placed: Sequence[OrderPlaced], keys_fetched_at: float) -> dict[str, Order]:
         """Append the events and return the newly created orders by ID."""

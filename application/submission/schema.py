@@ -202,6 +202,9 @@ class OrderSubmission(Part):
         Language | None, Field(description="BCP 47 language tag for customer emails.", examples=["pt-BR"])
     ] = None
     tax: Annotated[Amount, Field(description="Order-level tax that is not already included in the other amounts.")] = 0
+    shipping_tax: Annotated[
+        Amount, Field(description="The part of `tax` that is on shipping. It is captured and refunded with shipping.")
+    ] = 0
     discount: Annotated[
         Amount, Field(description="Order-level discount that is not already deducted from the other amounts.")
     ] = 0

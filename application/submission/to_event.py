@@ -22,7 +22,8 @@ from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.personal import CustomerIdentity, Person
 from orderwright.domain.values import Address, Money, OrderLine
 
-_UNHASHED_FIELDS = {"channel", "language", "tags", "fields"}
+_UNHASHED_FIELDS = {"channel", "language", "tags", "fields", "shipping_tax"}
+"""`shipping_tax` only breaks `tax` down, and a shop that starts to send it may resubmit older orders."""
 
 
 def content_hash(order: OrderSubmission) -> str:
@@ -43,6 +44,7 @@ def to_placed(
     now: datetime,
     key: CustomerKey | None = None,
     optional_emails: tuple[OptionalEmail, ...] = (),
+    amount_step: int = 1,
 ) -> OrderPlaced:
     """Build the event with encoded IDs. Encrypt personal data if a `key` is given."""
     person, digest, shares = _person(order), content_hash(order), prorate_tax_and_discount(order)
@@ -71,6 +73,7 @@ def to_placed(
         language=order.language or "",
         tags=order.tags,
         letters=optional_emails,
+        amount_step=amount_step,
     )
 
 

@@ -28,6 +28,9 @@ def amount_errors(order: OrderSubmission) -> Iterator[FieldError]:
     expected = sum([line.amount for line in order.lines]) + order.shipping + fees + order.tax - order.discount
     if expected != order.total:
         yield FieldError(field="total", reason=_describe_mismatch(order, expected))
+    if order.shipping_tax > order.tax:
+        reason = "is more than tax; include it in tax, or omit it if shipping already includes it"
+        yield FieldError(field="shipping_tax", reason=reason)
     settled = sum([part.amount for part in order.settled]) if order.settled else 0
     if settled > order.total:
         yield FieldError(field="settled", reason="is more than the total")
@@ -53,14 +56,14 @@ def _describe_mismatch(order: OrderSubmission, expected: int) -> str:
 def prorate_tax_and_discount(order: OrderSubmission) -> Shares:
     """Distribute tax and discount in proportion to the line amounts. Free lines get no share.
 
-    A discount that exceeds the lines reduces shipping and then fees.
+    The tax on shipping goes to shipping. A discount that exceeds the lines reduces shipping and then fees.
     """
     amounts = [line.amount for line in order.lines]
     fees = [fee.amount for fee in order.fees]
     extra = order.tax - order.discount
-    if extra == 0:
+    if extra == 0 and not order.shipping_tax:
         return Shares([0] * len(amounts), 0, [0] * len(fees))
-    lines_share = max(extra, -sum(amounts)) if any(amounts) else 0
+    lines_share = max(extra - order.shipping_tax, -sum(amounts)) if any(amounts) else 0
     shipping_share = max(extra - lines_share, -order.shipping)
     return Shares(spread(lines_share, amounts), shipping_share, spread(extra - lines_share - shipping_share, fees))
 

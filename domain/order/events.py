@@ -97,10 +97,10 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     `customer` is a pseudonym that identifies the encryption key of `person`. Lines, shipping and fees add up to
     `total`. The order-level `tax` and `discount` are already included and are for display only. `settled` lists the
     parts of the total paid outside the gateway. The order is neither charged nor shipped before `not_before`. `letters`
-    lists the optional customer emails enabled for the order.
+    lists the optional customer emails enabled for the order. Captures and refunds are multiples of `amount_step`.
     """
 
-    SCHEMA = 3
+    SCHEMA = 4
 
     order_id: str
     customer: str
@@ -124,6 +124,11 @@ class OrderPlaced(TimelineEvent, frozen=True, kw_only=True, omit_defaults=True):
     language: str = ""
     tags: tuple[str, ...] = ()
     letters: tuple[OptionalEmail, ...] = ()
+    amount_step: int = 1
+
+    def round_down(self, amount: int) -> int:
+        """Round a running total down to an amount that the gateway accepts."""
+        return amount - amount % self.amount_step
 
     def settled_elsewhere(self) -> int:
         """Return the amount, in minor units, that is paid outside the payment gateway."""

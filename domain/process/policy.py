@@ -16,6 +16,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     - `authorization_life`: the assumed lifetime of an authorization that an operator confirmed manually.
     - `authorization_margin`: how long an authorization must remain valid at a handover.
     - `one_capture`: the gateway releases the remainder of an authorization on the first capture.
+    - `amount_steps`: the smallest amount increment that the gateway accepts, by currency, where it is not 1.
     - `cancel_unpaid`: cancel what could not ship under a single-use authorization, instead of asking the customer to
       pay again.
     - `sender`: how newly planned parcels are dispatched.
@@ -32,6 +33,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     authorization_life: timedelta = timedelta(days=7)
     authorization_margin: timedelta = timedelta(hours=1)
     one_capture: bool = False
+    amount_steps: tuple[tuple[str, int], ...] = ()
     cancel_unpaid: bool = False
     sender: Sender = "carrier"
     letters: tuple[OptionalEmail, ...] = ()

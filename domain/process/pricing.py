@@ -4,7 +4,8 @@ The first n units of a line cost `amount * n // quantity`, so its parcels add up
 Shipping and fees are charged with the first captured parcel and are kept if the rest is cancelled. Digital lines carry
 these charges only in an all-digital order.
 
-Amounts paid outside the gateway are applied to the earliest parcels, and the gateway collects the excess.
+Amounts paid outside the gateway are applied to the earliest parcels, and the gateway collects the excess. The
+running total is rounded down to the gateway's step, so a later parcel makes up the difference.
 """
 
 from collections import Counter
@@ -82,7 +83,7 @@ def _gateway_total(placed: OrderPlaced, units: Counter[int]) -> int:
     amount = sum([line.amount * units[line.number] // line.quantity for line in placed.lines])
     if any(units[line.number] for line in _fee_bearing_lines(placed)):
         amount += placed.shipping.amount + sum([fee.amount for fee in placed.fees])
-    return max(0, amount - placed.settled_elsewhere())
+    return placed.round_down(max(0, amount - placed.settled_elsewhere()))
 
 
 def _fee_bearing_lines(placed: OrderPlaced) -> Sequence[OrderLine]:

@@ -11,6 +11,7 @@ from orderwright.application.breakers.model import Limits
 from orderwright.application.engine.retry import RetryPolicy, RetryTable
 from orderwright.application.settings.live import EffectiveSettings
 from orderwright.application.settings.model import Settings, load
+from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.process import Policy
 from orderwright.domain.process.routing import Warehouse
 from orderwright.domain.process.runs import Step
@@ -103,6 +104,7 @@ def policy(settings: Settings) -> Policy:
         backorder_wait=timedelta(seconds=settings.backorder_wait_s),
         payment_answer=timedelta(seconds=settings.payment_update_timeout_s),
         one_capture=settings.one_capture,
+        amount_steps=_amount_steps(settings),
         cancel_unpaid=settings.unpaid_remainder == "cancel",
         letters=settings.optional_emails,
         sender=_SENDERS.get(settings.warehouse_service, "service"),
@@ -110,6 +112,14 @@ def policy(settings: Settings) -> Policy:
         unheard_of=timedelta(seconds=settings.assume_delivered_after_s),
         paid_before=PREPAID_TOKEN_PREFIXES if settings.payment_service == "stripe" else (),
     )
+
+
+def _amount_steps(settings: Settings) -> tuple[tuple[str, int], ...]:
+    if settings.payment_service != "stripe":
+        return ()
+    from orderwright.infrastructure.gateways.stripe.amounts import amount_increment
+
+    return tuple((currency, step) for currency in EXPONENTS if (step := amount_increment(currency)) > 1)
 
 
 def _key_window_s(settings: Settings) -> float:

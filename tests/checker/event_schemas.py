@@ -232,7 +232,8 @@ SHAPES_2: dict[str, dict[str, Any]] = {
 SHAPES_3: dict[str, dict[str, Any]] = {
     "OrderPlaced": {**SHAPES_2["OrderPlaced"], "letters?": [{"placed", "delayed"}]},
 }
-SHAPES_BY_VERSION = {1: SHAPES, 2: SHAPES_2, 3: SHAPES_3}
+SHAPES_4: dict[str, dict[str, Any]] = {"OrderPlaced": {**SHAPES_3["OrderPlaced"], "amount_step?": "count"}}
+SHAPES_BY_VERSION = {1: SHAPES, 2: SHAPES_2, 3: SHAPES_3, 4: SHAPES_4}
 META = {"command_id": "nonblank", "causation_id": "text", "correlation_id": "text", "actor": "text", "audit?": "text"}
 
 _KEY = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")

@@ -10,6 +10,7 @@ from datetime import datetime
 
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
+from orderwright.domain.amounts import format_money
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.personal import Note
@@ -47,11 +48,13 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
     placed = require_placed(view)
     if amount is not None and (lines or shipping):
         raise CommandRefused("specify either an amount, or lines and shipping, but not both", field="amount")
+    if amount is not None and amount % placed.amount_step:
+        step = format_money(Money(amount=placed.amount_step, currency=placed.total.currency))
+        raise CommandRefused(f"the payment gateway accepts only multiples of {step}", field="amount")
     units = _validate_units(view, placed, lines)
     fee = _refundable_shipping(view, placed) if shipping else 0
     if amount is None:
-        goods = sum([_price(view, placed, item) for item in units])
-        amount = goods + fee if lines or shipping else view.payment.most_refundable()
+        amount = _price(view, placed, units, fee) if lines or shipping else view.payment.most_refundable()
     command = payments.PromiseRefund(
         amount=Money(amount=amount, currency=placed.total.currency),
         reason=reason,
@@ -93,16 +96,23 @@ def _refunded_units(view: OrderView) -> Counter[int]:
     return units
 
 
-def _price(view: OrderView, placed: OrderPlaced, item: Units) -> int:
-    """Return the refund for these units, rounded so that partial refunds add up exactly to the line's amount."""
-    before = _refunded_units(view)[item.line]
-    line = next(line for line in placed.lines if line.number == item.line)
-    return line.amount * (before + item.quantity) // line.quantity - line.amount * before // line.quantity
+def _price(view: OrderView, placed: OrderPlaced, units: Sequence[Units], shipping: int) -> int:
+    """Return the refund for the units and shipping. Rounding the running total makes partial refunds add up exactly."""
+
+    def total(quantities: Counter[int], fee: int) -> int:
+        goods = sum([line.amount * quantities[line.number] // line.quantity for line in placed.lines])
+        return placed.round_down(goods + fee + _refunded_shipping(view))
+
+    before = _refunded_units(view)
+    return total(before + Counter({item.line: item.quantity for item in units}), shipping) - total(before, 0)
+
+
+def _refunded_shipping(view: OrderView) -> int:
+    return sum([refund.shipping for refund in view.payment.refunds.values() if refund.kept()])
 
 
 def _refundable_shipping(view: OrderView, placed: OrderPlaced) -> int:
-    refunded = sum([refund.shipping for refund in view.payment.refunds.values() if refund.kept()])
-    refundable = placed.shipping.amount - refunded
+    refundable = placed.shipping.amount - _refunded_shipping(view)
     if not refundable:
         raise CommandRefused("shipping was not charged or is already refunded", field="shipping")
     return refundable

@@ -41,6 +41,7 @@ def test_prorated_amounts_add_up_and_are_never_negative(
         lines=lines(*amounts),
         shipping=shipping,
         tax=tax,
+        shipping_tax=data.draw(st.integers(0, tax)),
         discount=discount,
         fees=[{"name": "Fee", "amount": fee} for fee in fees],
         total=gross - discount,
@@ -93,3 +94,15 @@ def test_fully_settled_order_needs_no_payment() -> None:
     assert (event.payment_token, event.settled[0].by, event.settled_elsewhere()) == ("", "Marketplace", 3080)
     assert reason(payment=None) == "payment: is missing; it is required unless the order is free or fully settled"
     assert reason(settled=[marketplace, marketplace]) == "settled: is more than the total"
+
+
+@pytest.mark.parametrize(("discount", "expected"), [(0, (1200, 1200)), (400, (800, 1200)), (1500, (0, 900))])
+def test_tax_on_shipping_goes_to_shipping(discount: int, expected: tuple[int, int]) -> None:
+    order = {"lines": lines(1000), "shipping": 1000, "tax": 400, "discount": discount, "total": 2400 - discount}
+    event = placed(**order, shipping_tax=200)
+    assert (event.lines[0].amount, event.shipping.amount) == expected
+    assert orders.decide(PlaceOrder(placed=event), Order(placed=placed(**order))) == []
+
+
+def test_tax_on_shipping_must_be_part_of_the_tax() -> None:
+    assert reason(shipping_tax=1).startswith("shipping_tax: is more than tax")
