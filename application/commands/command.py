@@ -10,6 +10,7 @@ from typing import Any, ClassVar, TypeVar
 
 from orderwright.application.commands.result import Effect, Status
 from orderwright.application.ports.encryption import KeyStore
+from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import keys
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
@@ -94,6 +95,10 @@ class OrderCommand(ABC):
         """Return whether an earlier command with the same key asked for the same thing."""
         return True
 
+    def repeats(self, _view: OrderView, _history: Sequence[RecordedEvent], /) -> bool:
+        """Return whether this request, sent without a key, is a duplicate of one in the order's history."""
+        return False
+
 
 @dataclass(frozen=True)
 class StockCommand(ABC):
@@ -121,7 +126,15 @@ class StockCommand(ABC):
         """Return the command for the stock aggregate."""
 
 
-Command = OrderCommand | StockCommand
+class StockBatchCommand(ABC):
+    """A request to add stock of several SKUs atomically."""
+
+    @abstractmethod
+    def parts(self) -> Sequence[StockCommand]:
+        """Return one command per warehouse and SKU. Each is deduplicated separately."""
+
+
+Command = OrderCommand | StockCommand | StockBatchCommand
 
 
 def check_warehouse(warehouse: str, field: str = "warehouse") -> None:

@@ -1,17 +1,26 @@
 """Execute commands: check the idempotency key, decide, append with an audit record, and wake the workers."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 from msgspec import structs
 
 from orderwright.application.commands.appending import append, request_for
-from orderwright.application.commands.command import Command, CommandContext, OrderCommand, StockCommand, Transition
+from orderwright.application.commands.command import (
+    Command,
+    CommandContext,
+    OrderCommand,
+    StockBatchCommand,
+    StockCommand,
+    Transition,
+)
 from orderwright.application.commands.idempotency import command_id, find_earlier
 from orderwright.application.commands.result import CommandResult, Effect, KeyConflict, Status, StockChange, TooLate
+from orderwright.application.commands.stock import ReceiveStock
+from orderwright.application.commands.stock_additions import Booking, StockAddition
 from orderwright.application.commands.stock_losses import StockLoss
 from orderwright.application.engine.batch import TransactionalStore
 from orderwright.application.engine.order_runner import LoadedOrder, view_of
@@ -26,9 +35,11 @@ from orderwright.domain.errors import CommandRefused, VersionConflict
 from orderwright.domain.keys import decode_id, encode_id
 from orderwright.domain.process import OrderView, Policy
 from orderwright.domain.process.runs import Step
-from orderwright.domain.process.steps.context import backordered_elsewhere, require_placed
+from orderwright.domain.process.steps.context import require_placed
 
 MAX_ATTEMPTS = 10
+
+_StockParts = Mapping[str, tuple[StockCommand, Meta]]  # by stream
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -47,13 +58,11 @@ class CommandHandler:
         Raises `CommandRefused` if a rule forbids the command, `KeyConflict` if the key was used for a different
         request, and `StoreUnavailable` if the outcome is unknown. Retrying with the same key is always safe.
         """
-        identity = command_id(command, key)
-        meta = Meta(command_id=identity, causation_id=identity, actor=actor)
 
         def attempt() -> CommandResult:
             if isinstance(command, OrderCommand):
-                return self._on_order(command, key, meta, dry_run=dry_run)
-            return self._on_stock(command, structs.replace(meta, audit=command.records.__name__), dry_run=dry_run)
+                return self._on_order(command, key, _meta(command, key, actor), dry_run=dry_run)
+            return self._on_stock(command, key, actor, dry_run=dry_run)
 
         for _ in range(MAX_ATTEMPTS - 1):
             with suppress(VersionConflict):
@@ -93,6 +102,8 @@ class CommandHandler:
                 )
             too_late = command.status(earlier) is Status.TOO_LATE
             return CommandResult(status=Status.TOO_LATE if too_late else Status.DUPLICATE, awaited=_awaited(view))
+        if not key and command.repeats(view, history):
+            return CommandResult(status=Status.DUPLICATE, awaited=_awaited(view))
         try:
             return self._change_order(command, view, context, meta)
         except TooLate as refusal:
@@ -129,14 +140,20 @@ class CommandHandler:
         self._wake_workers([request])
         return result
 
-    def _on_stock(self, command: StockCommand, meta: Meta, *, dry_run: bool) -> CommandResult:
-        stream = processes.stock_stream(command.warehouse, encode_id(command.sku))
-        if self._is_duplicate(command, stream, meta):
+    def _on_stock(
+        self, command: StockCommand | StockBatchCommand, key: str, actor: str, *, dry_run: bool
+    ) -> CommandResult:
+        parts = {
+            processes.stock_stream(part.warehouse, encode_id(part.sku)): (part, _meta(part, key, actor))
+            for part in (command.parts() if isinstance(command, StockBatchCommand) else [command])
+        }
+        if not (missing := self._not_booked(parts)):
             return CommandResult(status=Status.DUPLICATE)
+        delay = self.policy.consolidation_window if isinstance(command, ReceiveStock) else timedelta(0)
         try:
-            requests = self._change_stock(command, stream, meta, dry_run=dry_run)
+            requests, orders = self._change_stock(missing, delay, dry_run=dry_run)
         except CommandRefused:
-            if self._is_duplicate(command, stream, meta):  # a concurrent call with this key took the units
+            if not self._not_booked(missing):  # a concurrent call with this key took the units
                 return CommandResult(status=Status.DUPLICATE)
             raise
         if not requests:
@@ -144,54 +161,31 @@ class CommandHandler:
         if not dry_run:
             self._wake_workers(requests)
         events = [event for request in requests for event in request.events]
-        affected = {name for request in requests for name in (request.lock, *request.due_now)} - {stream}
-        effect = Effect(stock=_stock_changes(events), other_orders=tuple(sorted(map(decode_id, affected))))
+        effect = Effect(stock=_stock_changes(events), other_orders=tuple(sorted(map(decode_id, orders))))
         return CommandResult(status=Status.APPLIED, effect=effect, events=_names(events))
 
-    def _change_stock(
-        self, command: StockCommand, stream: str, meta: Meta, *, dry_run: bool
-    ) -> Sequence[AppendRequest]:
-        """Book the change. New units go to the orders waiting at this warehouse first, then to those at others."""
-        change = command.to_domain(meta.actor, self.now())
-        if isinstance(change, stocks.Adjust) and change.quantity < 0:
-            cache = self._read_stock([stream], dry_run=dry_run)
-            return StockLoss(self.store, self.policy, stream, change).book(cache, meta, dry_run=dry_run)
-        sku = encode_id(command.sku)
-        others = [processes.stock_stream(other, sku) for other in self.warehouses if other != command.warehouse]
-        cache = self._read_stock([stream, *others], dry_run=dry_run)
-        with self.store.transaction() as transaction:
-            book = cache.locked_book(transaction, [stream], extra_locks=[f"command {meta.command_id}"])
-            mark, version = book.savepoint(), book.version(stream)
-            events = stocks.decide(change, book[stream])
-            if not events:
-                return []
-            book.apply(stream, events)
-            request = AppendRequest(
-                lock=stream,
-                expected={stream: version},
-                events=[(stream, event) for event in events],
-                meta=meta,
-                due_now=[
-                    *book.newly_fillable_orders(mark),
-                    *backordered_elsewhere(cache.book([stream, *others]), stream, others),
-                ],
-            )
-            if not dry_run:
-                append(transaction, [request])
-        return [request]
+    def _change_stock(self, parts: _StockParts, delay: timedelta, *, dry_run: bool) -> Booking:
+        now = self.now()
+        changes = {stream: (part.to_domain(meta.actor, now), meta) for stream, (part, meta) in parts.items()}
+        match list(changes.items()):
+            case [(stream, (stocks.Adjust() as loss, meta))] if loss.quantity < 0:
+                cache = self._read_stock([stream], dry_run=dry_run)
+                requests = StockLoss(self.store, self.policy, stream, loss).book(cache, meta, dry_run=dry_run)
+                return Booking(requests, [request.lock for request in requests if request.lock != stream])
+            case _:
+                return StockAddition(self.store, self.warehouses, changes, delay).book(dry_run=dry_run)
 
-    def _is_duplicate(self, command: StockCommand, stream: str, meta: Meta) -> bool:
-        """Stock streams are long, so first look the key up with an append that can never succeed."""
-        probe = AppendRequest(lock=stream, expected={stream: -1}, events=(), meta=meta)
-        if self.store.append([probe])[0].outcome != "repeated":
-            return False
-        for row in self.store.read({stream: 0}):
-            if row.meta.command_id == meta.command_id and row.event.quantity != command.quantity:
+    def _not_booked(self, parts: _StockParts) -> _StockParts:
+        """Return the parts whose key is unused. Raises `KeyConflict` if one was booked with another quantity."""
+        booked = self.store.stock.booked_quantities({stream: meta.command_id for stream, (_, meta) in parts.items()})
+        for stream, (part, _) in parts.items():
+            if booked.get(stream, part.quantity) != part.quantity:
                 raise KeyConflict(
-                    f"this delivery ID or key was booked with {row.event.quantity} units before; use a new one",
+                    f"{part.sku} at {part.warehouse} was booked with {booked[stream]} units before under this delivery "
+                    f"ID or key, not {part.quantity}. Nothing was changed; book only the difference under a new one",
                     field="quantity",
                 )
-        return True
+        return {stream: part for stream, part in parts.items() if stream not in booked}
 
     def _read_stock(self, streams: Sequence[str], *, dry_run: bool) -> StockCache:
         cache = StockCache(self.store.stock, self.store.now, save_snapshots=not dry_run)
@@ -201,6 +195,12 @@ class CommandHandler:
     def _wake_workers(self, requests: Sequence[AppendRequest]) -> None:
         due = [(run.key.step, run.key.order_id) for request in requests for run in request.wanted if run.due is None]
         self.send_wakeups(due + [(Step.ALLOCATE, order_id) for request in requests for order_id in request.due_now])
+
+
+def _meta(command: OrderCommand | StockCommand, key: str, actor: str) -> Meta:
+    identity = command_id(command, key)
+    audit = command.records.__name__ if isinstance(command, StockCommand) else ""
+    return Meta(command_id=identity, causation_id=identity, actor=actor, audit=audit)
 
 
 def _order_result(command: OrderCommand, change: Transition) -> CommandResult:

@@ -7,7 +7,7 @@ nothing derived from personal data outlives an erasure, and keys from earlier re
 from collections.abc import Sequence
 from uuid import uuid4
 
-from orderwright.application.commands.command import Command, OrderCommand, Transition
+from orderwright.application.commands.command import OrderCommand, StockCommand, Transition
 from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.store import Meta, RecordedEvent
 from orderwright.domain.errors import CommandRefused
@@ -16,7 +16,7 @@ from orderwright.domain.keys import encode_id, validate_id
 MAX_KEY_BYTES = 2_000  # PostgreSQL limits the size of an index entry
 
 
-def command_id(command: Command, key: str) -> str:
+def command_id(command: OrderCommand | StockCommand, key: str) -> str:
     """Scope a key to the operation and to the order or stock. Without a key the ID is random."""
     if isinstance(command, OrderCommand):
         if "\0" in key or len(key.encode(errors="replace")) > MAX_KEY_BYTES:

@@ -1,12 +1,14 @@
 """Commands that report what happened to a parcel."""
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
 from orderwright.application.commands.command import CommandContext, OrderCommand, Transition, by_line, with_skus
 from orderwright.application.commands.result import Effect
 from orderwright.application.commands.validation import Lines, as_units, checked_lines, one_of, positive
+from orderwright.application.ports.store import RecordedEvent
 from orderwright.domain import fulfillment as fulfillments
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process import OrderView, fulfillment_stream, shipment_reports
@@ -111,16 +113,20 @@ class ShipParcel(_WarehouseReport):
 class ReportShortPick(_WarehouseReport):
     """Report units as missing and replan them. This also writes off all unallocated stock of their SKUs.
 
+    Without a key, a report of the same lines and quantities as an earlier one is a duplicate.
+
     Args:
         order_id: The shop's order ID.
         parcel: The parcel's number. May be omitted if the order has only one.
         lines: Missing quantities by line number (from 1), such as `{2: 1}`.
+        additional: These units are missing in addition to an identical earlier report. A new key means the same.
     """
 
     operation = "short"
     records = (fulfillments.ShortPicked,)
 
     lines: Lines
+    additional: bool = False
 
     def validate(self) -> dict[str, object]:
         return {**super().validate(), "lines": checked_lines(self.lines or ())}
@@ -134,6 +140,17 @@ class ReportShortPick(_WarehouseReport):
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         reports = earlier.find(fulfillments.ShortPicked, self._stream(earlier.before))
         return any(by_line(report.units) == by_line(as_units(self.lines)) for report in reports)
+
+    def repeats(self, view: OrderView, history: Sequence[RecordedEvent]) -> bool:
+        # Without a parcel number, check every parcel: the first report may have moved the units to a new one.
+        missing = by_line(as_units(self.lines))
+        return not self.additional and any(
+            isinstance(row.event, fulfillments.ShortPicked)
+            and row.event.cause == picking.SHORT_PICK
+            and (self.parcel is None or row.stream == self._stream(view))
+            and by_line(row.event.units) == missing
+            for row in history
+        )
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -74,9 +74,12 @@ class Effect:
         if len(self.units) > SUMMARY_LINES:
             parts.append(f"{len(self.units) - SUMMARY_LINES} more lines")
         parts += [f"{verb} {format_money(amount)}" for verb, amount in amounts.items() if amount]
-        for change in self.stock:
+        for change in self.stock[:SUMMARY_LINES]:
             verb = "add" if change.quantity > 0 else "write off"
             parts.append(f"{verb} {abs(change.quantity)} x {change.sku} at {change.warehouse}")
+        if rest := self.stock[SUMMARY_LINES:]:
+            total = sum(change.quantity for change in rest)
+            parts.append(f"{'add' if total > 0 else 'write off'} {abs(total)} unit(s) of {len(rest)} more SKU(s)")
         if count := len(self.other_orders):
             parts.append(f"replan {count} order{'s' if count > 1 else ''}")
         if self.unbilled:

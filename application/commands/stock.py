@@ -1,18 +1,67 @@
 """Commands that receive or correct stock."""
 
+from collections import Counter
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from itertools import islice
 
-from orderwright.application.commands.command import StockCommand
+from orderwright.application.commands.command import StockBatchCommand, StockCommand, check_warehouse
+from orderwright.application.commands.validation import positive
 from orderwright.application.submission import parse_note
 from orderwright.domain import keys
 from orderwright.domain import stock as stocks
 from orderwright.domain.errors import CommandRefused
 
+MAX_DELIVERY_ITEMS = 10_000
+
+
+@dataclass(frozen=True)
+class ReceiveDelivery(StockBatchCommand):
+    """Add a whole delivery in one transaction, then replan each waiting order once.
+
+    Repeating it books only the SKUs that are missing. If a SKU was booked with another quantity, nothing is booked.
+
+    Args:
+        delivery: The delivery's ID, which is the idempotency key.
+        items: Up to 10,000 `(warehouse, sku, quantity)` rows. Rows of the same warehouse and SKU are summed.
+    """
+
+    delivery: str
+    items: Iterable[tuple[str, str, int]]
+
+    def __post_init__(self) -> None:
+        keys.validate_id(self.delivery, "delivery")
+        rows = list(islice(self.items, MAX_DELIVERY_ITEMS + 1))
+        check_delivery_size(len(rows))
+        totals = Counter[tuple[str, str]]()
+        for number, row in enumerate(rows, 1):
+            match row:
+                case (str(warehouse), str(sku), quantity):
+                    check_warehouse(warehouse, f"item {number}: warehouse")
+                    sku = keys.validate_id(sku, f"item {number}: sku")
+                    totals[warehouse, sku] += positive(quantity, f"item {number}: quantity")
+                case _:
+                    raise CommandRefused("must be like ('MAIN', 'CUP', 5)", field=f"item {number}")
+        object.__setattr__(self, "items", tuple((*key, quantity) for key, quantity in totals.items()))
+
+    def parts(self) -> Sequence[StockCommand]:
+        return [ReceiveStock(*item, delivery=self.delivery) for item in self.items]
+
+
+def check_delivery_size(rows: int) -> None:
+    """Reject a delivery that is empty or too large for one transaction."""
+    if not rows:
+        raise CommandRefused("the delivery has no units; list at least one SKU with a quantity")
+    if rows > MAX_DELIVERY_ITEMS:
+        raise CommandRefused(f"the delivery has more than {MAX_DELIVERY_ITEMS:,} rows; split it into smaller ones")
+
 
 @dataclass(frozen=True, kw_only=True)
 class ReceiveStock(StockCommand):
-    """Add delivered units and replan the orders that wait for them. `delivery` is the idempotency key.
+    """Add delivered units of one SKU. `delivery` is the idempotency key.
+
+    The orders that wait for them are replanned after the `consolidation_window_s` setting, by default immediately.
 
     Args:
         warehouse: The warehouse ID.

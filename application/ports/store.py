@@ -192,6 +192,10 @@ class StockStore(Protocol):
         """Return a limited number of events per stream after the given versions. Streams with none are omitted."""
         ...
 
+    def booked_quantities(self, command_ids: Mapping[str, str]) -> Mapping[str, int]:
+        """Given a command ID per stream, return the quantity that it booked there. Unused IDs are omitted."""
+        ...
+
 
 class Transaction(Protocol):
     """A transaction for steps that lock, read and change stock. It commits when the block exits."""
@@ -205,6 +209,10 @@ class Transaction(Protocol):
     def append(
         self, requests: Sequence[AppendRequest], *, holder: LeaseOwner | None = None
     ) -> Sequence[AppendResult]: ...
+
+    def reschedule_allocations(self, order_ids: Sequence[str], delay: timedelta) -> None:
+        """Make these orders' `allocate` runs due after `delay`, except those already due, running or dead-lettered."""
+        ...
 
 
 class JobQueue(Protocol):

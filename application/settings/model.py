@@ -311,6 +311,9 @@ class Settings(BaseModel):
         3 * 86_400.0, description="how long a customer has to update a declined payment method"
     )
     backorder_wait_s: Seconds = Field(30 * 86_400.0, description="how long a backorder waits for stock")
+    consolidation_window_s: Annotated[float, Field(ge=0, le=86_400)] = Field(
+        0.0, description="how long a backordered order waits for more goods after a single SKU is received for it"
+    )
     assume_delivered_after_s: Seconds = Field(
         14 * 86_400.0,
         description="time after which a parcel sent with an untracked carrier is assumed delivered",

@@ -11,6 +11,7 @@ from orderwright.domain.order.events import OptionalEmail
 class Policy(Struct, frozen=True, kw_only=True):
     """Settings used by the process manager and the steps.
 
+    - `consolidation_window`: how long a backordered order waits for more goods after a single SKU arrives for it.
     - `key_window`: how long services retain an idempotency key. After 90% of it, only status lookups are sent; the rest
       is a margin for latency and clock skew.
     - `authorization_life`: the assumed lifetime of an authorization that an operator confirmed manually.
@@ -28,6 +29,7 @@ class Policy(Struct, frozen=True, kw_only=True):
 
     backorder_recheck: timedelta = timedelta(hours=1)
     backorder_wait: timedelta = timedelta(days=30)
+    consolidation_window: timedelta = timedelta(0)
     payment_answer: timedelta = timedelta(days=3)
     key_window: timedelta = timedelta(hours=24)
     authorization_life: timedelta = timedelta(days=7)

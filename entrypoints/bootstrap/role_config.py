@@ -101,6 +101,7 @@ def policy(settings: Settings) -> Policy:
     return Policy(
         key_window=timedelta(seconds=_key_window_s(settings)),
         backorder_recheck=timedelta(seconds=settings.backorder_recheck_s),
+        consolidation_window=timedelta(seconds=settings.consolidation_window_s),
         backorder_wait=timedelta(seconds=settings.backorder_wait_s),
         payment_answer=timedelta(seconds=settings.payment_update_timeout_s),
         one_capture=settings.one_capture,

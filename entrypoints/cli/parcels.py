@@ -5,9 +5,10 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+from orderwright.entrypoints.cli.actor import current_actor
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, command
-from orderwright.entrypoints.cli.execution import DryRun, Key, checked_id, execute, parse_lines
+from orderwright.entrypoints.cli.execution import DryRun, Key, checked_id, execute, parse_lines, report
 from orderwright.entrypoints.cli.orders import OrderId
 
 if TYPE_CHECKING:
@@ -81,17 +82,30 @@ def shipped(  # noqa: PLR0913 - one parameter per option
 
 
 @command(app, "short")
-def short(
+def short(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
     order_id: OrderId,
     parcel: Number = None,
     line: Annotated[list[str], typer.Option(help="the missing units: 2:1 is one unit of line 2")],
+    additional: Annotated[
+        bool, typer.Option("--additional", help="more units are missing; otherwise an identical report has no effect")
+    ] = False,
     key: Key = "",
     dry_run: DryRun = False,
 ) -> int:
     """Report units as missing and replan them. Also writes off all unallocated stock of their SKUs."""
     from orderwright.application.commands.parcels import ReportShortPick
 
-    request = ReportShortPick(checked_id(order_id), parcel=parcel, lines=parse_lines(line) or ())
-    return execute(cli, request, key=key, dry_run=dry_run)
+    request = ReportShortPick(checked_id(order_id), parcel=parcel, lines=parse_lines(line) or (), additional=additional)
+    with cli.runtime() as runtime:
+        result = runtime.handler(dry_run=dry_run).execute(request, actor=current_actor(), key=key, dry_run=dry_run)
+    duplicate = "" if key else "already reported, nothing written off; if more units are missing, use --additional"
+    code = report(cli, request.order_id, result, dry_run=dry_run, duplicate=duplicate)
+    missing = sum(units.quantity for units in result.effect.units)
+    if (total := -sum(change.quantity for change in result.effect.stock)) > missing:
+        cli.echo(
+            f"the write-off is {total} units: {missing} missing and {total - missing} unallocated; "
+            "recount, and book any that you find with `orderwright stock adjust`"
+        )
+    return code

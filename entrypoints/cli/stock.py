@@ -15,7 +15,7 @@ from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.bulk import execute_rows
 from orderwright.entrypoints.cli.command import Cli, MinPosition, command
 from orderwright.entrypoints.cli.execution import DryRun, Key, checked_id, report
-from orderwright.entrypoints.cli.exit_codes import Usage
+from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, Usage
 from orderwright.entrypoints.cli.ids import parse_id
 
 if TYPE_CHECKING:
@@ -42,30 +42,52 @@ def receive(  # noqa: PLR0913 - one parameter per option
     file: Annotated[Path | None, typer.Option(help="CSV with warehouse, sku, quantity", exists=True)] = None,
     dry_run: DryRun = False,
 ) -> int:
-    """Record that goods have arrived. Repeating it with the same delivery ID changes nothing."""
+    """Record that goods have arrived. Repeating it with the same delivery ID books only what is missing.
+
+    A file (up to 10,000 rows) is booked as a whole, so that each waiting order is planned once.
+    """
     from orderwright.application.commands.stock import ReceiveStock
 
     checked_id(delivery, "--delivery")
-    duplicate = f"delivery {delivery} was already recorded"
+    if file is not None:
+        _reject_arguments(warehouse, sku, quantity)
+        return _receive_file(cli, file, delivery, dry_run=dry_run)
+    row = _row(warehouse, sku, quantity)
+    request = ReceiveStock(row.warehouse, decode_id(row.sku), row.units, delivery=delivery)
     with cli.runtime() as runtime:
-        handler = runtime.handler(dry_run=dry_run)
-
-        def receive_row(row: StockRow) -> "CommandResult":
-            request = ReceiveStock(row.warehouse, decode_id(row.sku), row.units, delivery=delivery)
-            return handler.execute(request, actor=current_actor(), dry_run=dry_run)
-
-        if file is not None:
-            _reject_arguments(warehouse, sku, quantity)
-            rows = _merge_rows(_read(cli, StockTable(file, "quantity")))
-            _warn_of_unknown_warehouses(cli, runtime, [row.warehouse for row in rows])
-            return execute_rows(cli, rows, receive_row, summary="SKUs received", dry_run=dry_run, duplicate=duplicate)
-        row = _row(warehouse, sku, quantity)
         _warn_of_unknown_warehouses(cli, runtime, [row.warehouse])
-        result = receive_row(row)
+        result = runtime.handler(dry_run=dry_run).execute(request, actor=current_actor(), dry_run=dry_run)
+        window_s = runtime.settings.consolidation_window_s
     if dry_run or not result.applied:
+        duplicate = f"delivery {delivery} was already recorded"
         return report(cli, f"{sku} at {warehouse}", result, dry_run=dry_run, duplicate=duplicate)
     cli.echo(f"received {quantity} of {sku} at {warehouse}")
-    return 0
+    if window_s and (orders := result.effect.other_orders):
+        cli.echo(f"{len(orders)} order(s) will wait {window_s:g} s for more goods (consolidation_window_s)")
+    return OK
+
+
+def _receive_file(cli: Cli, file: Path, delivery: str, *, dry_run: bool) -> int:
+    from orderwright.application.commands.stock import ReceiveDelivery, check_delivery_size
+
+    rows = _read(cli, StockTable(file, "quantity"))
+    check_delivery_size(len(rows))
+    rows = _merge_rows(rows)
+    items = [(row.warehouse, decode_id(row.sku), row.units) for row in rows if row.units]
+    request = ReceiveDelivery(delivery, items)
+    with cli.runtime() as runtime:
+        _warn_of_unknown_warehouses(cli, runtime, [row.warehouse for row in rows])
+        result = runtime.handler(dry_run=dry_run).execute(request, actor=current_actor(), dry_run=dry_run)
+    if dry_run:
+        for change in result.effect.stock:
+            cli.echo(f"add {change.quantity} x {change.sku} at {change.warehouse}")
+    report(cli, f"delivery {delivery}", result, dry_run=dry_run, duplicate="was already recorded")
+    if empty := [row for row in rows if not row.units]:
+        cli.echo(f"skipped {len(empty)} row(s) with quantity 0, starting with {empty[0].location}")
+    earlier = len(items) - len(result.effect.stock)
+    summary = f"{len(items)} of {len(rows)} SKUs received" + (f" ({earlier} booked earlier)" if earlier else "")
+    cli.echo(f"dry run: {summary}" if dry_run else summary)
+    return PARTIAL if empty else OK
 
 
 @command(app, "adjust", context={"ignore_unknown_options": True})

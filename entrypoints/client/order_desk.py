@@ -208,13 +208,14 @@ class OrderDesk:
         command = ShipParcel(order_id, parcel=parcel, tracking=tracking, carrier=carrier, lines=lines)
         return self.execute(command, key=key).applied
 
-    def short(self, order_id: str, parcel: int, lines: Lines, *, key: str = "") -> bool:
+    def short(self, order_id: str, parcel: int, lines: Lines, *, additional: bool = False, key: str = "") -> bool:
         """Report a short pick. Replans the missing units and writes off all unallocated stock of their SKUs.
 
         Args:
             order_id: The shop's order ID.
             parcel: The parcel's number within the order.
             lines: Missing quantities by line number (from 1).
+            additional: Record a second shortage. Without this or a new key, an identical report is a duplicate.
             key: An idempotency key. Repeating the request with the same key has no effect.
 
         Returns:
@@ -224,7 +225,7 @@ class OrderDesk:
             CommandRefused: An argument is invalid, or the order's state does not allow the command.
             StoreUnavailable: The database did not respond. Retry with the same key.
         """
-        command = ReportShortPick(order_id, parcel=parcel, lines=lines)
+        command = ReportShortPick(order_id, parcel=parcel, lines=lines, additional=additional)
         return self.execute(command, key=key).applied
 
     def close(self) -> None:

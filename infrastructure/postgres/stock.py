@@ -13,7 +13,7 @@ import structlog
 from psycopg import errors as pg
 
 from orderwright.domain.stock import Stock, StockEvent
-from orderwright.infrastructure.postgres.database import Connection
+from orderwright.infrastructure.postgres.database import Connection, transaction
 from orderwright.infrastructure.postgres.queries import load
 from orderwright.infrastructure.serialization import codec, stock_snapshot
 
@@ -49,6 +49,12 @@ class PostgresStock:
             stream: [decode(name, schema, data) for _, name, schema, data in stream_rows]
             for stream, stream_rows in groupby(rows, key=itemgetter(0))
         }
+
+    def booked_quantities(self, command_ids: Mapping[str, str]) -> Mapping[str, int]:
+        arguments = {"streams": list(command_ids), "commands": list(command_ids.values())}
+        with self._connection() as connection, transaction(connection):
+            connection.execute(_SQL["force_index_scans"])  # statistics are stale right after a large delivery
+            return dict(connection.execute(_SQL["booked_quantities"], arguments, binary=True).fetchall())
 
     def snapshot_streams(self, after: str, limit: int) -> Sequence[str]:
         """Return a sorted page of the streams that have a snapshot."""

@@ -158,6 +158,10 @@ class PostgresTransaction:
         """Append within this transaction."""
         return self._store._append(self.connection, AppendCall(requests, holder))  # noqa: SLF001 - as above
 
+    def reschedule_allocations(self, order_ids: Sequence[str], delay: timedelta) -> None:
+        arguments = {"orders": list(order_ids), "delay": delay}
+        self.connection.execute(_SQL["reschedule_allocations"], arguments, prepare=False)
+
 
 class _DatabaseClock:
     """The database time, extrapolated between responses with the monotonic clock."""

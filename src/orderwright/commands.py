@@ -12,7 +12,7 @@ from orderwright.application.commands.payments import (
     WithdrawRefund,
 )
 from orderwright.application.commands.result import CommandResult, Effect, KeyConflict, Status, StockChange
-from orderwright.application.commands.stock import AdjustStock, ReceiveStock
+from orderwright.application.commands.stock import AdjustStock, ReceiveDelivery, ReceiveStock
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.payment import RefundReason
 from orderwright.domain.values import Address, Money, Units
@@ -34,6 +34,7 @@ __all__ = [
     "HoldReason",
     "KeyConflict",
     "Money",
+    "ReceiveDelivery",
     "ReceiveStock",
     "RecordDelivery",
     "RecordRefundBounced",

@@ -215,6 +215,16 @@ class RunDispositionContract(WorkerFixtures):
         store.append([queue_request(due_now=["o1"])])
         assert store.runs() == before
 
+    def test_rescheduling_moves_only_allocations_that_are_not_due_yet(self, store: Store) -> None:
+        now = store.now()
+        for order_id, hours in {"due": -1, "sooner": 1, "later": 9, "other": 9}.items():
+            enqueue(store, run_key(order_id, Step.ALLOCATE), due=now + hours * HOUR)
+        enqueue(store, run_key("timer", Step.EXPIRE), due=now + HOUR)
+        with store.transaction() as transaction:
+            transaction.reschedule_allocations(["due", "sooner", "later", "timer"], 3 * HOUR)
+        due = {row.key.order_id: round((row.due_at - now) / HOUR) for row in store.runs()}
+        assert due == {"due": -1, "sooner": 3, "later": 3, "other": 9, "timer": 1}
+
     def test_expedited_allocation_gets_a_wakeup(self, store: Store) -> None:
         enqueue(store, run_key(step=Step.ALLOCATE), due=store.now() + HOUR)
         store.append([queue_request(due_now=["o1"])])

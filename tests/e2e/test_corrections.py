@@ -138,7 +138,7 @@ def test_bulk_csv_commands_are_idempotent(program: Program, tmp_path: Path) -> N
     )
     first, again = (program.call("stock", "receive", "--file", "in.csv", "--delivery", "D-9") for _ in range(2))
     assert "2 of 2 SKUs received" in first.err
-    assert again.err.count("was already recorded") == 2
+    assert "2 of 2 SKUs received (2 booked earlier)" in again.err
     (tmp_path / "gone.csv").write_text("warehouse,sku,quantity,reason\nMAIN,TEA,-1,broken\nMAIN,CUP,-5,stolen\n")
     assert "--file needs --key" in program.call("stock", "adjust", "--file", "gone.csv").err
     adjusted = program.call("stock", "adjust", "--file", "gone.csv", "--command-id", "count-1")

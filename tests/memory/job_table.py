@@ -59,7 +59,7 @@ class JobTable:
             for want in request.wanted:
                 self.enqueue(want, owner=holder if want.key in request.carried else None, grace=WAKEUP_GRACE)
         for order_id in chain.from_iterable(request.due_now for request in requests):
-            self._expedite(order_id)
+            self.reschedule_allocation(order_id, timedelta(0))
 
     def due(self, rows: Iterable[RunRow], steps: Sequence[Step]) -> list[RunRow]:
         """Return the ready, due rows of these steps, excluding suspected poison runs."""
@@ -182,11 +182,11 @@ class JobTable:
             self._remove(key)
             self._dead_letters.mark_obsolete(key)
 
-    def _expedite(self, order_id: str) -> None:
+    def reschedule_allocation(self, order_id: str, delay: timedelta) -> None:
         now = self._clock()
         for row in self.rows(order_id):
             if row.key.step is Step.ALLOCATE and row.state == "ready" and row.due_at > now:
-                self._put(row._replace(due_at=now, wake_at=now))
+                self._put(row._replace(due_at=now + delay, wake_at=now + delay))
 
     def _record_first_attempt(self, key: RunKey) -> None:
         if key not in self._first_tried:

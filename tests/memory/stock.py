@@ -33,3 +33,7 @@ class MemoryStock:
             if recorded.version <= after[recorded.stream] + limit:
                 by_stream.setdefault(recorded.stream, []).append(recorded.event)
         return by_stream
+
+    def booked_quantities(self, command_ids: Mapping[str, str]) -> Mapping[str, int]:
+        rows = self._read(dict.fromkeys(command_ids, 0))
+        return {row.stream: row.event.quantity for row in rows if row.meta.command_id == command_ids[row.stream]}

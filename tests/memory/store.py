@@ -7,7 +7,7 @@ transaction holds the lock until it ends: waiting inside one for another thread 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from orderwright.application.ports.store import AppendRequest, AppendResult, LeaseOwner, RecordedEvent
 from orderwright.application.support.randomness import default_rng
@@ -104,6 +104,10 @@ class MemoryTransaction:
     def append(self, units: Sequence[AppendRequest], *, holder: LeaseOwner | None = None) -> Sequence[AppendResult]:
         """Append events as part of this transaction."""
         return self._store.append(units, holder=holder)
+
+    def reschedule_allocations(self, order_ids: Sequence[str], delay: timedelta) -> None:
+        for order_id in order_ids:
+            self._store._work.reschedule_allocation(order_id, delay)
 
 
 def _validate(units: Sequence[AppendRequest], holder: LeaseOwner | None) -> None:

@@ -45,6 +45,7 @@ class World:
             key_window=timedelta(seconds=scenario.key_window_s / 5),
             backorder_recheck=timedelta(hours=6),
             backorder_wait=timedelta(days=2),
+            consolidation_window=timedelta(seconds=30 if scenario.seed % 3 == 0 else 0),
             sender=scenario.sender,
             one_capture=scenario.one_capture == "in the settings",
             cancel_unpaid=scenario.seed % 2 == 0,

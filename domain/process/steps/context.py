@@ -4,7 +4,7 @@ Each `on_*` helper decides commands against one stream and returns its new event
 """
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Any
 
@@ -87,17 +87,21 @@ class StockBook:
         )
 
 
-def backordered_elsewhere(book: StockBook, stream: str, others: Sequence[str]) -> list[str]:
-    """Return orders that backordered this SKU at other warehouses, as many as the stock in `stream` can serve."""
+def backordered_elsewhere(book: StockBook, stream: str, others: Sequence[str], covered: int = 0) -> list[str]:
+    """Return orders that backordered this SKU at other warehouses, as many as the stock in `stream` can serve.
+
+    Orders that the first `covered` units serve in full are omitted.
+    """
     remaining = book[stream].available()
     waiting: list[str] = []
     for other in others:
         for order_id, quantity in book[other].backorders.items():
             if remaining <= 0:
                 return waiting
-            if quantity:
+            if quantity > max(covered, 0):
                 waiting.append(order_id)
-                remaining -= quantity
+            remaining -= quantity
+            covered -= quantity
     return waiting
 
 
@@ -174,6 +178,11 @@ def on_stock(context: Context, stream: str, *commands: stocks.StockCommand) -> C
         context.stock.apply(stream, new_events)
         events += new_events
     return ((stream, tuple(events)),) if events else ()
+
+
+def on_stocks(context: Context, commands: Iterable[tuple[str, stocks.StockCommand]]) -> Changes:
+    """Decide (stream, command) pairs in linear time; concatenating `Changes` in a loop is quadratic."""
+    return tuple([change for stream, command in commands for change in on_stock(context, stream, command)])
 
 
 def require_placed(view: OrderView) -> orders.OrderPlaced:

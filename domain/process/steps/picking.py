@@ -41,6 +41,7 @@ from orderwright.domain.process.steps.payments import expires_too_soon
 from orderwright.domain.values import Units
 
 WAREHOUSE = "warehouse"
+SHORT_PICK = "short pick"
 POLL_INTERVALS = (timedelta(seconds=1), timedelta(seconds=10), timedelta(minutes=1), timedelta(minutes=10))
 
 
@@ -161,14 +162,14 @@ def record_short_pick(view: OrderView, number: int, missing: Sequence[Units], by
     missing = units_in(parcel, missing)
     parcel_id = fulfillment_id(view.order_id, number)
     warehouse = parcel.created.warehouse if parcel.created else ""
-    report = fulfillments.ReportShortPick(units=missing, cause="short pick", by=by, at=context.now)
+    report = fulfillments.ReportShortPick(units=missing, cause=SHORT_PICK, by=by, at=context.now)
     changes = on_fulfillment(view, number, report)
     changes += on_order(view, orders.ReduceAssignment(fulfillment_id=parcel_id, units=missing, at=context.now))
     changes += release(warehouse, parcel_id, missing, context)
     for sku in sorted(by_sku(missing)):
         stream = stock_stream(warehouse, sku)
         free = context.stock[stream].on_hand - context.stock[stream].allocated
-        write_off = stocks.Adjust(quantity=-free, reason="short pick", by=by, at=context.now)
+        write_off = stocks.Adjust(quantity=-free, reason=SHORT_PICK, by=by, at=context.now)
         changes += on_stock(context, stream, write_off)
     return changes
 

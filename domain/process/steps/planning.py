@@ -22,7 +22,7 @@ from orderwright.domain.process.steps.context import (
     by_sku,
     on_fulfillment,
     on_order,
-    on_stock,
+    on_stocks,
     require_placed,
 )
 from orderwright.domain.values import Units
@@ -120,10 +120,11 @@ def create_parcel(
     changes = on_fulfillment(view, number, create)
     if not assignment.warehouse:
         return changes
+    allocations = []
     for sku, quantity in sorted(by_sku(assignment.units).items()):
         allocate = stocks.Allocate(fulfillment_id=assignment.fulfillment_id, order_id=view.order_id, quantity=quantity)
-        changes += on_stock(context, stock_stream(assignment.warehouse, sku), allocate)
-    return changes
+        allocations.append((stock_stream(assignment.warehouse, sku), allocate))
+    return changes + on_stocks(context, allocations)
 
 
 def update_backorders(view: OrderView, backorders: Sequence[orders.Backorder], context: Context) -> Changes:
@@ -132,8 +133,8 @@ def update_backorders(view: OrderView, backorders: Sequence[orders.Backorder], c
     for backorder in backorders:
         quantities[stock_stream(backorder.warehouse, backorder.units.sku)] += backorder.units.quantity
     withdrawn = {stock_stream(b.warehouse, b.units.sku) for b in view.order.backorders} - quantities.keys()
-    changes: Changes = ()
+    commands: list[tuple[str, stocks.StockCommand]] = []
     for stream in sorted(withdrawn | quantities.keys()):
         command = stocks.Backorder(order_id=view.order_id, quantity=quantities[stream])
-        changes += on_stock(context, stream, stocks.Leave(order_id=view.order_id) if stream in withdrawn else command)
-    return changes
+        commands.append((stream, stocks.Leave(order_id=view.order_id) if stream in withdrawn else command))
+    return on_stocks(context, commands)

@@ -56,3 +56,12 @@ WHERE l.locktype = 'advisory' AND l.classid = 7301 AND l.objid = 1 AND l.objsubi
 
 -- name: now
 SELECT clock_timestamp()
+
+-- name: reschedule_allocations
+UPDATE step_runs r SET due_at = statement_timestamp() + %(delay)s, wake_at = statement_timestamp() + %(delay)s
+FROM (
+    SELECT p.order_id, p.step, p.part, p.ordinal FROM step_runs p
+    WHERE p.order_id = ANY (%(orders)s::text[]) AND p.step = 'allocate'
+      AND p.state NOT IN ('running', 'dead') AND p.due_at > statement_timestamp()
+    ORDER BY p.order_id COLLATE "C" FOR UPDATE) AS w -- the same order as in appends, which prevents deadlocks
+WHERE r.order_id = w.order_id AND r.step = w.step AND r.part = w.part AND r.ordinal = w.ordinal

@@ -25,3 +25,15 @@ FROM events_of_stocks(%(streams)b::text[], %(after)b::integer[], %(most)s::integ
 -- name: snapshot_streams
 SELECT s.stream FROM stock_snapshots s WHERE s.stream > %(after)s AND s.format = %(format)s
 ORDER BY s.stream LIMIT %(limit)s
+
+-- name: booked_quantities
+SELECT s.stream, e.quantity
+FROM unnest(%(streams)b::text[], %(commands)b::text[]) AS s(stream, command)
+CROSS JOIN LATERAL (SELECT k.id FROM commands k WHERE k.id = s.command LIMIT 1) AS used -- a new ID reads no events
+CROSS JOIN LATERAL (
+    SELECT (own.data ->> 'quantity')::bigint AS quantity FROM events own
+    WHERE own.stream = s.stream AND own.meta ->> 'command_id' = used.id
+    ORDER BY own.version DESC LIMIT 1) AS e
+
+-- name: force_index_scans
+SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)

@@ -1,0 +1,73 @@
+"""Add stock of any number of SKUs in one transaction, so that a worker sees either all of it or none."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from orderwright.application.commands.appending import append
+from orderwright.application.engine.batch import TransactionalStore
+from orderwright.application.engine.stock_cache import StockCache
+from orderwright.application.ports.store import AppendRequest, Meta
+from orderwright.application.support.failpoints import reach
+from orderwright.domain import stock as stocks
+from orderwright.domain.process import stock_stream
+from orderwright.domain.process.steps.context import StockBook, backordered_elsewhere
+
+
+class Booking(NamedTuple):
+    """The append requests of a stock command, and the IDs of the orders that are replanned because of it."""
+
+    requests: Sequence[AppendRequest]
+    orders: Sequence[str]
+
+
+@dataclass(frozen=True, slots=True)
+class StockAddition:
+    """One attempt to book `changes`, which are keyed by stream. Waiting orders are replanned after `delay`."""
+
+    store: TransactionalStore
+    warehouses: Sequence[str]
+    changes: Mapping[str, tuple[stocks.StockCommand, Meta]]
+    delay: timedelta
+
+    def book(self, *, dry_run: bool) -> Booking:
+        """Append one request per SKU, each with its own command ID. An error leaves nothing written."""
+        streams = {name for stream in self.changes for name in (stream, *self._other_warehouses(stream))}
+        cache = StockCache(self.store.stock, self.store.now, save_snapshots=not dry_run)
+        cache.read(streams)
+        if dry_run:
+            return self._decide(cache.book(streams))
+        with self.store.transaction() as transaction:
+            command_locks = [f"command {meta.command_id}" for _, meta in self.changes.values()]
+            booking = self._decide(cache.locked_book(transaction, streams, command_locks))
+            if booking.requests:
+                append(transaction, booking.requests)
+            if self.delay and booking.orders:
+                transaction.reschedule_allocations(booking.orders, self.delay)
+            reach("before_stock_commit")
+        return booking
+
+    def _decide(self, book: StockBook) -> Booking:
+        """Give new units to the orders waiting at their warehouse first, then to those waiting at others."""
+        mark, requests = book.savepoint(), []
+        elsewhere: list[str] = []
+        for stream, (change, meta) in self.changes.items():
+            if events := stocks.decide(change, book[stream]):
+                expected = {stream: book.version(stream)}
+                stored = [(stream, event) for event in events]
+                requests.append(AppendRequest(lock=stream, expected=expected, events=stored, meta=meta))
+                # A scan must not postpone an order that earlier scans already cover, or it could wait forever.
+                covered = book[stream].available() if self.delay else 0
+                book.apply(stream, events)
+                elsewhere += backordered_elsewhere(book, stream, self._other_warehouses(stream), covered)
+        orders = list(dict.fromkeys([*book.newly_fillable_orders(mark), *elsewhere]))
+        if orders and not self.delay:
+            requests[-1] = replace(requests[-1], due_now=orders)
+        return Booking(requests, orders)
+
+    def _other_warehouses(self, stream: str) -> list[str]:
+        sku = stream.partition("+")[2]
+        return [other for warehouse in self.warehouses if (other := stock_stream(warehouse, sku)) != stream]
