@@ -2,19 +2,41 @@
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-from orderwright.application.support.text_files import TextLines
-from orderwright.application.support.text_tables import read_table
+from orderwright.application.support.text_tables import Column, Row, Table, normalize_header
 from orderwright.domain import keys
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import CancelReason
 
-_UNITS = re.compile(r"([+-]?[0-9]{1,12})(?:[.,]0{1,2})?")
+MAX_UNITS = 1_000_000_000
+
+_INTEGER = re.compile(r"([+-]?[0-9]{1,30})(?:[.,]0{1,2})?")
+_GROUPED_INTEGER = re.compile(
+    r"([+-]?[1-9][0-9]{0,2}([.,'\u2019 \xa0\u202f])[0-9]{3}(?:\2[0-9]{3}){0,9})(?!\2)([.,]00?)?"
+)
+_AMBIGUOUS_NUMBER = re.compile(r"[+-]?[0-9]{1,3}([.,])[0-9]{3}")
 _SCIENTIFIC_NOTATION = re.compile(r"[0-9](?:[.,][0-9]+)?E\+[0-9]+")
-_MAX_WARNINGS = 10
+_TOTAL = re.compile(r"((grand |sub)?totals?|sum|summe|gesamt):?", re.IGNORECASE)
+_FOOTNOTE = re.compile(r"(?!\S+ +\S+ +[+-]?[0-9]+$)[^,;|\t ]+ [^,;|\t]+")  # words, but not a row with other delimiters
+
+_QUANTITY = ("quantity", "qty", "units", "pieces", "pcs")
+_RECEIVED = ("received", "quantity received", "qty received", "received quantity", "received qty", "delivered")
+_ADJUSTED = ("adjustment", "change", "difference", "delta")
+_COUNTED = ("count", "counted", "stock", "in stock", "quantity on hand", "qty on hand")
+_WAREHOUSE = Column("warehouse", ("warehouse id", "warehouse code", "location", "site"))
+_SKU = Column("sku", ("variant sku", "product sku", "product code", "item code", "item no", "item number"))
+_CANCELLATION_COLUMNS = (
+    Column("order_id", ("order", "order no", "order number")),
+    Column("line", ("line no", "line number", "order line"), required=False, numeric=True),
+    Column("quantity", (*_QUANTITY, "cancel qty", "cancel quantity"), required=False, numeric=True),
+    Column("reason", required=False),
+    Column("note", ("notes", "comment", "comments"), required=False),
+)
+_ORDER_DETAILS = re.compile(r"customer(id|name|email)?|email|phone|(order)?date|(created|placed)(at)?|status|ticket")
+"""Normalized headers that cannot limit a cancellation to a part of the order."""
 
 
 class StockRow(NamedTuple):
@@ -41,30 +63,32 @@ class StockTable:
     warnings: list[str] = field(default_factory=list)
 
     def __iter__(self) -> Iterator[StockRow]:
-        """Yield the rows. Raise `CommandRefused` with the line number for an invalid row."""
-        lines, skipped = TextLines(self.path), 0
-        for number, row in read_table(self.path, ("warehouse", "sku", self.column), self.extra_columns, lines=lines):
-            if row["warehouse"] and row["sku"]:
-                yield self._row(f"{self.path} line {number}", row)
-            elif (skipped := skipped + 1) <= _MAX_WARNINGS:
-                missing = "sku" if row["warehouse"] else "warehouse"
-                remark = f"{self.path} line {number} has no {missing} and was skipped (it may be a totals row)"
-                self.warnings.append(remark)
-        if skipped > _MAX_WARNINGS:
-            self.warnings.append(f"... and {skipped - _MAX_WARNINGS} more lines were skipped")
-        if lines.was_guessed:
-            self.warnings.append(f"{self.path} is not UTF-8; it was read as Windows-1252")
+        """Yield the rows. If any is invalid, raise `CommandRefused` with its line number before yielding the first."""
+        synonyms = _COUNTED if self.column == "on_hand" else _ADJUSTED if self.signed else _RECEIVED
+        quantity = Column(self.column, (*_QUANTITY, *synonyms), numeric=True)
+        extra = [Column(name, required=False) for name in self.extra_columns]
+        table = Table(self.path, (_WAREHOUSE, _SKU, quantity, *extra))
+        yield from table.read(lambda rows: self._parse(table, rows))
+        self.warnings[:] = table.warnings
 
-    def _row(self, place: str, row: Mapping[str, str]) -> StockRow:
-        if _SCIENTIFIC_NOTATION.fullmatch(row["sku"]):
-            raise CommandRefused("the sku was shortened by a spreadsheet: format its column as text", field=place)
-        sku = keys.encode_id(keys.validate_id(row["sku"], f"{place}: sku"))
-        match = _UNITS.fullmatch(row[self.column])
-        if match is None or (match[1][0] in "+-" and not self.signed):
-            example = "-3 or 12" if self.signed else "1204"
-            raise CommandRefused(f"{self.column} must be a whole number of units, written as {example}", field=place)
-        extra = {name: row.get(name, "") for name in self.extra_columns}
-        return StockRow(place, row["warehouse"], sku, int(match[1]), extra)
+    def _parse(self, table: Table, rows: Iterator[Row]) -> Iterator[StockRow]:
+        count = total = 0
+        for location, cells, _ in rows:
+            warehouse, sku, quantity = cells["warehouse"], cells["sku"], cells[self.column]
+            if not (warehouse and sku):
+                label, missing = warehouse or sku, "sku" if warehouse else "warehouse"
+                is_total = _TOTAL.fullmatch(label) or (not label and count > 1 and quantity == str(total))
+                is_footnote = not quantity and (not label or _FOOTNOTE.fullmatch(label))
+                if not (is_total or is_footnote):
+                    raise CommandRefused(f"{missing} is empty; fill it in (unmerge merged cells)", field=location)
+                table.warn(f"{location} has no {missing} and was skipped as a total or footnote")
+                continue
+            units = parse_units(quantity, self.column, location, signed=self.signed)
+            if count and units == total and (_TOTAL.fullmatch(sku) or _TOTAL.fullmatch(warehouse)):
+                raise CommandRefused("this looks like a totals row; remove it", field=location)
+            count, total = count + 1, total + units
+            extra = {name: cells[name] for name in self.extra_columns}
+            yield StockRow(location, warehouse, _parse_id(sku, "sku", location), units, extra)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -78,32 +102,81 @@ class Cancellation:
     note: str
 
 
-def read_cancellations(path: Path) -> Iterator[Cancellation]:
-    """Yield one cancellation per order, merging its rows. Raise `CommandRefused` for an invalid row."""
-    by_order: dict[str, Any] = {}
-    for number, row in read_table(path, ("order_id",), ("line", "quantity", "reason", "note")):
-        place = f"{path} line {number}"
-        key = keys.encode_id(keys.validate_id(row["order_id"], f"{place}: order_id"))
-        lines = _lines(row, place)
-        if key in by_order:
-            if not (lines and by_order[key]["lines"]):
-                raise CommandRefused("the order is listed twice, once without a line; remove one row", field=place)
-            by_order[key]["lines"] += lines
-        else:
-            reason = _reason(row.get("reason", ""), place)
-            by_order[key] = {"location": place, "lines": lines, "reason": reason, "note": row.get("note", "")}
-    for key, fields in by_order.items():
-        yield Cancellation(order_id=key, **fields)
+def read_cancellations(path: Path) -> tuple[list[Cancellation], list[str]]:
+    """Return one cancellation per order, merging its rows, and warnings. Raise `CommandRefused` for an invalid row."""
+    table = Table(path, _CANCELLATION_COLUMNS)
+    by_order: dict[str, Cancellation] = {}
+    for row in table.read(lambda rows: map(_parse_cancellation, rows)):
+        first = by_order.get(row.order_id)
+        by_order[row.order_id] = _merge(first, row) if first else row
+    return list(by_order.values()), table.warnings
 
 
-def _lines(row: Mapping[str, str], place: str) -> list[tuple[int, int]]:
-    line, quantity = row.get("line", ""), row.get("quantity", "")
-    if not line and not quantity:
-        return []
-    numbers = [_UNITS.fullmatch(text) for text in (line, quantity)]
-    if not all(number and int(number[1]) > 0 for number in numbers):
-        raise CommandRefused("line and quantity must both be positive integers, or both be empty", field=place)
-    return [(int(numbers[0][1]), int(numbers[1][1]))]  # type: ignore[index] # both matched
+def parse_units(text: str, name: str, location: str | None = None, *, signed: bool = False) -> int:
+    """Parse a whole number, such as `12`, `12.00` or `1 200`. Raise `CommandRefused` if it is invalid or ambiguous."""
+    text = text.strip().replace("\N{MINUS SIGN}", "-")
+    if match := _INTEGER.fullmatch(text):
+        units = int(match[1])
+    elif match := _AMBIGUOUS_NUMBER.fullmatch(text):
+        raise CommandRefused(
+            f"{name} must be a whole number, but the {match[1]!r} in {text} could be a thousands separator or a "
+            "decimal separator; write digits only",
+            field=location,
+        )
+    elif match := _GROUPED_INTEGER.fullmatch(text):
+        units = int(match[1].replace(match[2], ""))
+    else:
+        raise CommandRefused(f"{name} must be a whole number, such as 12, not {text[:10]!r}", field=location)
+    if abs(units) > MAX_UNITS:
+        raise CommandRefused(f"{name} exceeds the limit of {MAX_UNITS:,}; is it a barcode?", field=location)
+    if units < 0 and not signed:
+        raise CommandRefused(f"{name} must not be negative, but is {units}", field=location)
+    return units
+
+
+def _parse_id(text: str, name: str, location: str) -> str:
+    if _SCIENTIFIC_NOTATION.fullmatch(text):
+        raise CommandRefused(f"the {name} was shortened by a spreadsheet: format its column as text", field=location)
+    if text.startswith('="') and text.endswith('"'):  # exports write ="007" to keep leading zeros in Excel
+        text = text[2:-1]
+    return keys.encode_id(keys.validate_id(text, f"{location}: {name}"))
+
+
+def _parse_cancellation(row: Row) -> Cancellation:
+    return Cancellation(
+        location=row.location,
+        order_id=_parse_id(row.cells["order_id"], "order_id", row.location),
+        lines=_lines(row),
+        reason=_reason(row.cells["reason"], row.location),
+        note=row.cells["note"],
+    )
+
+
+def _merge(first: Cancellation, row: Cancellation) -> Cancellation:
+    if not (first.lines and row.lines):
+        raise CommandRefused("the order is listed twice, once without a line; remove one row", field=row.location)
+    return replace(
+        first, lines=[*first.lines, *row.lines], reason=first.reason or row.reason, note=first.note or row.note
+    )
+
+
+def _lines(row: Row) -> list[tuple[int, int]]:
+    if row.cells["line"] or row.cells["quantity"]:
+        line, quantity = (parse_units(row.cells[name] or "0", name, row.location) for name in ("line", "quantity"))
+        if not (line and quantity):
+            raise CommandRefused(
+                "line and quantity must both be positive integers, or both be empty", field=row.location
+            )
+        return [(line, quantity)]
+    if unknown := [
+        repr(name[:40]) for name in row.unrecognized if not _ORDER_DETAILS.fullmatch(normalize_header(name))
+    ]:
+        raise CommandRefused(
+            f"this would cancel the whole order, ignoring the unrecognized columns {', '.join(unknown[:10])}; "
+            "remove them, or select units with the columns line and quantity",
+            field=row.location,
+        )
+    return []
 
 
 def _reason(text: str, place: str) -> CancelReason | None:

@@ -218,7 +218,7 @@ class CancellationRequested(TimelineEvent, frozen=True, kw_only=True, omit_defau
 
 
 class CancellationRefused(TimelineEvent, frozen=True, kw_only=True):
-    """A cancellation came too late because the goods were already handed over. A return is offered instead."""
+    """A cancellation came too late because the goods were already handed over."""
 
     reason: CancelReason
     why: str

@@ -16,7 +16,7 @@ MAX_MESSAGES = 20
 
 
 class Row(Protocol):
-    """A parsed row. `place` is its file name and line number."""
+    """A parsed row. `location` is its file name and line number."""
 
     @property
     def location(self) -> str: ...
@@ -35,23 +35,28 @@ def execute_rows(
     duplicate: str = "",
 ) -> int:
     """Return the exit code. A row that comes too late counts as rejected. A dry run prints the effect of every row."""
-    succeeded = messages = 0
+    applied = unchanged = messages = 0
     with progress(summary) as show:
         for number, row in enumerate(rows, 1):
             try:
                 result = execute(row)
             except CommandRefused as error:
-                message = str(error)
+                message, failed = str(error), True
             else:
-                succeeded += result.status != "too_late"
+                failed = result.status == "too_late"
+                applied += result.applied
+                unchanged += not (result.applied or failed)
                 notable = dry_run or not result.applied or result.effect.other_orders
                 message = describe(result, duplicate) if notable else ""
-            if message and (dry_run or (messages := messages + 1) <= MAX_MESSAGES):
+            if message and (dry_run or failed or (messages := messages + 1) <= MAX_MESSAGES):
                 cli.echo(f"{row.location}: {message}")
             show(number, len(rows))
     if messages > MAX_MESSAGES:
         cli.echo(f"... and {messages - MAX_MESSAGES} more lines")
-    cli.echo(f"{'dry run: ' if dry_run else ''}{succeeded} of {len(rows)} {summary}")
+    succeeded = applied + unchanged
+    others = {"unchanged": unchanged, "rejected": len(rows) - succeeded}
+    details = "".join(f", {count} {label}" for label, count in others.items() if count)
+    cli.echo(f"{'dry run: ' if dry_run else ''}{applied} of {len(rows)} {summary}{details}")
     if succeeded == len(rows):
         return OK
     return PARTIAL if succeeded else REFUSED

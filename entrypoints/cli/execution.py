@@ -62,7 +62,7 @@ def describe(result: "CommandResult", duplicate: str = "") -> str:
     events = ", ".join(dict.fromkeys(result.events))
     match result.status:
         case "too_late":
-            reason = result.refusal or "everything has already shipped; a return is offered"
+            reason = result.refusal or "everything has already shipped"
             return f"too late, {reason}" + (f" ({events})" if events else "")
         case "duplicate":
             text = duplicate or "already done with this key, nothing to do"

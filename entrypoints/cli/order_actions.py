@@ -91,7 +91,9 @@ def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str, *, key: 
     from orderwright.application.commands.orders import CancelOrder
     from orderwright.application.csv_import import read_cancellations
 
-    rows = list(read_cancellations(file))
+    rows, warnings = read_cancellations(file)
+    for warning in warnings:
+        cli.echo(warning)
     if any(row.lines for row in rows) and not (key or dry_run):
         raise Usage("--file with lines needs --key (or --command-id), so that a rerun does not cancel more units")
     with cli.runtime() as runtime:
@@ -115,7 +117,7 @@ def _wait_for_cancellation(cli: Cli, handler: "CommandHandler", order_id: str, b
             next_at = time.monotonic() + REPORT_INTERVAL_S
         time.sleep(POLL_INTERVAL_S)
     if order.cancellations == before:
-        cli.echo(f"{decode_id(order_id)}: too late, already shipped; a return is offered")
+        cli.echo(f"{decode_id(order_id)}: too late, already shipped")
         return REFUSED
     cancelled = ", ".join(f"{units.quantity} of {decode_id(units.sku)}" for units in order.cancelled)
     cli.echo(f"{decode_id(order_id)}: cancelled {cancelled} in total")

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orderwright.application.csv_import import StockRow, StockTable
+from orderwright.application.csv_import import MAX_UNITS, StockRow, StockTable
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.keys import decode_id
 from orderwright.entrypoints.cli.actor import Reason, current_actor, required_reason
@@ -96,7 +96,10 @@ def adjust(  # noqa: PLR0913 - one parameter per option
     *,
     warehouse: Warehouse = None,
     sku: Sku = None,
-    quantity: Annotated[int | None, typer.Argument(help="change in units: negative if lost, positive if found")] = None,
+    quantity: Annotated[
+        int | None,
+        typer.Argument(min=-MAX_UNITS, max=MAX_UNITS, help="change in units: negative if lost, positive if found"),
+    ] = None,
     reason: Reason = "",
     file: Annotated[
         Path | None, typer.Option(help="CSV with warehouse, sku, quantity, and reason", exists=True)
@@ -120,11 +123,14 @@ def adjust(  # noqa: PLR0913 - one parameter per option
             return handler.execute(request, actor=current_actor(), key=key, dry_run=dry_run)
 
         if file is None:
-            return report(cli, f"{sku} at {warehouse}", adjust_row(_row(warehouse, sku, quantity)), dry_run=dry_run)
+            row = _row(warehouse, sku, quantity)
+            _warn_of_unknown_warehouses(cli, runtime, [row.warehouse])
+            return report(cli, f"{sku} at {warehouse}", adjust_row(row), dry_run=dry_run)
         _reject_arguments(warehouse, sku, quantity)
         rows = _merge_rows(_read(cli, StockTable(file, "quantity", ("reason",), signed=True)))
         for row in rows:  # before anything is booked
             required_reason(row.extra["reason"] or reason)
+        _warn_of_unknown_warehouses(cli, runtime, [row.warehouse for row in rows])
         return execute_rows(cli, rows, adjust_row, summary="SKUs adjusted", dry_run=dry_run)
 
 

@@ -6,14 +6,26 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from orderwright.application.support.text_files import TextLines
-from orderwright.application.support.text_tables import read_table
+from orderwright.application.support.text_tables import Column, Row, Table
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.reconciliation.exported_payments import ExportedPayment
 from orderwright.domain.values import Money
 
-_REQUIRED_COLUMNS = ("id", "amount", "currency", "status", "captured")
-_OPTIONAL_COLUMNS = ("created", "created_date", "amount_refunded", "paymentintent_id", "description")
+_COLUMNS = (
+    Column("id", ("charge id", "payment id")),
+    Column("amount", numeric=True),
+    Column("currency"),
+    Column("status"),
+    Column("captured"),
+    Column("created", ("created date", "created utc", "created date utc"), required=False),
+    Column("amount_refunded", ("refunded amount",), required=False, numeric=True),
+    Column("paymentintent_id", ("payment intent",), required=False),
+    Column("description", required=False),
+)
+# Spreadsheets localize booleans.
+_TRUE = frozenset({"true", "yes", "y", "1", "wahr", "vrai", "verdadero", "verdadeiro", "vero", "waar"})
+_FALSE = frozenset({"false", "no", "n", "0", "falsch", "faux", "falso", "onwaar", ""})
 _NOT_PAID = re.compile(r"failed|cancell?ed|blocked|incomplete|requires.*", re.IGNORECASE)
 _MAX_DESCRIPTION_LENGTH = 80
 
@@ -25,27 +37,37 @@ def is_csv(path: Path) -> bool:
 
 
 def read_payments(path: Path) -> Iterator[ExportedPayment]:
-    """Yield each payment, skipping rows without an ID (such as totals).
+    """Yield each payment, skipping totals, footnotes and attempts that never got a charge ID.
 
     Raises `CommandRefused` with the line and column of an invalid value.
     """
-    for number, row in read_table(path, _REQUIRED_COLUMNS, _OPTIONAL_COLUMNS):
-        if row["id"]:
-            yield _parse_payment(row, f"{path} line {number}")
+    return Table(path, _COLUMNS).read(_parse_payments)
+
+
+def _parse_payments(rows: Iterator[Row]) -> Iterator[ExportedPayment]:
+    for location, cells, _ in rows:
+        if cells["id"] and any(cells[name] for name in ("currency", "status", "captured", "created")):
+            yield _parse_payment(cells, location)
+        elif cells["captured"].lower() in _TRUE:
+            raise CommandRefused("a captured payment has no id; export the file again", field=location)
+        elif cells["id"].startswith(("ch_", "py_", "pi_")):
+            raise CommandRefused("the row is incomplete; export the file again", field=location)
 
 
 def _parse_payment(row: Mapping[str, str], location: str) -> ExportedPayment:
     currency = row["currency"].upper()
     if currency not in EXPONENTS:
         raise CommandRefused("currency must be an ISO 4217 code", field=location)
-    captured = row["captured"].lower() in {"true", "wahr", "vrai", "1"}  # spreadsheets localize booleans
+    captured = row["captured"].lower() in _TRUE
+    if not captured and row["captured"].lower() not in _FALSE:
+        raise CommandRefused(f"Captured must be true or false, not {row['captured'][:10]!r}", field=location)
     return ExportedPayment(
         references=tuple(filter(None, (row["id"], row.get("paymentintent_id")))),
         amount=Money(amount=_minor_units(row["amount"], currency, f"{location}: Amount"), currency=currency),
         returned=_minor_units(row.get("amount_refunded") or "0", currency, f"{location}: Amount Refunded"),
         is_captured=captured,
         is_authorized=not captured and not _NOT_PAID.fullmatch(row["status"]),
-        at=_parse_timestamp(row.get("created") or row.get("created_date") or "", location),
+        at=_parse_timestamp(row["created"], location),
         description=row.get("description", "")[:_MAX_DESCRIPTION_LENGTH],
     )
 
@@ -56,8 +78,9 @@ def _minor_units(text: str, currency: str, location: str) -> int:
     A separator followed by more digits than the currency has decimals is a thousands separator.
     """
     exponent = EXPONENTS[currency]
-    decimals = rf"(?:[.,]([0-9]{{1,{exponent}}}))?" if exponent else "()"
-    match = re.fullmatch(rf"([0-9]{{1,18}}(?:[.,][0-9]{{3}}){{0,6}}?){decimals}", text)
+    decimals = rf"(?:[.,]([0-9]{{1,{exponent}}}))?" if exponent else "(?:[.,]00?)?()"
+    grouped = r"[1-9][0-9]{0,2}(?:[.,'\u2019 \xa0\u202f][0-9]{3}){1,6}?"
+    match = re.fullmatch(rf"([0-9]{{1,18}}|{grouped}){decimals}", text)
     if match is None:
         raise CommandRefused(f"must be an amount of {currency} such as 1,040.50", field=location)
     return int(re.sub(r"\D", "", match[1]) + (match[2] or "").ljust(exponent, "0"))
@@ -65,6 +88,7 @@ def _minor_units(text: str, currency: str, location: str) -> int:
 
 def _parse_timestamp(text: str, location: str) -> datetime:
     try:
-        return datetime.fromisoformat(text).replace(tzinfo=UTC)
-    except ValueError:
+        timestamp = datetime.fromisoformat(text.removesuffix(" UTC"))
+        return timestamp.astimezone(UTC) if timestamp.tzinfo else timestamp.replace(tzinfo=UTC)
+    except (ValueError, OverflowError):
         raise CommandRefused("Created must be written as 2026-07-02 15:04, in UTC", field=location) from None

@@ -9,6 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from orderwright.application.csv_import import StockTable, read_cancellations
 from orderwright.application.ports.messaging import Inbound
 from orderwright.application.reconcile.stock_count import read_count
 from orderwright.application.settings.model import load
@@ -40,6 +41,11 @@ def message(path: Path) -> object:
 
 PARSERS: dict[str, tuple[Read, str]] = {
     "count": (read_count, "warehouse,sku,on_hand\nMAIN,CUP,12\nMAIN,POT,3.00\n"),
+    "cancellations": (read_cancellations, 'Order No;Line;Qty;Note\nA;1;2;"two\nlines"\nB;;;\n'),
+    "adjustments": (
+        lambda path: list(StockTable(path, "quantity", ("reason",), signed=True)),
+        'Title\nwarehouse,sku,qty,reason\nMAIN,CUP,-1,200\nMAIN,POT,"1,200.00",found\nTotal,,1199,\n',
+    ),
     "export": (export, EXPORT % '"1,040.50"'),
     "statement": (
         lambda path: list(read_ledger_pages(path)),
@@ -49,7 +55,9 @@ PARSERS: dict[str, tuple[Read, str]] = {
     "settings": (lambda path: load(environment={}, file=path), 'batch = 150\nwarehouses = "BERLIN:DE;LEEDS"\n'),
 }
 corruptions = st.tuples(
-    st.integers(0, 700), st.integers(0, 9), st.binary(max_size=9) | st.sampled_from([b"9" * 5_000, b'"', b"\n", b"\0"])
+    st.integers(0, 700),
+    st.integers(0, 9),
+    st.binary(max_size=9) | st.sampled_from([b"9" * 5_000, b'"', b",", b"\n", b"\0"]),
 )
 
 

@@ -35,6 +35,8 @@ def test_payment_has_both_charge_and_intent_references(tmp_path: Path) -> None:
     [
         ('"1,040.50"', "usd", 104_050),
         ('"1.040,50"', "eur", 104_050),
+        ("1 040.50", "eur", 104_050),
+        ("5400.00", "jpy", 5_400),
         ("40.5", "eur", 4_050),
         ("49", "eur", 4_900),
         ('"1,040"', "eur", 104_000),
@@ -60,6 +62,10 @@ def test_uncaptured_payment_holds_funds_unless_failed_or_cancelled(tmp_path: Pat
     ("row", "reason"),
     [
         ("ch_1,,2026-03-02 09:15,many,,eur,Paid,true,,", "line 2: Amount: must be an amount of EUR"),
+        ("ch_1,,2026-03-02 09:15,0.500,,eur,Paid,true,,", "line 2: Amount"),
+        ("ch_1,,2026-03-02 09:15,5,,eur,Paid,maybe,,", "line 2: Captured must be true or false"),
+        (",,2026-03-02 09:15,5,,eur,Paid,true,,", "line 2: a captured payment has no id"),
+        ("ch_1,Ord", "line 2: the row is incomplete"),
         ("ch_1,,02/03/2026 09:15,5,,eur,Paid,true,,", "line 2: Created must be written as"),
         ("ch_1,,2026-03-02 09:15,5,,euro,Paid,true,,", "line 2: currency"),
     ],
@@ -73,3 +79,8 @@ def test_csv_is_distinguished_from_json(tmp_path: Path) -> None:
     assert is_csv(write_export(tmp_path / "p"))
     assert not is_csv(write_export(tmp_path / "p", header='\n {"key": 1}'))
     assert not is_csv(write_export(tmp_path / "p", header=""))
+
+
+def test_utc_offset_is_converted(tmp_path: Path) -> None:
+    (payment,) = read_payments(write_export(tmp_path / "p.csv", "ch_1,,2026-03-02T09:15+02:00,5,,eur,Paid,true,,"))
+    assert payment.at == datetime(2026, 3, 2, 7, 15, tzinfo=UTC)

@@ -1,0 +1,143 @@
+"""A table gives the same rows however it was saved, or an error that names the line and the cause."""
+
+import csv
+import os
+import tracemalloc
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from orderwright.application.csv_import import StockTable, parse_units, read_cancellations
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.keys import decode_id
+
+HEADER = "warehouse,sku,quantity"
+ROWS = st.lists(
+    st.tuples(
+        st.sampled_from(["NORTH", "SOUTH"]),
+        st.text('ABü,;|"/', min_size=1, max_size=6),
+        st.integers(0, 10**9),
+        st.text('aé ,;|\t"\n', max_size=9).map(str.strip),
+    ),
+    max_size=5,
+)
+
+
+@pytest.fixture
+def save(tmp_path):
+    def write(text):
+        (tmp_path / "t.csv").write_text(text)
+        return tmp_path / "t.csv"
+
+    return write
+
+
+@given(rows=ROWS, order=st.permutations(range(4)), data=st.data())
+def test_rows_survive_any_spreadsheet_format(tmp_path_factory, rows, order, data):
+    def pick(*options):
+        return data.draw(st.sampled_from(options))
+
+    path = tmp_path_factory.getbasetemp() / "formats.csv"
+    header = (pick("warehouse", "Warehouse ID"), pick(" SKU ", "Item No."), pick("QTY", "Quantity (pcs)"), "Reason")
+    number = pick("{}", "{}.0", "{},00", "{:,}.00")
+    with path.open("w", encoding=pick("utf-8", "utf-8-sig", "utf-16", "cp1252"), newline="") as file:
+        quoting = pick(csv.QUOTE_ALL, csv.QUOTE_MINIMAL)
+        writer = csv.writer(file, delimiter=pick(*",;\t|"), lineterminator=pick("\n", "\r\n"), quoting=quoting)
+        writer.writerows(pick([], [["Delivery, May"], []]))
+        for row in [header, *((*row[:2], number.format(row[2]), row[3]) for row in rows)]:
+            writer.writerow(row[index] for index in order)
+    table = StockTable(path, "quantity", ("reason",))
+    assert [(row.warehouse, decode_id(row.sku), row.units, row.extra["reason"]) for row in table] == rows
+
+
+@pytest.mark.parametrize(
+    ("text", "error"),
+    [
+        ("\nN,A,1\nN,B,2,500", "line 3: 4 cells, but the header has 3"),
+        (",note\nN,A,1,\nN,B,2,5,", "line 3: 5 cells"),
+        (",note\nN,B,2,500,", "line 2: 2,500 could be one number"),
+        (",note\nN,B,2,500\nN,A,1", "line 2: 2,500 could be one number"),
+        (",note\nN,B,2,000", "line 2: 2,000 could be one number"),
+        (",\nN,B,2,500", "line 2: 2,500 could be one number"),
+        (',note\nN,A,1,\nN,B,2,"Tent\nN,C,3,Peg', "line 3: a quote"),
+        (',note\nN,B,2,"Tent\nN,C,3,Peg 9"', "line 2: a quote"),
+        (',note\nN,A,1,"two\nlines"\nN,B,x,', "line 4: quantity must be a whole number"),
+        (" (ordered),quantity (received)\nN,A,9,6", "line 1: .* could both be quantity"),
+        (",Received\nN,A,9,6", "line 1: .* could both be quantity"),
+        ("\nN,A,1\n,B,2", "line 3: warehouse is empty"),
+        ("\nN,A,1\nN;B;2", "line 3: sku is empty"),
+        ("\nN,A,1\nN B 2", "line 3: sku is empty"),
+        ("\nN,A,1\nN,B,2\nN,Total,3", "line 4: this looks like a totals row"),
+        ("\nN,A,1\nN,B,501234567890", "line 3: quantity exceeds"),
+        ("\nN,A,1.000", "line 2: .*thousands separator"),
+        (" ordered\nN,A,1", "line 1 lacks quantity"),
+    ],
+)
+def test_ambiguous_file_is_rejected_before_its_first_row(save, text, error):
+    with pytest.raises(CommandRefused, match=error):
+        next(iter(StockTable(save(HEADER + text), "quantity")))
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "\nN,A,1,\nN,B,2,",
+        ",bin\nN,A,1,200\nN,B,2,300",
+        ",location\nN,A,1,shelf\nN,B,2",
+        f"\nN,A,1\n\ufeff{HEADER}\nN,B\u200b,2",
+        '\nN,="A",1\nN,B,2\n,,3\nPrinted on 3 May',
+    ],
+)
+def test_harmless_irregularities_are_accepted(save, text):
+    assert [row[1:4] for row in StockTable(save(HEADER + text), "quantity")] == [("N", "A", 1), ("N", "B", 2)]
+
+
+def test_data_above_the_header_is_rejected(save):
+    with pytest.raises(CommandRefused, match="line 1: this row is above the header"):
+        list(StockTable(save(f"N,A,1\n{HEADER}\nX,B,2"), "quantity"))
+
+
+@pytest.mark.parametrize("text", ["-1 200", "\u22121200", "-1'200", "-1.200,00"])
+def test_unambiguous_number_formats_are_accepted(text):
+    assert parse_units(text, "quantity", signed=True) == -1200
+
+
+def test_cancellation_columns_match_by_synonym(save):
+    rows, _ = read_cancellations(save('Order #,Line No,Qty,Comment,Customer\nA,2,1,"too\nbig",Ada\nB,,,,Bo'))
+    assert [(row.order_id, row.lines, row.note) for row in rows] == [("A", [(2, 1)], "too\nbig"), ("B", [], "")]
+
+
+@pytest.mark.parametrize(
+    ("text", "error"),
+    [
+        ("order_id,Pos,Menge\nA,2,1", "unrecognized columns 'Pos', 'Menge'"),
+        ("order_id,line,quantity,sku\nA,,,CUP", "unrecognized columns 'sku'"),
+        ("order_id;;\nA;2;1", "unrecognized columns 'column 2'"),
+        ("order_id\nA,2,1", "3 cells"),
+        ("order_id,qty\nA,1", "line and quantity"),
+        ('order_id,line,qty\nA,1,"1,200"', "thousands separator"),
+    ],
+)
+def test_unclear_row_never_cancels_the_whole_order(save, text, error):
+    with pytest.raises(CommandRefused, match=f"line 2: .*{error}"):
+        read_cancellations(save(text))
+
+
+def test_pipe_is_read_once():
+    source, sink = os.pipe()
+    with os.fdopen(sink, "w") as file:
+        file.write(f"{HEADER}\nN,A,7\n")
+    with os.fdopen(source):
+        assert [row.units for row in StockTable(Path(f"/dev/fd/{source}"), "quantity")] == [7]
+
+
+def test_file_is_not_held_in_memory(save):
+    path = save(f"{HEADER},note\n" + f"N,A,1,{'x' * 8_000}\n" * 1_000)
+    tracemalloc.start()
+    try:
+        assert sum(row.units for row in StockTable(path, "quantity", ("note",))) == 1_000
+        assert tracemalloc.get_traced_memory()[1] < path.stat().st_size / 2
+    finally:
+        tracemalloc.stop()
