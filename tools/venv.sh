@@ -73,7 +73,7 @@ PYTHON
 is_current && exit 0
 make_venv
 echo "orderwright: installing into $venv ($goal)" >&2
-locks=(-r requirements/run.lock)
+locks=(-r requirements/image.lock) # run.lock plus the extras, so that the dashboard works after `make demo`
 [ "$goal" = dev ] && locks+=(-r requirements/dev.lock)
 if conda_forge_has_postgres; then
     locks+=(-r requirements/embedded.lock)

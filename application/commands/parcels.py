@@ -175,6 +175,13 @@ class RecordDelivery(OrderCommand):
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
         if self.parcel not in view.fulfillments:
             raise CommandRefused(f"there is no parcel {self.parcel}", field="parcel")
+        parcel = view.fulfillments[self.parcel]
+        recorded = "delivered" if parcel.delivered else parcel.undelivered
+        if recorded and recorded != self.outcome.value:
+            raise CommandRefused(
+                f"parcel {self.parcel} is already recorded as {recorded}, which cannot be changed; "
+                "use `payments refund` to refund it and `stock receive` to book returned goods"
+            )
         if self.outcome is DeliveryOutcome.DELIVERED:
             return on_fulfillment(view, self.parcel, fulfillments.RecordDelivered(at=context.now))
         fate: fulfillments.Fate = "lost" if self.outcome is DeliveryOutcome.LOST else "returned"

@@ -9,6 +9,8 @@ retry budget is exhausted, or if the service's circuit breaker is not closed (un
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
+from pathlib import PurePath
+from traceback import walk_tb
 from typing import Protocol
 
 from orderwright.domain.errors import (
@@ -16,6 +18,7 @@ from orderwright.domain.errors import (
     CommandRefused,
     Incident,
     KeyExpired,
+    OrderwrightError,
     OutcomeUnknown,
     Poison,
     RateLimited,
@@ -29,6 +32,8 @@ from orderwright.domain.process.steps.definitions import DEPENDENCY
 MAX_CRASHES = 5
 OVER_BUDGET_DELAY_S = 20.0  # approximate delay of retries over the budget; long enough for a circuit breaker to open
 REASON_LIMIT = 500
+_MAX_FRAMES = 5
+_ORIGIN_PREFIX = " (raised at "
 MAX_RETRY_AFTER_S = 86_400.0
 MIN_DELAY_S = 0.05
 
@@ -158,6 +163,21 @@ class RetryDecider:
         return Retry(due_in=wait, keep_attempt=counts, unknown=_may_have_happened(error), reason=_describe(error))
 
 
+def is_unexpected(reason: str) -> bool:
+    """Return whether a failure reason describes a bug, such as a `KeyError` in a custom adapter."""
+    return _ORIGIN_PREFIX in reason
+
+
+def _origin(error: Exception) -> str:
+    """List the innermost stack frames, without source text or values."""
+    frames = [
+        f"{PurePath(frame.f_code.co_filename).name}:{line} in {frame.f_code.co_name}"
+        for frame, line in walk_tb(error.__traceback__)
+    ]
+    stack = ", from ".join(reversed(frames[-_MAX_FRAMES:]))
+    return f"{_ORIGIN_PREFIX}{stack[: REASON_LIMIT // 2]})" if stack else ""
+
+
 def _may_have_happened(error: Exception) -> bool:
     """Return whether the service may have executed the request. Assume so for unexpected errors."""
     return isinstance(error, OutcomeUnknown) or not isinstance(error, Transient)
@@ -165,5 +185,6 @@ def _may_have_happened(error: Exception) -> bool:
 
 def _describe(error: Exception) -> str:
     """Format an error as bounded, printable text that is safe to log and store."""
-    text = f"{type(error).__name__}: {error}"[:REASON_LIMIT]
+    origin = "" if isinstance(error, OrderwrightError) else _origin(error)
+    text = f"{type(error).__name__}: {error}"[: REASON_LIMIT - len(origin)] + origin
     return "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text)

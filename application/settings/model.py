@@ -6,7 +6,7 @@ valid name. A secret can be read from a file named by `ORDERWRIGHT_<NAME>_FILE`,
 
 import os
 import tomllib
-from collections.abc import Mapping
+from collections.abc import Callable, Iterator, Mapping
 from difflib import get_close_matches
 from pathlib import Path
 from typing import Annotated, Any, Literal, get_args
@@ -15,6 +15,7 @@ from pydantic import AfterValidator, BaseModel, ConfigDict, Field, SecretStr, Va
 
 from orderwright.application.support.secret_files import FileText
 from orderwright.application.support.text_files import UnreadableTextError, read_text
+from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order.events import OptionalEmail
 from orderwright.domain.process.runs import Step
@@ -52,7 +53,8 @@ Identifier = Annotated[str, Field(pattern=r"^[A-Za-z0-9][A-Za-z0-9_.]{0,31}$")]
 _EXPECTED_FORMATS = {
     "countries": "a two-letter uppercase country code, such as DE",
     "risk_countries": "a two-letter uppercase country code, such as DE",
-    "id": "1 to 32 letters, digits, underscores or dots, starting with a letter or digit",
+    "id": "1 to 32 letters, digits, underscores or dots, starting with a letter or digit; "
+    "separate warehouses with semicolons, as in BERLIN:DE,AT;LEEDS",
     "etcd_prefix": "1 to 64 letters, digits, underscores, dots or hyphens, starting with a letter or digit",
     "payment_service": "stripe, an http(s):// URL or package.module:factory",
     "carrier_service": "manual, an http(s):// URL or package.module:factory",
@@ -345,38 +347,64 @@ def load(
     *,
     environment: Mapping[str, str] | None = None,
     file: Path | None = None,
+    warn: Callable[[str], object] = lambda _message: None,
 ) -> tuple[Settings, dict[str, str]]:
-    """Return the settings and the origin of each value. Raise `Misconfigured` listing every invalid field."""
+    """Return the settings and the origin of each value. Raise `Misconfigured` listing every invalid field.
+
+    `warn` receives likely mistakes that earlier releases accepted, so that an upgrade does not stop an installation.
+    """
     environment = os.environ if environment is None else environment
     values: dict[str, Any] = {}
     origins = dict.fromkeys(Settings.model_fields, "default")
-    path = file or Path(environment.get(f"{PREFIX}CONFIG", FILE))
+    named = file or environment.get(f"{PREFIX}CONFIG")
+    path = Path(named or FILE)
     for origin, layer in (
-        (str(path), _from_file(path, must_exist=file is not None)),
+        (str(path), _from_file(path, must_exist=bool(named))),
         ("environment", _from_environment(environment)),
         ("flag", {name: value for name, value in (flags or {}).items() if value is not None}),
     ):
         _resolve_aliases(layer, origin)
         secrets = _from_secret_files(layer, origin)
         _reject_unknown(layer, origin)
-        if isinstance(warehouses := layer.get("warehouses"), str):
-            layer["warehouses"] = _parse_warehouses(origin, warehouses)
-        for name in _LISTS:
-            if isinstance(items := layer.get(name), str):
-                layer[name] = tuple(filter(None, items.replace(" ", "").split(",")))
-        if isinstance(rules := layer.get("retries"), str):
-            layer["retries"] = _parse_retries(rules)
-        if isinstance(urls := layer.get("tracking_urls"), str):
-            layer["tracking_urls"] = dict(entry.partition("=")[::2] for entry in urls.split())
+        _parse_collections(layer, origin)
         values |= layer | secrets
         origins |= dict.fromkeys(layer, origin) | {name: str(text.path) for name, text in secrets.items()}
     try:
-        return Settings.model_validate({name: _wrap_secret(value) for name, value in values.items()}), origins
+        settings = Settings.model_validate({name: _wrap_secret(value) for name, value in values.items()})
     except ValidationError as error:
         problems = "; ".join(
             _format_error(detail, origins) for detail in error.errors(include_input=False, include_url=False)
         )
         raise Misconfigured(f"settings: {problems}") from None
+    for name, problem in _likely_mistakes(settings, values):
+        warn(f"{name} ({origins[name]}): {problem}")
+    return settings, origins
+
+
+def _parse_collections(layer: dict[str, Any], origin: str) -> None:
+    """Replace the text form of lists and mappings in place."""
+    if isinstance(warehouses := layer.get("warehouses"), str):
+        layer["warehouses"] = _parse_warehouses(origin, warehouses)
+    for name in _LISTS:
+        if isinstance(items := layer.get(name), str):
+            layer[name] = tuple(filter(None, items.replace(" ", "").split(",")))
+    if isinstance(rules := layer.get("retries"), str):
+        layer["retries"] = _parse_retries(rules)
+    if isinstance(urls := layer.get("tracking_urls"), str):
+        layer["tracking_urls"] = dict(entry.partition("=")[::2] for entry in urls.split())
+
+
+def _likely_mistakes(settings: Settings, raw: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    preferred = [country for warehouse in settings.warehouses for country in warehouse.countries]
+    for name, countries in (("risk_countries", settings.risk_countries), ("warehouses", preferred)):
+        for code in sorted(set(countries) - COUNTRIES):
+            advice = {"UK": "write GB", "EL": "write GR", "EU": "list the countries"}.get(code, "correct or remove it")
+            yield name, f"{code} is not an ISO 3166 country code, so it matches no order; {advice}"
+    if (limit := settings.risk_above) and "." in str(raw["risk_above"]):
+        yield "risk_above", f"read as {limit} minor units (cents); write {limit * 100} for EUR or USD {limit}.00"
+    for name in ("risk_above", "risk_countries", "risk_other_country"):
+        if getattr(settings, name) and settings.risk_service != "rules":
+            yield name, 'has no effect; set risk_service = "rules"'
 
 
 def with_aliases(values: Mapping[str, Any]) -> dict[str, Any]:
@@ -465,7 +493,9 @@ def _parse_warehouses(origin: str, text: str) -> list[dict[str, Any]]:
     warehouses = []
     for part in filter(None, text.split(";")):
         warehouse_id, _, countries = part.partition(":")
-        warehouses.append({"id": warehouse_id.strip(), "countries": tuple(filter(None, countries.split(",")))})
+        warehouses.append(
+            {"id": warehouse_id.strip(), "countries": tuple(filter(None, countries.replace(" ", "").split(",")))}
+        )
     if not warehouses:
         raise Misconfigured(f"warehouses ({origin}): at least one is required; use the format ID:COUNTRY,COUNTRY;ID")
     return warehouses

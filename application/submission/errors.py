@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from difflib import get_close_matches
 from itertools import islice
 from typing import Any
+from unicodedata import category
 
 from pydantic import ValidationError
 
@@ -91,7 +92,6 @@ _PATTERN_MESSAGES = {
     LANGUAGE_PATTERN: "must be a language tag, such as de or pt-BR",
 }
 _MESSAGES = {
-    "key": keys.ID_RULE,
     "missing": "is missing",
     "string_type": "must be text",
     "int_type": "must be an integer, without quotes, decimal point or exponent",
@@ -148,7 +148,7 @@ def unreadable(reason: str, *, order_id: str | None = None) -> Refusal:
 
 def refusal_of(invalid: ValidationError, *, order_id: str | None = None) -> Refusal:
     """Convert a pydantic error to a `Refusal` that lists up to `MAX_ERRORS` problems."""
-    details = invalid.errors(include_url=False, include_input=False)
+    details = invalid.errors(include_url=False)
     if details[0]["type"] == "json_invalid":
         return unreadable(f"is not a JSON document: {_syntax_error(details[0]['ctx']['error'])}", order_id=order_id)
     errors = list(islice(_distinct(details), MAX_ERRORS + 1))
@@ -179,9 +179,18 @@ def _translate(error: Mapping[str, Any]) -> FieldError:
     if kind == "timestamp":
         return FieldError(field=pointer(path), reason=error["msg"])
     context = error.get("ctx", {})
-    if kind == "string_pattern_mismatch":
-        return FieldError(field=pointer(path), reason=_PATTERN_MESSAGES[context["pattern"]])
+    if kind in {"string_pattern_mismatch", "key"}:
+        rule = keys.ID_RULE if kind == "key" else _PATTERN_MESSAGES[context["pattern"]]
+        return FieldError(field=pointer(path), reason=rule + _invisible_character(error["input"]))
     return FieldError(field=pointer(path), reason=_MESSAGES.get(kind, "is not valid").format(**context))
+
+
+def _invisible_character(text: str) -> str:
+    """Name the first character that the sender cannot see, apart from spaces and joiners."""
+    for character in text[:MAX_INSPECTED]:
+        if category(character).startswith("C") and character not in "\u200c\u200d":
+            return f" (contains U+{ord(character):04X})"
+    return ""
 
 
 def pointer(path: Sequence[int | str]) -> str:

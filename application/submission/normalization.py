@@ -10,6 +10,7 @@ from typing import Any
 from pydantic import BaseModel
 
 from orderwright.application.submission.schema import Fee, Line, OrderSubmission, Payment, Settled, ShipTo
+from orderwright.application.support.pasted_text import strip_invisible
 from orderwright.application.support.text_files import detect_encoding
 
 _BREAKS = re.compile(r"[\t\n\v\f\r\x85\u2028\u2029]+")
@@ -36,7 +37,7 @@ def as_utf8(raw: bytes) -> bytes:
 
 
 def normalize_order(document: object) -> object:
-    """Replace line breaks with spaces and remove empty optional fields."""
+    """Replace line breaks with spaces, and remove invisible formatting and empty optional fields."""
     return _normalize_object(document, OrderSubmission) if isinstance(document, dict) else document
 
 
@@ -65,11 +66,12 @@ def _is_empty(name: str, value: object) -> bool:
     """Return whether the value is null, blank, or an address whose fields are all empty."""
     if isinstance(value, dict) and name in ("ship_to", "bill_to"):
         return all(_is_empty(line, text) for line, text in value.items())
-    return value is None or (isinstance(value, str) and not value.strip())
+    return value is None or (isinstance(value, str) and not strip_invisible(value).strip())
 
 
 def one_line(text: str) -> str:
-    """Replace line breaks and tabs with spaces."""
+    """Replace line breaks and tabs with spaces, and remove invisible formatting."""
+    text = strip_invisible(text)
     if not _BREAKS.search(text):
         return text
     return " ".join(filter(None, map(str.strip, _BREAKS.split(text))))

@@ -6,6 +6,7 @@ whole document follow: duplicate keys, totals and card data. The size limit also
 
 import re
 from collections.abc import Iterator, Mapping
+from numbers import Number
 from typing import Any
 from unicodedata import normalize
 
@@ -35,6 +36,8 @@ _STRUCTURE_LIMITS = ((b",", MAX_VALUES, "values"), (b"{", MAX_LINES + 100, "obje
 
 MAX_DISPLAYED_ID = 200
 
+_MAX_DEPTH = 3  # as in lines[0].amount
+_FIELD_NAME = re.compile(r"[a-z_]{1,40}[0-9]?")
 _JSON_STRING = re.compile(rb'"(?:[^"\\]|\\.)*+"', re.DOTALL)
 _ORDER_ID = re.compile(rb'"order_id"\s{0,9}:\s{0,9}"([^"\\]{1,200})"')
 _COMPRESSED = (b"\x1f\x8b", b"PK\x03\x04")
@@ -65,10 +68,24 @@ def encode_order(order: Mapping[str, Any]) -> bytes:
     try:
         return orjson.dumps(order)
     except orjson.JSONEncodeError:
-        raise unreadable(
-            "contains a value that is not JSON serializable, such as a Decimal or an integer of more than 64 bits; "
-            "use integer cents for amounts"
-        ) from None
+        order_id = _displayable_id(order.get("order_id"))
+        raise Refusal([_unserializable(order, ())], order_id=order_id, undecodable=True) from None
+
+
+def _unserializable(value: object, path: tuple[int | str, ...]) -> FieldError:
+    """Locate the part of `value` that cannot be encoded, and name its type."""
+    children = value.items() if isinstance(value, dict) else enumerate(value) if isinstance(value, list | tuple) else ()
+    for key, child in children if len(path) < _MAX_DEPTH else ():
+        try:
+            orjson.dumps(child)
+        except orjson.JSONEncodeError:
+            is_displayable = not isinstance(value, dict) or _FIELD_NAME.fullmatch(str(key))
+            return _unserializable(child, (*path, key if is_displayable else "*"))
+    kind = "an integer of more than 64 bits" if isinstance(value, int) else f"this {type(value).__name__}"
+    advice = (
+        "use an int, with amounts in cents" if isinstance(value, Number) else "use Unicode text and plain JSON types"
+    )
+    return FieldError(field=pointer(path), reason=f"{kind} is not JSON serializable; {advice}")
 
 
 def _document_errors(order: OrderSubmission, raw: bytes) -> Iterator[FieldError]:

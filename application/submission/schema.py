@@ -13,9 +13,9 @@ from typing import Annotated
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, PlainValidator, WithJsonSchema
 from pydantic_core import PydanticCustomError
 
-from orderwright.application.submission.countries import COUNTRIES
 from orderwright.application.submission.timestamps import TIMESTAMP_PATTERN, parse_timestamp
 from orderwright.domain import keys
+from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import Service, ShippingPolicy

@@ -8,7 +8,7 @@ read only IDs and numbers can use `TextLines`, which falls back to Windows-1252.
 import codecs
 import io
 import json
-from collections.abc import Iterable, Iterator
+from collections.abc import Generator, Iterable, Iterator
 from itertools import chain
 from pathlib import Path
 
@@ -82,7 +82,7 @@ class TextLines:
         self._path = path
         self.was_guessed = False
 
-    def __iter__(self) -> Iterator[str]:
+    def __iter__(self) -> Generator[str, None, None]:
         with self._path.open("rb", buffering=0) as file:
             utf8 = codecs.getincrementaldecoder("utf-8")(errors="surrogateescape")
             decoder = io.IncrementalNewlineDecoder(utf8, translate=True)

@@ -81,7 +81,8 @@ class Table:
     def _rows(self) -> Iterator[Row]:
         self._warnings, self._warning_count = [], 0
         text = TextLines(self._path)
-        lines = map(strip_invisible, text)
+        source = iter(text)
+        lines = map(strip_invisible, source)
         try:
             header = self._find_header(lines)
             known = header.indexes.values()
@@ -92,6 +93,8 @@ class Table:
                 yield Row(location, values, [name for index, name in others if cells[index]])
         except (UnreadableTextError, csv.Error) as error:
             raise CommandRefused(str(error), field=str(self._path)) from None
+        finally:
+            source.close()
         if text.was_guessed:
             self.warn(f"{self._path} is not UTF-8; it was read as Windows-1252")
 
@@ -147,8 +150,8 @@ class Table:
             for record in reader:
                 end, cells = header.line + reader.line_num, [cell.strip() for cell in record]
                 # A later stray quote, such as an inch mark, can close an open one and make the file valid CSV.
-                continued = header.delimiter.join(record).split("\n")[1:] if end > start else ()
-                if continued and any(header.resembles_data(line.split(header.delimiter)) for line in continued):
+                spanned = header.delimiter.join(record).split("\n") if end > start else ()
+                if spanned and sum(header.resembles_data(line.split(header.delimiter)) for line in spanned) > 1:
                     raise CommandRefused(_UNCLOSED_QUOTE, field=self._at(start))
                 if any(cells) and cells != header.names:
                     yield self._at(start), cells

@@ -75,7 +75,7 @@ class Cli:
         """The settings and the origin of each."""
         from orderwright.application.settings.model import load
 
-        return load(self.flags, file=self.config)
+        return load(self.flags, file=self.config, warn=lambda message: self.echo(f"orderwright: warning: {message}"))
 
     @property
     def settings(self) -> "Settings":

@@ -13,6 +13,7 @@ from orderwright.entrypoints.cli.command import Cli, command
 from orderwright.entrypoints.cli.exit_codes import FAILED, INTERRUPTED, Usage
 from orderwright.entrypoints.cli.invocation import program
 from orderwright.entrypoints.cli.signals import stopping
+from orderwright.entrypoints.cli.web import has_web_extra
 
 if TYPE_CHECKING:
     from orderwright.entrypoints.demo.summary import Summary
@@ -108,11 +109,14 @@ def _print_summary(summary: "Summary") -> None:
 
 def _next_steps(directory: Path) -> str:
     executable = program()
+    prerequisite = "" if has_web_extra() else " (after pip install 'orderwright[web]')"
     data_dir_option = f"--data-dir {shlex.quote(str(directory))}"
     return (
         "\nExplore the results (the database starts automatically):\n"
         f"  {executable} orders show NW-10248 {data_dir_option}\n"
         f"  {executable} orders list --stage cancelled {data_dir_option}\n"
         f"  {executable} stock show {data_dir_option}\n"
-        f"  {executable} doctor {data_dir_option}"
+        f"  {executable} doctor {data_dir_option}\n"
+        f"\nTo open the dashboard, run this{prerequisite} and follow the link that it prints:\n"
+        f"  {executable} web --serve dashboard --port 0 {data_dir_option}"
     )

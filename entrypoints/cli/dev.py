@@ -8,10 +8,10 @@ import typer
 
 from orderwright.entrypoints.cli.app import app
 from orderwright.entrypoints.cli.command import Cli, command
-from orderwright.entrypoints.cli.exit_codes import FAILED
+from orderwright.entrypoints.cli.exit_codes import FAILED, Usage
 from orderwright.entrypoints.cli.invocation import program
 from orderwright.entrypoints.cli.signals import Stopper, stopping
-from orderwright.entrypoints.cli.web import has_web_extra
+from orderwright.entrypoints.cli.web import has_web_extra, require_web_extra
 
 if TYPE_CHECKING:
     from orderwright.entrypoints.bootstrap import Runtime
@@ -29,6 +29,10 @@ def dev(
     seed: Annotated[int, typer.Option(help="random seed of the simulator")] = 0,
     behaviour: Annotated[str, typer.Option(help="simulator configuration as JSON")] = "{}",
     *,
+    port: Annotated[
+        int | None,
+        typer.Option(help="dashboard port (default: 8080, or a free port if it is in use)", min=0, max=65535),
+    ] = None,
     headless: Annotated[bool, typer.Option("--headless", help="logs only, no status lines")] = False,
 ) -> int:
     """Run PostgreSQL, all pipeline processes and simulated external services until Ctrl-C.
@@ -38,8 +42,12 @@ def dev(
     the dashboard is served at the printed URL.
     """
     from orderwright.entrypoints.demo.data_directory import lock_dev_directory
-    from orderwright.entrypoints.supervisor import Supervisor, children
+    from orderwright.entrypoints.supervisor import Supervisor, children, free_port
 
+    if port is not None:
+        require_web_extra()
+    if port and free_port(port) != port:
+        raise Usage(f"--port {port}: the port is in use or not permitted; choose another")
     with stopping() as stopper, lock_dev_directory(cli.settings.data_dir), cli.runtime() as runtime:
         supervisor = Supervisor(
             _environment(cli),
@@ -57,7 +65,7 @@ def dev(
                 if not stopper.is_set():
                     supervisor.start(child)
             if has_web_extra() and not stopper.is_set():
-                supervisor.start(_dashboard_process())
+                supervisor.start(_dashboard_process(port))
             if not headless:
                 cli.echo(_welcome_message(cli, url, len(supervisor.pids())))
             _report_status(cli, runtime, stopper, headless=headless)
@@ -77,12 +85,12 @@ def _with_drop_offs(cli: Cli, behaviour: str) -> str:
     return behaviour
 
 
-def _dashboard_process() -> "Child":
+def _dashboard_process(port: int | None) -> "Child":
     from orderwright.entrypoints.supervisor import Child, free_port
 
     def arguments() -> list[str]:
         """Pick the port on each start, because another process may take it before the server binds."""
-        return ["web", "--serve", "dashboard", "--port", str(free_port(DASHBOARD_PORT))]
+        return ["web", "--serve", "dashboard", "--port", str(free_port(DASHBOARD_PORT) if port is None else port)]
 
     return Child(name="web", arguments=arguments, stage=1)
 
@@ -95,7 +103,6 @@ def _start_simulator(cli: Cli, supervisor: "Supervisor", stopper: Stopper, behav
     from orderwright.entrypoints.supervisor import Child, free_port
 
     port_file = cli.settings.data_dir / "simulator.port"
-    port_file.unlink(missing_ok=True)
     arguments = ["simulator", "--port-file", str(port_file), "--port", str(free_port()), *behaviour]
     supervisor.start(Child(name="simulator", arguments=arguments, stage=2))
     deadline = time.monotonic() + START_TIMEOUT_S

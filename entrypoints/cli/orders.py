@@ -12,6 +12,7 @@ from orderwright.domain.keys import decode_id, shell_quote_id
 from orderwright.domain.order.events import HoldReason
 from orderwright.entrypoints.cli.app import group
 from orderwright.entrypoints.cli.command import Cli, MinPosition, command
+from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.ids import encode_prefix, parse_id
 from orderwright.entrypoints.cli.jobs import run_row
 from orderwright.entrypoints.cli.order_details import format_details
@@ -45,8 +46,12 @@ def list_orders(  # noqa: PLR0913 - one parameter per option
     at_least: MinPosition = 0,
 ) -> None:
     """List orders, newest first, with the reason for any that are stuck."""
+    from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS, STAGES
     from orderwright.application.projections.read_models import OrderFilter
 
+    _check_choice("--stage", stage, STAGES)
+    _check_choice("--payment", payment, PAYMENTS)
+    _check_choice("--fulfillment", fulfillment, FULFILLMENTS)
     encoded_prefix = encode_prefix(prefix) if prefix else None
     encoded_sku = parse_id(sku, "--sku") if sku else None
     with cli.runtime() as runtime:
@@ -69,6 +74,11 @@ def list_orders(  # noqa: PLR0913 - one parameter per option
         count = cli.rows(rows, LIST_COLUMNS, empty="no matching orders (or the projector has not caught up yet)")
     if count == limit:
         cli.echo(f"showing the newest {limit}; --limit shows more")
+
+
+def _check_choice(option: str, value: str | None, choices: tuple[str, ...]) -> None:
+    if value and value not in choices:
+        raise Usage(f"{option} {value}: must be one of {', '.join(choices)}")
 
 
 @command(app, "show", data=True)

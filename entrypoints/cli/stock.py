@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from orderwright.application.csv_import import MAX_UNITS, StockRow, StockTable
+from orderwright.application.csv_import import StockRow, StockTable, parse_units
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.keys import decode_id
 from orderwright.entrypoints.cli.actor import Reason, current_actor, required_reason
@@ -31,13 +31,29 @@ Warehouse = Annotated[str | None, typer.Argument(metavar="WAREHOUSE", help="ware
 Sku = Annotated[str | None, typer.Argument(metavar="SKU", help="product SKU; omit with --file")]
 
 
+def _units(text: str) -> int:
+    """Parse a quantity by the rules for files. The default parser reads `1.000` as 1."""
+    try:
+        return parse_units(text, "it", signed=True)
+    except CommandRefused as error:
+        raise typer.BadParameter(error.reason) from None
+
+
+def _received_units(text: str) -> int:
+    if (units := _units(text)) < 1:
+        raise typer.BadParameter("it must be at least 1")
+    return units
+
+
 @command(app, "receive")
 def receive(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
     warehouse: Warehouse = None,
     sku: Sku = None,
-    quantity: Annotated[int | None, typer.Argument(min=1, max=1_000_000_000, help="number of units received")] = None,
+    quantity: Annotated[
+        int | None, typer.Argument(parser=_received_units, metavar="QUANTITY", help="number of units received")
+    ] = None,
     delivery: Annotated[str, typer.Option(help="the delivery's ID; each delivery is counted once")],
     file: Annotated[Path | None, typer.Option(help="CSV with warehouse, sku, quantity", exists=True)] = None,
     dry_run: DryRun = False,
@@ -98,7 +114,7 @@ def adjust(  # noqa: PLR0913 - one parameter per option
     sku: Sku = None,
     quantity: Annotated[
         int | None,
-        typer.Argument(min=-MAX_UNITS, max=MAX_UNITS, help="change in units: negative if lost, positive if found"),
+        typer.Argument(parser=_units, metavar="QUANTITY", help="change in units: negative if lost, positive if found"),
     ] = None,
     reason: Reason = "",
     file: Annotated[

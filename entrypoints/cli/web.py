@@ -36,7 +36,7 @@ def web(
     with_parent: WithParent = False,
 ) -> int:
     """Serve the endpoints for incoming webhooks, the admin dashboard, or both."""
-    _require_packages()
+    require_web_extra()
     from orderwright.entrypoints.web.dashboard.auth import is_loopback
     from orderwright.entrypoints.web.role import MOUNT_FACTORIES, web_role
     from orderwright.entrypoints.web.server import Address
@@ -66,6 +66,7 @@ def has_web_extra() -> bool:
     return all(map(find_spec, ("waitress", "werkzeug", "argon2")))
 
 
-def _require_packages() -> None:
+def require_web_extra() -> None:
+    """Raise `Misconfigured` unless the `web` extra is installed."""
     if not has_web_extra():
         raise Misconfigured("orderwright web needs more packages: pip install 'orderwright[web]'")

@@ -49,10 +49,9 @@ class OrderDesk:
             Misconfigured: The settings are invalid.
             StoreUnavailable: The database is unreachable.
         """
-        from orderwright.application.settings.model import load
-        from orderwright.entrypoints.bootstrap import Runtime
+        from orderwright.entrypoints.client.connection import open_runtime
 
-        runtime = Runtime(load({"database_url": url})[0])
+        runtime = open_runtime(database_url=url)
         try:
             return cls(runtime, by=by)
         except BaseException:

@@ -47,11 +47,11 @@ class Acceptor(Protocol):
 
 def open_transport(url: str | None = None) -> Transport:
     """Open the transport for a database or broker URL. Defaults to the database in the settings."""
-    from orderwright.application.settings.model import load
     from orderwright.entrypoints import bootstrap
+    from orderwright.entrypoints.client.connection import open_runtime
 
     is_broker = url is not None and urlsplit(url).scheme in BROKER_SCHEMES
-    runtime = bootstrap.Runtime(load({"broker_url" if is_broker else "database_url": url})[0])
+    runtime = open_runtime(broker_url=url) if is_broker else open_runtime(database_url=url)
     try:
         if is_broker:
             return _open_broker_transport(runtime)

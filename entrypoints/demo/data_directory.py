@@ -57,7 +57,18 @@ def lock_dev_directory(directory: Path) -> Iterator[None]:
             with (directory / MARKER_FILE).open("ab") as marker:
                 if not _try_lock(marker.fileno()):
                     raise Misconfigured(f"a demo is running in {directory}: stop it, or choose another --data-dir")
+        (directory / "simulator.port").unlink(missing_ok=True)
         yield
+
+
+def dev_simulator_url(directory: Path) -> str | None:
+    """Return the URL of the simulator if `dev` is running one in this directory."""
+    try:
+        port = int((directory / "simulator.port").read_text())
+        with (directory / "dev.lock").open("rb") as dev_lock:
+            return None if _try_lock(dev_lock.fileno()) else f"http://127.0.0.1:{port}"
+    except (OSError, ValueError):
+        return None
 
 
 def _require_demo_directory(directory: Path) -> None:

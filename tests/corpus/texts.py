@@ -1,4 +1,4 @@
-"""Test cases for text fields: harmless text is accepted; control and invisible characters are rejected."""
+"""Test cases for text fields: harmless text is accepted; control characters are rejected."""
 
 # ruff: noqa: RUF001 - lookalike characters are intentional
 
@@ -34,6 +34,13 @@ _MULTILINE = {
     "tab": "\ta",
     "a break at the end": "12 Mill Lane\n",
 }
+_PASTED = {
+    "isolate": "a\u2066b\u2069",
+    "mark": "a\u200fb",
+    "zero-width space": "a\u200bb",
+    "byte order mark": "a\ufeffb",
+    "soft hyphen": "a\u00adb",
+}
 _EMPTY = {"empty": "", "blanks": "   ", "no-break spaces": "\u00a0\u2003", "line breaks": "\r\n\n"}
 _INVALID = {
     "clear the screen": "\x1b[2J\x1b]0;pwn\x07",
@@ -42,11 +49,6 @@ _INVALID = {
     "clipboard": "\x1b]52;c;aGk=\x07",
     "C1": "a\u009b2J",
     "override": "a\u202eb",
-    "isolate": "a\u2066b\u2069",
-    "mark": "a\u200fb",
-    "zero-width space": "a\u200bb",
-    "byte order mark": "a\ufeffb",
-    "soft hyphen": "a\u00adb",
     "non-character FFFF": "a\uffffb",
     "non-character FDD0": "a\ufdd0b",
     "replacement": "Jos\ufffd",
@@ -61,7 +63,7 @@ _FIELDS = ("ship_to.name", "ship_to.street", "ship_to.city", *_OPTIONAL)
 TEXTS: list[Case] = [
     *(
         accepted(f"{name} in {field}", encoded(with_field(field, text)))
-        for name, text in (_VALID | _MULTILINE).items()
+        for name, text in (_VALID | _MULTILINE | _PASTED).items()
         for field in _FIELDS
     ),
     *(

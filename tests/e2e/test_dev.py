@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.program import Program, order_file
+from tests.servers.ports import reserve_port
 from tests.waiting import await_that
 
 pytestmark = pytest.mark.e2e
@@ -37,8 +38,13 @@ def roles(pid: int) -> dict[str, int]:
 @pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="needs /proc")
 def test_dev_restarts_a_killed_worker_and_stops_all_children(standalone: Program, tmp_path: Path) -> None:
     data_dir = ("--data-dir", "data")
-    with standalone.running("dev", "--workers", "1", *data_dir) as dev:
+    port = str(reserve_port())
+    with standalone.running("dev", "--workers", "1", "--port", port, *data_dir) as dev:
         dev.await_output("Press Ctrl-C to stop")
+        dev.await_output(f":{port}/")
+        assert "the port is in use" in standalone.call("dev", "--port", port, *data_dir).err
+        findings = standalone.call("doctor", "--json", *data_dir).json()
+        assert [finding["state"] for finding in findings if finding["check"] == "gateway"] == ["ok"]
         order_file(tmp_path / "o.jsonl", 5)
         standalone.call("stock", "receive", "MAIN", "TEA", "10", "--delivery", "D-1", *data_dir)
         all_roles = {"simulator", "worker", "relay", "intake", "projector", "dlq-consumer", "web"}

@@ -191,6 +191,33 @@ def test_a_late_cancellation_is_too_late_everywhere_and_on_a_retry(shop, desk, c
         desk.execute(c.CancelOrder("o1", lines={9: 1}))
 
 
+def test_a_delivered_parcel_cannot_be_recorded_as_returned(shop, cli):
+    prepare(shop, "closed", "o1")
+    result = cli("orders parcel o1 1 returned")
+    assert (result.exit_code, "already recorded as delivered" in result.stderr) == (3, True)
+    assert cli("orders parcel o1 1 delivered").exit_code == 0
+
+
+def test_a_file_summary_counts_each_result(shop, cli, tmp_path):
+    shop.place("o1")
+    shop.place("o2")
+    cli("orders cancel o2")
+    (tmp_path / "rows.csv").write_text("Order No\no1\no2\no3\n")
+    result = cli("orders cancel --file rows.csv")
+    assert (result.exit_code, "1 of 3 cancellations requested, 1 unchanged, 1 rejected" in result.stderr) == (4, True)
+
+
+def test_mistyped_arguments_are_reported(cli):
+    for line, code, message in (
+        ("orders list --stage sent", 2, "must be one of placed, approved"),
+        ("stock receive MAIN cup 2.000 --delivery d", 2, "thousands"),
+        ("stock adjust MAIN cup -2.000 --reason lost", 2, "thousands"),
+        ("stock adjust MAINE cup 2 --reason found", 0, "MAINE is not in the settings"),
+    ):
+        result = cli(line)
+        assert (result.exit_code, message in result.stderr) == (code, True), result.stderr
+
+
 def test_a_refund_key_cannot_be_reused_for_another_amount(shop, desk, cli):
     prepare(shop, "closed", "o1")
     assert desk.refund("o1", amount=500, key="t1") is True

@@ -19,7 +19,7 @@ import structlog
 
 from orderwright.application.engine.batch import BatchProcessor
 from orderwright.application.engine.order_runner import AdvanceResult, Inputs, RunnerOptions
-from orderwright.application.engine.retry import RetryDecider
+from orderwright.application.engine.retry import RetryDecider, is_unexpected
 from orderwright.application.ports.store import AppendResult
 from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import StoreUnavailable, Transient
@@ -233,7 +233,8 @@ class WorkerLoop:
             elif settled.parked_on:
                 log.debug("run is waiting for a circuit breaker", dependency=settled.parked_on, **context)
             elif settled.error:
-                log.info("run will be retried", reason=settled.error, **context)
+                write = log.warning if is_unexpected(settled.error) else log.info
+                write("run will be retried", reason=settled.error, **context)
 
     def _drop_fenced_order(self, order_id: str) -> None:
         """Drop an order after a fencing failure, so that its remaining runs are released for the new owner."""

@@ -6,6 +6,7 @@ an order the same ID. Some relays replace the Message-ID, so the hash is also se
 
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from email.header import Header
 from email.headerregistry import Address
 from email.message import EmailMessage
 from email.policy import SMTP, SMTPUTF8
@@ -32,7 +33,10 @@ def compose(email: RenderedEmail, *, key: str, sender: Sender, to: Mailbox) -> M
     mail = EmailMessage(policy=SMTPUTF8 if needs_utf8 else SMTP)
     mail["From"] = Address(sender.name, sender.mailbox.local_part, sender.mailbox.domain)
     mail["To"] = Address("", to.local_part, to.domain)
-    mail["Subject"] = email.subject
+    if "=?" in email.subject:  # encode it, or the library and mail clients decode it as an RFC 2047 encoded word
+        mail.set_raw("Subject", Header(email.subject, "utf-8", maxlinelen=76, header_name="Subject").encode())
+    else:
+        mail["Subject"] = email.subject
     mail["Date"] = datetime.now(UTC)
     mail["Message-ID"] = message_id = f"<{key_hash}@{sender.mailbox.domain}>"
     mail["X-Order-Key"] = key_hash

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from orderwright.application.engine.retry import GiveUp, Retry, RetryDecider, RetryPolicy, RetryTable
+from orderwright.application.engine.retry import GiveUp, Retry, RetryDecider, RetryPolicy, RetryTable, is_unexpected
 from orderwright.domain.errors import (
     BreakerOpen,
     CommandRefused,
@@ -227,3 +227,15 @@ def test_retry_budget_recovers_after_a_minute() -> None:
     assert not budget.may_retry("mail")
     clock.now = 61.0
     assert budget.may_retry("mail")
+
+
+def test_unexpected_error_names_its_frames_without_values() -> None:
+    def buy_label(customs: dict[str, str]) -> str:
+        return customs["tariff"]
+
+    with pytest.raises(KeyError) as caught:
+        buy_label({"name": "Ada"})
+    reason, line = decide(caught.value).reason, buy_label.__code__.co_firstlineno + 1
+    assert reason.startswith(f"KeyError: 'tariff' (raised at test_retry.py:{line} in buy_label, from ")
+    assert is_unexpected(reason)
+    assert "Ada" not in reason

@@ -187,3 +187,24 @@ def test_retry_rules_are_parsed_per_service_or_step() -> None:
 def test_invalid_retry_rule_is_rejected(text: str) -> None:
     with pytest.raises(Misconfigured, match="retries"):
         load(environment={"ORDERWRIGHT_RETRIES": text})
+
+
+def test_missing_file_named_by_the_environment_is_an_error(tmp_path: Path) -> None:
+    with pytest.raises(Misconfigured, match="typo.toml: there is no such file"):
+        load(environment={"ORDERWRIGHT_CONFIG": str(tmp_path / "typo.toml")})
+
+
+@pytest.mark.parametrize(
+    ("flags", "advice"),
+    [
+        ({"risk_countries": "BR,UK"}, "write GB"),
+        ({"warehouses": "OSLO:NO, SE;YORK:UK"}, "write GB"),
+        ({"risk_above": 250.0}, "write 25000"),
+        ({"risk_above": "250.00"}, "write 25000"),
+        ({"risk_above": 250, "risk_service": "none"}, "has no effect"),
+    ],
+)
+def test_likely_mistake_is_a_warning(flags: dict[str, object], advice: str) -> None:
+    warnings: list[str] = []
+    load({"risk_service": "rules", **flags}, environment={}, warn=warnings.append)
+    assert [advice in warning for warning in warnings] == [True]

@@ -4,7 +4,7 @@ import json
 from pathlib import Path
 
 from orderwright.application.submission import encode_order, export_order_schema, order_schema, parse_order
-from orderwright.application.submission.countries import COUNTRIES
+from orderwright.domain.countries import COUNTRIES
 from orderwright.domain.currencies import EXPONENTS
 
 

@@ -3,6 +3,7 @@
 import json
 from contextlib import suppress
 from datetime import UTC, datetime
+from decimal import Decimal
 from typing import Any
 
 import orjson
@@ -289,3 +290,23 @@ def test_dictionary_is_validated_like_json() -> None:
 def test_non_json_input_is_marked_undecodable(raw: bytes) -> None:
     assert refusal_of(raw).undecodable
     assert not refusal_of(b"{}").undecodable
+
+
+def test_unserializable_value_is_reported_with_its_field_and_type() -> None:
+    with pytest.raises(Refusal, match=r"lines\[0\].amount: this Decimal .* in cents"):
+        encode_order(document(lines=[{"sku": "CUP", "amount": Decimal(990)}]))
+
+
+def test_invisible_formatting_is_removed_from_pasted_text() -> None:
+    pasted = document(phone="\u202a+47 555 01\u202c", note="Back\u00addoor\u200f", gift_message="\u200b")
+    order = parse_order(encoded(pasted))
+    assert (order.phone, order.note, order.gift_message) == ("+47 555 01", "Backdoor", None)
+
+
+def test_invisible_formatting_does_not_hide_a_card_number() -> None:
+    assert "card data" in errors_of(encoded(document(note="\u200b".join(["4242"] * 4))))["note"]
+
+
+def test_rejected_invisible_character_is_named() -> None:
+    errors = errors_of(encoded(document(order_id="A\u200b1", note="a\u202eb")))
+    assert ("U+200B" in errors["order_id"], "U+202E" in errors["note"]) == (True, True)

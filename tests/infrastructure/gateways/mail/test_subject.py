@@ -1,0 +1,18 @@
+"""The subject reaches the customer as it was rendered."""
+
+from email import message_from_bytes, policy
+from types import SimpleNamespace
+
+import pytest
+
+from orderwright.infrastructure.gateways.mail.addresses import Mailbox, Sender
+from orderwright.infrastructure.gateways.mail.message import compose
+
+
+@pytest.mark.parametrize("recipient", ["ada", "zoë"])
+@pytest.mark.parametrize("subject", ["Order =?utf-8?q?A7?=", "Größe =?utf-8?q?a=0Ab?= " * 6 + "end"])
+def test_text_that_resembles_an_encoded_word_stays_literal(subject, recipient):
+    email = SimpleNamespace(subject=subject, language="en", text="Hello", html=None)
+    sender = Sender(name="Shop", mailbox=Mailbox(local_part="shop", domain="example.com"))
+    message = compose(email, key="k", sender=sender, to=Mailbox(local_part=recipient, domain="example.com"))
+    assert message_from_bytes(message.data, policy=policy.default)["Subject"] == subject
