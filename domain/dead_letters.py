@@ -1,6 +1,6 @@
 """Events that record an operator's decision about a dead-lettered message, on the stream `letter-{id}`.
 
-A message may belong to no order. Decisions about a failed run are events of its order (`domain.process.events`).
+A message may belong to no order. Decisions about a failed job are events of its order (`domain.process.events`).
 """
 
 from datetime import datetime

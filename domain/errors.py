@@ -4,7 +4,7 @@
 - `VersionConflict`: reload and decide again immediately.
 - `Transient`: retry later, using up one attempt. After `Unavailable` the request had no effect; after `OutcomeUnknown`
   a status lookup must come first.
-- `RateLimited`, `BreakerOpen`, `StepPaused`: not the fault of this run, so no attempt is used up.
+- `RateLimited`, `BreakerOpen`, `StepPaused`: not the fault of this job, so no attempt is used up.
 - `Poison`: a permanent failure.
 - `Misconfigured`: stop the process.
 """

@@ -1,4 +1,4 @@
-"""Text fragments for event summaries."""
+"""Formatting helpers for the one-line event descriptions in an order's timeline."""
 
 from collections.abc import Iterable
 from datetime import UTC, datetime

@@ -1,4 +1,4 @@
-"""Dead-letter consumer (the `keeper` role): move messages from the broker's dead-letter queue to the database.
+"""Dead-letter consumer: move messages from the broker's dead-letter queue to the database.
 
 A message is acknowledged only after its body and headers are committed. If the database is unavailable, the message is
 requeued after a pause. A redelivery after a crash is deduplicated by queue, message ID, body hash and copy ID. The

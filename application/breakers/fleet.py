@@ -6,7 +6,7 @@ compare-and-set on the shared row: read it, apply the state machine, write it if
 retry. While the database is unavailable, the state machine runs on the cached copy. Afterwards the stored state takes
 precedence, and breakers that opened in the meantime are reported to the database.
 
-The process that opens a breaker restores the attempts that runs spent on the preceding failures. So does a process that
+The process that opens a breaker restores the attempts that jobs spent on the preceding failures. So does a process that
 finds a service unreachable after some of its calls were interrupted. When a breaker closes, the duration of the outage
 is excluded from the retry deadline of earlier failures.
 

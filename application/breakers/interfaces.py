@@ -1,4 +1,7 @@
-"""Circuit breaker interfaces: `Gate` for making calls, `Grants` for claiming runs, and `Breakers` for both.
+"""Circuit breaker interfaces used by workers.
+
+`Gate` decides whether a call to an external service is allowed. `Grants` decides how many jobs a worker may claim for a
+service whose calls are limited. `Breakers` combines both.
 
 `application.breakers.fleet` has the real implementation; `AllClosed` allows every call. Implementations must be
 thread-safe. A `dependency` argument is the name of an external service.

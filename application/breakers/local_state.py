@@ -1,4 +1,7 @@
-"""Per-process state of one circuit breaker: the cached shared row, the call window and unused grants.
+"""One process's in-memory state for a circuit breaker.
+
+It holds a copy of the breaker's database row, the results of recent calls, and unused grants (permissions to call the
+service while the breaker limits calls).
 
 `_lock` is held only briefly; `update_lock` is held for a round trip to the store. While the breaker is closed, only the
 call window needs a lock.

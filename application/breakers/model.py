@@ -20,8 +20,8 @@ A pause requested by the service (Retry-After) applies in every state. A single 
 request, so it pauses other calls only briefly. An operator can force a breaker open or closed, for a fixed time or
 until it is set to `auto`.
 
-Invariants: a half-open phase allows at most `permits` calls, excluding those of crashed processes; every call needs a
-grant unless the breaker is closed; time and successful calls are enough to return to closed. `now` is the database
+Invariants: a half-open phase allows at most `permits` calls, excluding those of crashed processes; every call needs
+permission unless the breaker is closed; time and successful calls are enough to return to closed. `now` is the database
 time, and random values are passed in with the inputs.
 """
 

@@ -1,4 +1,4 @@
-"""Restore the retry attempts and retry time that step runs lost to a service outage.
+"""Give jobs back the retry attempts and retry time that they used up during a service outage.
 
 Attempts are restored immediately, and again shortly afterwards to cover failures that were still being recorded. If the
 store is unavailable, the update is retried at the next refresh.

@@ -1,8 +1,8 @@
-"""Rate limiter that caps how many step runs per second all workers together start for an external service.
+"""Rate limiter that caps how many jobs per second all workers together start for an external service.
 
-A rate-limited service is handled like one whose circuit breaker is not closed: its runs are claimed only with grants
-from a shared token bucket, oldest first, and never on a wake-up or directly after the previous step. Because the
-service is healthy, failures still use up a run's attempts.
+A worker must take a token from a shared token bucket for each such job, and claims the oldest jobs first. It never
+starts one directly after a broker message or the previous step. Unlike during an outage, a failed call still counts
+toward the job's retry limit.
 """
 
 from collections.abc import Mapping

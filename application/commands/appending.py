@@ -1,4 +1,4 @@
-"""Build and append the requests that store a command's events."""
+"""Write the events that a command produced to the event store."""
 
 from collections.abc import Mapping, Sequence
 

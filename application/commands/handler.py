@@ -1,4 +1,8 @@
-"""Execute commands: check the idempotency key, decide, append with an audit record, and wake the workers."""
+"""Execute commands, such as cancelling an order or receiving stock.
+
+The handler checks the idempotency key, applies the business rules, stores the new events with an audit record, and
+notifies the workers.
+"""
 
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import ExitStack, suppress

@@ -64,7 +64,9 @@ class StockLoss:
     def _load(self, order_ids: set[str]) -> None:
         missing = sorted(order_ids - self._orders.keys())
         if len(missing) + len(self._orders) > MAX_ORDERS:
-            raise CommandRefused(f"affects more than {MAX_ORDERS} orders: book it in smaller steps", field="quantity")
+            raise CommandRefused(
+                f"affects more than {MAX_ORDERS} orders: split it into smaller stock adjustments", field="quantity"
+            )
         self._orders |= BatchProcessor(self._store, self._policy, ()).reload_many(missing)
 
     def _requests(self, book: StockBook, lost: Mapping[str, int], meta: Meta) -> list[AppendRequest]:

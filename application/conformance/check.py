@@ -1,4 +1,4 @@
-"""Define a conformance check and its result, and run a list of checks."""
+"""Define and run conformance checks, which test that an external service behaves as the pipeline requires."""
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass

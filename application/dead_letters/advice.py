@@ -1,4 +1,4 @@
-"""Build the history of a dead letter and the instructions that tell an operator how to resolve it."""
+"""Build the history of a dead letter (a failed job or rejected message) and instructions for resolving it."""
 
 from orderwright.application.dead_letters.decision import DecisionContext
 from orderwright.application.ports.dead_letters import DeadLetterRecord

@@ -1,4 +1,4 @@
-"""Data types for an operator's decision on a dead letter: its context, planned writes and outcome."""
+"""Data types for an operator's action on a dead letter (a failed job or rejected message), such as a retry."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,8 +1,8 @@
-"""Dry run of a dead-letter retry: report its effect without changing anything.
+"""Preview the retry of a dead letter (a failed job or rejected message) without changing anything.
 
-For a step run, the retry is applied to the order in memory. The step's pure first half then yields its external
-request, the idempotency key and whether a status lookup comes first. A message is validated as its consumer would
-validate it.
+For a job, the retry is applied to an in-memory copy of the order. The preview shows the request that the worker would
+send, its idempotency key, and whether the worker would first look up the result of the previous attempt. A message is
+validated as its consumer would validate it.
 """
 
 from dataclasses import dataclass

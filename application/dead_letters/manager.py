@@ -1,10 +1,10 @@
-"""Inspect dead letters and apply operator decisions to them.
+"""Let operators inspect, retry, edit, discard and resolve dead letters (failed jobs and rejected messages).
 
-One transaction writes the dead letter's state, its event and any rescheduled run. The manager reads, plans, and then
-writes while holding the order locks and dead-letter row locks, where it detects and reports concurrent decisions.
+Each action is one transaction that updates the dead letter, records an event and reschedules the job if needed. The
+manager locks the order and the dead letter before writing, and reports if another operator has changed it.
 
-A message is published inside the transaction, after validation and before the commit. A crash in between leaves the
-dead letter open. Publishing twice is harmless because wake-ups are idempotent and orders are deduplicated by ID.
+To retry a message, the manager validates and republishes it before the commit. After a crash in between, the dead
+letter stays open and can be retried safely, because consumers tolerate duplicate messages.
 """
 
 import hashlib
@@ -190,7 +190,7 @@ class DeadLetterManager:
         _validate_reason(operator)
         record = self.get(letter_id)
         if record.run is not None:
-            raise CommandRefused("a run has no message to edit; correct the order, then retry the dead letter")
+            raise CommandRefused("a failed job has no message to edit; correct the order, then retry the dead letter")
         if record.state is not DeadLetterState.OPEN:
             raise CommandRefused(_not_open_message(record))
         self.messages.validate(replace(record, body=body, size=len(body), original_of=record.id))

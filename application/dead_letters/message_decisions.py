@@ -1,4 +1,4 @@
-"""Plan operator decisions on dead-lettered broker messages: retry, edit, discard and restore.
+"""Work out what to store and publish when an operator retries, edits, discards or restores a rejected message.
 
 Each decision appends an event to the dead letter's stream. A retry republishes the message to its recorded origin
 queue. It is rejected if the body is truncated or the queue is unknown (a sender can put any name in a header).
@@ -50,10 +50,10 @@ class MessageRetrier:
         if record.body is None or not record.has_full_body:
             stored = len(record.body or b"")
             raise CommandRefused(
-                f"only {stored} of its {record.size} bytes were kept: resubmit it and discard this dead letter"
+                f"only {stored} of {record.size} message bytes were kept: resubmit it and discard this dead letter"
             )
         if record.origin not in self.queues:
-            raise CommandRefused(f"it came from {record.origin!a}, which is not an Orderwright queue")
+            raise CommandRefused(f"the message came from {record.origin!a}, which is not an Orderwright queue")
         return Outbound(
             queue=record.origin,
             body=record.body,

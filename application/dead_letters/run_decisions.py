@@ -1,8 +1,8 @@
-"""Plan operator decisions on failed step runs: retry, discard, restore and resolve.
+"""Work out what to store when an operator retries, discards, restores or resolves a failed job.
 
 Each decision appends an event to the order's process stream and updates the job queue to match. If the order does not
 exist, the dead letter can only be discarded, and the event goes to its own stream. If a job queue rebuild has removed
-the run's row, the retry recreates it in the same append request.
+the job's row, the retry recreates it in the same append request.
 """
 
 from collections.abc import Sequence

@@ -1,7 +1,7 @@
 """Rebuild missing job queue rows from the events, and find stuck orders.
 
 The process manager derives every row from the events, so rows lost to a restore or a manual mistake can be recreated.
-If a row is recreated for a run that has just finished, the worker that claims it drops it. Both operations page through
+If a row is recreated for a job that has just finished, the worker that claims it drops it. Both operations page through
 the whole event log in constant memory while the system is running.
 """
 

@@ -1,9 +1,10 @@
-"""Advance one order: turn its claimed runs and service responses into a single append request. Performs no I/O.
+"""Execute the claimed jobs of one order in memory, and return the events and job queue changes to store.
 
-The order advances as far as possible. Follow-up steps that need no external service go into the same append. For a step
-that does, the intent is recorded and the call is returned to the worker. Such follow-up runs are "carried": the append
-inserts their rows already claimed by this worker. A run whose stock is not loaded is carried too, but starts in the
-next batch, which locks that stock first.
+This module performs no I/O. It keeps executing the order's next steps until one needs an external service. It then
+records that the call is starting and returns the request for the worker to send.
+
+A follow-up job that this worker will execute itself is stored as already claimed; the code calls it "carried". A job
+that needs stock which is not loaded yet is also stored this way, and starts in the next batch.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping

@@ -1,7 +1,8 @@
 """Notify workers of new jobs through the broker after a commit, on a best-effort basis.
 
-A broker outage must not fail committed work; the relay sends missed wake-ups later. An unresponsive broker blocks for
-the full confirmation timeout, so workers send from a background thread with a bounded buffer that drops the overflow.
+A broker outage must not fail committed work; the relay process sends missed notifications later. An unresponsive broker
+blocks for the full confirmation timeout, so workers send from a background thread with a bounded buffer that drops the
+overflow.
 """
 
 import threading

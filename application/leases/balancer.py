@@ -1,4 +1,4 @@
-"""Balance partitions evenly across the processes of one role, using leases.
+"""Balance partitions evenly across the processes of one kind, such as projectors, using leases.
 
 A process is a member while it holds one of the leases `ROLE-member:1`, `ROLE-member:2`, and so on. Each member polls
 the leases every 250 to 500 ms and applies the rule in `application/leases/assignment.py`, so partitions move within

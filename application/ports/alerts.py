@@ -1,4 +1,4 @@
-"""Ports for alert emails and the daily summary."""
+"""Interfaces for emailing alerts and the daily summary to operators."""
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,6 +1,6 @@
 """The port for dead-letter storage, with its record and filter types.
 
-A dead letter is a failed step run or a rejected message. An operator's action on a run is recorded as an event of the
+A dead letter is a failed job or a rejected message. An operator's action on a job is recorded as an event of the
 order (`StepRetried`, `StepDiscarded`, `StepRestored`). A message may belong to no order, so an action on it is a
 `domain.dead_letters` event on the stream `letter-{id}`. The dead letter itself is a row (state, last error, body) that
 is updated in the same transaction as the event.

@@ -1,8 +1,8 @@
 """Ports for publishing to and consuming from a message broker.
 
-Pipeline messages are wake-ups: a lost, duplicated, late or reordered one costs some work but never loses an order. The
-ports therefore guarantee only that the broker has accepted a message when `publish` returns, and that unacknowledged
-messages are redelivered.
+Pipeline messages only signal that jobs are ready, so a lost, duplicated, late or reordered one costs some work but
+never loses an order. The ports therefore guarantee only that the broker has accepted a message when `publish` returns,
+and that unacknowledged messages are redelivered.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence

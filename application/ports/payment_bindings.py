@@ -1,6 +1,7 @@
-"""The record of which order owns each payment at the provider.
+"""Interface for recording which order each payment at the payment provider belongs to.
 
-The event store binds a payment in the transaction that stores the first event naming it. A binding is permanent.
+This link is called a binding. The event store creates it in the transaction that stores the first event that refers to
+the payment, and it never changes.
 """
 
 from collections.abc import Mapping, Sequence

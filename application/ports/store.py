@@ -1,7 +1,7 @@
 """Ports for the event store and the job queue, which are updated in one transaction.
 
 An `AppendRequest` is atomic. It holds events for one or more streams, the expected version of every stream that was
-read, the runs it completes with their fencing tokens, and the resulting job queue changes. `append` sends many requests
+read, the jobs it completes with their fencing tokens, and the resulting job queue changes. `append` sends many requests
 in one round trip. A rejected request does not affect the others, unless they depend on its events.
 """
 

@@ -1,6 +1,7 @@
 """Types for incoming webhooks from external services.
 
-A webhook never changes an order directly. It only triggers an earlier status lookup, so a lost one only causes a delay.
+A webhook never changes an order directly. It only makes a worker ask the service for the current status sooner, so a
+lost one only causes a delay.
 """
 
 from datetime import datetime

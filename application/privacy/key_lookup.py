@@ -1,4 +1,7 @@
-"""Find all encryption keys of a customer. There may be several: withdrawn keys, and one per guest order."""
+"""Find all encryption keys of a customer.
+
+A customer can have several: each guest order has its own key, and starting an erasure takes the current key out of use.
+"""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

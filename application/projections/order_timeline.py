@@ -1,4 +1,4 @@
-"""The order timeline: one row per event, with the event's `summary()`."""
+"""The order timeline projection: one row per event of an order, with a one-line description for display."""
 
 from collections.abc import Iterable
 from datetime import datetime

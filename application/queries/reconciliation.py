@@ -1,4 +1,7 @@
-"""Compare the events with the payment gateway's records and with a stock count."""
+"""Find differences between the pipeline's own records and external records.
+
+Recorded payments are compared with the payment gateway's transactions, and stock levels with a physical stock count.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

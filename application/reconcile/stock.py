@@ -1,4 +1,4 @@
-"""Reconcile stock events with order events, and stock levels with a physical count."""
+"""Check that reserved stock matches what orders need, and that recorded stock levels match a physical count."""
 
 from collections.abc import Iterator, Mapping
 

@@ -1,4 +1,4 @@
-"""Edit live settings, validating each change and recording its author and reason.
+"""Edit live (runtime-changeable) settings, validating each change and recording its author and reason.
 
 After a concurrent change, an edit is reapplied to the new version, unless the operator specified an expected version.
 A write whose response was lost is retried under the same request ID, so it is applied only once.

@@ -1,4 +1,4 @@
-"""Validate live settings and merge them over a process's startup settings.
+"""Validate live (runtime-changeable) settings and merge them over a process's startup settings.
 
 `LiveSettings` has an optional copy, with the same bounds, of each `Settings` field that can change at runtime. It adds
 paused steps, rate limits and the intake switch. An unset value falls back to each process's startup value. Types are

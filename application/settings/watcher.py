@@ -1,4 +1,4 @@
-"""Watch the live settings store and notify listeners of changes.
+"""Watch the store of live (runtime-changeable) settings and notify listeners of changes.
 
 A process starts from its disk cache or the store, whichever is newer, and then watches the store in a thread. A valid
 new version is cached and applied. If a version is invalid for this release or the store is unavailable, the last valid

@@ -1,7 +1,8 @@
-"""Order validation errors: translate pydantic's errors into a field path and a readable reason.
+"""Turn pydantic's validation errors for a submitted order into a field name and a readable reason.
 
-Errors never quote input values, because they are logged, stored and emailed, and any field may contain a pasted card
-number. The exceptions are `order_id`, a separate attribute, and an unknown field's name if it looks like an identifier.
+Error messages are logged, stored and emailed, so they never include submitted values, which could contain a card
+number. An error repeats only two things from the submission: the order ID, and the name of an unknown field if that
+name looks like an ordinary identifier.
 """
 
 import re

@@ -1,4 +1,7 @@
-"""Validate operator notes. They are retained as long as order notes, so the same rules apply."""
+"""Validate the free-text notes that operators attach to their actions.
+
+They are stored as long as the notes on a submitted order, so they must pass the same checks.
+"""
 
 from pydantic import TypeAdapter, ValidationError
 

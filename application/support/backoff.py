@@ -10,7 +10,7 @@
         stop.wait(backoff.next_pause())     # or time.sleep, if there is no stop event
 
 Jitter keeps processes that failed together from retrying together. Use this in a thread that is blocked on its
-database or broker. Retries of step runs are scheduled in the database instead; see `application/engine/retry.py`.
+database or broker. Retries of jobs are scheduled in the database instead; see `application/engine/retry.py`.
 """
 
 from collections.abc import Callable

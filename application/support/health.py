@@ -1,9 +1,9 @@
 """Liveness and readiness probes based on a heartbeat file.
 
 Container probes run every few seconds, so a probe only reads one file: it opens no connections and imports only the
-standard library. The role's main loop writes the file about once per second; a separate thread would hide a hung loop.
-The file holds two timestamps from the system-wide monotonic clock: the last loop iteration and the last successful
-contact with the role's dependencies. It also holds their maximum ages, because the probe does not load settings.
+standard library. The process's main loop writes the file about once per second; a separate thread would hide a hung
+loop. The file holds two timestamps from the system-wide monotonic clock: the last loop iteration and the last
+successful contact with its dependencies. It also holds their maximum ages, because the probe does not load settings.
 
     live    The loop is running. A database or broker outage does not fail this probe, since a restart would not help.
     ready   The role is not draining and can reach the database (intake and the dead-letter consumer: also the broker).

@@ -176,7 +176,7 @@ def _record_delivery_outcome(
     command: RecordDelivered | RecordUndelivered, fulfillment: Fulfillment
 ) -> Sequence[FulfillmentEvent]:
     if not fulfillment.handed_over and not fulfillment.sent_anyway:
-        raise CommandRefused("the parcel was not handed over")
+        raise CommandRefused("the parcel was not handed over to the carrier")
     if fulfillment.delivered or fulfillment.undelivered:
         return []
     if isinstance(command, RecordDelivered):
@@ -189,7 +189,7 @@ def _remove_units(command: TakeOut | ReportShortPick, fulfillment: Fulfillment) 
     if fulfillment.stood_down or fulfillment.handed_over:
         raise CommandRefused("the parcel was already shipped or cancelled")
     if fulfillment.open:
-        raise CommandRefused(f"waiting for the carrier's response to {fulfillment.open_key}; try again later")
+        raise CommandRefused("waiting for the carrier's response to an earlier request; try again later")
     if isinstance(command, TakeOut):
         return [UnitsTakenOut(units=command.units, at=command.at)]
     missing = ShortPicked(units=command.units, cause=command.cause, by=command.by, at=command.at)
@@ -204,7 +204,7 @@ def _stand_down(command: StandDown, fulfillment: Fulfillment) -> Sequence[Fulfil
     if fulfillment.handed_over:
         raise CommandRefused("the carrier has the parcel, so it can no longer be cancelled")
     if fulfillment.open:
-        raise CommandRefused(f"waiting for the carrier's response to {fulfillment.open_key}; try again later")
+        raise CommandRefused("waiting for the carrier's response to an earlier request; try again later")
     return [StoodDown(reason=command.reason, at=command.at)]
 
 

@@ -107,7 +107,7 @@ def _report_shipped(command: ReportShipped, fulfillment: Fulfillment) -> Sequenc
         sent = SentAnyway(tracking=tracking, carrier=command.carrier, by=command.by, at=command.at)
         return [] if fulfillment.sent_anyway else [sent]
     if fulfillment.open:
-        raise CommandRefused(f"waiting for the response to {fulfillment.open_key}; report the shipment again later")
+        raise CommandRefused("waiting for the carrier or warehouse to respond; report the shipment again later")
     if not tracking:
         raise CommandRefused("the parcel has no label, so its tracking number is required", field="tracking")
     new_tracking = TrackingNamed(tracking=tracking, carrier=command.carrier, by=command.by, at=command.at)

@@ -96,16 +96,16 @@ def _validate_amounts(placed: OrderPlaced) -> None:
     if not lines:
         raise CommandRefused("an order needs at least one line", field="lines")
     if len({line.number for line in lines}) < len(lines):
-        raise CommandRefused("two lines have the same number", field="lines")
+        raise CommandRefused("two order lines have the same number", field="lines")
     if any(line.quantity < 1 or line.amount < 0 for line in lines) or placed.shipping.amount < 0:
         raise CommandRefused("quantities must be at least 1 and amounts must not be negative", field="lines")
     amount = sum([line.amount for line in lines]) + placed.shipping.amount + sum([fee.amount for fee in placed.fees])
     if Money(amount=amount, currency=placed.shipping.currency) != placed.total:
         raise CommandRefused("the lines, the shipping and the fees do not add up to the total", field="total")
     if any(fee.amount < 0 for fee in placed.fees) or any(part.amount < 0 for part in placed.settled):
-        raise CommandRefused("fees and settled amounts must not be negative", field="total")
+        raise CommandRefused("fees and amounts paid outside the gateway must not be negative", field="total")
     if placed.settled_elsewhere() > amount:
-        raise CommandRefused("settled amounts must not exceed the total", field="settled")
+        raise CommandRefused("amounts paid outside the gateway must not exceed the total", field="settled")
 
 
 def _record_risk(command: RecordRisk, order: Order) -> Sequence[OrderEvent]:
@@ -178,7 +178,7 @@ def _plan(command: PlanFulfillment, order: Order) -> Sequence[OrderEvent]:
         covered[units.line] += units.quantity
     open_units = {units.line: units.quantity for units in order.to_plan()}
     if any(quantity > open_units.get(line, 0) for line, quantity in covered.items()):
-        raise CommandRefused("the plan covers more units than are open", field="assignments")
+        raise CommandRefused("cannot allocate more units than the order still needs", field="assignments")
     planned = FulfillmentPlanned(assignments=command.assignments, backorders=command.backorders, at=command.at)
     if not command.missing:
         return [planned]
@@ -190,7 +190,7 @@ def _close(command: CloseOrder, order: Order) -> Sequence[OrderEvent]:
     if order.closed:
         return []
     if order.to_plan() or order.cancelling:
-        raise CommandRefused("the order still has open units")
+        raise CommandRefused("the order still has units to fulfill or cancel")
     return [OrderClosed(outcome=_outcome(order, command.undelivered), at=command.at)]
 
 

@@ -1,7 +1,7 @@
 """Business rules for an order's payment: authorize, capture per parcel, and void the remainder.
 
 Before each gateway call, a `*Started` event records the idempotency key, which is derived from the operation and its
-ordinal, never from the attempt. At most one authorization is active and one operation is pending at a time. The
+sequence number, never from the attempt. At most one authorization is active and one operation is pending at a time. The
 captured amount never exceeds the authorized amount.
 """
 
@@ -104,7 +104,7 @@ def _start_capture(command: StartCapture, payment: Payment) -> Sequence[PaymentE
     if payment.open:
         if payment.open.fulfillment_id == command.fulfillment_id:
             return []
-        raise CommandRefused(f"another payment operation is pending ({payment.open.key}); try again later")
+        raise CommandRefused("another payment operation is pending for this order; try again later")
     if command.amount.amount > payment.remainder():
         raise CommandRefused("the capture exceeds the authorized amount", field="amount")
     if payment.captured_total() + command.amount.amount > command.allowance.amount:
@@ -141,7 +141,7 @@ def _settle(command: SettleParcel, payment: Payment) -> Sequence[PaymentEvent]:
 
 def _reauthorize(payment: Payment, at: datetime) -> Sequence[PaymentEvent]:
     if payment.open:
-        raise CommandRefused(f"waiting for the payment gateway's response to {payment.open.key}; try again later")
+        raise CommandRefused("waiting for the payment gateway's response to an earlier request; try again later")
     if not payment.capture_failed and not payment.can_collect_nothing():
         raise CommandRefused("the order has no shipped parcel with a failed payment")
     return [] if payment.lapsed else [AuthorizationExpiring(at=at)]
@@ -164,7 +164,7 @@ def _start_void(command: StartVoid, payment: Payment) -> Sequence[PaymentEvent]:
     if payment.open:
         if payment.open.operation == "void":
             return []
-        raise CommandRefused(f"another payment operation is pending ({payment.open.key}); try again later")
+        raise CommandRefused("another payment operation is pending for this order; try again later")
     ordinal = payment.voids + 1
     return [VoidStarted(key=f"{command.order_id}:void:{ordinal}", ordinal=ordinal, at=command.at)]
 

@@ -105,7 +105,7 @@ def _start(command: StartRefund, payment: Payment) -> Sequence[PaymentEvent]:
     if payment.open:
         if (payment.open.operation, payment.open.ordinal) == ("refund", command.ordinal):
             return []
-        raise CommandRefused(f"another payment operation is pending ({payment.open.key}); try again later")
+        raise CommandRefused("another payment operation is pending for this order; try again later")
     if share.state == "bounced":
         key = _idempotency_key(parcel, share)
         return [RefundRefused(key=key, number=number, fulfillment_id=parcel, code=share.code, at=command.at)]
@@ -145,7 +145,7 @@ def _settle(command: SettleRefund, payment: Payment) -> Sequence[PaymentEvent]:
         raise CommandRefused(f"there is no refund {command.number}", field="refund")
     open_run = payment.open.ordinal if payment.open and payment.open.operation == "refund" else 0
     if payment.open and open_run in {share.ordinal for share in refund.shares.values()}:
-        raise CommandRefused(f"waiting for the payment gateway's response to {payment.open.key}; try again later")
+        raise CommandRefused("waiting for the payment gateway's response to an earlier request; try again later")
     return [
         RefundSettled(
             number=command.number,

@@ -1,4 +1,4 @@
-"""Events that record step results outside any aggregate, and operators' decisions about failed steps.
+"""Events about the processing of an order, such as a step that failed or an operator's retry of it.
 
 They are stored permanently, so a schema change needs an upcaster.
 """

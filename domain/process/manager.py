@@ -1,11 +1,11 @@
 """The process manager: derives the jobs that an order needs next from its current state.
 
-`react` is level-triggered: it returns every run that should exist now. Each append evaluates it before and after the
+`react` is level-triggered: it returns every job that should exist now. Each append evaluates it before and after the
 new events, and inserts and deletes job queue rows in the same transaction. As a result, a lost message or a crash
 cannot lose work, a late success triggers its own compensation (an authorization for a cancelled order schedules a
 void), and the job queue can be rebuilt from the events.
 
-`scheduling.py` has the rules for each step. This module adds one: a dead-lettered run blocks its order until an
+`scheduling.py` has the rules for each step. This module adds one: a dead-lettered job blocks its order until an
 operator retries or resolves it. Cancellations, compensations and pending calls continue, and a shipped parcel is still
 tracked and captured, because its authorization would expire.
 """

@@ -4,8 +4,8 @@ The first n units of a line cost `amount * n // quantity`, so its parcels add up
 Shipping and fees are charged with the first captured parcel and are kept if the rest is cancelled. Digital lines carry
 these charges only in an all-digital order.
 
-Amounts paid outside the gateway are applied to the earliest parcels, and the gateway collects the excess. The
-running total is rounded down to the gateway's step, so a later parcel makes up the difference.
+Amounts paid outside the gateway are applied to the earliest parcels, and the gateway collects the excess. The running
+total is rounded down to the smallest increment that the gateway accepts, so a later parcel makes up the difference.
 """
 
 from collections import Counter

@@ -1,4 +1,4 @@
-"""Scheduling rules: which runs an order needs now, and when they are due. `manager.react` applies them.
+"""Scheduling rules: which jobs an order needs now, and when they are due. `manager.react` applies them.
 
 An order starts with risk assessment (cheap), then authorization (undone by a void), then allocation (undone at no
 cost). In addition:

@@ -1,4 +1,4 @@
-"""Build the alert worker and its health scanner."""
+"""Build the background process that runs health checks and emails alerts to operators."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -74,5 +74,5 @@ def _validate_wake_ups(inbound: Inbound) -> str:
     except UndecodableMessage as error:
         raise CommandRefused(error.reason) from None
     if batch.step not in set(Step):
-        raise CommandRefused(f"step {batch.step!r} is unknown to this version")
+        raise CommandRefused(f"step {batch.step!r} is unknown to this version of Orderwright")
     return f"would wake {len(batch.orders)} orders for {batch.step}"

@@ -1,4 +1,4 @@
-"""Bind each health check to its adapters."""
+"""Connect the health checks of `orderwright doctor` to the database, broker and services that they inspect."""
 
 from collections.abc import Callable, Iterator
 

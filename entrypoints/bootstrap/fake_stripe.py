@@ -1,4 +1,4 @@
-"""The fake Stripe server, for the demo."""
+"""Give the demo access to the fake Stripe server."""
 
 from orderwright.infrastructure.simulator.stripe.request_handler import Request
 from orderwright.infrastructure.simulator.stripe.server import StripeServer

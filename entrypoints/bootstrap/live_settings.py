@@ -70,7 +70,7 @@ class LiveSettings:
             raise CommandRefused("settings restore applies only to etcd; PostgreSQL detects a rollback automatically")
         cached = self.cache().load()
         if cached is None:
-            raise CommandRefused("no settings are cached on this host (data_dir)")
+            raise CommandRefused("no settings are cached on this host, so none can be restored; check data_dir")
         with closing(etcd_settings(self._settings)) as store:
             return store.restore(cached, who=who, why=why, request=uuid4().hex)
 

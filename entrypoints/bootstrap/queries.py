@@ -1,4 +1,4 @@
-"""Bind the read use cases to their adapters."""
+"""Build the read-only queries that the CLI and the dashboard use, with their database dependencies."""
 
 from collections.abc import Callable, Iterable
 from datetime import datetime

@@ -1,4 +1,4 @@
-"""Bind schema migrations and read model administration to a database."""
+"""Connect the operations that migrate the schema and manage read model tables to a database."""
 
 from collections.abc import Callable, Iterable
 from functools import partial

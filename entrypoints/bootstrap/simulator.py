@@ -1,4 +1,4 @@
-"""The service simulator, for the CLI. Requires the `simulator` extra."""
+"""Give the CLI access to the simulator, a server of fake external services. Requires the `simulator` extra."""
 
 from orderwright.infrastructure.simulator import Behavior, SimulatorConfig, serve
 from orderwright.infrastructure.simulator.ledger import LedgerInUse

@@ -1,4 +1,7 @@
-"""Build the worker process: a step worker and the broker consumer that delivers its wake-ups."""
+"""Build the worker process, which executes order processing jobs such as capturing a payment.
+
+The process also runs a message broker consumer, which tells the worker when new jobs are ready.
+"""
 
 from collections.abc import Iterable
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""The operator's name and explanation, which are stored with each command."""
+"""Determine which operator is running a CLI command and why. Both are stored with the change for auditing."""
 
 import getpass
 from typing import Annotated

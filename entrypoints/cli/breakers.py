@@ -54,7 +54,9 @@ def list_breakers(cli: Cli) -> None:
 def history(
     cli: Cli,
     name: Annotated[str | None, typer.Argument(metavar="[NAME]", help="filter by service")] = None,
-    limit: Annotated[int, typer.Option(help="maximum number of changes", min=1, max=100_000)] = 50,
+    limit: Annotated[
+        int, typer.Option(help="maximum number of breaker state changes to show", min=1, max=100_000)
+    ] = 50,
 ) -> None:
     """List circuit breaker state changes with their time, reason and actor, newest first."""
     with cli.runtime() as runtime:

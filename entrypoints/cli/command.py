@@ -39,7 +39,8 @@ def setting(name: str, kind: type, description: str, env: str) -> Any:  # noqa: 
 
 
 MinPosition = Annotated[
-    int, typer.Option("--min-position", help="wait for the read model to reach this event position", min=0)
+    int,
+    typer.Option("--min-position", help="wait until results include this event number, as printed by `submit`", min=0),
 ]
 
 SHARED_OPTIONS: dict[str, Any] = {

@@ -22,7 +22,7 @@ app = group("customers", "Export or erase personal data (GDPR), and manage its e
 
 CustomerId = Annotated[str | None, typer.Argument(metavar="ID", help="the shop's customer ID")]
 Email = Annotated[str | None, typer.Option(help="select the customer by email address", show_default=False)]
-Guest = Annotated[str | None, typer.Option("--order", help="select a guest by order ID", show_default=False)]
+Guest = Annotated[str | None, typer.Option("--order", help="select a guest customer by order ID", show_default=False)]
 
 RETENTION_NOTICE = (
     "Order amounts, SKUs and countries are retained, so that payments and stock still reconcile.\n"
@@ -39,7 +39,7 @@ def erase(  # noqa: PLR0913 - one parameter per option
     email: Email = None,
     order: Guest = None,
     again: Annotated[bool, typer.Option("--again", help="repeat all logged erasures after restoring a backup")] = False,
-    reason: Annotated[str, typer.Option(help="an explanation (required); it is retained, so omit names")] = "",
+    reason: Annotated[str, typer.Option(help="reason for the erasure (required); it is kept, so omit names")] = "",
     yes: Annotated[bool, typer.Option("--yes", help="skip the confirmation prompt")] = False,
 ) -> int:
     """Permanently erase a customer's names, addresses, notes and messages. This cannot be undone.

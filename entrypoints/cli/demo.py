@@ -35,7 +35,7 @@ UNSUPPORTED_FLAGS = ("database_url", "broker_url")
 def demo(
     cli: Cli,
     workers: Annotated[int, typer.Option(help="number of worker processes", min=1, max=32)] = 3,
-    seed: Annotated[int, typer.Option(help="random seed of the simulator")] = SEED,
+    seed: Annotated[int, typer.Option(help="random seed for the fake external services")] = SEED,
     rate: Annotated[float, typer.Option(help="orders submitted per second", min=1)] = 200.0,
     payment_service: Annotated[
         PaymentService, typer.Option(help="payment gateway; stripe uses a local fake of the Stripe API")

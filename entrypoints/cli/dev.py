@@ -26,7 +26,7 @@ DASHBOARD_PORT = 8080
 def dev(
     cli: Cli,
     workers: Annotated[int, typer.Option(help="number of worker processes", min=1, max=64)] = 2,
-    seed: Annotated[int, typer.Option(help="random seed of the simulator")] = 0,
+    seed: Annotated[int, typer.Option(help="random seed for the fake external services")] = 0,
     behaviour: Annotated[str, typer.Option(help="simulator configuration as JSON")] = "{}",
     *,
     port: Annotated[

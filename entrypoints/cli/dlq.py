@@ -68,7 +68,7 @@ def list_dead_letters(
 def groups(
     cli: Cli,
     terms: FilterTerms = None,
-    limit: Annotated[int, typer.Option(help="maximum number of groups", min=1)] = 50,
+    limit: Annotated[int, typer.Option(help="maximum number of dead letter groups to show", min=1)] = 50,
 ) -> None:
     """Count dead letters by error class, error message (ignoring IDs and numbers), and step or queue."""
     with cli.runtime() as runtime:

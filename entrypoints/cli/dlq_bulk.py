@@ -35,7 +35,8 @@ Reason = Annotated[
 ]
 All = Annotated[bool, typer.Option("--all-matching", help="select dead letters by filter instead of by ID")]
 Limit = Annotated[
-    int | None, typer.Option(help="with --all-matching: maximum number to process", min=1, show_default=False)
+    int | None,
+    typer.Option(help="with --all-matching: maximum number of dead letters to process", min=1, show_default=False),
 ]
 Rate = Annotated[
     str | None, typer.Option(help="with --all-matching: rate limit, such as 50/s or 600/min", show_default=False)

@@ -39,7 +39,9 @@ def check(cli: Cli) -> int:
 
 
 @command(app, "wait")
-def wait(cli: Cli, timeout: Annotated[float, typer.Option(help="maximum wait in seconds", min=0)] = 60.0) -> None:
+def wait(
+    cli: Cli, timeout: Annotated[float, typer.Option(help="seconds to wait for the database", min=0)] = 60.0
+) -> None:
     """Wait until the database is reachable and fully migrated. Useful at container startup."""
     with cli.runtime() as runtime:
         runtime.maintenance.migrations().wait(timeout_s=timeout)
@@ -58,13 +60,15 @@ def sql(_cli: Cli) -> None:
 def grants(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     *,
-    writer: Annotated[str | None, typer.Option(help="role for intake, workers, relay and dlq-consumer")] = None,
-    projector: Annotated[str | None, typer.Option(help="role for projectors")] = None,
+    writer: Annotated[
+        str | None, typer.Option(help="database role for intake, workers, relay and dlq-consumer")
+    ] = None,
+    projector: Annotated[str | None, typer.Option(help="database role for projectors")] = None,
     reader: Annotated[str | None, typer.Option(help="read-only role")] = None,
     keys: Annotated[
-        str | None, typer.Option(help="role in ORDERWRIGHT_KEYS_URL; the writer then loses access to customer keys")
+        str | None, typer.Option(help="database role for customer encryption keys (keys_url); --writer loses access")
     ] = None,
-    broker: Annotated[str | None, typer.Option(help="role for the pgmq:// queues")] = None,
+    broker: Annotated[str | None, typer.Option(help="database role for the pgmq:// queues")] = None,
     sql_only: Annotated[bool, typer.Option("--sql", help="print the statements instead of executing them")] = False,
 ) -> int:
     """Grant existing database roles the minimum privileges they need, and revoke all others.

@@ -54,7 +54,7 @@ def cancel(  # noqa: PLR0913 - one parameter per option
     order_id: Annotated[str | None, typer.Argument(metavar="ORDER", help="order ID; omit with --file")] = None,
     line: Annotated[
         list[str] | None,
-        typer.Option(help="only these units: 2:1 is one unit of line 2 (lines count from 1); may be repeated"),
+        typer.Option(help="units to cancel: 2:1 is one unit of line 2 (lines count from 1); may be repeated"),
     ] = None,
     file: Annotated[
         Path | None,

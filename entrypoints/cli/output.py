@@ -20,6 +20,7 @@ Format = Literal["table", "json", "jsonl"]
 Row = Mapping[str, Any]
 
 _UNSAFE = re.compile("[\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]")
+_COLUMN_TITLES = {"why": "reason", "promise": "guarantee", "here": "recorded", "there": "compared with"}
 _BLOCK_ROWS = 1000
 
 
@@ -98,7 +99,7 @@ def _write(line: str) -> None:
 
 def _write_table(rows: Iterator[Row], columns: Sequence[str], empty: str) -> int:
     """Write rows in blocks. A terminal gets a header per block; redirected output gets one, and columns only widen."""
-    widths = {column: len(column) for column in columns}
+    widths = {column: len(_title(column)) for column in columns}
     count = 0
     while block := list(islice(rows, _BLOCK_ROWS)):
         if sys.stdout.isatty():
@@ -146,4 +147,4 @@ def _is_numeric(column: str, rows: Sequence[Row]) -> bool:
 
 
 def _title(column: str) -> str:
-    return column.replace("_", " ")
+    return _COLUMN_TITLES.get(column, column.replace("_", " "))

@@ -1,4 +1,4 @@
-"""`orderwright parcels`: the pick list, shipments and short picks."""
+"""`orderwright parcels`: list the parcels to pick, mark them as shipped, and report missing units."""
 
 from datetime import UTC
 from typing import TYPE_CHECKING, Annotated, Any
@@ -26,7 +26,7 @@ def list_parcels(
     cli: Cli,
     *,
     to_pick: Annotated[bool, typer.Option("--to-pick", help="parcels waiting to ship (the default)")] = True,
-    warehouse: Annotated[str | None, typer.Option(help="only from this warehouse")] = None,
+    warehouse: Annotated[str | None, typer.Option(help="list only parcels from this warehouse")] = None,
     limit: Annotated[int, typer.Option(help="the maximum number of parcels", min=1, max=100_000)] = 50,
 ) -> None:
     """List the parcels to pick and ship, oldest first."""
@@ -67,7 +67,7 @@ def shipped(  # noqa: PLR0913 - one parameter per option
     carrier: Annotated[str, typer.Option(help="the carrier's name")] = "",
     line: Annotated[
         list[str] | None,
-        typer.Option(help="only these units: 2:1 is one unit of line 2; the rest follows in another parcel"),
+        typer.Option(help="units shipped: 2:1 is one unit of line 2; the rest follows in another parcel"),
     ] = None,
     key: Key = "",
     dry_run: DryRun = False,
@@ -89,7 +89,7 @@ def short(  # noqa: PLR0913 - one parameter per option
     parcel: Number = None,
     line: Annotated[list[str], typer.Option(help="the missing units: 2:1 is one unit of line 2")],
     additional: Annotated[
-        bool, typer.Option("--additional", help="more units are missing; otherwise an identical report has no effect")
+        bool, typer.Option("--additional", help="count these missing units even if an identical report exists")
     ] = False,
     key: Key = "",
     dry_run: DryRun = False,

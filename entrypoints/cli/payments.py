@@ -1,4 +1,4 @@
-"""`orderwright payments`: refunds."""
+"""`orderwright payments`: commands that issue and manage refunds."""
 
 from typing import Annotated
 

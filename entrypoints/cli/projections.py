@@ -51,10 +51,10 @@ def partition(
     cli.rows(rows, ["name", "state", "partitions", "wanted", "position", "barrier"])
     if done:
         return 0
-    cli.echo("the change takes effect once the projectors have advanced every partition to the barrier position")
+    cli.echo("the change takes effect once the projectors have advanced every partition to the same event")
     for row in rows:
         if row["wanted"] and row["state"] == "stopped":
-            cli.echo(f"{row['name']} has a stopped partition, which blocks the others at the barrier: {row['reason']}")
+            cli.echo(f"{row['name']} has a stopped partition, which blocks repartitioning: {row['reason']}")
             cli.echo(
                 f"fix the error, or cancel with: orderwright projections partition {row['partitions']} {row['name']}"
             )

@@ -35,7 +35,7 @@ def reconcile(
         Path | None, typer.Option(help="counted stock to compare with: CSV of warehouse,sku,on_hand", exists=True)
     ] = None,
     timeout: Annotated[
-        float, typer.Option(help="seconds before an unfinished operation counts as a difference", min=0)
+        float, typer.Option(help="seconds before a pending payment request is reported as a mismatch", min=0)
     ] = 300,
     limit: Annotated[int, typer.Option(help="maximum number of differences to list", min=1)] = 1000,
 ) -> int:

@@ -28,7 +28,7 @@ WORKER_OPTIONS = {
 }
 Partitions = Annotated[
     int | None,
-    typer.Option(min=1, max=64, help="set the number of partitions for all processes of this role"),
+    typer.Option(min=1, max=64, help="number of partitions to divide among all processes that run this command"),
 ]
 WithParent = Annotated[bool, typer.Option("--with-parent", hidden=True, help="stop when standard input is closed")]
 

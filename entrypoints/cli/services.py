@@ -27,18 +27,18 @@ def check(  # noqa: PLR0913 - one parameter per option
     cli: Cli,
     name: Annotated[Name, typer.Argument(help="payment, carrier, warehouse, mail or risk", show_default=False)],
     service: Annotated[
-        str, typer.Argument(help="https://... or package.module:factory (default: the configured service)")
+        str, typer.Argument(help="service to test: URL or package.module:factory (default: the configured service)")
     ] = "",
     *,
     sandbox: Annotated[
         bool, typer.Option("--sandbox", help="confirm that the service is a sandbox if it does not report test mode")
     ] = False,
-    token: Annotated[str, typer.Option(help="payment: a token that will be approved")] = "tok_visa",  # noqa: S107 - test card
-    declined: Annotated[str, typer.Option(help="payment: a token that will be declined")] = "",
-    currency: Annotated[str, typer.Option(help="payment, risk: the currency to use")] = "EUR",
-    sku: Annotated[str, typer.Option(help="warehouse: a SKU that is in stock")] = "CHECK",
-    email: Annotated[str, typer.Option(help="mail: recipient of test emails, if the service needs one")] = "",
-    timeout: Annotated[float, typer.Option(help="seconds to wait for a pending result", min=0)] = 30,
+    token: Annotated[str, typer.Option(help="payment token that the gateway under test approves")] = "tok_visa",  # noqa: S107 - test card
+    declined: Annotated[str, typer.Option(help="payment token that the gateway under test declines")] = "",
+    currency: Annotated[str, typer.Option(help="currency for testing a payment or risk service")] = "EUR",
+    sku: Annotated[str, typer.Option(help="in-stock SKU to request when testing a warehouse service")] = "CHECK",
+    email: Annotated[str, typer.Option(help="recipient address for testing an email service")] = "",
+    timeout: Annotated[float, typer.Option(help="seconds to wait for the service to finish an operation", min=0)] = 30,
 ) -> int:
     """Send test requests to a service and report which of the required guarantees it meets.
 

@@ -1,4 +1,4 @@
-"""`orderwright settings`: view, change and roll back live settings."""
+"""`orderwright settings`: view, change and roll back the settings that apply without a restart."""
 
 from functools import partial
 from itertools import takewhile
@@ -25,7 +25,7 @@ DIFF_COLUMNS = ["setting", "before", "after"]
 
 Expect = Annotated[
     int | None,
-    typer.Option("--expect", help="apply only if this is still the current version", min=0, show_default=False),
+    typer.Option("--expect", help="apply only if the settings are still at this version", min=0, show_default=False),
 ]
 DryRun = Annotated[bool, typer.Option("--dry-run", help="validate and show the change without storing it")]
 Version = Annotated[
@@ -130,7 +130,7 @@ def restore(cli: Cli, reason: Reason) -> None:
 @command(app, "history", data=True)
 def history(
     cli: Cli,
-    limit: Annotated[int, typer.Option(help="maximum number of changes", min=1, max=100_000)] = 50,
+    limit: Annotated[int, typer.Option(help="maximum number of settings changes to show", min=1, max=100_000)] = 50,
     before: Annotated[int | None, typer.Option(help="only versions below this one, for pagination", min=1)] = None,
 ) -> None:
     """List settings changes with their author, time and reason, newest first."""
@@ -143,7 +143,8 @@ def history(
 def diff(
     cli: Cli,
     first: Annotated[
-        int | None, typer.Argument(metavar="[V1]", help="base version; 0 means no overrides", min=0)
+        int | None,
+        typer.Argument(metavar="[V1]", help="settings version to compare from; 0 is the startup settings", min=0),
     ] = None,
     second: Annotated[
         int | None, typer.Argument(metavar="[V2]", help="version to compare (default: current)", min=0)
@@ -162,7 +163,9 @@ def diff(
 @command(app, "watch", data=True)
 def watch(
     cli: Cli,
-    until: Annotated[int | None, typer.Option("--until", help="exit once this version is reached", min=1)] = None,
+    until: Annotated[
+        int | None, typer.Option("--until", help="exit once the settings reach this version", min=1)
+    ] = None,
 ) -> None:
     """Print the current version and each later change, until Ctrl-C."""
     from orderwright.entrypoints.cli.output import to_json

@@ -26,7 +26,7 @@ def simulator(  # noqa: PLR0913, PLR0917 - one parameter per option
     port_file: Annotated[Path | None, typer.Option(help="file to write the port to once listening")] = None,
     seed: Annotated[int, typer.Option(help="random seed")] = 0,
     latency_ms: Annotated[int | None, typer.Option(help="fixed response delay in milliseconds", min=0)] = None,
-    behaviour: Annotated[str, typer.Option(help="configuration as JSON; GET /control lists the fields")] = "{}",
+    behaviour: Annotated[str, typer.Option(help="simulator settings as JSON; GET /control lists the fields")] = "{}",
     *,
     exposed: Annotated[
         bool, typer.Option("--exposed", help="allow unauthenticated access from other machines")

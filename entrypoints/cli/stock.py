@@ -129,7 +129,7 @@ def adjust(  # noqa: PLR0913 - one parameter per option
     if key:
         checked_id(key, "--key")
     elif file is not None and not dry_run:
-        raise Usage("--file needs --key (or --command-id), such as count-2026-06, so that a rerun books nothing twice")
+        raise Usage("--file needs --key (or --command-id), such as count-2026-06, so that a rerun counts nothing twice")
     with cli.runtime() as runtime:
         handler = runtime.handler(dry_run=dry_run)
 

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 app = group("users", "Manage dashboard users and their roles.")
 
-Name = Annotated[str, typer.Argument(metavar="NAME", help="username, recorded as the actor in events")]
+Name = Annotated[str, typer.Argument(metavar="NAME", help="username; recorded with every change that the user makes")]
 ROLE_HELP = (
     "look: read-only, without personal data; operate: also personal data and actions; "
     "administer: also bulk actions and the audit log"

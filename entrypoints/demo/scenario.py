@@ -1,6 +1,6 @@
-"""The demo scenario: stock deliveries, simulator behavior and user decisions.
+"""The demo's script: which stock arrives, how the fake services behave, and what the simulated users do.
 
-Decisions derive from an order's ID or index, so runs differ only in timing.
+Each simulated action depends only on an order's ID or index, so repeated demos differ only in timing.
 """
 
 import json

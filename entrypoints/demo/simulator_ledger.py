@@ -1,4 +1,4 @@
-"""Fetch the simulator's ledger summary."""
+"""Fetch the totals that the fake external services recorded, so that the demo can compare them with its own."""
 
 import json
 from typing import Any

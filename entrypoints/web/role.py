@@ -1,4 +1,4 @@
-"""The `web` role: mount the selected WSGI applications and serve them.
+"""The web server process, which serves the dashboard, the webhook endpoints, or both.
 
 Applications that `--serve` does not name are never created, so no path can reach them.
 """

@@ -86,7 +86,7 @@ class Layout:
             if len(os.fsencode(directory / LONGEST_SOCKET_NAME)) <= LONGEST_SOCKET_PATH:
                 return directory
         raise Misconfigured(
-            f"The path of {self.directory} is too long for a socket: choose a shorter one, or a short TMPDIR."
+            f"{self.directory} is too long for a socket path: set --data-dir or TMPDIR to a shorter path."
         )
 
     @contextmanager

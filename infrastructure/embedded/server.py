@@ -64,7 +64,7 @@ class ServerAddress:
     def tcp_dsn(self) -> str:
         """The DSN for 127.0.0.1, for clients that do not support Unix sockets."""
         if not self.listens_on_tcp:
-            raise Misconfigured("The embedded server was started without TCP.")
+            raise Misconfigured("The embedded PostgreSQL server was started without TCP, so it has no port.")
         return self.dsn_for(self.database, host="127.0.0.1")
 
     def dsn_for(self, database: str, *, host: str | None = None) -> str:

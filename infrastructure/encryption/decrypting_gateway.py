@@ -1,6 +1,6 @@
 """Decrypt personal data just before it is sent to an external service, so the domain never sees plaintext.
 
-A service may echo personal data ("no such street: ..."). Responses and errors are stored in events, runs and dead
+A service may echo personal data ("no such street: ..."). Responses and errors are stored in events, jobs and dead
 letters, so that data is redacted from them here.
 """
 

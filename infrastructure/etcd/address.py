@@ -43,7 +43,7 @@ def parse_url(url: str) -> tuple[tuple[Endpoint, ...], bool]:
         raise Misconfigured("coordination_url: must begin with etcd:// or etcds://")
     endpoints = tuple(_endpoint(address) for address in rest.rstrip("/").split(","))
     if len(set(endpoints)) != len(endpoints):
-        raise Misconfigured("coordination_url: lists the same member twice")
+        raise Misconfigured("coordination_url: lists the same etcd server twice; remove the duplicate")
     return endpoints, SCHEMES[scheme] == "https"
 
 

@@ -65,7 +65,8 @@ class EtcdSettings:
         newest = self._newest(current)
         if newest.version >= cached.version:
             raise CommandRefused(
-                f"nothing to restore: etcd has version {newest.version}, the local cache has {cached.version}"
+                f"nothing to restore: the settings in etcd (version {newest.version}) are at least as recent as "
+                f"the copy cached on this host (version {cached.version})"
             )
         version = cached.version + RESTORE_VERSION_GAP
         change = Change(version=version, values=json.loads(text), who=who, why=why, at=max(newest.at, current.at))

@@ -1,4 +1,7 @@
-"""Stores the alerts that `orderwright watch` has sent, as one JSON document guarded by the alert worker's lease."""
+"""Stores which alerts have been emailed to operators, as one JSON document.
+
+Only the alert worker that currently holds the lease can write it.
+"""
 
 from collections.abc import Callable
 

@@ -1,4 +1,7 @@
-"""Finds customers' orders by pseudonym, after waiting for the `order_summary` read model to catch up."""
+"""Finds a customer's orders by pseudonym (the opaque ID that is stored in place of the real customer ID).
+
+The query first waits for the `order_summary` read model to include the latest events.
+"""
 
 import time
 from collections.abc import Sequence

@@ -1,6 +1,6 @@
 """Dead-letter storage in PostgreSQL.
 
-The SQL function `change_work` stores failed runs in the transaction that fails them. The dead-letter consumer stores
+The SQL function `change_work` stores failed jobs in the transaction that fails them. The dead-letter consumer stores
 rejected messages. A message can contain anyone's personal data, so its body and headers are encrypted with a key of its
 own. Plain-text rows from earlier releases remain readable.
 

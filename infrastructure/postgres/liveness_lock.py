@@ -1,6 +1,6 @@
 """Detects dead processes with a session advisory lock that PostgreSQL releases when the session ends.
 
-Every process that claims runs or acquires leases has a row in `holders` and renews it three times per lease period. On
+Every process that claims jobs or acquires leases has a row in `holders` and renews it three times per lease period. On
 a direct connection it also holds the advisory lock (7302, its ID). Other processes may take over once the lock
 disappears from `pg_locks`:
 

@@ -1,4 +1,7 @@
-"""Payment bindings in PostgreSQL. `append_units` inserts most of them, together with the events."""
+"""Stores in PostgreSQL which order each payment at the payment provider belongs to.
+
+The SQL function `append_units` inserts most of these rows when it stores the order's events.
+"""
 
 from collections.abc import Mapping, Sequence
 

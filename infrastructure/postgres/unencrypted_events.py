@@ -49,7 +49,9 @@ class UnencryptedEvents:
 
     def _reserve(self) -> None:
         if not self._rows(_SQL["is_owner"], {})[0][0]:
-            raise Misconfigured("only the owner of the tables may do this: use the role that runs `migrate up`")
+            raise Misconfigured(
+                "only the owner of the tables may encrypt old events: use the role that runs `migrate up`"
+            )
         if not self._rows(_PROJECTIONS["reserve_rebuild"], {"name": _MODEL})[0][0]:
             raise CommandRefused(f"{_MODEL} is being rebuilt; retry after the replay")
 

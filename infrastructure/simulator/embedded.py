@@ -1,4 +1,4 @@
-"""The simulator without a server: the same routes and rules on an in-memory ledger."""
+"""Run the simulator of external services inside the calling process, with in-memory storage and no HTTP server."""
 
 from collections.abc import Callable
 from threading import Lock

@@ -1,8 +1,9 @@
-"""The simulator's idempotency records, one row per key and generation.
+"""Store idempotency keys for the fake external services, so that a repeated request gets its original response.
 
-An expired key keeps its row for auditing. The next call with that key starts a new generation and executes again.
+After a key expires, a request with that key executes again and gets a new row. The old row stays for auditing.
 
-The outcome of a pending operation is decided on the first call and revealed at `acted_at`, when the key's TTL starts.
+To imitate a slow operation, the simulator stores the result immediately but responds with "pending" until the time
+`acted_at`. The key's expiry period starts at that time.
 """
 
 from typing import NamedTuple

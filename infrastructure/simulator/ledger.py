@@ -1,4 +1,6 @@
-"""The simulator's SQLite ledger. WAL mode with `synchronous=FULL` makes commits survive a crash.
+"""The SQLite database in which the fake external services record their operations.
+
+WAL mode with `synchronous=FULL` makes commits survive a crash.
 
 One thread at a time uses the single connection. A lock file excludes a second simulator but not readers.
 """

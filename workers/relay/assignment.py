@@ -1,10 +1,10 @@
-"""Divide job queue partitions and maintenance tasks among relay processes.
+"""Divide job queue partitions and maintenance tasks among relay processes, which notify workers of ready jobs.
 
 The leases `relay:0`, `relay:1`, and so on cover the partitions; `relay:sweep` covers orphan recovery and cleanup. They
-only avoid duplicate work: a run is marked before its wake-up is sent, so it gets one wake-up even if two relays process
-its partition. A failure therefore causes extra work, never missed work:
+only avoid duplicate work: a job is marked before its notification is sent, so it gets one notification even if two
+relays process its partition. A failure therefore causes extra work, never missed work:
 
-- If a partition has no owner, any relay handles its runs once they have waited for one lease duration.
+- If a partition has no owner, any relay handles its jobs once they have waited for one lease duration.
 - If the sweep lease has no owner, every relay still sweeps, at a longer interval.
 - If the lease store is unavailable, the relay handles everything.
 - Relays disagree on the partition count for at most a second, because they all poll the same row.

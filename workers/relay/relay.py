@@ -1,14 +1,14 @@
-"""The relay loop: poll the job queue, wake workers for due runs, and requeue the runs of dead workers.
+"""The relay loop: poll the job queue, wake workers for due jobs, and requeue the jobs of dead workers.
 
-The relay sends wake-ups for due, unclaimed runs: retries, timers, and runs whose first wake-up was lost in a crash or
-with the broker's data. Any number of relays can run. They partition the runs by order ID hash, and one of them recovers
-orphaned runs (see `workers/relay/assignment.py`).
+The relay sends wake-ups (broker messages that signal ready jobs) for due, unclaimed jobs: retries, timers, and jobs
+whose first wake-up was lost in a crash or with the broker's data. Any number of relays can run. They partition the jobs
+by order ID hash, and one of them recovers orphaned jobs (see `workers/relay/assignment.py`).
 
 A step is skipped while its broker queue has a backlog, because more wake-ups would only accumulate. It is also skipped
 while it is paused or its circuit breaker is not closed. Other steps are unaffected.
 
-The relay polls four times a second while any run is due or in progress. Otherwise it sleeps for up to a few seconds,
-until the next run is due or an append notification arrives.
+The relay polls four times a second while any job is due or in progress. Otherwise it sleeps for up to a few seconds,
+until the next job is due or an append notification arrives.
 """
 
 import threading

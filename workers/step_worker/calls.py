@@ -1,10 +1,10 @@
 """Execute calls to external services concurrently, with one bounded pool per service.
 
 A slow service can exhaust only its own pool. The circuit breaker is checked before each call and updated afterwards.
-Responses and errors go to the worker's mailbox as they arrive. The in-process simulator never blocks, so it is called
-inline to avoid the overhead of a pool.
+Responses and errors go to the worker's in-memory queue as they arrive. The in-process simulator never blocks, so it is
+called inline to avoid the overhead of a pool.
 
-Each adapter enforces its own deadline. A call that still exceeds the timeout here is abandoned: its run receives
+Each adapter enforces its own deadline. A call that still exceeds the timeout here is abandoned: its job receives
 `OutcomeUnknown`, its thread or greenlet is replaced, and a late response is discarded. If too many calls to one service
 hang, or one greenlet blocks all others, the process exits so that it can be restarted.
 """

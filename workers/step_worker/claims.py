@@ -1,12 +1,12 @@
-"""Claim step runs from the job queue, in response to broker wake-ups and by polling.
+"""Claim jobs from the job queue for a worker, by polling and in response to wake-ups.
 
-A wake-up is acknowledged once the claim for its orders has committed; from then on the database tracks the work. Steps
-are skipped if their service has reached its bulkhead limit. Runs of a service that is rate limited, or whose circuit
-breaker is not closed, are claimed only with grants, oldest first. For suspected poison runs, see
-`workers.step_worker.poison_runs`.
+A wake-up is a broker message that signals ready jobs. The worker acknowledges it once the claim has committed. If the
+worker stays busy for too long, it acknowledges the message without claiming, and the relay process sends a new one
+later. Otherwise a broker with a visibility timeout (pgmq) would keep redelivering it and treat it as a poison message.
 
-A wake-up that waits too long for capacity is acknowledged without a claim, and the relay later sends a new one.
-Otherwise a broker with a visibility timeout (pgmq) would keep redelivering it and treat it as a poison message.
+The worker skips the jobs of a service that already uses its share of the worker's capacity. If a rate limit or circuit
+breaker restricts a service, the worker claims only the permitted number of jobs, oldest first. For jobs that may crash
+the worker, see `workers.step_worker.poison_runs`.
 """
 
 from collections import Counter, deque

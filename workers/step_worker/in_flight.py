@@ -1,6 +1,8 @@
-"""Track the runs that a step worker has claimed, and the inputs queued for their orders.
+"""Track in memory the jobs that a worker has claimed and not yet finished.
 
-Every queued input belongs to a tracked run, so releasing untracked runs never affects work that is about to start.
+For each order, this module also queues the work that the worker must handle next, such as jobs to start and responses
+from external services. Queued work always belongs to a job tracked here, so the worker can safely return any other job
+that it has claimed to the job queue.
 """
 
 from collections import Counter

@@ -1,7 +1,7 @@
-"""A step worker's lease on its claimed runs: registration, background renewal and loss detection.
+"""A step worker's lease on its claimed jobs: registration, background renewal and loss detection.
 
 Other processes use the database clock to decide that a lease has expired. The worker uses a monotonic clock that
-includes system suspend. If it cannot renew for a full lease duration, it must assume that its runs were reassigned.
+includes system suspend. If it cannot renew for a full lease duration, it must assume that its jobs were reassigned.
 """
 
 import threading

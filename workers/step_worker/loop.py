@@ -1,16 +1,16 @@
-"""The step worker's main loop: read the mailbox, claim runs, decide, append events and submit external calls.
+"""The step worker's main loop: read queued messages, claim jobs, decide, append events and submit external calls.
 
 The loop starts no threads and waits for messages only as long as the given timeout. The clock, randomness and calls are
 injected, so it also runs in a single-threaded simulation.
 
 Failure handling:
 
-- Store unavailable: keep all inputs, clear cached state and raise `StoreUnavailable` so that the caller retries.
+- Store unavailable: keep all queued work, clear cached state and raise `StoreUnavailable` so that the caller retries.
 - Version conflict: reload the order and decide again, a limited number of times.
-- Stale fencing token: another worker owns the order, so release its remaining runs.
+- Stale fencing token: another worker owns the order, so release its remaining jobs.
 - Lease lost: discard all in-memory state; the database is authoritative.
-- An order raises an exception: isolate it, then retry or dead-letter its runs.
-- A store response is late or lost: release runs that are claimed but not tracked, immediately and periodically.
+- An order raises an exception: isolate it, then retry or dead-letter its jobs.
+- A store response is late or lost: release jobs that are claimed but not tracked, immediately and periodically.
 """
 
 from collections.abc import Iterable, Iterator

@@ -1,4 +1,4 @@
-"""The step worker's in-memory queue of broker wake-ups and responses from external services.
+"""The step worker's in-memory queue of job notifications from the broker and responses from external services.
 
 A read returns what is queued, up to a limit, and never waits for a batch to fill. Batches therefore grow under load
 without adding latency when the worker is idle.

@@ -1,7 +1,7 @@
-"""Execute suspected poison runs (jobs that may crash the worker) in isolation, so that a crash affects no others.
+"""Execute jobs that are suspected of crashing the worker in isolation, so that a crash affects no others.
 
-Once such a run has waited for a while, the worker stops claiming, finishes its in-flight runs, and executes suspected
-runs one at a time for a short session. It then does normal work for several times as long, so that neither kind of run
+Once such a job has waited for a while, the worker stops claiming, finishes its in-flight jobs, and executes suspected
+jobs one at a time for a short session. It then does normal work for several times as long, so that neither kind of job
 starves the other.
 """
 

@@ -1,6 +1,6 @@
-"""Reschedule or dead-letter runs without loading their order, for orders that fail or crash the worker when loaded.
+"""Reschedule or dead-letter jobs without loading their order, for orders that fail or crash the worker when loaded.
 
-No domain logic runs here. A dead-lettered run still appends `StepFailed` to the order's process stream, so that the
+No domain logic runs here. A dead-lettered job still appends `StepFailed` to the order's process stream, so that the
 process stops and `dlq` can retry it. The event is omitted only if that stream is itself unreadable.
 """
 

@@ -1,7 +1,8 @@
-"""Dead-letter wake-up messages that refer to nonexistent orders, so that an operator can trace the sender.
+"""Dead-letter job notifications that refer to nonexistent orders, so that an operator can trace the sender.
 
-Most wake-ups that lead to no claim are harmless duplicates. They are therefore checked on a background thread, with one
-query per message. Under overload some checks are skipped, which is safe because a stray wake-up has no effect.
+Most wake-ups (broker messages that signal ready jobs) that lead to no claim are harmless duplicates. They are therefore
+checked on a background thread, with one query per message. Under overload some checks are skipped, which is safe
+because a stray wake-up has no effect.
 """
 
 import threading

@@ -1,7 +1,8 @@
-"""Pause and resume a worker's broker queues according to the steps that it can currently execute.
+"""Pause and resume a worker's broker subscriptions according to the steps that it can currently execute.
 
-Wake-ups for other steps stay in the broker until the circuit breaker closes or the step is resumed. In the meantime,
-runs of a limited service are claimed with grants, which need no wake-up. Runs of a paused step are not claimed.
+Each step has a queue of wake-ups (broker messages that signal ready jobs). These stay in the broker while the step is
+paused or calls to its service are limited. The worker polls the database for the permitted jobs of a limited service,
+and claims no jobs of a paused step.
 """
 
 from collections.abc import Callable, Iterable

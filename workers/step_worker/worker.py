@@ -1,9 +1,9 @@
 """The step worker's threads, watchdog and graceful shutdown.
 
 One thread runs the main loop (`workers.step_worker.loop`). The broker consumer, call pools and lease renewal only write
-to its mailbox. `run` acts as the watchdog: it enforces the shutdown grace period even if the store hangs, and ends the
-process if a thread dies or the loop is stuck. A partly failed worker would otherwise keep renewing the lease on runs
-that it cannot finish. Other workers take over those runs, and each run's crash count increases.
+to its in-memory queue. `run` acts as the watchdog: it enforces the shutdown grace period even if the store hangs, and
+ends the process if a thread dies or the loop is stuck. A partly failed worker would otherwise keep renewing the lease
+on jobs that it cannot finish. Other workers take over those jobs, and each job's crash count increases.
 """
 
 import sys

@@ -1,6 +1,6 @@
-"""Input and result types of pipeline steps, and helpers shared by the steps.
+"""Argument and result types of the order processing steps, and helpers that the steps share.
 
-Each `on_*` helper decides commands against one stream and returns its new events, or nothing if there is no change.
+Each `on_*` helper applies commands to one aggregate, such as the payment, and returns the resulting events, if any.
 """
 
 from collections import Counter

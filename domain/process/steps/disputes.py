@@ -1,4 +1,4 @@
-"""Payment disputes (chargebacks) and the hold that they cause."""
+"""Record payment disputes (chargebacks) and put the affected order on hold."""
 
 from orderwright.domain.order import HoldReason, PlaceHold
 from orderwright.domain.payment import RecordDispute

@@ -1,7 +1,7 @@
 """Let an operator resolve an external call whose outcome is unknown, or a parcel that is stuck in transit.
 
 A call that succeeded is recorded as if the service had just responded. A call that did not is closed without effect; it
-can then be retried with the next ordinal, and so a new idempotency key, or the order can be cancelled.
+can then be retried with a new idempotency key, or the order can be cancelled.
 """
 
 from typing import cast, get_args

@@ -1,7 +1,8 @@
 """The risk assessment, payment authorization, capture and void steps.
 
-`begin_*` records the intent and builds the request; `conclude_*` records the response. If the intent is already
-recorded, the step asks for a status lookup first. Zero amounts skip the gateway, which would reject them.
+Each `begin_*` function records that a call is starting and builds the request. Each `conclude_*` function records the
+response. If the call was started before, the worker first asks the service for the result of that attempt. Zero amounts
+skip the payment gateway, which would reject them.
 """
 
 from collections.abc import Sequence

@@ -1,7 +1,7 @@
 """The warehouse steps: request a pick, poll until the parcel ships, and cancel a pick.
 
-Manual picking makes no external calls. Shipments and short picks use the same code whether a warehouse service or an
-operator reports them.
+Manual picking makes no external calls. Shipments and reports of missing units use the same code whether a warehouse
+service or an operator reports them.
 """
 
 from collections.abc import Sequence

@@ -1,6 +1,6 @@
 """The allocation step: split an order across warehouses, allocate stock and backorder the rest.
 
-Digital lines need no stock. The first plan puts them in a separate fulfillment that is delivered immediately.
+Digital products need no stock, so the step puts them in a separate fulfillment that is delivered immediately.
 """
 
 from collections import Counter

@@ -80,7 +80,7 @@ def _validate_units(view: OrderView, placed: OrderPlaced, lines: Sequence[tuple[
     skus = {line.number: line.sku for line in placed.lines}
     for line, quantity in requested.items():
         if line not in skus:
-            raise CommandRefused(f"there is no line {line}", field="lines")
+            raise CommandRefused(f"there is no line {line} in this order", field="lines")
         if quantity > (refundable := paid[line] - refunded[line]):
             raise CommandRefused(
                 f"line {line} has {refundable} paid unit(s) left to refund, not {quantity}", field="lines"

@@ -1,8 +1,8 @@
 """Authenticate dashboard requests.
 
-Three methods are tried in order: the user header of a configured proxy, a session cookie, and the startup key. The key
-works only from this machine and only until a user exists. A loopback address alone proves nothing: a local reverse
-proxy also connects from it, and another site can direct a local browser here.
+Three methods are tried in order: the user header of a configured proxy, a session cookie, and the access key that the
+server prints at startup. The key works only from this machine and only until a user exists. A loopback address alone
+proves nothing: a local reverse proxy also connects from it, and another site can direct a local browser here.
 """
 
 import hashlib

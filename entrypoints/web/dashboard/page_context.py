@@ -1,4 +1,4 @@
-"""Services that all dashboard requests share. Each is created on first use and lives as long as the runtime."""
+"""Application services that all dashboard requests share. Each is created on first use and then reused."""
 
 from functools import cached_property
 from typing import TYPE_CHECKING

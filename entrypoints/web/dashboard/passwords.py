@@ -25,7 +25,7 @@ _COMMON_PASSWORDS_FILE = "common_passwords.txt.gz"
 def hash_password(password: str, name: str = "") -> str:
     """Hash a new password. Raise `CommandRefused` if it is too weak."""
     if not MIN_LENGTH <= len(password) <= MAX_LENGTH:
-        raise CommandRefused(f"must have {MIN_LENGTH} characters or more", field="password")
+        raise CommandRefused(f"must have {MIN_LENGTH} to {MAX_LENGTH} characters", field="password")
     if len(set(password)) < 5 or (name and name.casefold() in password.casefold()):
         raise CommandRefused("is too easy to guess: use several unrelated words", field="password")
     if is_common(password):

@@ -1,4 +1,4 @@
-"""Warehouse pages: the pick list, packing slips, shipments and short picks."""
+"""Dashboard views for warehouse staff: list parcels to pick, print packing slips, report shipments and shortages."""
 
 from collections import Counter
 from typing import TYPE_CHECKING, Any

@@ -1,4 +1,4 @@
-"""The simulator's services as domain ports, inside the calling process."""
+"""Fake external services, such as the payment gateway and carrier, that run in this process without a network."""
 
 from collections.abc import Callable
 from datetime import UTC, datetime

@@ -1,7 +1,7 @@
 """Metadata keys that link Stripe objects to orders, for status lookups and for users of the Stripe Dashboard.
 
-Only the latest capture is recorded: an order has one open operation at a time, and an object is limited to 50 keys
-(docs.stripe.com/api/metadata).
+Only the latest capture is recorded: an order has one pending payment operation at a time, and an object is limited to
+50 keys (docs.stripe.com/api/metadata).
 """
 
 from hashlib import sha256

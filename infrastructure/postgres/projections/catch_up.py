@@ -1,7 +1,8 @@
-"""Advances this process's partitions of one read model by one page of events.
+"""Applies the next batch of events to the read model partitions that this process owns.
 
-Partitions at the same position share a page. Lagging partitions, such as those taken over from a dead process, go first
-and stop exactly at the next group's position, so that the groups merge.
+Partitions that have reached the same event position are updated from one read. Partitions that are behind, such as
+those taken over from a crashed process, go first. They stop when they reach the others, so that all can share later
+reads.
 """
 
 from collections.abc import Iterable, Mapping, MutableMapping

@@ -1,6 +1,7 @@
-"""The `overview` read model: orders by SKU, order counts per minute, and the audit log.
+"""Maintains three reporting tables from events: orders by SKU, order counts per minute, and the audit log.
 
-Each row is written once, or once per batch. The three tables share one model because that is cheaper than three.
+Together they form the `overview` read model. Updating them in one pass avoids the overhead of a separate projection for
+each table.
 """
 
 from collections import Counter

@@ -1,16 +1,17 @@
 """Keeps the read models up to date, changing rows and checkpoints in one transaction.
 
-Each iteration reads the low-water mark. Then, for each read model, it verifies the leases, locks the checkpoints,
-applies a page of events and advances the checkpoints. All models share one transaction, because the commit dominates
-the cost of a small page; savepoints isolate their failures. Models with rows shared between partitions go last, because
-those rows stay locked until commit. A crash rolls back both rows and checkpoints.
+Each iteration reads the low-water mark (the position up to which the event log is complete). Then, for each read model,
+it verifies the leases, locks the checkpoints, applies a page of events and advances the checkpoints. All models share
+one transaction, because the commit dominates the cost of a small page; savepoints isolate their failures. Models with
+rows shared between partitions go last, because those rows stay locked until commit. A crash rolls back both rows and
+checkpoints.
 
 The projector skips a model that a rebuild or another projector has locked. A projection that cannot apply an event
 stops before it and records the reason in its checkpoint. This process retries only after the checkpoint has been moved;
 a new process retries immediately.
 
-During repartitioning, no partition passes the barrier. A projector that reaches it tries to apply the new partition
-count in a separate transaction.
+During repartitioning, no partition passes the barrier (the event position at which all partitions must meet). A
+projector that reaches it tries to apply the new partition count in a separate transaction.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence

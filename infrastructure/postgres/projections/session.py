@@ -32,7 +32,7 @@ def connect_dedicated(dsn: str, *, application: str) -> Connection:
     if database.is_pooled(connection):
         connection.close()
         raise Misconfigured(
-            "the database is behind a connection pooler: this needs a dedicated session; "
+            "the database is behind a connection pooler: this command needs a dedicated session; "
             "set direct_url to a URL that bypasses the pooler"
         )
     return connection

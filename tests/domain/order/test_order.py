@@ -142,7 +142,7 @@ def test_unchanged_backorder_plan_produces_no_event() -> None:
 
 def test_a_plan_cannot_send_more_than_is_open() -> None:
     plan = orders.PlanFulfillment(assignments=(assigned(2, units(CUPS)),), backorders=(), at=NOON)
-    ORDER.given(PLACED, SPLIT).when(plan).then_refused("more units than are open")
+    ORDER.given(PLACED, SPLIT).when(plan).then_refused("more units than the order still needs")
 
 
 def test_plan_cancels_out_of_stock_units() -> None:
@@ -208,7 +208,7 @@ def test_a_cancellation_that_comes_after_the_last_hand_over_is_refused() -> None
 
 
 def test_an_order_with_open_units_cannot_be_closed() -> None:
-    ORDER.given(PLACED, SPLIT).when(CLOSE).then_refused("open units")
+    ORDER.given(PLACED, SPLIT).when(CLOSE).then_refused("units to fulfill or cancel")
 
 
 @pytest.mark.parametrize(

@@ -41,7 +41,7 @@ def test_url_is_parsed_into_endpoints() -> None:
         ("etcd://one:port", "must be of the form"),
         ("etcd://one:2379/path", "must be of the form"),
         ("etcd://one,,two", "must be of the form"),
-        ("etcd://one:2379,one:2379", "lists the same member twice"),
+        ("etcd://one:2379,one:2379", "lists the same etcd server twice"),
         ("etcd://me:hunter2@one:2379", "must not contain credentials"),
     ],
 )
