@@ -76,8 +76,8 @@ def _approve(command: PromiseRefund, payment: Payment) -> Sequence[PaymentEvent]
     limit = payment.most_refundable()
     if remaining > limit:
         raise CommandRefused(
-            f"cannot refund {format_money(command.amount)}: only {format_money(replace(command.amount, amount=limit))} is captured "
-            "and not yet refunded; refund amounts paid outside the gateway where they were paid",
+            f"cannot refund {format_money(command.amount)}: only {format_money(replace(command.amount, amount=limit))} "
+            "is captured and not yet refunded; refund amounts paid outside the gateway where they were paid",
             field="amount",
         )
     shares = []
