@@ -17,7 +17,7 @@ from orderwright.domain.errors import CommandRefused, Misconfigured
 from orderwright.domain.order import CancelReason, HoldReason
 from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.personal import CustomerIdentity, Person, Sealed
-from orderwright.domain.process import OrderView
+from orderwright.domain.process import OrderView, outside_payments
 from orderwright.domain.process.pricing import value_cancelled
 from orderwright.domain.process.steps.context import Changes, on_order, require_placed
 from orderwright.domain.values import Address
@@ -73,8 +73,12 @@ class CancelOrder(OrderCommand):
         return Status.TOO_LATE if change.before.handed_over() and not already_cancelled else Status.NO_CHANGE
 
     def effect(self, change: Transition) -> Effect:
-        units = self._requested(change.before)
-        return Effect(units=with_skus(change.before, units), released=value_cancelled(change.before, units))
+        view, units = change.before, self._requested(change.before)
+        released, pending = value_cancelled(view, units), by_line(view.order.cancelling_units)
+        owed = outside_payments.unused(view, pending + units) - outside_payments.unused(view, pending)
+        return Effect(
+            units=with_skus(view, units), released=released, owed=replace(released, amount=owed) if owed else None
+        )
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
         view = earlier.before

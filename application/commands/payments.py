@@ -13,7 +13,7 @@ from orderwright.domain import payment as payments
 from orderwright.domain.order import HoldReason
 from orderwright.domain.outside import MUST_ACT
 from orderwright.domain.payment import RefundReason
-from orderwright.domain.process import OrderView
+from orderwright.domain.process import OrderView, OutsideRefundApproved
 from orderwright.domain.process.pricing import parcel_value
 from orderwright.domain.process.steps import refunds, unpaid_parcels
 from orderwright.domain.process.steps.context import Changes, on_order, on_payment
@@ -33,6 +33,8 @@ class Collection(StrEnum):
 class RefundOrder(OrderCommand):
     """Refund `lines`, the `shipping`, or an `amount` in minor units. With none of them, refund all that is left.
 
+    The part that a gift card or marketplace paid is listed as money owed. An `amount` applies to the gateway only.
+
     Args:
         order_id: The shop's order ID.
         lines: Quantities to refund by line number (from 1), such as `{2: 1}`.
@@ -43,7 +45,7 @@ class RefundOrder(OrderCommand):
     """
 
     operation = "refund"
-    records = (payments.RefundPromised,)
+    records = (payments.RefundPromised, OutsideRefundApproved)
 
     lines: Lines | None = None
     shipping: bool = False
@@ -73,21 +75,23 @@ class RefundOrder(OrderCommand):
         )
 
     def effect(self, change: Transition) -> Effect:
-        [refund] = change.find(payments.RefundPromised)
+        gateway, outside = change.find(payments.RefundPromised), change.find(OutsideRefundApproved)
         return Effect(
-            units=with_skus(change.before, by_line(refund.units)),
-            refunded=_total([share.amount for share in refund.shares]),
-            refund_number=refund.number,
+            units=with_skus(change.before, by_line((gateway or outside)[0].units)),
+            refunded=_total([share.amount for refund in gateway for share in refund.shares]),
+            owed=outside[0].amount if outside else None,
+            refund_number=gateway[0].number if gateway else None,
         )
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
-        [refund] = earlier.find(payments.RefundPromised)
+        gateway = earlier.find(payments.RefundPromised)
+        refund = (gateway or earlier.find(OutsideRefundApproved))[0]
         if by_line(refund.units) != by_line(as_units(self.lines)) or bool(refund.shipping) != bool(self.shipping):
             return False
         if self.lines or self.shipping:
             return self.amount is None
         requested = self.amount or earlier.before.payment.most_refundable()
-        return requested == sum(share.amount.amount for share in refund.shares)
+        return requested == sum(share.amount.amount for part in gateway for share in part.shares)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -47,11 +47,11 @@ class Effect:
     """The amount that the customer no longer pays because of a cancellation."""
     captured: Money | None = None
     settled: Money | None = None
-    """An unpaid amount recorded as paid elsewhere or written off."""
+    """An unpaid or owed amount recorded as paid elsewhere or written off."""
     withdrawn: Money | None = None
     """An amount that will no longer be refunded."""
     owed: Money | None = None
-    """The amount of a failed refund, which the shop owes again."""
+    """Money that an operator must return: a failed refund, or the share of a gift card or marketplace."""
     stock: tuple[StockChange, ...] = ()
     other_orders: tuple[str, ...] = ()
     """The orders that are replanned because they gain or lose stock."""

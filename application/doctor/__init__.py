@@ -36,6 +36,7 @@ class Checks:
     guarantees: Check
     webhooks: Check
     orders: Check
+    attention: Check
     audit: Check
     full_scan: Check
 
@@ -72,6 +73,7 @@ def _data_checks(checks: Checks) -> Iterator[Finding]:
     yield from _run_check("promises", checks.guarantees)
     yield from _run_check("hints", checks.webhooks)
     yield from _run_check("orders", checks.orders)
+    yield from _run_check("attention", checks.attention)
     if checks.verify_all:
         yield from _run_check("audit", checks.audit)
         yield from _run_check("events", checks.full_scan)

@@ -1,4 +1,4 @@
-"""Health checks for job processing: running processes, circuit breakers, backlog and dead letters."""
+"""Health checks for job processing: running processes and the backlog."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING
@@ -11,7 +11,7 @@ from orderwright.application.settings.live import EffectiveSettings
 from orderwright.domain.process.runs import Step
 
 if TYPE_CHECKING:
-    from orderwright.application.breakers.control import BreakerControl, BreakerView
+    from orderwright.application.breakers.control import BreakerControl
 
 MAX_OVERDUE_S = 60.0
 MAX_LISTED = 10
@@ -23,11 +23,9 @@ def examine(
 ) -> Iterator[Finding]:
     """Run the checks. Jobs blocked by a breaker or a paused step are not overdue: more workers would not help."""
     yield _processes(diagnosis.processes())
-    views = control.view()
-    yield from _breakers(control, views)
     blocked_steps = [
         step
-        for breaker in views
+        for breaker in control.view()
         if breaker.state is not State.CLOSED
         for step in steps_calling(breaker.dependency, STEPS)
     ]
@@ -40,31 +38,8 @@ def _processes(names: Sequence[str]) -> Finding:
     return Finding(check="processes", state="ok", why=f"{', '.join(names[:MAX_LISTED]) or 'none running'}{more}")
 
 
-def _breakers(control: "BreakerControl", views: "Iterable[BreakerView]") -> Iterator[Finding]:
-    limited = [breaker for breaker in views if breaker.forced or breaker.state is not State.CLOSED]
-    if not limited:
-        yield Finding(check="breakers", state="ok", why="all circuit breakers are closed")
-    for breaker in limited:
-        operator = next((change.who for change in control.history(breaker.dependency, 1)), "")
-        fix = (
-            f"orderwright breakers auto {breaker.dependency} --reason ..."
-            if breaker.forced
-            else f"check the {breaker.dependency} service; the breaker closes automatically when it recovers"
-        )
-        yield Finding(check=f"breaker {breaker.dependency}", state="warn", why=_describe(breaker, operator), fix=fix)
-
-
-def _describe(breaker: "BreakerView", operator: str) -> str:
-    """Describe a breaker's state, who set it and why, and how many jobs it blocks."""
-    state = f"{'forced ' if breaker.forced else ''}{breaker.state.value.replace('_', '-')}"
-    since = f" since {breaker.since:%Y-%m-%d %H:%M} UTC" if breaker.since else ""
-    until = f" until {breaker.forced_until:%Y-%m-%d %H:%M} UTC" if breaker.forced_until else ""
-    by = f" by {operator}" if operator else ""
-    return f"{state}{since}{until}{by}: {breaker.why}; {breaker.waiting} jobs waiting"
-
-
 def _runs(diagnosis: JobDiagnosis, blocked_steps: Iterable[Step]) -> Iterator[Finding]:
-    jobs, dead_letters = diagnosis.job_counts(resting=blocked_steps), diagnosis.dead_letters()
+    jobs = diagnosis.job_counts(resting=blocked_steps)
     why = f"{jobs.due} due, {jobs.later} scheduled, {jobs.running} running, {jobs.dead} dead"
     yield Finding(check="work list", state="ok", why=why)
     if jobs.oldest_due_s > MAX_OVERDUE_S:
@@ -73,7 +48,3 @@ def _runs(diagnosis: JobDiagnosis, blocked_steps: Iterable[Step]) -> Iterator[Fi
     if jobs.orphans:
         why = f"{jobs.orphans} jobs are claimed by workers that are no longer running"
         yield Finding(check="orphans", state="warn", why=why, fix="orderwright relay")
-    if dead_letters:
-        yield Finding(check="dead letters", state="warn", why=str(dead_letters), fix="orderwright dlq list")
-    else:
-        yield Finding(check="dead letters", state="ok", why="0")

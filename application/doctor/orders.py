@@ -1,4 +1,4 @@
-"""Health checks for orders: stuck orders, unreleased authorizations, and unpaid or late parcels.
+"""Health checks for orders: stuck orders, unreleased authorizations, and late parcels.
 
 The quick check selects candidates with one query and reads only their events. The full audit derives the jobs of every
 order, so it also finds an order that has lost just one of several jobs.
@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 
 from orderwright.application.doctor.findings import Finding
-from orderwright.application.engine.job_queue_repair import StuckOrder, audit, find_stuck_orders, recovery_commands
+from orderwright.application.engine.job_queue_repair import StuckOrder, audit, find_stuck_orders
 from orderwright.application.ports.diagnosis import OrderDiagnosis
 from orderwright.application.ports.store import EventReader
 from orderwright.domain.keys import decode_id, shell_quote_id
@@ -26,22 +26,15 @@ def examine(
     """Run the quick checks. Authorizations are checked only for recent orders unless `verify_all` is set."""
     candidates = diagnosis.orders_without_jobs(MAX_CANDIDATES)
     stuck = list(find_stuck_orders(store, policy, diagnosis.missing, candidates)) if candidates else []
-    lost, discarded = ([order for order in stuck if order.discarded is kind] for kind in (False, True))
-    if discarded:
-        why = f"blocked by a discarded dead letter: {_format_orders([order.order_id for order in discarded])}"
-        yield Finding(check="discarded letters", state="warn", why=why, fix=recovery_commands(discarded[0].order_id))
-    if lost:
+    if lost := [order for order in stuck if not order.discarded]:
         yield _missing_jobs("orders", lost, promise="P26")
     else:
         why = "every order is closed or has a job, a hold or a dead letter"
         yield Finding(check="orders", state="ok", why=why, promise="P26")
     yield _open_authorizations(diagnosis, None if verify_all else RECENT_LIMIT)
-    yield _unpaid(diagnosis.unpaid(MAX_LISTED + 1))
     yield _stale_tracking(diagnosis.stalled_parcels(MAX_LISTED + 1, silence_s))
     if late := diagnosis.late_picks(MAX_LISTED + 1):
         yield _late(late)
-    if sent := diagnosis.shipped_after_cancellation(MAX_LISTED + 1, newest=RECENT_LIMIT):
-        yield _shipped_after_cancellation(sent)
 
 
 def audit_all(
@@ -72,13 +65,6 @@ def _format_orders(order_ids: Sequence[str]) -> str:
     return ", ".join(names) + (" and more" if len(order_ids) > MAX_LISTED else "")
 
 
-def _unpaid(order_ids: Sequence[str]) -> Finding:
-    if not order_ids:
-        return Finding(check="sent, not paid", state="ok", why="all shipped parcels are paid or awaiting capture")
-    fix = f"orderwright orders collect {shell_quote_id(order_ids[0])} --how again, elsewhere or written-off"
-    return Finding(check="sent, not paid", state="fail", why=_format_orders(order_ids), fix=fix)
-
-
 def _stale_tracking(silent: Sequence[tuple[str, int, str]]) -> Finding:
     if not silent:
         return Finding(check="parcels under way", state="ok", why="all shipments have recent tracking updates")
@@ -94,13 +80,6 @@ def _stale_tracking(silent: Sequence[tuple[str, int, str]]) -> Finding:
 def _late(picks: Sequence[tuple[str, int, str]]) -> Finding:
     why = f"overdue at the warehouse: {_format_parcels(picks)}"
     return Finding(check="late parcels", state="warn", why=why, fix="orderwright parcels list")
-
-
-def _shipped_after_cancellation(sent: Sequence[tuple[str, int, str]]) -> Finding:
-    order_id, number, _ = sent[0]
-    why = f"shipped after cancellation and not paid: {_format_parcels(sent)}"
-    fix = f"recall it, then orderwright orders parcel {shell_quote_id(order_id)} {number} returned, lost or delivered"
-    return Finding(check="sent anyway", state="fail", why=why, fix=fix)
 
 
 def _format_parcels(parcels: Sequence[tuple[str, int, str]]) -> str:

@@ -3,10 +3,10 @@
 Nothing may be encrypted with a destroyed key, or an order could be accepted that cannot be shipped. The steps therefore
 run in this order, and an erasure interrupted at any step can be rerun:
 
-1. Reject the erasure if the customer has open orders.
+1. Reject the erasure if the customer has open orders or is owed money.
 2. Withdraw the keys, so that new data gets a new key.
 3. Wait for cached keys to expire (`KEY_TRUST_S`) and for appends in progress.
-4. Check for open orders again. If there are any, reinstate the keys and reject the erasure.
+4. Check again. If the check fails, reinstate the keys and reject the erasure.
 5. Record the erasure in the erasure log, outside the database.
 6. Erase the dead letters that mention the customer. Each has its own key.
 7. Destroy the keys.
@@ -15,18 +15,21 @@ A process that stalls for longer than that wait between encrypting and appending
 personal data. Its first step becomes a dead letter, and an operator must cancel the order.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Protocol
 
 from orderwright.application.dead_letters.decision import Operator
+from orderwright.application.engine.order_runner import view_of
 from orderwright.application.ports.dead_letters import DeadLetterStore
+from orderwright.application.ports.store import EventReader
 from orderwright.application.privacy.dead_letter_search import dead_letters_mentioning
 from orderwright.application.privacy.erasure_log import ErasureLog
 from orderwright.application.privacy.key_lookup import CustomerMatch, Keys
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.keys import decode_id
+from orderwright.domain.process.attention import money_owed
 
 MAX_LISTED = 5
 
@@ -78,6 +81,7 @@ class Eraser:
 
     keys: Keys
     orders: Orders
+    store: EventReader
     dead_letters: ErasableDeadLetters
     erasure_log: ErasureLog
     operator: Operator
@@ -85,15 +89,15 @@ class Eraser:
     wait_for_key_expiry: Callable[[], object]
 
     def check(self, owners: Sequence[str]) -> int:
-        """Return the number of orders of these owners. Raises `CommandRefused` if any is open."""
+        """Return the number of orders of these owners. Raises `CommandRefused` if any is open or owes money."""
         orders = self.orders.of(owners)
-        if blockers := _blockers(orders):
+        if blockers := list(_blockers(orders, self.store)):
             more = f" and {len(blockers) - MAX_LISTED} more" if len(blockers) > MAX_LISTED else ""
             raise CommandRefused(f"cannot be erased yet: {', '.join(blockers[:MAX_LISTED])}{more}")
         return len(orders)
 
     def __call__(self, customer: CustomerMatch) -> ErasureResult:
-        """Erase the customer. If this raises `CommandRefused` for an open order, nothing has changed."""
+        """Erase the customer. If this raises `CommandRefused`, nothing has changed."""
         owners = customer.owners
         if any(identifier.casefold() in str(self.operator.reason).casefold() for identifier in customer.identifiers):
             raise CommandRefused(
@@ -118,6 +122,15 @@ class Eraser:
         return ErasureResult(keys=self.keys.destroy(owners), letters=len(records), open_letters=len(open_ids))
 
 
-def _blockers(orders: Sequence[CustomerOrder]) -> list[str]:
-    """List the reasons why the customer's data is still needed."""
-    return [f"order {decode_id(order.order_id)} is open" for order in orders if order.is_open]
+def _blockers(orders: Sequence[CustomerOrder], store: EventReader) -> Iterator[str]:
+    """Yield the reasons why the customer's data is still needed. Reads the events, which never lag."""
+    for order in orders:
+        name = f"order {decode_id(order.order_id)}"
+        if order.is_open:
+            yield f"{name} is open"
+            continue
+        view = view_of(order.order_id, store.read_orders([order.order_id]))
+        if owed := money_owed(view):
+            yield from (f"{name}: {item.problem} (once paid: {item.command})" for item in owed)
+        elif any(share.is_owed() for refund in view.payment.refunds.values() for share in refund.shares.values()):
+            yield f"{name} has a refund in progress"

@@ -3,7 +3,7 @@
 A customer can have several: each guest order has its own key, and starting an erasure takes the current key out of use.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -60,8 +60,8 @@ class CustomerFinder:
         return CustomerMatch(owners=tuple(row.owner for row in rows), identifiers=(customer_id,))
 
     def email(self, address: str) -> CustomerMatch:
-        """Look up all customers and guests who ordered with this email address."""
-        owners = self.key_store.owners_by_email(address)
+        """Look up all customers and guests who ordered with this email address, or have it as their customer ID."""
+        owners = [*self.key_store.owners_by_email(address), *self._owners_named(address)]
         names = self.key_store.customer_ids(owners)
         customer_ids = tuple(name for owner, name in names.items() if name != owner)
         customers = [self.customer(name).owners for name in customer_ids]
@@ -79,3 +79,11 @@ class CustomerFinder:
         if name != owner:
             raise CommandRefused(f"order {decode_id(order_id)} is not a guest order: use the customer ID {name!r}")
         return CustomerMatch(owners=(owner,), identifiers=(decode_id(order_id),))
+
+    def _owners_named(self, address: str) -> Iterator[str]:
+        """Scan all keys, because the index of customer IDs is case-sensitive and email addresses are not."""
+        wanted, after = address.strip().casefold(), ""
+        while "@" in wanted and (rows := self.keys.page(after=after)):
+            after = rows[-1].owner
+            names = self.key_store.customer_ids([row.owner for row in rows if row.name])
+            yield from (owner for owner, name in names.items() if name.casefold() == wanted)

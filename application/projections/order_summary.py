@@ -325,7 +325,7 @@ def _step_retried(row: OrderSummary, event: processes.StepRetried) -> None:
     row.failed_steps = [failed for failed in row.failed_steps if failed != name]
 
 
-def _step(event: processes.ProcessEvent) -> str:
+def _step(event: processes.StepEvent) -> str:
     return f"{event.step}/{event.part}/{event.ordinal}"
 
 

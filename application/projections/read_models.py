@@ -51,6 +51,21 @@ class StockRow:
     updated_at: datetime
 
 
+class AttentionRow(NamedTuple):
+    """A needs-attention item. Items from the job queue have only a short `problem`; a message has no `order_id`."""
+
+    kind: str
+    order_id: str
+    key: str
+    since: datetime
+    problem: str
+    action: str
+    command: str
+    amount: int | None
+    currency: str | None
+    dead_letter_id: int | None
+
+
 class Rate(NamedTuple):
     """Accepted orders, closed orders and new dead letters in one minute."""
 
@@ -136,6 +151,10 @@ class ReadModels(Protocol):
     def picking(
         self, *, warehouse: str | None = None, after: tuple[int, int] = (0, 0), limit: int = 100
     ) -> list[tuple[str, int, int]]: ...
+    def attention(
+        self, kind: str | None, *, limit: int, after: tuple[datetime, str, str] | None, stalled: bool
+    ) -> list[AttentionRow]: ...
+    def attention_counts(self, *, stalled: bool) -> dict[str, int]: ...
     def rates(self, minutes: int) -> list[Rate]: ...
     def decisions(self, limit: int) -> list[Decision]: ...
     def counts(self) -> dict[str, int]: ...

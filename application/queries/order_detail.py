@@ -17,6 +17,7 @@ from orderwright.application.queries.order_status import BlockingReason, describ
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.keys import decode_id
 from orderwright.domain.process import OrderView
+from orderwright.domain.process.attention import Item, order_items
 from orderwright.domain.process.runs import RunRow, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.domain.process.steps.unpaid_parcels import unpaid_parcel_numbers
@@ -46,6 +47,11 @@ class OrderDetail:
     unpaid: Sequence[int]
     stall: Stall | None
     status: BlockingReason
+
+    @property
+    def attention(self) -> list[Item]:
+        """The order's needs-attention items. Its dead letters are in `runs`."""
+        return order_items(self.view)
 
     @property
     def person(self) -> Mapping[str, Any] | str:

@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from orderwright.application.doctor.planning import Stall
-from orderwright.application.ports.diagnosis import OrderDiagnosis
 from orderwright.application.ports.encryption import KeyStore
 from orderwright.application.projections.read_models import ListedOrder, OrderFilter, ReadModelRouter, ReadModels, Total
 from orderwright.domain.keys import decode_id
@@ -17,7 +16,6 @@ class OrderListQuery:
     """`keys` shows placeholders to a database login without access to customer keys; `search_keys` raises instead."""
 
     models: ReadModelRouter
-    diagnosis: OrderDiagnosis
     keys: Callable[[], KeyStore]
     search_keys: Callable[[], KeyStore]
     stall: Callable[[], Stall | None]
@@ -42,6 +40,7 @@ class OrderListQuery:
             return models.page(criteria, limit=min(limit, PAGE), before=before, stalled=stalled)
 
         needed = ["order_summary", "overview"] if criteria.sku else ["order_summary"]
+        needed += ["attention"] if criteria.stuck else []
         while limit:
             page = self.models.query(next_page, models=needed, at_least=at_least)
             names = (
@@ -68,7 +67,3 @@ class OrderListQuery:
 
     def totals(self) -> list[Total]:
         return self.models.on_primary().totals()
-
-    def any_unpaid(self) -> bool:
-        """Return whether any order has a parcel that shipped without payment."""
-        return bool(self.diagnosis.unpaid(1))

@@ -1,8 +1,12 @@
 """The process manager, which decides what to do next for an order, and the steps that it schedules."""
 
 from orderwright.domain.process.events import (
+    AttentionDismissed,
+    MoneyOwedSettled,
+    OutsideRefundApproved,
     ProcessEvent,
     StepDiscarded,
+    StepEvent,
     StepFailed,
     StepRestored,
     StepRetried,
@@ -36,12 +40,16 @@ from orderwright.domain.process.scheduling import (
 __all__ = [
     "AUTHORIZATION",
     "LIST_RECHECK",
+    "AttentionDismissed",
+    "MoneyOwedSettled",
     "OrderStreamEvent",
     "OrderView",
+    "OutsideRefundApproved",
     "Policy",
     "Process",
     "ProcessEvent",
     "StepDiscarded",
+    "StepEvent",
     "StepFailed",
     "StepRestored",
     "StepRetried",

@@ -4,11 +4,17 @@ They are stored permanently, so a schema change needs an upcaster.
 """
 
 from datetime import datetime
+from typing import Literal
 
+from orderwright.domain.amounts import format_money
 from orderwright.domain.event import TimelineEvent
 from orderwright.domain.formatting import format_count
 from orderwright.domain.personal import Note
 from orderwright.domain.process.runs import Step
+from orderwright.domain.values import Money, Units
+
+Debt = Literal["outside", "overpayment"]
+"""Why the shop owes money: a payment outside the gateway is to be returned, or the gateway collected too much."""
 
 
 class StepSucceeded(TimelineEvent, frozen=True, kw_only=True):
@@ -19,6 +25,13 @@ class StepSucceeded(TimelineEvent, frozen=True, kw_only=True):
     ordinal: int
     detail: str
     at: datetime
+
+    def email_rejection(self) -> str:
+        """Return the error code if this is a rejected email, else "". An order without an address has no email."""
+        if self.step is not Step.NOTIFY or not self.detail.startswith("refused ("):
+            return ""
+        code = self.detail.removeprefix("refused (").removesuffix(")")
+        return "" if code == "no_address" else code
 
     def summary(self) -> str:
         return f"{_format_run(self)} done"
@@ -94,8 +107,53 @@ class StepRestored(TimelineEvent, frozen=True, kw_only=True):
         return f"{_format_run(self)} restored manually"
 
 
-ProcessEvent = StepSucceeded | StepFailed | StepRetried | StepDiscarded | StepRestored
+class AttentionDismissed(TimelineEvent, frozen=True, kw_only=True):
+    """An operator removed an item from the needs-attention list without resolving it."""
+
+    item: str
+    by: str
+    note: Note
+    at: datetime
+
+    def summary(self) -> str:
+        return f"{self.item} dismissed from the needs-attention list"
 
 
-def _format_run(event: ProcessEvent) -> str:
+class OutsideRefundApproved(TimelineEvent, frozen=True, kw_only=True):
+    """A refund exceeded what the gateway collected, so `amount` is owed to a gift card, marketplace or similar.
+
+    `units` and `shipping` are what the whole refund covers. `refund` is the number of its gateway part, or 0 for none.
+    """
+
+    amount: Money
+    refund: int
+    units: tuple[Units, ...]
+    shipping: int
+    reason: str
+    by: str
+    note: Note
+    at: datetime
+
+    def summary(self) -> str:
+        return f"{format_money(self.amount)} to be refunded outside the gateway, reason {self.reason}"
+
+
+class MoneyOwedSettled(TimelineEvent, frozen=True, kw_only=True):
+    """An operator recorded that money owed was paid outside Orderwright."""
+
+    debt: Debt
+    amount: Money
+    by: str
+    note: Note
+    at: datetime
+
+    def summary(self) -> str:
+        return f"{format_money(self.amount)} owed ({self.debt}) recorded as settled"
+
+
+StepEvent = StepSucceeded | StepFailed | StepRetried | StepDiscarded | StepRestored
+ProcessEvent = StepEvent | AttentionDismissed | OutsideRefundApproved | MoneyOwedSettled
+
+
+def _format_run(event: StepEvent) -> str:
     return f"{event.step} {event.part}/{event.ordinal}" if event.part else f"{event.step} {event.ordinal}"

@@ -13,8 +13,13 @@ from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.order import Order
 from orderwright.domain.payment import Payment
 from orderwright.domain.process.events import (
+    AttentionDismissed,
+    Debt,
+    MoneyOwedSettled,
+    OutsideRefundApproved,
     ProcessEvent,
     StepDiscarded,
+    StepEvent,
     StepFailed,
     StepRestored,
     StepRetried,
@@ -27,11 +32,19 @@ LocalRunKey = tuple[Step, int, int]
 
 
 class Process(Struct, frozen=True, kw_only=True):
-    """Step results by (step, part, ordinal). `failed` holds error messages; `discarded` is a subset of its keys."""
+    """Step results by (step, part, ordinal). `failed` holds error messages; `discarded` is a subset of its keys.
+
+    The other fields feed the needs-attention list: the error codes of rejected emails, the keys of dismissed items,
+    the refunds owed outside the gateway, and the minor units settled per debt.
+    """
 
     done: frozenset[LocalRunKey] = frozenset()
     failed: Mapping[LocalRunKey, str] = field(default_factory=dict)
     discarded: frozenset[LocalRunKey] = frozenset()
+    rejected_emails: tuple[str, ...] = ()
+    dismissed: frozenset[str] = frozenset()
+    outside_refunds: tuple[OutsideRefundApproved, ...] = ()
+    settled: Mapping[Debt, int] = field(default_factory=dict)
 
 
 class OrderView(Struct, frozen=True, kw_only=True):
@@ -113,9 +126,24 @@ def _fold_process(process: Process, events: Sequence[OrderStreamEvent]) -> Proce
 
 def evolve_process(process: Process, event: ProcessEvent) -> Process:
     """Return the state after applying `event`."""
+    match event:
+        case AttentionDismissed():
+            return replace(process, dismissed=process.dismissed | {event.item})
+        case OutsideRefundApproved():
+            return replace(process, outside_refunds=(*process.outside_refunds, event))
+        case MoneyOwedSettled():
+            total = process.settled.get(event.debt, 0) + event.amount.amount
+            return replace(process, settled={**process.settled, event.debt: total})
+        case _:
+            return _evolve_step(process, event)
+
+
+def _evolve_step(process: Process, event: StepEvent) -> Process:
     key = (event.step, event.part, event.ordinal)
     match event:
         case StepSucceeded():
+            if code := event.email_rejection():
+                process = replace(process, rejected_emails=(*process.rejected_emails, code))
             return replace(process, done=process.done | {key})
         case StepFailed():
             failed = {**process.failed, key: event.reason}

@@ -80,10 +80,15 @@ def units_by_line(parcel: Fulfillment) -> Counter[int]:
 
 def _gateway_total(placed: OrderPlaced, units: Counter[int]) -> int:
     """Return the total that the gateway collects for these quantities per line."""
+    return placed.round_down(max(0, gross_value(placed, units) - placed.settled_elsewhere()))
+
+
+def gross_value(placed: OrderPlaced, units: Counter[int]) -> int:
+    """Return the price of these quantities per line with shipping and fees, however it is paid."""
     amount = sum([line.amount * units[line.number] // line.quantity for line in placed.lines])
     if any(units[line.number] for line in _fee_bearing_lines(placed)):
         amount += placed.shipping.amount + sum([fee.amount for fee in placed.fees])
-    return placed.round_down(max(0, amount - placed.settled_elsewhere()))
+    return amount
 
 
 def _fee_bearing_lines(placed: OrderPlaced) -> Sequence[OrderLine]:

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 
 from orderwright.application.doctor import (
     Checks,
+    attention,
     coordination,
     encryption,
     full_scan,
@@ -60,6 +61,7 @@ def health_checks(
             silence_s=settings.parcel_overdue_after_s,
             verify_all=verify_all,
         ),
+        attention=lambda: attention.examine(runtime.queries.attention),
         audit=lambda: orders.audit_all(storage.store(), storage.diagnosis(), runtime.policy(), on_progress),
         full_scan=lambda: full_scan.examine(
             storage.store(),

@@ -51,6 +51,7 @@ class Customers:
         return Eraser(
             keys=self._storage.person_keys(),
             orders=self.orders(),
+            store=self._storage.store(),
             dead_letters=self._storage.dead_letters(),
             erasure_log=self.erasure_log(),
             operator=operator,

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager
     from orderwright.application.doctor.planning import Stall
     from orderwright.application.projections.read_models import ProjectionStatus
+    from orderwright.application.queries.attention import AttentionQuery
     from orderwright.application.queries.audit_log import AuditLogQuery
     from orderwright.application.queries.dead_letter_detail import DeadLetterQuery
     from orderwright.application.queries.jobs import JobQuery
@@ -49,6 +50,17 @@ class Queries:
         self._stall = TtlCache(STALL_TTL_S, self._find_stall)
 
     @cached_property
+    def attention(self) -> "AttentionQuery":
+        from orderwright.application.queries.attention import AttentionQuery
+
+        return AttentionQuery(
+            models=self._storage.read_models().on_primary(),
+            breakers=self._breakers.control(),
+            stall=self._stall,
+            projections=self.projection_status,
+        )
+
+    @cached_property
     def order_detail(self) -> "OrderDetailQuery":
         from orderwright.application.queries.order_detail import OrderDetailQuery
 
@@ -66,7 +78,6 @@ class Queries:
 
         return OrderListQuery(
             models=self._storage.read_models(),
-            diagnosis=self._storage.diagnosis(),
             keys=self._storage.display_key_store,
             search_keys=self._storage.key_store,
             stall=self._stall,

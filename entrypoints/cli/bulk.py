@@ -46,7 +46,7 @@ def execute_rows(
                 failed = result.status == "too_late"
                 applied += result.applied
                 unchanged += not (result.applied or failed)
-                notable = dry_run or not result.applied or result.effect.other_orders
+                notable = dry_run or not result.applied or result.effect.other_orders or result.effect.owed
                 message = describe(result, duplicate) if notable else ""
             if message and (dry_run or failed or (messages := messages + 1) <= MAX_MESSAGES):
                 cli.echo(f"{row.location}: {message}")

@@ -44,7 +44,7 @@ def erase(  # noqa: PLR0913 - one parameter per option
 ) -> int:
     """Permanently erase a customer's names, addresses, notes and messages. This cannot be undone.
 
-    The command is rejected while the customer has an open order.
+    The command is rejected while the customer has an open order or is owed money.
     """
     operator = current_operator("forgotten before" if again and not reason else reason)
     with cli.runtime() as runtime:

@@ -56,7 +56,7 @@ def list_dead_letters(
             return
         records = list(iter_dead_letters(manager, criteria, limit, before))
         total = manager.count(criteria) if len(records) == limit else len(records)
-        unpaid = runtime.queries.orders.any_unpaid()
+        unpaid = "unpaid" in runtime.queries.attention.counts()
     cli.rows([dead_letter_row(record) for record in records], LIST_COLUMNS, empty="no dead letters")
     if unpaid:
         cli.echo("some shipped orders are also unpaid; see orderwright orders list --payment unpaid")

@@ -72,6 +72,8 @@ def describe(result: "CommandResult", duplicate: str = "") -> str:
             text = f"{events} ({result.effect})" if str(result.effect) else events
     if result.effect.unbilled:
         text += "; correct the stock (orderwright stock adjust) and recall the parcel"
+    if result.effect.owed:
+        text += "; the amount owed is not paid automatically (orderwright attention list)"
     if result.awaited:
         text += f"; waiting for the outcome of {', '.join(result.awaited)}"
     return text

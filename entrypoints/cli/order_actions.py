@@ -110,6 +110,8 @@ def _cancel_file(cli: Cli, file: Path, reason: CancelReason, note: str, *, key: 
 
 def _wait_for_cancellation(cli: Cli, handler: "CommandHandler", order_id: str, before: int) -> int:
     """Poll until the cancellation completes. `before` is the number of cancellations completed earlier."""
+    from orderwright.domain.process.attention import money_owed
+
     next_at = time.monotonic() + REPORT_INTERVAL_S
     while (order := (loaded := handler.load_order(order_id)).view.order).cancelling:
         if time.monotonic() > next_at:
@@ -121,6 +123,8 @@ def _wait_for_cancellation(cli: Cli, handler: "CommandHandler", order_id: str, b
         return REFUSED
     cancelled = ", ".join(f"{units.quantity} of {decode_id(units.sku)}" for units in order.cancelled)
     cli.echo(f"{decode_id(order_id)}: cancelled {cancelled} in total")
+    for item in money_owed(loaded.view):
+        cli.echo(f"{item.problem}. {item.action}\n{item.command}")
     return 0
 
 

@@ -8,9 +8,10 @@ import typer
 from msgspec import structs
 
 from orderwright.application.queries.labels import format_money
-from orderwright.domain.keys import decode_id, shell_quote_id
+from orderwright.domain.keys import decode_id
 from orderwright.domain.order.events import HoldReason
 from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.attention import item_row, print_items
 from orderwright.entrypoints.cli.command import Cli, MinPosition, command
 from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.ids import encode_prefix, parse_id
@@ -40,7 +41,7 @@ def list_orders(  # noqa: PLR0913 - one parameter per option
     email: Annotated[str | None, typer.Option(help="filter by customer email address")] = None,
     stuck: Annotated[
         bool,
-        typer.Option("--stuck", help="only orders that need an operator: held, dead-lettered or stalled"),
+        typer.Option("--stuck", help="only orders with an item in `attention list`"),
     ] = False,
     limit: Annotated[int, typer.Option(help="maximum number of orders", min=1, max=100_000)] = 50,
     at_least: MinPosition = 0,
@@ -100,9 +101,10 @@ def show(cli: Cli, order_id: OrderId) -> None:
         if formatted[key]:
             print(f"\n{title}")
             cli.rows(formatted[key], columns)
+    if order["attention"]:
+        print("\nNEEDS ATTENTION")
+        print_items(order["attention"])
     cli.echo(order["why"])
-    if order["unpaid"]:
-        cli.echo(f"shipped but unpaid; run orderwright orders collect {shell_quote_id(order['order_id'])}")
     if order["stalled"]:
         cli.echo(f"stalled: {order['stalled']}")
 
@@ -128,6 +130,7 @@ def _load_order(runtime: "Runtime", order_id: str) -> dict[str, Any]:
         "lines": [{**structs.asdict(line), "sku": decode_id(line.sku)} for line in order.lines],
         "parcels": order.summary.parcel_details,
         "unpaid": order.unpaid,
+        "attention": [item_row(item) for item in order.attention],
         "notes": [_note_row(_event_row(event)) for event in order.notes],
         "events": [_event_row(event) for event in order.events],
         "runs": [run_row(run) for run in order.runs],

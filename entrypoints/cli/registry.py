@@ -2,6 +2,7 @@
 
 from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module registers its commands
     alerts,
+    attention,
     breakers,
     broker,
     customers,
@@ -37,7 +38,7 @@ __all__ = ["app"]
 
 PANELS = {
     "Try it": ("demo", "dev"),
-    "Orders": ("submit", "orders", "parcels", "payments", "customers", "stock"),
+    "Orders": ("submit", "orders", "attention", "parcels", "payments", "customers", "stock"),
     "Roles": ("worker", "relay", "projector", "intake", "dlq-consumer", "alerts", "web", "simulator"),
     "Operate": (
         "migrate",

@@ -13,7 +13,16 @@ from msgspec import to_builtins
 from msgspec.structs import replace
 
 from orderwright.domain.errors import OrderwrightError, Poison, StoreUnavailable, Transient
-from orderwright.domain.outside import Answer, AssessRisk, BuyLabel, NotifyCustomer, PickParcel, Request, RiskVerdict
+from orderwright.domain.outside import (
+    Answer,
+    AssessRisk,
+    BuyLabel,
+    NotifyCustomer,
+    PickParcel,
+    Refused,
+    Request,
+    RiskVerdict,
+)
 from orderwright.domain.personal import Person, Sealed
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
 
@@ -51,6 +60,10 @@ class DecryptingGateway:
         if not isinstance(request, _PERSONAL_REQUESTS):
             return self._gateway.call(request, inquire_first=inquire_first, act=act, before_acting=before_acting)
         person = self._decrypt(_encrypted_person(request))
+        if person is None:
+            if isinstance(request, NotifyCustomer):
+                return Refused(code="no_address")
+            raise Poison("the personal data of this order was erased")
         request = replace(request, person=person)
         try:
             response = self._gateway.call(request, inquire_first=inquire_first, act=act, before_acting=before_acting)
@@ -64,14 +77,12 @@ class DecryptingGateway:
             return replace(response, reasons=tuple(map(_redactor(person), response.reasons)))
         return response
 
-    def _decrypt(self, encrypted: Sealed) -> Person:
+    def _decrypt(self, encrypted: Sealed) -> Person | None:
         try:
             person = self._key_store.decrypt_person(encrypted)
         except StoreUnavailable as error:
             raise Transient(f"cannot read the encryption keys for personal data: {error.reason}") from None
-        if person is None:
-            raise Poison("the personal data of this order was erased")
-        return person if person.customer_id else replace(person, customer_id=encrypted.owner)
+        return person if person is None or person.customer_id else replace(person, customer_id=encrypted.owner)
 
 
 def _redactor(person: Person) -> Callable[[str], str]:

@@ -62,10 +62,6 @@ class Diagnosis:
         """Return the names of the running processes."""
         return [name for (name,) in self._rows("processes", {})]
 
-    def dead_letters(self) -> int:
-        """Return the number of open dead letters."""
-        return int(self._fetch_one("dead_letters")[0])
-
     def events(self) -> tuple[int, int]:
         """Return the event count and the last position."""
         count, last = self._fetch_one("events")
@@ -112,10 +108,6 @@ class Diagnosis:
         """Return open orders with no run, hold or open dead letter. Recheck them, since orders advance concurrently."""
         return [order_id for (order_id,) in self._rows("orders_without_jobs", {"stages": OPEN_STAGES, "limit": limit})]
 
-    def unpaid(self, limit: int) -> list[str]:
-        """Return orders with a shipped parcel whose payment could not be captured, oldest first."""
-        return [order_id for (order_id,) in self._rows("unpaid", {"stages": OPEN_STAGES, "limit": limit})]
-
     def stalled_parcels(self, limit: int, silence_s: float) -> list[tuple[str, int, str]]:
         """Return (order ID, parcel number, tracking number) for parcels in transit with no update for `silence_s`."""
         results = self._rows("stalled_parcels", {"stages": OPEN_STAGES, "limit": limit, "silence_s": silence_s})
@@ -124,11 +116,6 @@ class Diagnosis:
     def late_picks(self, limit: int) -> list[tuple[str, int, str]]:
         """Return (order ID, parcel number, due time) for parcels that are overdue at a warehouse."""
         return self._rows("late_picks", {"stages": OPEN_STAGES, "limit": limit})
-
-    def shipped_after_cancellation(self, limit: int, *, newest: int) -> list[tuple[str, int, str]]:
-        """Return (order ID, parcel number, tracking number) for unresolved parcels shipped despite a cancelled pick."""
-        results = self._rows("shipped_after_cancellation", {"stages": list(STAGES), "newest": newest, "limit": limit})
-        return [(order_id, number, tracking or "") for order_id, number, tracking in results]
 
     def open_authorizations(self, limit: int, *, newest: int | None = None) -> list[OpenAuthorization]:
         """Return closed orders with an active authorization, optionally searching only the `newest` orders."""

@@ -36,6 +36,8 @@ _READ_MODELS = (
     "order_articles_v1",
     "order_rates_v1",
     "decisions_v1",
+    "attention_orders_v1",
+    "attention_items_v1",
 )
 _KEYS_TABLE = "person_keys"
 _LOGIN_TABLES = ("web_users", "web_sessions", "web_tries")

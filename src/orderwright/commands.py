@@ -1,5 +1,6 @@
 """The commands that `OrderDesk.execute` accepts, and the types of their arguments and results."""
 
+from orderwright.application.commands.attention import DismissItem, SettleMoneyOwed
 from orderwright.application.commands.command import Command
 from orderwright.application.commands.orders import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
 from orderwright.application.commands.parcels import DeliveryOutcome, RecordDelivery, ReportShortPick, ShipParcel
@@ -29,6 +30,7 @@ __all__ = [
     "Command",
     "CommandResult",
     "DeliveryOutcome",
+    "DismissItem",
     "Effect",
     "HoldOrder",
     "HoldReason",
@@ -42,6 +44,7 @@ __all__ = [
     "RefundReason",
     "ReleaseOrder",
     "ReportShortPick",
+    "SettleMoneyOwed",
     "ShipParcel",
     "Status",
     "StockChange",

@@ -13,6 +13,7 @@ ALLOWED_AFTER_CLOSE = {
     *("OutcomeUnknown", "OperationNotDone", "SentAnyway"),
     *("OrderClosed", "RiskAssessed", "HoldReleased", "CancellationRefused"),
     *("StepSucceeded", "StepFailed", "StepRetried", "StepDiscarded", "StepRestored"),
+    *("AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled"),
 }
 SIDE_EFFECT_TABLES = (
     "authorizations",

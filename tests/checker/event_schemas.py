@@ -188,6 +188,18 @@ SHAPES |= {
     "MessageRestored": _DECIDED,
 }
 _DECIDED_2 = {**_DECIDED, "note": "text or encrypted"}
+SHAPES |= {
+    "AttentionDismissed": {"item": "nonblank", **_DECIDED_2},
+    "MoneyOwedSettled": {"debt": {"outside", "overpayment"}, "amount": MONEY, **_DECIDED_2},
+    "OutsideRefundApproved": {
+        "amount": MONEY,
+        "refund": "count",
+        "units": [UNITS],
+        "shipping": "count",
+        "reason": "nonblank",
+        **_DECIDED_2,
+    },
+}
 SHAPES_2: dict[str, dict[str, Any]] = {
     "OrderPlaced": {
         "order_id": "key",

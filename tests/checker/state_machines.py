@@ -302,6 +302,8 @@ def _process_rules(events: Sequence[Event]) -> Iterator[str]:
     done: set[tuple[str, int, int]] = set()
     failed: set[tuple[str, int, int]] = set()
     for event in events:
+        if event.type in {"AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled"}:
+            continue
         run = (event.data["step"], event.data["part"], event.data["ordinal"])
         match event.type:
             case "StepSucceeded":

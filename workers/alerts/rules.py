@@ -2,15 +2,14 @@
 
 from collections.abc import Iterable, Mapping
 
-from orderwright.application.doctor import Finding
+from orderwright.application.doctor import Finding, attention
 from orderwright.application.support.logs import printable
 from orderwright.workers.alerts.state import Alert
 
 ALERTING_WARNINGS = frozenset(
     {
-        "dead letters",
+        *(check.name for check in attention.CHECKS.values()),
         "dead messages",
-        "discarded letters",
         "late parcels",
         "oldest run",
         "orphans",

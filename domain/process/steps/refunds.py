@@ -14,7 +14,9 @@ from orderwright.domain.amounts import format_money
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.personal import Note
-from orderwright.domain.process.order_view import OrderView, fulfillment_id
+from orderwright.domain.process import outside_payments
+from orderwright.domain.process.events import OutsideRefundApproved
+from orderwright.domain.process.order_view import OrderView, fulfillment_id, process_stream
 from orderwright.domain.process.pricing import units_by_line
 from orderwright.domain.process.runs import RunKey
 from orderwright.domain.process.steps.context import (
@@ -44,6 +46,7 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
     """Approve a refund of `lines` (line number, quantity) and `shipping`, or of an `amount` in minor units.
 
     If none is given, refund everything refundable. Raises `CommandRefused` if the request is invalid or exceeds that.
+    What the gateway cannot cover becomes money owed to the outside payment. An `amount` applies to the gateway only.
     """
     placed = require_placed(view)
     if amount is not None and (lines or shipping):
@@ -53,8 +56,12 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
         raise CommandRefused(f"the payment gateway accepts only multiples of {step}", field="amount")
     units = _validate_units(view, placed, lines)
     fee = _refundable_shipping(view, placed) if shipping else 0
+    owed = 0
     if amount is None:
-        amount = _price(view, placed, units, fee) if lines or shipping else view.payment.most_refundable()
+        at_gateway, elsewhere = view.payment.most_refundable(), outside_payments.refundable(view)
+        amount = _price(view, placed, units, fee) if lines or shipping else at_gateway + elsewhere
+        if at_gateway < amount <= at_gateway + elsewhere:
+            amount, owed = at_gateway, amount - at_gateway
     command = payments.PromiseRefund(
         amount=Money(amount=amount, currency=placed.total.currency),
         reason=reason,
@@ -64,7 +71,19 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
         units=units,
         shipping=fee,
     )
-    return on_payment(view, command)
+    if not owed:
+        return on_payment(view, command)
+    remainder = OutsideRefundApproved(
+        amount=Money(amount=owed, currency=placed.total.currency),
+        refund=len(view.payment.refunds) + 1 if amount else 0,
+        units=units,
+        shipping=fee,
+        reason=reason.value,
+        by=by,
+        note=note,
+        at=now,
+    )
+    return (*(on_payment(view, command) if amount else ()), (process_stream(view.order_id), (remainder,)))
 
 
 def _validate_units(view: OrderView, placed: OrderPlaced, lines: Sequence[tuple[int, int]]) -> tuple[Units, ...]:
@@ -76,7 +95,7 @@ def _validate_units(view: OrderView, placed: OrderPlaced, lines: Sequence[tuple[
     requested: Counter[int] = Counter()
     for line, quantity in lines:
         requested[line] += quantity
-    refunded = _refunded_units(view)
+    refunded = refunded_units(view)
     skus = {line.number: line.sku for line in placed.lines}
     for line, quantity in requested.items():
         if line not in skus:
@@ -88,10 +107,17 @@ def _validate_units(view: OrderView, placed: OrderPlaced, lines: Sequence[tuple[
     return tuple([Units(line=line, sku=skus[line], quantity=quantity) for line, quantity in sorted(requested.items())])
 
 
-def _refunded_units(view: OrderView) -> Counter[int]:
+def _approved(view: OrderView) -> list[payments.Refund | OutsideRefundApproved]:
+    """Return each refund once, unless it was withdrawn entirely. A refund may have a gateway and an outside part."""
+    kept = {number: refund for number, refund in view.payment.refunds.items() if refund.kept()}
+    return [*kept.values(), *(part for part in view.process.outside_refunds if part.refund not in kept)]
+
+
+def refunded_units(view: OrderView) -> Counter[int]:
+    """Return the refunded quantities by line number."""
     units: Counter[int] = Counter()
-    for refund in view.payment.refunds.values():
-        for item in refund.units if refund.kept() else ():
+    for refund in _approved(view):
+        for item in refund.units:
             units[item.line] += item.quantity
     return units
 
@@ -103,12 +129,12 @@ def _price(view: OrderView, placed: OrderPlaced, units: Sequence[Units], shippin
         goods = sum([line.amount * quantities[line.number] // line.quantity for line in placed.lines])
         return placed.round_down(goods + fee + _refunded_shipping(view))
 
-    before = _refunded_units(view)
+    before = refunded_units(view)
     return total(before + Counter({item.line: item.quantity for item in units}), shipping) - total(before, 0)
 
 
 def _refunded_shipping(view: OrderView) -> int:
-    return sum([refund.shipping for refund in view.payment.refunds.values() if refund.kept()])
+    return sum([refund.shipping for refund in _approved(view)])
 
 
 def _refundable_shipping(view: OrderView, placed: OrderPlaced) -> int:

@@ -17,6 +17,7 @@ from orderwright.domain.errors import Misconfigured
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.stock import StockEvent
 from orderwright.infrastructure.postgres.database import Connection
+from orderwright.infrastructure.postgres.projections.attention import Attention
 from orderwright.infrastructure.postgres.projections.overview import Overview
 from orderwright.infrastructure.postgres.projections.tables import Table
 from orderwright.infrastructure.postgres.queries import load
@@ -149,7 +150,9 @@ def _columns(rows: Iterable[tuple[str, ...]], *names: str) -> dict[str, Any]:
     return {name: list(column) for name, column in zip(names, zip(*rows, strict=True), strict=True)}
 
 
-READ_MODELS: Mapping[str, ReadModel] = {model.name: model for model in (OrderSummaries(), StockLevels(), Overview())}
+READ_MODELS: Mapping[str, ReadModel] = {
+    model.name: model for model in (OrderSummaries(), StockLevels(), Overview(), Attention())
+}
 _RETIRED_NAMES = frozenset({"order_timeline"})
 """Former read models that are now served directly from the events. Their names are accepted and ignored."""
 

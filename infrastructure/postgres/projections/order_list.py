@@ -10,7 +10,7 @@ from typing import Any
 
 from psycopg.sql import SQL, Composable, Composed, Literal
 
-from orderwright.application.projections.order_stages import FULFILLMENTS, OPEN, PAYMENTS, STAGES
+from orderwright.application.projections.order_stages import FULFILLMENTS, PAYMENTS, STAGES
 from orderwright.application.projections.read_models import OrderFilter
 from orderwright.infrastructure.postgres.queries import load
 
@@ -21,6 +21,7 @@ RECENT_SCAN_LIMIT = 10_000
 
 
 _FRAGMENTS: Mapping[str, SQL] = {name: SQL(text.decode()) for name, text in load("order_list").items()}
+_JOB_ITEMS = SQL(load("attention")["job_items"].decode())
 _CONDITIONS: Mapping[str, SQL] = {
     "before": SQL("s.placed_position < %(before)s"),
     "stage": SQL("s.stage = %(stage)s"),
@@ -51,15 +52,14 @@ def statements(criteria: OrderFilter, *, limit: int, before: int | None, stalled
     }
     for subqueries in _access_paths(filters, is_stuck=criteria.stuck):
         yield (
-            _FRAGMENTS["page"].format(ways=SQL("\nUNION\n").join(subqueries), is_stopped=_FRAGMENTS["is_stopped"]),
+            _FRAGMENTS["page"].format(ways=SQL("\nUNION\n").join(subqueries), job_items=_JOB_ITEMS),
             arguments,
         )
 
 
 def _access_paths(filters: Mapping[str, Any], *, is_stuck: bool) -> Iterator[Sequence[Composed]]:
     if is_stuck:
-        held, unpaid = _by_status(filters, stage=["held"]), _by_status(filters, stage=OPEN, payment=["unpaid"])
-        yield held, unpaid, _subquery("stopped", filters, is_stopped=_FRAGMENTS["is_stopped"])
+        yield _subquery("with_order_items", filters), _subquery("with_job_items", filters, job_items=_JOB_ITEMS)
     elif "customers" in filters:
         yield (_subquery("few", filters.keys() - {"customers"}, narrow=_CONDITIONS["customers"]),)
     elif "sku" in filters:
@@ -73,10 +73,10 @@ def _access_paths(filters: Mapping[str, Any], *, is_stuck: bool) -> Iterator[Seq
         yield (_subquery("newest", filters),)
 
 
-def _by_status(filters: Mapping[str, Any], **possible: Sequence[str]) -> Composed:
-    """Build a subquery on the status index. `possible` restricts the values of each status column."""
+def _by_status(filters: Mapping[str, Any]) -> Composed:
+    """Build a subquery on the status index."""
     statuses = {
-        name: Literal([value for value in possible.get(name, values) if filters.get(name, value) == value])
+        name: Literal([value for value in values if filters.get(name, value) == value])
         for name, values in _STATUSES.items()
     }
     return _subquery("by_status", filters.keys() - _STATUSES, **statuses)

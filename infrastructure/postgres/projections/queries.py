@@ -6,17 +6,28 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
+from psycopg.sql import SQL
+
 from orderwright.application.projections import order_timeline
 from orderwright.application.projections.envelope import from_recorded
 from orderwright.application.projections.order_stages import STAGES
 from orderwright.application.projections.order_summary import OrderSummary
-from orderwright.application.projections.read_models import Decision, ListedOrder, OrderFilter, Rate, StockRow, Total
+from orderwright.application.projections.read_models import (
+    AttentionRow,
+    Decision,
+    ListedOrder,
+    OrderFilter,
+    Rate,
+    StockRow,
+    Total,
+)
 from orderwright.infrastructure.postgres.database import Connection, Database
 from orderwright.infrastructure.postgres.event_rows import decode_rows
 from orderwright.infrastructure.postgres.projections.order_list import statements
 from orderwright.infrastructure.postgres.queries import load
 
 _SQL = load("read_models")
+_ATTENTION = {name: SQL(text.decode()) for name, text in load("attention").items()}
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,12 +41,6 @@ class TimelineEntry:
     version: int
     type: str
     summary: str
-
-
-def _blocking_reasons(order: OrderSummary) -> list[str]:
-    """Return the reasons why the order's own state needs an operator's attention."""
-    unpaid = ["sent, not paid"] if order.payment == "unpaid" and order.outcome is None else []
-    return unpaid + [f"hold {reason}" for reason in order.holds if order.stage == "held"]
 
 
 class ReadModelQueries:
@@ -61,10 +66,19 @@ class ReadModelQueries:
                 rows = connection.execute(statement, arguments, binary=True, prepare=False).fetchall()
                 if len(rows) == limit:
                     break
-        return [
-            ListedOrder(order, _blocking_reasons(order) + stopped)
-            for order, stopped in ((OrderSummary(*row[:-1]), row[-1]) for row in rows)
-        ]
+        return [ListedOrder(OrderSummary(*row[:-1]), row[-1]) for row in rows]
+
+    def attention(
+        self, kind: str | None, *, limit: int, after: tuple[datetime, str, str] | None, stalled: bool
+    ) -> list[AttentionRow]:
+        """Return needs-attention items, newest first. `after` is the last (since, order ID, key) of the previous page."""
+        since, order, key = after or (None, "", "")
+        rows = self._attention_rows("page", kind=kind, limit=limit, since=since, order=order, key=key, stalled=stalled)
+        return [AttentionRow(*row) for row in rows]
+
+    def attention_counts(self, *, stalled: bool) -> dict[str, int]:
+        """Return the number of needs-attention items by kind."""
+        return dict(self._attention_rows("counts", stalled=stalled))
 
     def get_order(self, order_id: str) -> OrderSummary | None:
         """Return the order's summary, or None if it has not been projected yet."""
@@ -128,6 +142,10 @@ class ReadModelQueries:
     def totals(self) -> list[Total]:
         """Return order counts and amounts by status, outcome and currency. Scans all orders."""
         return [Total(*row) for row in self._rows("totals", {})]
+
+    def _attention_rows(self, name: str, **arguments: object) -> Sequence[Any]:
+        with self._connection() as connection:
+            return connection.execute(_ATTENTION[name].format(**_ATTENTION), arguments, prepare=False).fetchall()
 
     def _rows(self, name: str, arguments: dict[str, Any]) -> Sequence[Any]:
         with self._connection() as connection:

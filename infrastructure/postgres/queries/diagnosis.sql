@@ -47,9 +47,6 @@ WHERE NOT EXISTS (
     SELECT FROM step_runs r
     WHERE (r.order_id, r.step, r.part, r.ordinal) = (w.order_id, w.step, w.part, w.ordinal))
 
--- name: dead_letters
-SELECT count(*) FROM dead_letters WHERE state = 'open'
-
 -- name: events
 SELECT count(*), coalesce(max(e.position), 0) FROM events e
 
@@ -133,11 +130,6 @@ WHERE s.authorized > s.captured + s.voided AND a.until > clock_timestamp()
 ORDER BY s.placed_position DESC
 LIMIT %(limit)s
 
--- name: unpaid
-SELECT s.order_id FROM order_summary_v1 s
-WHERE s.stage = ANY (%(stages)s::text[]) AND s.payment = 'unpaid'
-ORDER BY s.placed_position LIMIT %(limit)s
-
 -- Parcels for which polling the carrier has produced no new event.
 -- name: stalled_parcels
 SELECT s.order_id, (p ->> 'number')::int, p ->> 'tracking'
@@ -152,17 +144,6 @@ FROM order_summary_v1 s CROSS JOIN jsonb_array_elements(s.parcel_details) AS p
 WHERE s.stage = ANY (%(stages)s::text[]) AND p ->> 'state' = 'picking'
     AND (p ->> 'due')::timestamptz < clock_timestamp()
 ORDER BY s.placed_position LIMIT %(limit)s
-
--- Searches only the newest orders of each stage.
--- name: shipped_after_cancellation
-SELECT s.order_id, (p ->> 'number')::int, p ->> 'tracking'
-FROM unnest(%(stages)s::text[]) AS ended(stage)
-CROSS JOIN LATERAL (
-    SELECT o.order_id, o.placed_position, o.parcel_details FROM order_summary_v1 o
-    WHERE o.stage = ended.stage ORDER BY o.placed_position DESC LIMIT %(newest)s) AS s
-CROSS JOIN jsonb_array_elements(s.parcel_details) AS p
-WHERE p ->> 'state' = 'sent_anyway'
-ORDER BY s.placed_position DESC LIMIT %(limit)s
 
 -- name: overprivileged_roles
 SELECT a.usename::text, array_agg(DISTINCT a.application_name ORDER BY a.application_name)

@@ -7,9 +7,8 @@ SELECT s.order_id, s.customer_id, s.country, s.currency, s.payment, s.fulfillmen
         s.units,
     s.units_cancelled, s.units_backordered, s.units_shipped, s.units_delivered, s.parcels, s.parcel_details,
     s.placed_at, s.updated_at, s.placed_position, s.position, s.last_event,
-    ARRAY(
-        SELECT CASE r.state WHEN 'dead' THEN 'dead letter of ' || r.step ELSE 'not planned' END AS why
-        FROM step_runs r WHERE r.order_id = s.order_id AND ({is_stopped}) ORDER BY why)
+    ARRAY(SELECT i.tag FROM attention_items_v1 i WHERE i.order_id = s.order_id ORDER BY i.kind DESC, i.key)
+        || ARRAY(SELECT i.tag FROM ({job_items}) AS i WHERE i.order_id = s.order_id ORDER BY i.tag)
 FROM (
     SELECT f.placed_position FROM (
         {ways}
@@ -53,15 +52,14 @@ CROSS JOIN LATERAL (
     ORDER BY s.placed_position DESC LIMIT %(limit)s) AS one
 ORDER BY one.placed_position DESC LIMIT %(limit)s)
 
--- name: stopped
-(SELECT s.placed_position FROM order_summary_v1 s
-WHERE s.order_id = ANY (ARRAY(SELECT r.order_id FROM step_runs r WHERE {is_stopped})) AND {conditions}
-ORDER BY s.placed_position DESC LIMIT %(limit)s)
+-- The two sources of the needs-attention list; see attention.sql.
+-- name: with_order_items
+(SELECT DISTINCT i.placed_position FROM attention_items_v1 i
+WHERE i.placed_position < coalesce(%(before)s, 9223372036854775807)
+  AND (SELECT true FROM order_summary_v1 s WHERE s.placed_position = i.placed_position AND {conditions})
+ORDER BY i.placed_position DESC LIMIT %(limit)s)
 
--- A run that an operator discarded blocks its order, unless the order is closed.
--- name: is_stopped
-r.state = 'dead' AND NOT EXISTS (
-    SELECT FROM dead_letters d JOIN order_summary_v1 o USING (order_id)
-    WHERE (d.order_id, d.step, d.part, d.ordinal) = (r.order_id, r.step, r.part, r.ordinal)
-      AND d.kind = 'run' AND d.state = 'discarded' AND o.outcome IS NOT NULL)
-OR %(stalled)s AND r.state <> 'dead' AND r.step = 'allocate' AND r.due_at <= clock_timestamp() - interval '1 min'
+-- name: with_job_items
+(SELECT s.placed_position FROM order_summary_v1 s
+WHERE s.order_id = ANY (ARRAY(SELECT i.order_id FROM ({job_items}) AS i)) AND {conditions}
+ORDER BY s.placed_position DESC LIMIT %(limit)s)

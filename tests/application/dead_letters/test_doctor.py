@@ -24,8 +24,8 @@ def runtime(database: str) -> Iterator[Runtime]:
 def problems(runtime: Runtime) -> list[tuple[str, str, str]]:
     return [
         (finding.state, finding.check, finding.promise)
-        for finding in health_checks(runtime).orders()
-        if finding.state != "ok"
+        for finding in (*health_checks(runtime).orders(), *health_checks(runtime).attention())
+        if finding.state != "ok" and finding.check != "dead letters"
     ]
 
 

@@ -79,7 +79,7 @@ def test_order_shipped_without_authorization_is_shown_as_unpaid(shop: PostgresSh
     shop.store.append(
         [AppendRequest(lock="o1", expected={"payment-o1": 2}, events=events, meta=Meta(command_id="gone"))]
     )
-    assert "shipped but unpaid; run orderwright orders collect o1" in call(database, "show", "o1").stderr
+    assert "orderwright orders collect o1" in call(database, "show", "o1").stdout
 
 
 def awaits_allocation(shop: PostgresShop, *order_ids: str) -> bool:

@@ -174,9 +174,10 @@ def test_old_projector_resumes_after_a_newer_one_passes_the_unknown_event(
         upgrade(patch)
         catch_up(database)
     store_events(database, history[80:])
-    assert old.advance().stopped == []
+    # `attention` rereads the order's history, so it needs the newer projector whenever that order changes.
+    assert {stop.name for stop in old.advance().stopped} <= {"attention"}
     old.close()
-    assert {line.lag_events for line in status(database)} == {0}
+    assert {line.lag_events for line in status(database) if line.name != "attention"} == {0}
 
 
 def upgrade(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,0 +1,56 @@
+"""Report the needs-attention list as health checks, one per kind. The `planning` check reports stalled orders."""
+
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING, NamedTuple
+
+from orderwright.application.doctor.findings import Finding, State
+from orderwright.domain.process.attention import Kind
+
+if TYPE_CHECKING:
+    from orderwright.application.queries.attention import AttentionQuery
+
+MAX_LISTED = 5
+
+
+class KindCheck(NamedTuple):
+    """A check's stable name, its state if there are items, and its text, if any, when there are none."""
+
+    name: str
+    state: State = "warn"
+    all_clear: str = ""
+
+
+CHECKS: Mapping[Kind, KindCheck] = {
+    Kind.BREAKER: KindCheck("breakers", all_clear="all circuit breakers are closed"),
+    Kind.DEAD_LETTER: KindCheck("dead letters", all_clear="0"),
+    Kind.DISCARDED: KindCheck("discarded letters"),
+    Kind.UNPAID: KindCheck("sent, not paid", "fail", "all shipped parcels are paid or awaiting capture"),
+    Kind.SHIPPED_AFTER_CANCEL: KindCheck("sent anyway", "fail"),
+    Kind.MONEY_OWED: KindCheck("money owed"),
+    Kind.SHORTFALL: KindCheck("shortfalls"),
+    Kind.DISPUTE: KindCheck("disputes"),
+    Kind.UNDELIVERED: KindCheck("undelivered parcels"),
+    Kind.HOLD: KindCheck("holds"),
+    Kind.FAILED_EMAIL: KindCheck("failed email"),
+}
+
+
+def examine(query: "AttentionQuery") -> Iterator[Finding]:
+    """Name the newest items of each kind, with the next action for the first."""
+    counts = query.counts()
+    for kind, check in CHECKS.items():
+        items = query.page(kind, limit=MAX_LISTED).items if kind in counts else []
+        if not items:
+            if check.all_clear:
+                yield Finding(check=check.name, state="ok", why=check.all_clear)
+        elif kind is Kind.BREAKER:
+            for item in items:
+                fix = item.command or item.action
+                yield Finding(check=f"breaker {item.key}", state=check.state, why=item.problem, fix=fix)
+        elif kind is Kind.DEAD_LETTER:
+            yield Finding(check=check.name, state=check.state, why=str(counts[kind]), fix="orderwright dlq list")
+        else:
+            why = "; ".join(f"{item.order_id}: {item.problem}" for item in items)
+            if counts[kind] > MAX_LISTED:
+                why += f"; {counts[kind] - MAX_LISTED} more in orderwright attention list --kind {kind}"
+            yield Finding(check=check.name, state=check.state, why=why, fix=f"{items[0].action} {items[0].command}")

@@ -1,0 +1,46 @@
+"""Project orders into needs-attention items.
+
+Most orders have only routine events and are never evaluated. After its first other event, an order is watched: its
+items are derived again from its whole history whenever it changes.
+"""
+
+from bisect import bisect_left
+from collections.abc import Sequence
+from datetime import datetime
+
+from orderwright.application.engine.order_runner import view_of
+from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.projections.envelope import EventEnvelope
+from orderwright.domain import fulfillment as parcels
+from orderwright.domain import order as orders
+from orderwright.domain import payment as payments
+from orderwright.domain.process import StepSucceeded
+from orderwright.domain.process.attention import Item, order_items
+
+ROUTINE_EVENTS = frozenset(
+    {
+        *(orders.OrderPlaced, orders.RiskAssessed, orders.FulfillmentPlanned, orders.OrderClosed),
+        *(payments.AuthorizationStarted, payments.Authorized, payments.CaptureStarted, payments.Captured),
+        *(payments.VoidStarted, payments.Voided, payments.OutcomeUnknown),
+        *(parcels.FulfillmentCreated, parcels.LabelStarted, parcels.LabelPurchased, parcels.TrackingNamed),
+        *(parcels.PickStarted, parcels.PickAccepted, parcels.HandOverStarted, parcels.HandedOver, parcels.Delivered),
+    }
+)
+"""No history that consists only of these events has an item."""
+
+
+def is_routine(envelope: EventEnvelope) -> bool:
+    """Return whether the event gives no reason to watch its order."""
+    return envelope.kind in ROUTINE_EVENTS or (envelope.kind is StepSucceeded and not envelope.event.email_rejection())
+
+
+def dated_items(order_id: str, history: Sequence[RecordedEvent]) -> list[tuple[Item, datetime]]:
+    """Return the order's items, each with the time of the event that raised it."""
+
+    def since(key: str) -> datetime:
+        def is_listed(index: int) -> bool:
+            return any(item.key == key for item in order_items(view_of(order_id, history[: index + 1])))
+
+        return history[bisect_left(range(len(history) - 1), x=True, key=is_listed)].recorded_at
+
+    return [(item, since(item.key)) for item in order_items(view_of(order_id, history))]

@@ -1,0 +1,135 @@
+"""The needs-attention list: order items from the read model, dead letters, stalled orders and circuit breakers."""
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from typing import NamedTuple
+
+from orderwright.application.breakers.control import BreakerControl, BreakerView
+from orderwright.application.breakers.model import State
+from orderwright.application.doctor.planning import Stall
+from orderwright.application.engine.job_queue_repair import recovery_commands
+from orderwright.application.projections.read_models import AttentionRow, ProjectionStatus, ReadModels
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.formatting import format_time
+from orderwright.domain.keys import decode_id
+from orderwright.domain.process.attention import Kind
+from orderwright.domain.values import Money
+
+MAX_LAG_S = 30.0
+"""Beyond this lag of the read model, callers warn that the list is incomplete."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AttentionItem:
+    """What is wrong, the next action in words, and the CLI command for it. A breaker's `key` is its service."""
+
+    kind: Kind
+    key: str
+    problem: str
+    action: str
+    command: str
+    since: datetime | None
+    order_id: str | None = None
+    amount: Money | None = None
+    dead_letter_id: int | None = None
+
+
+class AttentionPage(NamedTuple):
+    """`next` is the cursor of the next page, or None on the last."""
+
+    items: Sequence[AttentionItem]
+    next: str | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AttentionQuery:
+    """Its cost depends on the number of open items, not on the number of orders."""
+
+    models: ReadModels
+    breakers: BreakerControl
+    stall: Callable[[], Stall | None]
+    projections: Callable[[Sequence[str]], Sequence[ProjectionStatus]]
+
+    def page(self, kind: Kind | None = None, *, limit: int = 50, after: str | None = None) -> AttentionPage:
+        """Return `limit` items, newest first. The first page also starts with all breakers.
+
+        Raises `CommandRefused` if `after` is not a cursor.
+        """
+        stall = self.stall()
+        cursor = _parse_cursor(after) if after else None
+        rows = self.models.attention(kind, limit=limit + 1, after=cursor, stalled=stall is not None)
+        breakers = self._breakers() if not after and kind in {None, Kind.BREAKER} else ()
+        items = [*breakers, *(_item(row, stall) for row in rows[:limit])]
+        return AttentionPage(items, _cursor(rows[limit - 1]) if len(rows) > limit else None)
+
+    def counts(self) -> dict[Kind, int]:
+        """Return the number of items of each kind that has any."""
+        counts = self.models.attention_counts(stalled=self.stall() is not None)
+        counts[Kind.BREAKER] = len(self._limited())
+        return {kind: counts[kind] for kind in Kind if counts.get(kind)}
+
+    def lag_s(self) -> float:
+        """Return the age of the oldest event that the list does not reflect yet."""
+        return self.projections(["attention"])[0].lag_s
+
+    def _limited(self) -> list[BreakerView]:
+        return [breaker for breaker in self.breakers.view() if breaker.forced or breaker.state is not State.CLOSED]
+
+    def _breakers(self) -> Iterator[AttentionItem]:
+        for breaker in self._limited():
+            name = breaker.dependency
+            operator = next((change.who for change in self.breakers.history(name, 1)), "")
+            action = f"Check the {name} service; the breaker closes automatically when it recovers."
+            yield AttentionItem(
+                kind=Kind.BREAKER,
+                key=name,
+                problem=f"The {name} breaker is {_describe(breaker, operator)}",
+                action="Return the breaker to automatic control." if breaker.forced else action,
+                command=f"orderwright breakers auto {name} --reason ..." if breaker.forced else "",
+                since=breaker.since,
+            )
+
+
+def _describe(breaker: BreakerView, operator: str) -> str:
+    """Describe a breaker's state, who set it and why, and how many jobs it blocks."""
+    state = f"{'forced ' if breaker.forced else ''}{breaker.state.value.replace('_', '-')}"
+    since = f" since {format_time(breaker.since)}" if breaker.since else ""
+    until = f" until {format_time(breaker.forced_until)}" if breaker.forced_until else ""
+    by = f" by {operator}" if operator else ""
+    return f"{state}{since}{until}{by}: {breaker.why}; {breaker.waiting} jobs waiting"
+
+
+def _item(row: AttentionRow, stall: Stall | None) -> AttentionItem:
+    kind, problem, action, command = Kind(row.kind), row.problem, row.action, row.command
+    if kind is Kind.DEAD_LETTER:
+        problem, action = f"Open {problem}", "Fix the cause and retry it, or discard it."
+        command = f"orderwright dlq show {row.dead_letter_id}"
+    elif kind is Kind.DISCARDED:
+        problem, action = f"Blocked by a discarded {problem}", "Restore the dead letter, or cancel the order."
+        command = recovery_commands(row.order_id)
+    elif kind is Kind.STALLED and stall:
+        problem, action, command = f"Not planned: {stall.why}", "Get stock allocation running again.", stall.fix
+    return AttentionItem(
+        kind=kind,
+        key=row.key,
+        problem=problem,
+        action=action,
+        command=command,
+        since=row.since,
+        order_id=decode_id(row.order_id) or None,
+        amount=None if row.amount is None else Money(amount=row.amount, currency=row.currency or ""),
+        dead_letter_id=row.dead_letter_id,
+    )
+
+
+def _cursor(row: AttentionRow) -> str:
+    return f"{row.since.astimezone(UTC):%Y%m%dT%H%M%S.%fZ},{row.key},{row.order_id}"
+
+
+def _parse_cursor(text: str) -> tuple[datetime, str, str]:
+    try:
+        since, key, order_id = text.split(",", 2) if text.isprintable() else []
+        return datetime.fromisoformat(since), order_id, key
+    except ValueError:
+        raise CommandRefused(f"{text!r} is not a page cursor; start from the first page", field="after") from None

@@ -1,0 +1,248 @@
+"""Derive what needs an operator's attention from an order's state. Closed orders can have items too.
+
+The `attention` read model stores these items, so a change to the rules or texts needs a migration that resets it.
+"""
+
+from collections.abc import Iterator
+from enum import StrEnum
+
+from msgspec import Struct
+
+from orderwright.domain.amounts import format_money
+from orderwright.domain.keys import shell_quote_id
+from orderwright.domain.order import HoldReason
+from orderwright.domain.process import outside_payments
+from orderwright.domain.process.events import Debt
+from orderwright.domain.process.order_view import OrderView, fulfillment_number
+from orderwright.domain.process.pricing import parcel_value, units_by_line
+from orderwright.domain.process.runs import Step
+from orderwright.domain.process.steps.context import require_placed
+from orderwright.domain.process.steps.refunds import refunded_units
+from orderwright.domain.process.steps.unpaid_parcels import unpaid_parcel_numbers
+from orderwright.domain.values import Money
+
+
+class Kind(StrEnum):
+    """The kinds of item. The last four come from the job queue and the breakers, not from an order's events."""
+
+    MONEY_OWED = "money_owed"
+    UNPAID = "unpaid"
+    SHIPPED_AFTER_CANCEL = "shipped_after_cancel"
+    SHORTFALL = "shortfall"
+    DISPUTE = "dispute"
+    UNDELIVERED = "undelivered"
+    HOLD = "hold"
+    FAILED_EMAIL = "failed_email"
+    DEAD_LETTER = "dead_letter"
+    DISCARDED = "discarded"
+    STALLED = "stalled"
+    BREAKER = "breaker"
+
+    @property
+    def label(self) -> str:
+        """The display name."""
+        return _LABELS.get(self) or self.replace("_", " ").capitalize()
+
+    @property
+    def dismissible(self) -> bool:
+        """Whether an operator may dismiss such an item instead of resolving it."""
+        return self in _DISMISSIBLE
+
+
+_LABELS = {
+    Kind.UNPAID: "Shipped, not paid",
+    Kind.SHIPPED_AFTER_CANCEL: "Shipped after cancellation",
+    Kind.UNDELIVERED: "Lost or returned",
+    Kind.HOLD: "On hold",
+    Kind.DISCARDED: "Discarded dead letter",
+    Kind.BREAKER: "Circuit breaker",
+}
+_DISMISSIBLE = {Kind.SHIPPED_AFTER_CANCEL, Kind.SHORTFALL, Kind.DISPUTE, Kind.UNDELIVERED, Kind.HOLD, Kind.FAILED_EMAIL}
+_HOLD_ACTIONS = {
+    HoldReason.AWAITING_PAYMENT: "Get a working payment method from the customer, or cancel the order.",
+    HoldReason.INCORRECT_ADDRESS: "Correct the address, or cancel the order.",
+}
+
+
+class Item(Struct, frozen=True, kw_only=True):
+    """One problem of an order. The texts contain no personal data.
+
+    `key` identifies the occurrence within the order. Dismissals store it, so its format must never change. `tag` is the
+    short form for order lists. `action` is the next step in words, and `command` the CLI command for it. For money
+    owed, `debt` is its source, or the number of the failed refund.
+    """
+
+    kind: Kind
+    key: str
+    tag: str
+    problem: str
+    action: str
+    command: str
+    amount: Money | None = None
+    debt: Debt | int | None = None
+
+
+def order_items(view: OrderView) -> list[Item]:
+    """Return the order's items that are neither resolved nor dismissed."""
+    if view.order.placed is None:
+        return []
+    rules = (money_owed, _unpaid, _shipped_after_cancel, _disputes, _undelivered, _holds, _failed_emails)
+    return [item for rule in rules for item in rule(view) if item.key not in view.process.dismissed]
+
+
+def money_owed(view: OrderView) -> list[Item]:
+    """Return what the shop owes and no worker will pay."""
+    payers = " / ".join(part.by for part in require_placed(view).settled)
+    outside = outside_payments.unused(view) + outside_payments.refunded(view)
+    return [
+        *_failed_refunds(view),
+        *_debt(view, "outside", outside, f"to {payers} after a cancellation or refund", "Refund or credit it there"),
+    ]
+
+
+def _debt(view: OrderView, debt: Debt, total: int, cause: str, action: str) -> Iterator[Item]:
+    """Yield the unsettled part of `total`. The key changes with the total, so a stale key cannot settle more."""
+    amount, key = _money(view, total - view.process.settled.get(debt, 0)), f"{debt}-{total}"
+    if amount.amount > 0:
+        yield Item(
+            kind=Kind.MONEY_OWED,
+            key=key,
+            tag=f"{format_money(amount)} owed",
+            problem=f"{format_money(amount)} is owed {cause}",
+            action=f"{action}, then record it as settled.",
+            command=_command(view, "attention settle", f"{key} --reason ..."),
+            amount=amount,
+            debt=debt,
+        )
+
+
+def _failed_refunds(view: OrderView) -> Iterator[Item]:
+    for number, refund in view.payment.refunds.items():
+        owed = {parcel: share for parcel, share in refund.shares.items() if share.is_owed()}
+        codes = [
+            share.code or "see its dead letter"
+            for parcel, share in owed.items()
+            if share.state in {"refused", "bounced"}
+            or (Step.REFUND, fulfillment_number(parcel), share.ordinal) in view.process.failed
+        ]
+        if codes:
+            amount = _money(view, sum(share.amount.amount for share in owed.values()))
+            yield Item(
+                kind=Kind.MONEY_OWED,
+                key=f"refund-{number}",
+                tag=f"{format_money(amount)} owed",
+                problem=f"{format_money(amount)} is owed to the customer: refund {number} failed ({codes[0]})",
+                action="Retry its dead letter, or pay the customer another way and record it as settled.",
+                command=_command(view, "attention settle", f"refund-{number} --reason ..."),
+                amount=amount,
+                debt=number,
+            )
+
+
+def _unpaid(view: OrderView) -> Iterator[Item]:
+    if not view.order.closed and (numbers := unpaid_parcel_numbers(view)):
+        values = [parcel_value(view, number, after=numbers[:index]) for index, number in enumerate(numbers)]
+        amount = sum(values[1:], values[0])
+        yield Item(
+            kind=Kind.UNPAID,
+            key="unpaid",
+            tag="sent, not paid",
+            problem=f"Goods worth {format_money(amount)} shipped, but the payment failed",
+            action="Charge again, record a payment made elsewhere, or write it off.",
+            command=_command(view, "orders collect", "--how again, elsewhere or written-off"),
+            amount=amount,
+        )
+
+
+def _shipped_after_cancel(view: OrderView) -> Iterator[Item]:
+    for number, parcel in view.fulfillments.items():
+        if parcel.sent_anyway and not (parcel.delivered or parcel.undelivered):
+            yield Item(
+                kind=Kind.SHIPPED_AFTER_CANCEL,
+                key=f"unbilled-{number}",
+                tag="shipped after cancellation",
+                problem=f"Parcel {number} shipped after cancellation and is not paid",
+                action="Recall the parcel and record the outcome.",
+                command=_command(view, "orders parcel", f"{number} returned, lost or delivered"),
+            )
+
+
+def _disputes(view: OrderView) -> Iterator[Item]:
+    for number, (reference, dispute) in enumerate(view.payment.disputes.items(), 1):
+        if dispute.lost is None:
+            yield Item(
+                kind=Kind.DISPUTE,
+                key=f"dispute-{number}",
+                tag="disputed",
+                problem=f"The customer disputes {format_money(dispute.amount)} ({reference})",
+                action="Respond at the payment provider before its deadline, then dismiss this item.",
+                command=_command(view, "attention dismiss", f"dispute-{number} --reason ..."),
+                amount=dispute.amount,
+            )
+
+
+def _undelivered(view: OrderView) -> Iterator[Item]:
+    """Yield lost and returned parcels until refunds cover their goods, by line or by amount."""
+    parcels = {
+        n: parcel for n, parcel in sorted(view.fulfillments.items()) if parcel.undelivered and parcel.handed_over
+    }
+    if not parcels:
+        return
+    lines = {line.number: line for line in require_placed(view).lines}
+    refunded, credit = refunded_units(view), _refunded_without_lines(view)
+    for number, parcel in parcels.items():
+        units = units_by_line(parcel) - refunded
+        refunded -= units_by_line(parcel)
+        value = sum(lines[line].amount * quantity // lines[line].quantity for line, quantity in units.items())
+        if not units or (credit and credit >= value):
+            credit -= value
+            continue
+        options = " ".join(f"--line {line}:{quantity}" for line, quantity in sorted(units.items()))
+        yield Item(
+            kind=Kind.UNDELIVERED,
+            key=f"parcel-{number}",
+            tag=f"parcel {number} {parcel.undelivered}",
+            problem=f"Parcel {number} was {parcel.undelivered} and is not refunded",
+            action="Refund it, or send a replacement order and dismiss this item.",
+            command=_command(view, "payments refund", f"{options} --reason {parcel.undelivered}"),
+            amount=_money(view, value),
+        )
+
+
+def _refunded_without_lines(view: OrderView) -> int:
+    """Return the money that went back to the customer and is not attributed to lines or shipping."""
+    gateway = [refund.amount() for refund in view.payment.refunds.values() if not (refund.units or refund.shipping)]
+    outside = [refund.amount.amount for refund in view.process.outside_refunds if not (refund.units or refund.shipping)]
+    return sum(gateway) + sum(outside) + view.payment.taken_back()
+
+
+def _holds(view: OrderView) -> Iterator[Item]:
+    for reason, hold in () if view.order.closed else view.order.holds.items():
+        yield Item(
+            kind=Kind.HOLD,
+            key=f"hold-{hold.ordinal}",
+            tag=f"hold {reason}",
+            problem=f"On hold ({reason.replace('_', ' ').lower()})",
+            action=_HOLD_ACTIONS.get(reason, "Review the order, then release or cancel it."),
+            command=_command(view, "orders release", f"--reason {reason}"),
+        )
+
+
+def _failed_emails(view: OrderView) -> Iterator[Item]:
+    for number, code in enumerate(view.process.rejected_emails, 1):
+        yield Item(
+            kind=Kind.FAILED_EMAIL,
+            key=f"email-{number}",
+            tag="email rejected",
+            problem=f"An email to the customer was rejected ({code})",
+            action="Contact the customer another way, then dismiss this item.",
+            command=_command(view, "attention dismiss", f"email-{number} --reason ..."),
+        )
+
+
+def _money(view: OrderView, amount: int) -> Money:
+    return Money(amount=amount, currency=require_placed(view).total.currency)
+
+
+def _command(view: OrderView, name: str, arguments: str) -> str:
+    return f"orderwright {name} {shell_quote_id(view.order_id)} {arguments}"

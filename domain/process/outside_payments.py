@@ -1,0 +1,36 @@
+"""What the shop owes for the part of an order that was paid outside the gateway, such as by gift card or marketplace.
+
+That part pays for the first goods, so cancellations and refunds use up the gateway's part first. Orderwright cannot
+return it; an operator does. All amounts are in minor units.
+"""
+
+from collections import Counter
+
+from orderwright.domain.process.order_view import OrderView, fulfillment_id
+from orderwright.domain.process.pricing import gross_value, units_by_line
+
+
+def refunded(view: OrderView) -> int:
+    """Return the total of the refunds approved against the outside payment."""
+    return sum(refund.amount.amount for refund in view.process.outside_refunds)
+
+
+def refundable(view: OrderView) -> int:
+    """Return how much of the outside payment paid for shipped goods and is not yet refunded."""
+    paid: Counter[int] = Counter()
+    for number, parcel in view.fulfillments.items():
+        if view.payment.is_paid(fulfillment_id(view.order_id, number)):
+            paid += units_by_line(parcel)
+    placed = view.order.placed
+    return min(placed.settled_elsewhere(), gross_value(placed, paid)) - refunded(view) if placed else 0
+
+
+def unused(view: OrderView, cancelling: Counter[int] | None = None) -> int:
+    """Return the excess of the outside payment over the goods that remain after all cancellations and `cancelling`."""
+    placed = view.order.placed
+    if placed is None or not placed.settled:
+        return 0
+    kept = Counter({line.number: line.quantity for line in placed.lines})
+    for units in view.order.cancelled:
+        kept[units.line] -= units.quantity
+    return max(0, placed.settled_elsewhere() - gross_value(placed, kept - Counter(cancelling)))

@@ -1,0 +1,98 @@
+"""`orderwright attention`: list, dismiss and settle what needs an operator."""
+
+import shlex
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from orderwright.entrypoints.cli.actor import note as parse_note
+from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.execution import DryRun, Key, checked_id, execute
+from orderwright.entrypoints.cli.exit_codes import Usage
+
+if TYPE_CHECKING:
+    from orderwright.application.queries.attention import AttentionItem
+    from orderwright.domain.process.attention import Item
+
+app = group("attention", "List, dismiss and settle what needs an operator.")
+
+OrderId = Annotated[str, typer.Argument(metavar="ORDER", help="order ID")]
+ItemKey = Annotated[str, typer.Argument(metavar="ITEM", help="the item in `attention list`, such as parcel-1")]
+Reason = Annotated[str, typer.Option("--reason", "--note", help="an explanation, stored in the order's history")]
+COLUMNS = ["order_id", "item", "kind", "since", "amount", "currency", "problem", "action", "command"]
+
+
+@command(app, "list", data=True)
+def list_items(
+    cli: Cli,
+    *,
+    kind: Annotated[str | None, typer.Option(help="only this kind, such as money_owed or hold")] = None,
+    limit: Annotated[int, typer.Option(help="maximum number of items", min=1, max=100_000)] = 50,
+    after: Annotated[str | None, typer.Option(help="the cursor that the previous page printed")] = None,
+) -> None:
+    """List everything that needs an operator, newest first, with the next action."""
+    from orderwright.application.queries.attention import MAX_LAG_S
+    from orderwright.domain.process.attention import Kind
+
+    if kind is not None and kind not in list(Kind):
+        raise Usage(f"--kind {kind}: must be one of {', '.join(Kind)}")
+    with cli.runtime() as runtime:
+        query = runtime.queries.attention
+        page, lag_s = query.page(Kind(kind) if kind else None, limit=limit, after=after), query.lag_s()
+    rows = [{"order_id": item.order_id, "since": item.since, **item_row(item)} for item in page.items]
+    if cli.output_format == "table" and rows:
+        print_items(rows)
+    else:
+        cli.rows(rows, COLUMNS, empty="no matching items" if kind or lag_s > MAX_LAG_S else "nothing needs attention")
+    if page.next:
+        cli.echo(f"next page: --after {shlex.quote(page.next)}")
+    if lag_s > MAX_LAG_S:
+        cli.echo(f"the list may be incomplete: orderwright projector is {lag_s:.0f} s behind or not running")
+
+
+@command(app, "dismiss")
+def dismiss(
+    cli: Cli, *, order_id: OrderId, item: ItemKey, reason: Reason, key: Key = "", dry_run: DryRun = False
+) -> int:
+    """Remove an item from the list without changing the order. For dead letters, use `dlq discard`."""
+    from orderwright.application.commands.attention import DismissItem
+
+    request = DismissItem(checked_id(order_id), item=item, note=parse_note(reason, "--reason"))
+    return execute(cli, request, key=key, dry_run=dry_run)
+
+
+@command(app, "settle")
+def settle(
+    cli: Cli, *, order_id: OrderId, item: ItemKey, reason: Reason, key: Key = "", dry_run: DryRun = False
+) -> int:
+    """Record that money owed was paid outside Orderwright. This moves no money."""
+    from orderwright.application.commands.attention import SettleMoneyOwed
+
+    request = SettleMoneyOwed(checked_id(order_id), item=item, note=parse_note(reason, "--reason"))
+    return execute(cli, request, key=key, dry_run=dry_run)
+
+
+def item_row(item: "Item | AttentionItem") -> dict[str, Any]:
+    """Return an item in the shape of the JSON output."""
+    return {
+        "item": item.key,
+        "kind": item.kind.value,
+        "amount": item.amount.amount if item.amount else None,
+        "currency": item.amount.currency if item.amount else None,
+        "problem": item.problem,
+        "action": item.action,
+        "command": item.command,
+    }
+
+
+def print_items(rows: list[dict[str, Any]]) -> None:
+    """Print each item on several lines, because a table would truncate its command."""
+    from orderwright.application.support.logs import printable
+    from orderwright.domain.formatting import format_time
+
+    for row in rows:
+        since = f"since {format_time(row['since'])}" if row.get("since") else ""
+        title = "  ".join(filter(None, [row.get("order_id"), row["item"], since]))
+        lines = filter(None, [title, f"{row['problem']}. {row['action']}", row["command"]])
+        print("\n  ".join(map(printable, lines)))

@@ -1,0 +1,64 @@
+"""The `attention` read model: the open needs-attention items of all orders."""
+
+from collections import defaultdict
+from collections.abc import Sequence
+from typing import Any
+
+from orderwright.application.ports.store import Meta, RecordedEvent
+from orderwright.application.projections.attention import dated_items, is_routine
+from orderwright.application.projections.envelope import ORDER_CATEGORIES, EventEnvelope, StreamNameCache
+from orderwright.domain.process import StepSucceeded
+from orderwright.infrastructure.postgres.database import Connection
+from orderwright.infrastructure.postgres.projections.tables import Table
+from orderwright.infrastructure.postgres.queries import load
+from orderwright.infrastructure.serialization import codec
+
+_SQL = load("attention")
+_ORDERS_PER_READ = 500
+_NO_META = Meta(command_id="")
+
+
+class Attention:
+    """Replaces the items of each watched order that a batch changes."""
+
+    name = "attention"
+    categories = ORDER_CATEGORIES
+    decoded_types = frozenset[type[Any]]({StepSucceeded})
+    has_shared_rows = False
+    watched = Table("attention_orders_v1", {"order_id": "text"})
+    items = Table(
+        "attention_items_v1",
+        dict.fromkeys(["order_id", "key", "kind", "tag", "problem", "action", "command"], "text")
+        | {"amount": "int8", "currency": "text", "since": "timestamptz", "placed_position": "int8"},
+        keys=2,
+    )
+    tables = (watched, items)
+
+    def apply(self, connection: Connection, events: Sequence[EventEnvelope]) -> None:
+        changed = list({event.subject for event in events})
+        watched = {order_id for (order_id,) in connection.execute(_SQL["watched"], {"orders": changed})}
+        if new := {event.subject for event in events if not is_routine(event)} - watched:
+            self.watched.insert(connection, [(order_id,) for order_id in new])
+        order_ids = sorted(watched | new)
+        for start in range(0, len(order_ids), _ORDERS_PER_READ):
+            self._refresh(connection, order_ids[start : start + _ORDERS_PER_READ], up_to=events[-1].position)
+
+    def _refresh(self, connection: Connection, order_ids: list[str], *, up_to: int) -> None:
+        arguments = {"orders": order_ids, "up_to": up_to}
+        histories, streams = defaultdict[str, list[RecordedEvent]](list), StreamNameCache()
+        for position, stream, version, name, schema, data, at in connection.execute(_SQL["histories"], arguments):
+            event = codec.decode(name, schema, data)
+            histories[streams[stream][1]].append(
+                RecordedEvent(
+                    position=position, stream=stream, version=version, event=event, meta=_NO_META, recorded_at=at
+                )
+            )
+        rows = []
+        for order_id, history in histories.items():
+            for item, since in dated_items(order_id, history):
+                texts = (item.key, item.kind.value, item.tag, item.problem, item.action, item.command)
+                amount = (item.amount.amount, item.amount.currency) if item.amount else (None, None)
+                rows.append((order_id, *texts, *amount, since, history[0].position))
+        connection.execute(_SQL["clear"], arguments, prepare=False)
+        if rows:
+            self.items.insert(connection, rows)
