@@ -124,11 +124,14 @@ class Run:
         world.scheduler.after(MANUAL_WORK_INTERVAL_S, "users", "manual work", self._do_manual_work, idle=True)
 
     def _restock(self) -> None:
+        items = []
         for name, stock in list(self._world.oracle.stocks.items()):
             missing = sum(stock.queue.values()) - stock.free()
             if missing > 0:
                 warehouse, _, sku = name.partition("-")[2].partition("+")
-                self._world.users.deliver(warehouse, sku, missing)
+                items.append((warehouse, sku, missing))
+        if items:
+            self._world.users.deliver_all(items)
 
     def _is_over(self) -> bool:
         world = self._world

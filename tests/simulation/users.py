@@ -11,7 +11,7 @@ from orderwright.application.commands.command import Command
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
 from orderwright.application.commands.result import KeyConflict
-from orderwright.application.commands.stock import AdjustStock, ReceiveStock
+from orderwright.application.commands.stock import AdjustStock, ReceiveDelivery, ReceiveStock
 from orderwright.application.intake.accept import Accepted, AlreadyKnown, Intake, Refused
 from orderwright.application.submission.schema import OrderSubmission
 from orderwright.domain.errors import (
@@ -141,6 +141,10 @@ class Users:
         """Receive stock. The delivery ID makes retries idempotent."""
         receive = ReceiveStock(warehouse, sku, quantity, delivery=self.command_id())
         self.execute(f"brings {quantity} {sku} to {warehouse}", receive, "truck")
+
+    def deliver_all(self, items: list[tuple[str, str, int]]) -> None:
+        """Receive (warehouse, SKU, quantity) rows as one delivery."""
+        self.execute(f"brings {items}", ReceiveDelivery(self.command_id(), items), "truck")
 
     def lose(self, warehouse: str, sku: str, quantity: int) -> None:
         """Reduce the stock, as after an inventory count."""
