@@ -33,7 +33,10 @@ class ReceiveDelivery(StockBatchCommand):
     def __post_init__(self) -> None:
         keys.validate_id(self.delivery, "delivery")
         rows = list(islice(self.items, MAX_DELIVERY_ITEMS + 1))
-        check_delivery_size(len(rows))
+        if not rows:
+            raise CommandRefused("the delivery has no units; list at least one SKU with a quantity")
+        if len(rows) > MAX_DELIVERY_ITEMS:
+            raise CommandRefused(f"the delivery has more than {MAX_DELIVERY_ITEMS:,} rows; split it into smaller ones")
         totals = Counter[tuple[str, str]]()
         for number, row in enumerate(rows, 1):
             match row:
@@ -47,14 +50,6 @@ class ReceiveDelivery(StockBatchCommand):
 
     def parts(self) -> Sequence[StockCommand]:
         return [ReceiveStock(*item, delivery=self.delivery) for item in self.items]
-
-
-def check_delivery_size(rows: int) -> None:
-    """Reject a delivery that is empty or too large for one transaction."""
-    if not rows:
-        raise CommandRefused("the delivery has no units; list at least one SKU with a quantity")
-    if rows > MAX_DELIVERY_ITEMS:
-        raise CommandRefused(f"the delivery has more than {MAX_DELIVERY_ITEMS:,} rows; split it into smaller ones")
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -29,6 +29,7 @@ from orderwright.application.ports.store import (
     LeaseOwner,
     RecordedEvent,
     StockStore,
+    StockTransaction,
     Transaction,
 )
 from orderwright.application.support.failpoints import reach
@@ -47,7 +48,7 @@ class TransactionalStore(EventStore, Protocol):
     @property
     def stock(self) -> StockStore: ...
 
-    def transaction(self) -> AbstractContextManager[Transaction]: ...
+    def transaction(self) -> AbstractContextManager[StockTransaction]: ...
 
 
 @dataclass(slots=True)

@@ -210,6 +210,10 @@ class Transaction(Protocol):
         self, requests: Sequence[AppendRequest], *, holder: LeaseOwner | None = None
     ) -> Sequence[AppendResult]: ...
 
+
+class StockTransaction(Transaction, Protocol):
+    """A transaction that can also change when backordered orders are replanned."""
+
     def reschedule_allocations(self, order_ids: Sequence[str], delay: timedelta) -> None:
         """Make these orders' `allocate` runs due after `delay`, except those already due, running or dead-lettered."""
         ...

@@ -84,11 +84,9 @@ def receive(  # noqa: PLR0913 - one parameter per option
 
 
 def _receive_file(cli: Cli, file: Path, delivery: str, *, dry_run: bool) -> int:
-    from orderwright.application.commands.stock import ReceiveDelivery, check_delivery_size
+    from orderwright.application.commands.stock import MAX_DELIVERY_ITEMS, ReceiveDelivery
 
-    rows = _read(cli, StockTable(file, "quantity"))
-    check_delivery_size(len(rows))
-    rows = _merge_rows(rows)
+    rows = _merge_rows(_read(cli, StockTable(file, "quantity", max_rows=MAX_DELIVERY_ITEMS)))
     items = [(row.warehouse, decode_id(row.sku), row.units) for row in rows if row.units]
     request = ReceiveDelivery(delivery, items)
     with cli.runtime() as runtime:

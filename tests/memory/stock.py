@@ -10,7 +10,10 @@ from orderwright.infrastructure.serialization import stock_snapshot
 class MemoryStock:
     """A `StockStore` that reads events through `read`. Snapshots are serialized so callers cannot mutate them."""
 
-    def __init__(self, read: Callable[[Mapping[str, int]], Sequence[RecordedEvent]]) -> None:
+    def __init__(
+        self, read: Callable[[Mapping[str, int]], Sequence[RecordedEvent]], is_done: Callable[[str], bool]
+    ) -> None:
+        self._is_done = is_done
         self._read = read
         self._snapshots: dict[str, tuple[bytes, int]] = {}
 
@@ -35,5 +38,5 @@ class MemoryStock:
         return by_stream
 
     def booked_quantities(self, command_ids: Mapping[str, str]) -> Mapping[str, int]:
-        rows = self._read(dict.fromkeys(command_ids, 0))
+        rows = self._read({stream: 0 for stream, command_id in command_ids.items() if self._is_done(command_id)})
         return {row.stream: row.event.quantity for row in rows if row.meta.command_id == command_ids[row.stream]}

@@ -30,7 +30,7 @@ class MemoryStore(MemoryJobQueue):
         changes = UndoLog()
         super().__init__(changes, clock, random)
         self._log = EventLog(changes, clock)
-        self.stock = MemoryStock(self.read)
+        self.stock = MemoryStock(self.read, self._log.is_done)
 
     def append(self, units: Sequence[AppendRequest], *, holder: LeaseOwner | None = None) -> Sequence[AppendResult]:
         _validate(units, holder)
