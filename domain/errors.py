@@ -75,10 +75,14 @@ class OutcomeUnknown(Transient):
     """The service may have processed the request. Look up its status by idempotency key before retrying.
 
     `remembered` means that the service replayed its cached response for this key, so the error does not indicate an
-    outage.
+    outage. `may_duplicate` means that the service has neither lookups nor idempotency keys (SMTP), so the worker
+    repeats the request at most once.
     """
 
-    def __init__(self, reason: str, *, retry_after_s: float | None = None, remembered: bool = False) -> None:
+    def __init__(
+        self, reason: str, *, retry_after_s: float | None = None, remembered: bool = False, may_duplicate: bool = False
+    ) -> None:
+        self.may_duplicate = may_duplicate
         self.remembered = remembered
         super().__init__(reason, retry_after_s=retry_after_s)
 

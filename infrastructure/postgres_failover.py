@@ -30,6 +30,7 @@ Connection = psycopg.Connection[Any]
 
 WRITABLE = "read-write"
 CHECK_TIMEOUT_S = 3.0
+DEDICATED_SESSION = "orderwright.dedicated_session=on"
 _IS_READ_ONLY = {
     "read-write": "SELECT current_setting('transaction_read_only') = 'on'",
     "primary": "SELECT pg_is_in_recovery()",
@@ -147,6 +148,19 @@ def register_connection(connection: Connection, dsn: str) -> None:
         raise StalePrimary(f"timeline {history[1]} is stale: another server was promoted")
     if len(hosts) > 1:
         _memory.last_connected[tuple(sorted(hosts))] = (connection.info.host, str(connection.info.port))
+
+
+def session_pid(connection: Connection) -> int:
+    """Return the value that `pg_backend_pid()` has unless the connection goes through a pooler.
+
+    Some proxies, such as Neon's, report a made-up PID at login although they keep the session. The operator declares
+    that in the URL's `options`.
+    """
+    if DEDICATED_SESSION not in connection.info.options:
+        return connection.info.backend_pid
+    with watchdog.limit(connection.fileno(), CHECK_TIMEOUT_S):
+        [(pid,)] = connection.execute("SELECT pg_backend_pid()")
+    return int(pid)
 
 
 def is_stale_primary(connection: Connection) -> bool:

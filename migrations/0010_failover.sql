@@ -25,7 +25,7 @@ CREATE FUNCTION this_history(OUT system bigint, OUT timeline bigint) LANGUAGE pl
 BEGIN
     system := (SELECT c.system_identifier FROM pg_control_system() AS c);
     timeline := ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::bigint;
-EXCEPTION WHEN insufficient_privilege OR undefined_function OR feature_not_supported THEN
+EXCEPTION WHEN insufficient_privilege OR undefined_function OR feature_not_supported OR object_not_in_prerequisite_state THEN
     system := 0;
     timeline := 0;
 END $$;

@@ -184,7 +184,10 @@ class FleetBreakers:
         if _is_inconclusive(error):
             run_blocking(lambda: self._handle_inconclusive(local, error, probe.id if probe else None))
             return
-        failed, slow = _is_failure(error), elapsed_s >= self._limits.slow_s
+        failed, slow = (
+            _is_failure(error),
+            elapsed_s >= self._limits.slow_services.get(local.breaker.dependency, self._limits.slow_s),
+        )
         self._urgent = self._urgent or failed
         if probe is not None:
             why = _describe_error(error) if failed else f"the call took {elapsed_s:.1f} s"
@@ -365,8 +368,13 @@ def _is_failure(error: Exception | None) -> bool:
 
 
 def _is_inconclusive(error: Exception | None) -> bool:
-    """Return whether the error says nothing about service health: a rate limit or a replayed earlier response."""
-    return isinstance(error, RateLimited) or (isinstance(error, OutcomeUnknown) and error.remembered)
+    """Return whether the error is no sign of an outage: a rate limit, a replayed response or an unconfirmed email.
+
+    An outage restores attempts, which would send further copies of that email.
+    """
+    return isinstance(error, RateLimited) or (
+        isinstance(error, OutcomeUnknown) and (error.remembered or error.may_duplicate)
+    )
 
 
 def _describe_error(error: Exception | None) -> str:

@@ -26,7 +26,7 @@ time, and random values are passed in with the inputs.
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Protocol
@@ -62,6 +62,8 @@ class Limits:
     open_growth: float = 1.6
     permits: int = 3
     permit_s: float = 15.0
+    slow_services: Mapping[str, float] = field(default_factory=dict)
+    """Timeouts of services that are slow even when healthy. They replace `slow_s` and `permit_s`."""
     release_factor: float = 1.25
     release_floor: float = 2.0
     least_factor: float = 0.25

@@ -116,7 +116,7 @@ def _issue_permits(breaker: Breaker, event: RequestGrants, now: datetime, limits
     count = min(event.wanted, free)
     if count <= 0:
         return breaker, ()
-    until = now + timedelta(seconds=limits.permit_s)
+    until = now + timedelta(seconds=limits.slow_services.get(breaker.dependency, limits.permit_s))
     new_permits = tuple(
         Permit(id=breaker.issued + number, holder=event.holder, expires_at=until) for number in range(1, count + 1)
     )
@@ -125,7 +125,7 @@ def _issue_permits(breaker: Breaker, event: RequestGrants, now: datetime, limits
 
 
 def _active_permits(breaker: Breaker, now: datetime, limits: Limits) -> tuple[Permit, ...]:
-    longest = timedelta(seconds=limits.permit_s) * CLOCK_MARGIN
+    longest = timedelta(seconds=limits.slow_services.get(breaker.dependency, limits.permit_s)) * CLOCK_MARGIN
     return tuple(permit for permit in breaker.permits if now < permit.expires_at <= now + longest)
 
 

@@ -1,9 +1,10 @@
 """Health checks for PostgreSQL conditions that the reliability guarantees depend on."""
 
+import shlex
 from collections.abc import Iterator, Mapping, Sequence
 
 from orderwright.application.doctor.findings import Finding
-from orderwright.application.ports.diagnosis import ServerDiagnosis, ServerLoad
+from orderwright.application.ports.diagnosis import HTTP_API_ROLES, ServerDiagnosis, ServerLoad
 
 LONG_TRANSACTION_S = 60.0
 MAX_CONNECTION_USAGE = 0.9
@@ -15,6 +16,7 @@ def examine(diagnosis: ServerDiagnosis, *, embedded: bool) -> Iterator[Finding]:
     yield _append_only(guarded=diagnosis.is_append_only())
     if not embedded:  # the embedded database has a single login and is not shared
         yield _privileges(diagnosis.overprivileged_roles())
+        yield from _table_access(diagnosis.unexpected_grantees())
     load = diagnosis.server_load()
     yield _prepared_transactions(load)
     yield _long_transactions(load)
@@ -47,6 +49,16 @@ def _privileges(unrestricted: Mapping[str, Sequence[str]]) -> Finding:
         return Finding(check="event rights", state="warn", why=why, fix=fix, promise="P41")
     why = "connected logins can append events but not modify them"
     return Finding(check="event rights", state="ok", why=why, promise="P41")
+
+
+def _table_access(roles: Sequence[str]) -> Iterator[Finding]:
+    if roles:
+        yield Finding(
+            check="table access",
+            state="fail" if set(roles) & set(HTTP_API_ROLES) else "warn",
+            why=f"these roles have privileges on Orderwright's tables that it did not grant: {', '.join(roles)}",
+            fix=f"unless Orderwright connects as one of them: orderwright migrate revoke {shlex.join(roles)}",
+        )
 
 
 def _prepared_transactions(load: ServerLoad) -> Finding:

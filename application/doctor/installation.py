@@ -63,7 +63,9 @@ def _gateway(health: ServiceProbe, url: str | None) -> Finding:
     return Finding(check="gateway", state="ok", why=url)
 
 
-def database(diagnosis: ServerDiagnosis, pooler: Callable[[], PoolerStatus], *, embedded: bool) -> Iterator[Finding]:
+def database(
+    diagnosis: ServerDiagnosis, pooler: Callable[[], PoolerStatus], *, embedded: bool, durable_storage: bool = False
+) -> Iterator[Finding]:
     """Check the PostgreSQL version, role, connection pooler and durability settings."""
     server = diagnosis.server()
     kind = "embedded" if embedded else "external"
@@ -82,7 +84,7 @@ def database(diagnosis: ServerDiagnosis, pooler: Callable[[], PoolerStatus], *, 
             fix="point DATABASE_URL at the primary",
         )
     yield from _pooler(pooler())
-    for name, value in server.durability.items():
+    for name, value in server.durability(durable_storage=durable_storage).items():
         state: State = "fail" if value == "off" else "ok"
         fix = f"ALTER SYSTEM SET {name} = on; SELECT pg_reload_conf();" if value == "off" else ""
         yield Finding(check=name, state=state, why=value, fix=fix, promise="P5")

@@ -127,6 +127,8 @@ class RetryDecider:
             return GiveUp(reason=_describe(error), unknown=isinstance(error, (KeyExpired, Incident)))
         if isinstance(error, (BreakerOpen, RateLimited, StepPaused)):
             return self._postpone(error, run)
+        if isinstance(error, OutcomeUnknown) and error.may_duplicate:
+            return self._repeat_once(error, run, now)
         dependency = DEPENDENCY.get(run.key.step, "")
         is_outlier = (dependency, run.key.order_id) in self.outliers
         remembered = isinstance(error, OutcomeUnknown) and error.remembered
@@ -142,6 +144,13 @@ class RetryDecider:
             return None
         reason = f"workers crashed while processing this run, {run.crashes} times in a row"
         return GiveUp(reason=reason, unknown=run.key.step in DEPENDENCY)
+
+    def _repeat_once(self, error: OutcomeUnknown, run: Run, now: datetime) -> Retry | GiveUp:
+        """Retry only a first attempt, and count it even during an outage: every attempt may deliver a copy."""
+        policy = self.retries.of(run.key.step)
+        if run.attempts > 1 or policy.is_exhausted(run, now):
+            return GiveUp(reason=_describe(error), unknown=True)
+        return Retry(due_in=policy.wait(1, self.random), keep_attempt=True, unknown=True, reason=_describe(error))
 
     def _postpone(self, error: BreakerOpen | RateLimited | StepPaused, run: Run) -> Retry:
         """Delay the run without counting an attempt: nothing was executed, and the cause is not specific to it."""

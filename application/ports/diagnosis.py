@@ -7,6 +7,8 @@ from typing import Literal, NamedTuple, Protocol
 from orderwright.domain.process.runs import RunKey, Step
 
 PoolerStatus = Literal["none", "passed by", "in the way"]
+HTTP_API_ROLES = ("anon", "authenticated")
+"""The roles under which Supabase runs requests from the internet."""
 
 
 class ServerInfo(NamedTuple):
@@ -19,10 +21,10 @@ class ServerInfo(NamedTuple):
     full_page_writes: str
     is_standby: bool
 
-    @property
-    def durability(self) -> dict[str, str]:
-        """The durability settings. If any is `off`, a server crash can lose committed transactions."""
-        return {name: getattr(self, name) for name in ("fsync", "synchronous_commit", "full_page_writes")}
+    def durability(self, *, durable_storage: bool = False) -> dict[str, str]:
+        """Return the settings that must not be `off` for committed transactions to survive a server crash."""
+        names = ("synchronous_commit",) if durable_storage else ("fsync", "synchronous_commit", "full_page_writes")
+        return {name: getattr(self, name) for name in names}
 
 
 class JobCounts(NamedTuple):
@@ -99,6 +101,7 @@ class ServerDiagnosis(Protocol):
     def pgmq(self) -> str: ...
     def older_processes(self) -> list[str]: ...
     def is_append_only(self) -> bool: ...
+    def unexpected_grantees(self) -> list[str]: ...
     def overprivileged_roles(self) -> dict[str, list[str]]: ...
 
 

@@ -116,6 +116,10 @@ class Settings(BaseModel):
         description="allow a server that can lose commits in a crash (fsync, synchronous_commit or "
         "full_page_writes off)",
     )
+    durable_storage: bool = Field(
+        False,  # noqa: FBT003 - the default value
+        description="set if the database's storage keeps commits without fsync and full_page_writes, as on Neon",
+    )
     direct_url: SecretStr | None = Field(
         None,
         description="database URL that bypasses the connection pooler; used for migrations, liveness locks, "
@@ -186,6 +190,8 @@ class Settings(BaseModel):
         "gateway_url",
     )
     mail_password: SecretStr | None = Field(None, description="SMTP password of the user in mail_service")
+    mail_timeout_s: CallSeconds = Field(60.0, description="total timeout for sending one email over SMTP")
+    mail_connections: Count = Field(2, description="maximum concurrent SMTP connections per worker")
     mail_from: str = Field("", description="sender of emails, e.g. Tea & Co. <orders@shop.example>")
     mail_language: Annotated[str, Field(pattern=r"^[a-z]{2,3}([_-][A-Za-z0-9]+)*$")] = Field(
         "en", description="language of customer emails if the order specifies none"

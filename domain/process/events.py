@@ -26,14 +26,20 @@ class StepSucceeded(TimelineEvent, frozen=True, kw_only=True):
     detail: str
     at: datetime
 
-    def email_rejection(self) -> str:
-        """Return the error code if this is a rejected email, else "". An order without an address has no email."""
+    def unsent_reason(self) -> str:
+        """Return the error code if this is an email that was not sent, else ""."""
         if self.step is not Step.NOTIFY or not self.detail.startswith("refused ("):
             return ""
-        code = self.detail.removeprefix("refused (").removesuffix(")")
+        return self.detail.removeprefix("refused (").removesuffix(")")
+
+    def email_rejection(self) -> str:
+        """Return the error code if this is a rejected email, else "". An order without an address has no email."""
+        code = self.unsent_reason()
         return "" if code == "no_address" else code
 
     def summary(self) -> str:
+        if code := self.unsent_reason():
+            return f"{_format_run(self)}: email not sent ({code})"
         return f"{_format_run(self)} done"
 
 

@@ -43,7 +43,7 @@ class Alerts:
             password=password.get_secret_value() if password else "",
             sender=settings.mail_from,
             to=settings.alert_mail,
-            deadline_s=settings.call_deadline_s,
+            deadline_s=settings.mail_timeout_s,
         )
         self._exit_stack.callback(mail.close)
         return mail

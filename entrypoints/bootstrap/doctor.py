@@ -35,7 +35,9 @@ def health_checks(
         verify_all=verify_all,
         services=lambda: installation.services(runtime.gateway, settings.gateway_url),
         etcd=lambda: coordination.examine(runtime.coordination.cluster()),
-        database=lambda: installation.database(storage.diagnosis(), storage.pooler, embedded=embedded),
+        database=lambda: installation.database(
+            storage.diagnosis(), storage.pooler, embedded=embedded, durable_storage=settings.durable_storage
+        ),
         migrations=lambda: installation.migrations(storage.migrations().check(), storage.diagnosis()),
         broker=lambda: installation.broker(
             runtime.broker_admin, settings.broker_url.get_secret_value().partition(":")[0]

@@ -11,19 +11,21 @@ from orderwright.infrastructure.postgres.store import PostgresStore
 log = structlog.get_logger()
 
 
-def require_durability(store: PostgresStore, *, accept_data_loss: bool) -> Mapping[str, str]:
+def require_durability(
+    store: PostgresStore, *, accept_data_loss: bool, durable_storage: bool = False
+) -> Mapping[str, str]:
     """Return the durability settings in effect for the store's sessions.
 
     Raises `Misconfigured` if one is off, unless `accept_data_loss` is set.
     """
     with store.transaction() as transaction:
-        settings = read_server_info(transaction.connection).durability
+        settings = read_server_info(transaction.connection).durability(durable_storage=durable_storage)
     disabled = " and ".join(f"{name} = off" for name, value in settings.items() if value == "off")
     if disabled and not accept_data_loss:
         raise Misconfigured(
             f"the database may lose accepted orders in a crash ({disabled}): enable this on the server and in any"
             " database or role override; if losing orders is acceptable, set accept_data_loss = true"
-            " (ORDERWRIGHT_ACCEPT_DATA_LOSS)"
+            " (ORDERWRIGHT_ACCEPT_DATA_LOSS); if the storage needs no fsync, as on Neon, set durable_storage = true"
         )
     return settings
 

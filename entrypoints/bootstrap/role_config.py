@@ -15,7 +15,7 @@ from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.process import Policy
 from orderwright.domain.process.routing import Warehouse
 from orderwright.domain.process.runs import Step
-from orderwright.workers.step_worker.settings import WorkerSettings
+from orderwright.workers.step_worker.settings import ServiceLimit, WorkerSettings
 
 CALL_GRACE_S = 5.0  # margin added to the timeouts of an operation's calls
 
@@ -40,8 +40,16 @@ def worker_settings(
         retry=retries(settings),
         retry_share=settings.retry_share,
         call_limit=timedelta(seconds=_max_calls(settings) * settings.call_deadline_s + CALL_GRACE_S),
+        service_limits=_service_limits(settings),
         warehouses=warehouses(settings),
     )
+
+
+def _service_limits(settings: Settings) -> dict[str, ServiceLimit]:
+    """Return the limits for SMTP, whose servers reply slowly and allow few connections."""
+    if not settings.mail_service.startswith("smtp"):
+        return {}
+    return {"mail": ServiceLimit(threads=settings.mail_connections, timeout_s=settings.mail_timeout_s + CALL_GRACE_S)}
 
 
 def _max_calls(settings: Settings) -> int:
@@ -62,6 +70,7 @@ def breaker_limits(settings: Settings) -> Limits:
         open_cap_s=max(settings.breaker_open_s, settings.breaker_open_cap_s),
         permits=settings.breaker_probes,
         permit_s=(_max_calls(settings) + 1) * settings.call_deadline_s,
+        slow_services={name: limit.timeout_s for name, limit in _service_limits(settings).items()},
         release_factor=settings.breaker_release_factor,
         release_floor=settings.breaker_release_floor,
     )

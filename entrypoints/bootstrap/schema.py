@@ -26,6 +26,7 @@ class Migrations:
         self.check = partial(migrate.check, dsn)
         self.wait = partial(migrate.wait, dsn)
         self.grant = partial(grants.grant, dsn)
+        self.revoke = partial(grants.revoke, dsn)
         self.grants_script = partial(grants.script, dsn)
 
 

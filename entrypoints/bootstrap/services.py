@@ -168,8 +168,8 @@ class Services:
             language=settings.mail_language,
             tracking_url=settings.tracking_url,
             tracking_urls=settings.tracking_urls,
-            threads=MAX_CONNECTIONS,
-            deadline_s=settings.call_deadline_s,
+            threads=settings.mail_connections,
+            deadline_s=settings.mail_timeout_s,
         )
         self._exit_stack.callback(smtp.close)
         return smtp

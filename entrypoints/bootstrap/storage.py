@@ -138,7 +138,11 @@ class Storage:
 
     def durability(self) -> Mapping[str, str]:
         """Verify durability before writing orders. Raises `Misconfigured` if it is off without `accept_data_loss`."""
-        return require_durability(self.store(), accept_data_loss=self._settings.accept_data_loss)
+        return require_durability(
+            self.store(),
+            accept_data_loss=self._settings.accept_data_loss,
+            durable_storage=self._settings.durable_storage,
+        )
 
     def migrations(self) -> Migrations:
         """Return the migration runner."""

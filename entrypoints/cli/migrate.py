@@ -89,3 +89,11 @@ def grants(  # noqa: PLR0913 - one parameter per option
     for statement in remaining:
         cli.echo(f"insufficient privileges; ask a database administrator to run: {statement}")
     return 0
+
+
+@command(app, "revoke")
+def revoke(cli: Cli, roles: Annotated[list[str], typer.Argument(help="database roles, or public")]) -> None:
+    """Revoke the roles' privileges on Orderwright's tables. Other tables in the schema are not affected."""
+    with cli.runtime() as runtime:
+        runtime.maintenance.migrations().revoke(roles)
+    cli.echo(f"revoked from {', '.join(roles)}")

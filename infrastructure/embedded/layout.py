@@ -4,7 +4,8 @@
     run/          the socket, 0700            owner.json    the process responsible for stopping the server
     postgres.log  the server log              lock          held while starting and stopping
 
-Socket paths are limited to 107 bytes. If `run/` is too deep, a short temporary directory is used instead.
+If the path of `run/` is too long for a socket, or contains a comma (a list separator for PostgreSQL and libpq), a short
+temporary directory is used instead.
 """
 
 import fcntl
@@ -24,7 +25,7 @@ from orderwright.infrastructure.embedded.account import Account
 from orderwright.infrastructure.embedded.processes import Process, find_process
 from orderwright.infrastructure.embedded.waiting import wait_until
 
-LONGEST_SOCKET_PATH = 107
+LONGEST_SOCKET_PATH = 103  # the limit on macOS; Linux allows 107 bytes
 LONGEST_SOCKET_NAME = ".s.PGSQL.65535"
 MAX_LOG_BYTES = 10_000_000
 
@@ -83,10 +84,11 @@ class Layout:
     def _socket_directory_path(self) -> Path:
         digest = hashlib.sha256(os.fsencode(self.directory)).hexdigest()[:12]
         for directory in (self.directory / "run", Path(tempfile.gettempdir()) / f"orderwright-{os.geteuid()}-{digest}"):
-            if len(os.fsencode(directory / LONGEST_SOCKET_NAME)) <= LONGEST_SOCKET_PATH:
+            if len(os.fsencode(directory / LONGEST_SOCKET_NAME)) <= LONGEST_SOCKET_PATH and "," not in str(directory):
                 return directory
         raise Misconfigured(
-            f"{self.directory} is too long for a socket path: set --data-dir or TMPDIR to a shorter path."
+            f"{self.directory} is too long for a socket path or contains a comma: "
+            "set --data-dir or TMPDIR to a shorter path without commas."
         )
 
     @contextmanager

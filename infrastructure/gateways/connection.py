@@ -4,12 +4,14 @@ Retrying a payment safely requires knowing whether the request may have been sen
 reconnect, follow redirects, decompress, and raise the same error in both cases. Here `connect` sends no request bytes
 and `exchange` sends all of them. While a call waits, other greenlets can run (`application.support.greenlets`).
 
-Responses are parsed strictly by llhttp (through httptools), with size limits on headers and body. Redirects, proxies
-and compression are not supported. A call uses about half the CPU time of urllib3.
+Responses are parsed strictly by llhttp (through httptools), with size limits on headers and body. Redirects and
+compression are not supported. A call uses about half the CPU time of urllib3.
 """
 
+import re
 import socket
 import ssl
+from contextlib import ExitStack
 from dataclasses import dataclass
 from ipaddress import ip_address
 from queue import Empty, SimpleQueue
@@ -22,10 +24,13 @@ import httptools
 
 from orderwright.application.support.deadline import Deadline
 from orderwright.application.support.greenlets import READABLE, WRITABLE, wait_until_ready
+from orderwright.infrastructure.gateways.proxy import Proxy
 
 MAX_HEADER_BYTES = 131_072
 MAX_BODY_BYTES = 1_048_576
 _CHUNK_BYTES = 65_536
+_NEXT_ADDRESS_AFTER_S = 2.0  # allows for one retransmitted SYN
+_STATUS_LINE = re.compile(rb"HTTP/1\.[01] (\d{3})")
 
 
 class InvalidResponse(Exception):
@@ -43,11 +48,17 @@ class HttpResponse:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Endpoint:
-    """A server address and the TLS context used to verify the server."""
+    """A server address, the TLS context that verifies the server, and the proxy to tunnel through."""
 
     host: str
     port: int
     tls: ssl.SSLContext | None = None
+    proxy: Proxy | None = None
+
+    @property
+    def authority(self) -> str:
+        """The host and port as written in a URL or Host header."""
+        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
 
 class Connection:
@@ -120,30 +131,64 @@ def connect(endpoint: Endpoint, limit: Deadline) -> Connection:
 
 def open_socket(endpoint: Endpoint, limit: Deadline) -> socket.socket:
     """Open a socket whose only timeout is `limit`. Raise `OSError` on failure."""
-    sock = _connect_tcp(endpoint, limit)
+    sock = _open_tunnel(endpoint, endpoint.proxy, limit) if endpoint.proxy else _connect_tcp(endpoint, limit)
     try:
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if endpoint.tls is not None:
             sock = endpoint.tls.wrap_socket(sock, server_hostname=endpoint.host, do_handshake_on_connect=False)
             limit.watch(sock)
             sock.do_handshake()
-        sock.settimeout(None)  # from here on, `limit` enforces the deadline
     except BaseException:
         sock.close()
         raise
     return sock
 
 
+def _open_tunnel(endpoint: Endpoint, proxy: Proxy, limit: Deadline) -> socket.socket:
+    """Open a CONNECT tunnel (RFC 9110, 9.3.6). The proxy resolves the host name."""
+    address = Endpoint(host=proxy.host, port=proxy.port)
+    login = f"Proxy-Authorization: Basic {proxy.credentials}\r\n" if proxy.credentials else ""
+    try:
+        with ExitStack() as on_failure:
+            sock = on_failure.enter_context(_connect_tcp(address, limit))
+            limit.watch(sock)
+            sock.sendall(f"CONNECT {endpoint.authority} HTTP/1.1\r\nHost: {endpoint.authority}\r\n{login}\r\n".encode())
+            _read_tunnel_response(sock)
+            on_failure.pop_all()
+    except OSError as error:
+        raise OSError(f"proxy {address.authority} (HTTPS_PROXY): {'timed out' if limit.expired else error}") from error
+    return sock
+
+
+def _read_tunnel_response(sock: socket.socket) -> None:
+    """Raise unless the status is 2xx. Errors omit the response text, which may echo the credentials."""
+    head = b""
+    while b"\r\n\r\n" not in head and len(head) < MAX_HEADER_BYTES and (data := sock.recv(_CHUNK_BYTES)):
+        head += data
+    status = _STATUS_LINE.match(head)
+    if status is None or b"\r\n\r\n" not in head:
+        raise OSError("invalid response to CONNECT")
+    if not status[1].startswith(b"2"):
+        advice = "; check the proxy user and password" if status[1] == b"407" else ""
+        raise OSError(f"CONNECT failed with status {status[1].decode()}{advice}")
+
+
 def _connect_tcp(endpoint: Endpoint, limit: Deadline) -> socket.socket:
+    """Try each address with a share of the remaining time, because a broken route may never respond."""
     failure: OSError = OSError(f"{endpoint.host} did not resolve to any address")
-    for family, kind, protocol, _, address in _resolve(endpoint, limit.remaining_s):
-        sock = socket.socket(family, kind, protocol)
+    addresses = _resolve(endpoint, limit.remaining_s)
+    for index, (family, kind, protocol, _, address) in enumerate(addresses):
+        untried = len(addresses) - index
+        timeout_s = min(limit.remaining_s / untried, _NEXT_ADDRESS_AFTER_S) if untried > 1 else limit.remaining_s
         try:
-            sock.settimeout(max(limit.remaining_s, 0.001))
-            sock.connect(address)
-            return sock
+            with ExitStack() as on_failure:
+                sock = on_failure.enter_context(socket.socket(family, kind, protocol))
+                sock.settimeout(max(timeout_s, 0.001))
+                sock.connect(address)
+                sock.settimeout(None)  # from here on, `limit` enforces the deadline
+                on_failure.pop_all()
+                return sock
         except OSError as error:
-            sock.close()
             failure = error
     raise failure
 

@@ -18,6 +18,7 @@ from orderwright.application.support.deadline import Watchdog, watchdog
 from orderwright.application.support.greenlets import run_blocking
 from orderwright.domain.errors import Misconfigured, OutcomeUnknown, Poison, Unavailable
 from orderwright.infrastructure.gateways.connection import Connection, Endpoint, HttpResponse, InvalidResponse, connect
+from orderwright.infrastructure.gateways.proxy import proxy_for
 
 KEEP_IDLE_S = 15.0
 
@@ -49,7 +50,7 @@ class ConnectionPool:
         content_type: str = "application/json",
     ) -> None:
         self._endpoint, self._prefix = _endpoint(base_url, tls)
-        self._name = f"{self._endpoint.host}:{self._endpoint.port}"
+        self._name = self._endpoint.authority
         self._deadline_s = deadline_s
         self._watchdog = watchdog
         self._headers = _format_headers(headers or {})
@@ -105,7 +106,8 @@ class ConnectionPool:
             try:
                 return connect(self._endpoint, limit)
             except OSError as error:
-                raise Unavailable(f"cannot connect to {self._name}: {error}") from error
+                reason = "TLS handshake timed out" if limit.expired and isinstance(error, ssl.SSLError) else error
+                raise Unavailable(f"cannot connect to {self._name}: {reason}") from error
 
     def _take_idle(self) -> Connection | None:
         while True:
@@ -155,7 +157,9 @@ def _endpoint(base_url: str, tls: ssl.SSLContext | None) -> tuple[Endpoint, str]
         raise Misconfigured("a service URL must be https://host[:port][/path], without credentials, query or fragment")
     if parts.scheme == "https":
         context = tls or ssl.create_default_context()
-        return Endpoint(host=parts.hostname, port=parts.port or 443, tls=context), parts.path.rstrip("/")
+        port = parts.port or 443
+        proxy = None if is_loopback(parts.hostname) else proxy_for(parts.hostname, port)
+        return Endpoint(host=parts.hostname, port=port, tls=context, proxy=proxy), parts.path.rstrip("/")
     if parts.scheme != INSECURE and not is_loopback(parts.hostname):
         raise Misconfigured(f"{parts.hostname} is a remote host: use https://, or {INSECURE}:// for a simulator")
     return Endpoint(host=parts.hostname, port=parts.port or 80), parts.path.rstrip("/")

@@ -20,7 +20,13 @@ from psycopg import sql
 from orderwright.application.support.deadline import watchdog
 from orderwright.infrastructure.messaging.connection import BrokerTimeout
 from orderwright.infrastructure.messaging.settings import BrokerSettings
-from orderwright.infrastructure.postgres_failover import Primary, build_dsn, register_connection, reject_stale_primary
+from orderwright.infrastructure.postgres_failover import (
+    Primary,
+    build_dsn,
+    register_connection,
+    reject_stale_primary,
+    session_pid,
+)
 
 Row = tuple[Any, ...]
 
@@ -51,9 +57,7 @@ class SingleConnectionPool:
         with self.connection():
             register_connection(connection, self._settings.postgres_dsn)
             durable = "on" if self._settings.durable and not self._consuming else "off"
-            self.is_pooled = (
-                connection.execute(SET_DURABILITY, [durable, connection.info.backend_pid]).fetchone() is None
-            )
+            self.is_pooled = connection.execute(SET_DURABILITY, [durable, session_pid(connection)]).fetchone() is None
         if self.is_pooled:
             connection.prepare_threshold = None
 

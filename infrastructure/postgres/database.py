@@ -6,7 +6,8 @@ trip, so the pool checks a connection only if it has been idle or has unexpected
 
 Behind a transaction-mode pooler such as PgBouncer, session state (settings, prepared statements, session locks, LISTEN)
 is lost or leaks to other clients. Such a pooler reports a made-up backend PID at login. If that PID differs from
-`pg_backend_pid()`, the connection uses no session state and `is_pooled` returns True.
+`pg_backend_pid()`, the connection uses no session state and `is_pooled` returns True. A URL option overrides this
+(see `session_pid`).
 
 See `infrastructure.postgres_failover` for how the primary is chosen among several servers.
 """
@@ -108,7 +109,7 @@ def configure_session(connection: Connection, session: Mapping[str, str], *, gre
     """
     dsn_options = str(connection.info.get_parameters().get("options", "")).replace("-", "_")
     settings = {name: value for name, value in {**_SESSION, **session}.items() if f"{name}=" not in dsn_options}
-    arguments = [list(settings), list(settings.values()), connection.info.backend_pid]
+    arguments = [list(settings), list(settings.values()), postgres_failover.session_pid(connection)]
     with with_timeout(connection, _CHECK_DEADLINE_S):
         if connection.execute(_CONFIGURE_SESSION, arguments).fetchone() == (0,):
             connection.prepare_threshold = None

@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from orderwright.application.ports.diagnosis import (
+    HTTP_API_ROLES,
     JobCounts,
     OpenAuthorization,
     PlanningBacklog,
@@ -13,6 +14,7 @@ from orderwright.application.ports.diagnosis import (
 from orderwright.application.projections.order_stages import STAGES
 from orderwright.domain.process.runs import RunKey, Step
 from orderwright.infrastructure.postgres.database import Connection, connect, is_pooled, translate_errors, with_timeout
+from orderwright.infrastructure.postgres.grants import TABLES
 from orderwright.infrastructure.postgres.migration_files import newest_migration
 from orderwright.infrastructure.postgres.queries import load
 
@@ -126,6 +128,11 @@ class Diagnosis:
     def overprivileged_roles(self) -> dict[str, list[str]]:
         """Return the connected Orderwright roles that have privileges to modify events, with their applications."""
         return dict(self._rows("overprivileged_roles", {}))
+
+    def unexpected_grantees(self) -> list[str]:
+        """Return the roles whose privileges on Orderwright's tables do not come from `migrate grants`."""
+        arguments = {"tables": list(TABLES), "api_roles": list(HTTP_API_ROLES)}
+        return [name for (name,) in self._rows("unexpected_grantees", arguments)]
 
     def _fetch_one(self, name: str, arguments: dict[str, Any] | None = None) -> tuple[Any, ...]:
         return self._rows(name, arguments or {})[0]

@@ -12,7 +12,7 @@ An administrator must create the roles, because that takes server-wide privilege
 Privileges are listed per table, and a test checks that the list is complete. Unlisted privileges are revoked.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 import psycopg
@@ -23,6 +23,9 @@ from orderwright.infrastructure.postgres.database import Connection, translate_e
 from orderwright.infrastructure.postgres.migration_lock import connect
 
 ROLES: Final = ("writer", "projector", "reader", "keys", "broker")
+
+_OWNERSHIP = """SELECT pg_get_userbyid(relowner) FROM pg_class
+WHERE oid = to_regclass('events') AND pg_has_role(relowner, 'USAGE')"""
 
 _APPEND = "SELECT, INSERT"
 _WRITE = "SELECT, INSERT, UPDATE"
@@ -92,6 +95,27 @@ def grant(dsn: str, names: Mapping[str, str]) -> list[str]:
             for statement in _statements(_schema(connection), names):
                 connection.execute(statement)
         return [text for name in names.values() if (text := _fix_search_path(connection, name))]
+
+
+def revoke(dsn: str, roles: Sequence[str]) -> None:
+    """Revoke all privileges of `roles` on Orderwright's tables and sequences, but not on others in the same schema.
+
+    Raises `Misconfigured` if a role is missing or is the owner, or if `dsn` does not connect as the owner.
+    """
+    with translate_errors(), connect(dsn) as connection, connection.transaction():
+        ownership = connection.execute(_OWNERSHIP).fetchone()
+        if ownership is None:
+            raise Misconfigured("only the owner of the tables can revoke privileges: connect as for `migrate up`")
+        if ownership[0] in roles:
+            raise Misconfigured(f"{ownership[0]!r} owns the tables and needs its privileges: remove it from the list")
+        objects = sql.SQL(", ").join(map(sql.Identifier, [*TABLES, *SEQUENCES]))
+        for role in roles:
+            try:
+                connection.execute(sql.SQL("REVOKE ALL ON {} FROM {} CASCADE").format(objects, sql.Identifier(role)))
+            except psycopg.errors.UndefinedObject:
+                raise Misconfigured(f"there is no role {role!r}: check the name; nothing was revoked") from None
+            except psycopg.errors.UndefinedTable:
+                raise Misconfigured("the database has pending migrations: run `orderwright migrate up`") from None
 
 
 def script(dsn: str, names: Mapping[str, str]) -> str:

@@ -17,7 +17,7 @@ import structlog
 
 from orderwright.domain.errors import Misconfigured, StoreUnavailable, Transient
 from orderwright.infrastructure.postgres.database import validate_dsn
-from orderwright.infrastructure.postgres_failover import Primary, build_dsn, register_connection
+from orderwright.infrastructure.postgres_failover import Primary, build_dsn, register_connection, session_pid
 
 log = structlog.get_logger()
 
@@ -77,10 +77,11 @@ def _open(dsn: str) -> Connection:
 @contextmanager
 def migration_lock(connection: Connection, *, timeout_s: float) -> Iterator[None]:
     """Hold the migration lock. Polls for it, because a blocked statement would stall CREATE INDEX CONCURRENTLY."""
-    if connection.execute("SELECT pg_backend_pid()").fetchone() != (connection.info.backend_pid,):
+    if connection.execute("SELECT pg_backend_pid()").fetchone() != (session_pid(connection),):
         raise Misconfigured(
             "The database is behind a connection pooler: migrations need a dedicated session. "
-            "Set direct_url to a URL that bypasses the pooler."
+            "Set direct_url to a URL that bypasses the pooler. If this proxy keeps one session per connection, as "
+            "Neon's direct endpoint does, add options=-corderwright.dedicated_session%3Don to the URL."
         )
     for setting in ("idle_session_timeout", "idle_in_transaction_session_timeout"):
         connection.execute("SELECT set_config(%s, %s, false)", [setting, IDLE_TIMEOUT])

@@ -36,6 +36,7 @@ class SmtpServer:
         self.recipients: list[str] = []
         self.ehlo_hostnames: list[str] = []
         self.port = 0
+        self.delay_s = 0.0  # between accepting an email and confirming it
 
     async def handle_EHLO(  # noqa: N802
         self, server: Any, session: Any, envelope: Any, hostname: str, responses: list[str]
@@ -58,6 +59,8 @@ class SmtpServer:
         if reply.startswith("250"):
             self.recipients += envelope.rcpt_tos
             self.messages.append(email.message_from_bytes(envelope.content, policy=default))
+            if self.delay_s:
+                await asyncio.sleep(self.delay_s)
         return reply
 
     async def _reply(self, command: str, server: Any) -> str:

@@ -11,7 +11,7 @@ hang, or one greenlet blocks all others, the process exits so that it can be res
 
 import time
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Protocol
 
 import structlog
@@ -25,6 +25,7 @@ from orderwright.domain.outside import Answer, Request
 from orderwright.domain.process.runs import Run, Step
 from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.workers.step_worker.call_pools import Caller, CallPool, GreenletCallPool, QueuedCall, ThreadCallPool
+from orderwright.workers.step_worker.settings import ServiceLimit
 
 log = structlog.get_logger()
 
@@ -67,6 +68,7 @@ class CallDispatcher:
         breakers: Gate | None = None,
         paused: frozenset[Step] = frozenset(),
         timeout_s: float = float("inf"),
+        service_limits: Mapping[str, ServiceLimit] | None = None,
         clock: Callable[[], float] = time.monotonic,
         fail: Callable[[BaseException], None] = log.error,
         lease: Callable[[], int | None] = lambda: 0,
@@ -77,6 +79,7 @@ class CallDispatcher:
         self._breakers = breakers or AllClosed()
         self._paused = paused
         self._timeout_s = timeout_s
+        self._service_limits = service_limits or {}
         self._clock = clock
         self._fail = fail
         self._lease = lease
@@ -93,7 +96,7 @@ class CallDispatcher:
         """Resize all pools; surplus callers finish their current call. Call from the thread that submits calls."""
         self._pool_size = threads
         for pool in self._pools.values():
-            pool.resize(threads)
+            pool.resize(min(threads, self._limit(pool).threads))
 
     def pause(self, steps: frozenset[Step]) -> None:
         """Replace the set of paused steps, whose calls are not started. Thread-safe."""
@@ -123,7 +126,8 @@ class CallDispatcher:
         self._checked_at = now
         self._check_scheduler()
         for pool in self._pools.values():
-            for caller in [candidate for candidate in pool.callers() if now - candidate.started_at > self._timeout_s]:
+            timeout_s = self._limit(pool).timeout_s
+            for caller in [candidate for candidate in pool.callers() if now - candidate.started_at > timeout_s]:
                 self._abandon(pool, caller, now)
 
     def close(self) -> None:
@@ -132,6 +136,10 @@ class CallDispatcher:
             pool.close()
         if self._scheduler:
             self._scheduler.close()
+
+    def _limit(self, pool: CallPool) -> ServiceLimit:
+        default = ServiceLimit(threads=self._pool_size, timeout_s=self._timeout_s)
+        return self._service_limits.get(pool.dependency, default)
 
     def _execute_inline(self) -> None:
         """Execute queued calls in order within a time budget, leaving the rest for later worker loop iterations."""
@@ -218,7 +226,7 @@ class CallDispatcher:
 
     def _abandon(self, pool: CallPool, caller: Caller, now: float) -> None:
         elapsed_s = now - caller.started_at
-        call = caller.abandon(now - self._timeout_s)
+        call = caller.abandon(now - self._limit(pool).timeout_s)
         if call is None:
             return  # the call finished in the meantime
         pool.abandon(caller)

@@ -1,5 +1,6 @@
 """Settings and activity counters of a step worker."""
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import timedelta
 
@@ -7,6 +8,14 @@ from orderwright.application.engine.retry import Retries, RetryPolicy
 from orderwright.domain.process import Policy
 from orderwright.domain.process.routing import Warehouse
 from orderwright.domain.process.runs import Step
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ServiceLimit:
+    """One service's maximum number of concurrent calls, and the time after which a call is abandoned as hung."""
+
+    threads: int
+    timeout_s: float
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -21,6 +30,7 @@ class WorkerSettings:
     - `resync_interval`: how often to release runs that are claimed in the store but not tracked by the worker.
     - `retry_share`, `retry_floor`: the retry budget per service, as a fraction of calls plus a number per minute.
     - `call_limit`: the time after which a call is abandoned as hung.
+    - `service_limits`: overrides of `threads` and `call_limit` by service.
     - `stuck_after`: the time after which a loop iteration is considered stuck.
     """
 
@@ -39,6 +49,7 @@ class WorkerSettings:
     retry_share: float = 0.1
     retry_floor: int = 60
     call_limit: timedelta = timedelta(seconds=30)
+    service_limits: Mapping[str, ServiceLimit] = field(default_factory=dict)
     stuck_after: timedelta = timedelta(seconds=120)
     warehouses: tuple[Warehouse, ...] = ()
 

@@ -79,6 +79,7 @@ class StepWorker:
             breakers=breakers,
             paused=settings.paused,
             timeout_s=settings.call_limit.total_seconds(),
+            service_limits=settings.service_limits,
             fail=self.fail,
             lease=self.lease.current_epoch,
             cooperative_services=cooperative_services,

@@ -80,7 +80,8 @@ def _event(event: "OrderEvent") -> dict[str, Any]:
 def _describe(entry: "OrderEvent") -> str:
     event = entry.recorded.event
     if isinstance(event, StepSucceeded) and event.step is Step.NOTIFY:
-        return f"email sent: {email_description(event.part, event.ordinal)}"
+        outcome = f"not sent ({code})" if (code := event.unsent_reason()) else "sent"
+        return f"email {outcome}: {email_description(event.part, event.ordinal)}"
     return entry.summary
 
 

@@ -1,7 +1,7 @@
 """SMTP implementation of the `Notifier` port, which sends customer emails.
 
 A 250 reply means that the server accepted the email, not that it was delivered; bounces go to the sender address. SMTP
-has no status lookup, so after an unknown outcome the email is resent with the same Message-ID and may arrive twice.
+has no status lookup, so after an unknown outcome the email is resent once and may arrive twice.
 """
 
 import ssl

@@ -14,6 +14,7 @@ from orderwright.infrastructure.gateways.mail.smtp_config import MailServer
 from orderwright.infrastructure.gateways.mail.smtp_session import Session, open_session
 
 KEEP_IDLE_S = 15.0
+CHECK_TIMEOUT_S = 10.0
 MAX_EMAILS_PER_CONNECTION = 50
 """Connections are recycled after this many emails, because servers enforce limits of their own."""
 
@@ -45,7 +46,7 @@ class SmtpPool:
     def check(self) -> str | None:
         """Test the connection and login without sending. Return the error message, or None on success."""
         try:
-            with watchdog.limit(None, self._deadline_s) as limit:
+            with watchdog.limit(None, min(self._deadline_s, CHECK_TIMEOUT_S)) as limit:
                 open_session(self._server, limit).close()
         except Transient as error:
             return str(error)

@@ -1,10 +1,10 @@
 """Map SMTP reply codes to results or errors.
 
-421                                    RateLimited: the server is closing connections, so all workers back off
-other 4xx                              Transient: retry after several minutes, as greylisting requires
-5xx for the recipient or message       Refused: a permanent rejection
-5xx for the client, login or sender    Transient: the settings are at fault, not the customer's address
-invalid reply                          OutcomeUnknown
+421, or 432 4.3.2           RateLimited: the server is closing or limiting connections, so all workers back off
+other 4xx                   Transient: retry after several minutes, as greylisting requires
+5xx for a bad recipient     Refused: a permanent rejection
+other 5xx                   Transient: providers also report quotas and unverified senders this way, at any stage
+invalid reply               OutcomeUnknown
 """
 
 import re
@@ -16,8 +16,15 @@ Reply = tuple[int, bytes]
 
 RETRY_DELAY_S = 300.0
 _CLOSING = 421
-_AUTH_REQUIRED = 530
-_RELAY = re.compile(rb"(?<![\w@.-])relay(ing)?(?![\w@-]|\.\w)", re.IGNORECASE)  # whole word, not part of a host name
+_TOO_MANY_CONNECTIONS = (432, b"4.3.2")  # Microsoft 365
+_CONNECTION_RETRY_DELAY_S = 10.0
+# Enhanced status codes are from RFC 3463 and RFC 7505.
+_BAD_ADDRESS = re.compile(rb"5\.1\.(1|2|3|6|10)\b")
+_BAD_MAILBOX = re.compile(
+    rb"^5\.2\.[12]\b|(unknown|no such|invalid) (user|mailbox|recipient)|(user|mailbox|recipient) (unknown|not found)",
+    re.IGNORECASE,
+)
+_ABOUT_SENDER = re.compile(rb"\bsender\b", re.IGNORECASE)
 
 
 def raise_for_reply(reply: Reply) -> None:
@@ -28,6 +35,8 @@ def raise_for_reply(reply: Reply) -> None:
     message = f"the mail server replied {code} {text.decode(errors='replace')[:200]}"
     if code == _CLOSING:
         raise RateLimited(message, retry_after_s=RETRY_DELAY_S)
+    if (code, text[:5]) == _TOO_MANY_CONNECTIONS:
+        raise RateLimited(message, retry_after_s=_CONNECTION_RETRY_DELAY_S)
     if 400 <= code < 500:
         raise Transient(message, retry_after_s=RETRY_DELAY_S)
     if 500 <= code < 600:
@@ -35,15 +44,18 @@ def raise_for_reply(reply: Reply) -> None:
     raise OutcomeUnknown("the mail server sent an invalid SMTP reply")
 
 
-def check_rejection(reply: Reply) -> Refused | None:
-    """Return `Refused` if the recipient or message was permanently rejected, or None if it was accepted."""
+def check_rejection(reply: Reply, recipient: str, *, after_data: bool = False) -> Refused | None:
+    """Return `Refused` for a bad recipient or None on acceptance, and raise for any other reply.
+
+    After the message data, a full or disabled mailbox may be the sender's. Errors are logged and stored, so the
+    recipient's address is redacted.
+    """
     code, text = reply
-    if 500 <= code < 600 and not _is_configuration_error(code, text):
+    text = re.sub(re.escape(recipient.encode()), b"(customer)", text, flags=re.IGNORECASE)
+    bad_recipient = _BAD_ADDRESS.match(text) or (not after_data and _BAD_MAILBOX.search(text))
+    if 500 <= code < 600 and bad_recipient and not _ABOUT_SENDER.search(text):
         return Refused(code=f"smtp_{code}")
-    raise_for_reply(reply)
+    if after_data and not 200 <= code < 600:
+        raise OutcomeUnknown("the email may have been accepted: invalid SMTP reply", may_duplicate=True)
+    raise_for_reply((code, text))
     return None
-
-
-def _is_configuration_error(code: int, text: bytes) -> bool:
-    """Detect a missing login or denied relaying. Only the reply text distinguishes the latter from a bad recipient."""
-    return code == _AUTH_REQUIRED or _RELAY.search(text) is not None

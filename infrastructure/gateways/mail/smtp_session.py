@@ -46,7 +46,7 @@ class Session:
             refused = self._send_envelope_and_data(message)
         except OSError as error:
             raise Unavailable(f"the email was not sent: {_describe_error(error, limit)}") from error
-        return refused or self._end_data(limit)
+        return refused or self._end_data(message, limit)
 
     def close(self) -> None:
         """Send QUIT and close the connection without waiting for the reply."""
@@ -62,21 +62,23 @@ class Session:
         if message.needs_utf8 and not self._client.has_extn("smtputf8"):
             return Refused(code="address_not_supported")
         raise_for_reply(self._client.mail(message.sender, ["SMTPUTF8"] if message.needs_utf8 else []))
-        refused = check_rejection(self._client.rcpt(message.recipient))
+        refused = check_rejection(self._client.rcpt(message.recipient), message.recipient)
         if refused is None:
             raise_for_reply(self._client.docmd("DATA"))
             self._socket.sendall(_LEADING_DOT.sub(b"..", message.data))
         return refused
 
-    def _end_data(self, limit: Deadline) -> Refused | None:
+    def _end_data(self, message: Message, limit: Deadline) -> Refused | None:
         try:
             self._socket.sendall(b".\r\n")
             reply = self._client.getreply()
         except OSError as error:
-            raise OutcomeUnknown(f"the email may have been accepted: {_describe_error(error, limit)}") from error
+            raise OutcomeUnknown(
+                f"the email may have been accepted: {_describe_error(error, limit)}", may_duplicate=True
+            ) from error
         self.emails_sent += 1
         self.used_at = monotonic()
-        return check_rejection(reply)
+        return check_rejection(reply, message.recipient, after_data=True)
 
 
 def open_session(server: MailServer, limit: Deadline) -> Session:
@@ -130,7 +132,10 @@ def _log_in(client: smtplib.SMTP, server: MailServer) -> Reply:
         raise_for_reply(client.docmd("AUTH", "LOGIN"))
         raise_for_reply(client.docmd(_base64(server.user)))
         return client.docmd(_base64(server.password))
-    raise Transient(f"{server} does not support AUTH PLAIN or LOGIN; it offers: {' '.join(offered) or 'none'}")
+    raise Transient(
+        f"{server} does not support AUTH PLAIN or LOGIN; it offers: {' '.join(offered) or 'none'}. "
+        "If it requires OAuth, use an SMTP relay (docs/how-to/email.md)"
+    )
 
 
 def _redact_password(reply: Reply, server: MailServer) -> Reply:

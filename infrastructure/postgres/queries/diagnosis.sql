@@ -153,6 +153,19 @@ WHERE a.datname = current_database() AND a.application_name LIKE 'orderwright%%'
 GROUP BY a.usename
 ORDER BY a.usename
 
+-- Finds PUBLIC, HTTP API roles, and roles with access from GRANT ALL (which includes TRIGGER) or default privileges.
+-- name: unexpected_grantees
+SELECT DISTINCT coalesce(r.rolname::text, 'public')
+FROM unnest(%(tables)s::text[]) AS t(name)
+JOIN pg_class c ON c.oid = to_regclass(t.name)
+CROSS JOIN aclexplode(c.relacl) AS a
+LEFT JOIN pg_roles r ON r.oid = a.grantee
+WHERE a.grantee <> c.relowner AND r.rolname IS DISTINCT FROM current_user
+  AND (r.oid IS NULL OR r.rolname = ANY (%(api_roles)s::text[]) OR a.privilege_type = 'TRIGGER' OR a.grantee IN (
+      SELECT (aclexplode(d.defaclacl)).grantee FROM pg_default_acl d
+      WHERE d.defaclrole = c.relowner AND d.defaclobjtype = 'r' AND d.defaclnamespace IN (0, c.relnamespace)))
+ORDER BY 1
+
 -- name: has_plain_text
 SELECT EXISTS (SELECT FROM events e WHERE e.type = 'OrderPlaced' AND e.schema = 1)
     OR EXISTS (SELECT FROM dead_letters d WHERE d.kind = 'message' AND d.owner IS NULL AND d.body IS NOT NULL)

@@ -28,10 +28,11 @@ class Fleet:
         self.excluded_periods: list[tuple[datetime, datetime]] = []
         self.store = FaultyBreakerStore(self)
 
-    def process(self, name: str = "w") -> FleetBreakers:
+    def process(self, name: str = "w", limits: Limits = LIMITS) -> FleetBreakers:
         breakers = FleetBreakers(
             self.store,
             process=name,
+            limits=limits,
             restore_attempts=self.restore_attempts,
             exclude_outage_time=self.exclude_outage_time,
             clock=lambda: self.seconds,

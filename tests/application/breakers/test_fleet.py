@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from structlog.testing import capture_logs
 
-from orderwright.application.breakers.model import State
+from orderwright.application.breakers.model import Limits, State
 from orderwright.domain.errors import (
     BreakerOpen,
     CommandRefused,
@@ -202,6 +202,14 @@ def test_a_slow_probe_is_a_failed_probe(fleet: Fleet) -> None:
     half_open(fleet, breakers)
     calls(breakers, 2, elapsed_s=5.0)
     assert fleet.state() is State.OPEN
+
+
+def test_service_with_its_own_timeout_recovers_through_slow_probes(fleet: Fleet) -> None:
+    breakers = fleet.process(limits=Limits(slow_services={"payment": 65.0}))
+    open_breaker(fleet, breakers)
+    half_open(fleet, breakers)
+    calls(breakers, 2, elapsed_s=30.0)
+    assert fleet.state() in {State.RECOVERING, State.CLOSED}
 
 
 def test_calls_started_before_state_change_are_ignored(fleet: Fleet) -> None:

@@ -87,6 +87,17 @@ def test_attaching_cannot_enable_tcp(tmp_path: Path) -> None:
             _ = address.tcp_dsn
 
 
+def test_server_starts_in_a_directory_with_a_comma(public_directory: Path) -> None:
+    with EmbeddedPostgres(public_directory / "Tea, Inc") as address, psycopg.connect(address.dsn) as connection:
+        assert connection.execute("SELECT 1").fetchone() == (1,)
+
+
+def test_socket_path_fits_the_macos_limit(public_directory: Path) -> None:
+    name = "x" * (104 - len(f"{public_directory}//run/.s.PGSQL.5432"))
+    with EmbeddedPostgres(public_directory / name) as address:
+        assert len(f"{address.socket_directory}/.s.PGSQL.5432") <= 103
+
+
 def test_long_path_uses_a_short_private_socket_directory(tmp_path: Path) -> None:
     server = EmbeddedPostgres(tmp_path / ("deep" * 30) / "server")
     with server as address:

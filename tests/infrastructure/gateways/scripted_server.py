@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 
-Script = Callable[["Peer"], None]
+Script = Callable[["Peer"], object]
 
 
 class Peer:
@@ -17,7 +17,8 @@ class Peer:
         self._socket = sock
         self._closing = closing
 
-    def read_request(self) -> None:
+    def read_request(self) -> bytes:
+        """Read a request and return its request line and headers."""
         data = b""
         while b"\r\n\r\n" not in data:
             data += self._read()
@@ -25,6 +26,12 @@ class Peer:
         length = next((int(line[15:]) for line in head.split(b"\r\n") if line.startswith(b"content-length:")), 0)
         while len(body) < length:
             body += self._read()
+        return head
+
+    @contextmanager
+    def start_tls(self, tls: ssl.SSLContext) -> Iterator["Peer"]:
+        with tls.wrap_socket(self._socket, server_side=True) as sock:
+            yield Peer(sock, self._closing)
 
     def send(self, data: bytes) -> None:
         self._socket.sendall(data)

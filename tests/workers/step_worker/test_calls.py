@@ -20,6 +20,7 @@ from orderwright.domain.process.steps.definitions import DEPENDENCY
 from orderwright.domain.values import Money
 from orderwright.workers.step_worker.call_pools import Caller
 from orderwright.workers.step_worker.calls import CallDispatcher, HungCalls
+from orderwright.workers.step_worker.settings import ServiceLimit
 from tests.domain.examples import ADA, NOON
 from tests.waiting import await_that
 
@@ -408,3 +409,19 @@ def test_slow_inline_calls_are_spread_over_iterations(recorder: ResultRecorder) 
     assert [call.run.key.ordinal for call in calls.cancel()] == [2, 3]
     calls.poll()
     assert [run.key.ordinal for run, _ in recorder.results] == [0, 1]
+
+
+def test_service_limit_overrides_the_timeout_and_pool_size(gateway: BlockingGateway) -> None:
+    now, recorder = [0.0], ResultRecorder()
+    limits = {"mail": ServiceLimit(threads=1, timeout_s=60)}
+    calls = CallDispatcher(gateway, recorder, threads=4, timeout_s=15, service_limits=limits, clock=lambda: now[0])
+    for call in (email(1), email(2), void(1)):
+        calls.submit(call)
+    await_that(lambda: len(gateway.started) == 2)
+    now[0] = 30
+    calls.poll()
+    assert [run.key.step for run, _ in recorder.results] == [Step.VOID]
+    assert calls.cancel() == [email(2)]
+    gateway.mail_gate.set()
+    gateway.other_gate.set()
+    calls.close()

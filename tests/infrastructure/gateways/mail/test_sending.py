@@ -183,6 +183,13 @@ def test_permanent_rejection_returns_refused(command: str) -> None:
         ("RCPT", "421 closing", RateLimited),
         ("MAIL", "553 5.7.1 not your address", Transient),
         ("RCPT", "554 5.7.1 <ada@example.com>: Relay access denied", Transient),
+        ("RCPT", "553 5.7.1 Sender address rejected: not owned by user", Transient),
+        ("RCPT", "550 5.1.0 Sender address rejected: User unknown", Transient),
+        ("DATA", "554 5.2.0 SubmissionQuotaExceededException", Transient),
+        ("DATA", "554 5.2.2 mailbox full", Transient),
+        ("DATA", "554 Message rejected: Email address is not verified", Transient),
+        ("DATA", "550 5.4.5 Daily sending limit exceeded", Transient),
+        ("DATA", "432 4.3.2 Concurrent connections limit exceeded", RateLimited),
         ("MAIL", DROP, Unavailable),
         ("RCPT", DROP, Unavailable),
         ("DATA", DROP, OutcomeUnknown),
@@ -202,6 +209,21 @@ def test_unresponsive_server_times_out(command: str, error: type[Exception]) -> 
         with pytest.raises(Transient, match="timed out waiting for a reply") as raised:
             mail.notify(email_request())
         assert type(raised.value) is error
+
+
+@pytest.mark.parametrize("reply", ["550 No such user here", "550 5.2.1 disabled", "550 5.1.1 <sender@example.com>"])
+def test_bad_mailbox_is_not_retried(reply: str) -> None:
+    assert send_with_replies(email_request("sender@example.com"), RCPT=reply) == Refused(code="smtp_550")
+
+
+def test_error_quotes_the_reply_without_the_customer_address() -> None:
+    with pytest.raises(Transient, match=r"554 not verified: \(customer\)$"):
+        send_with_replies(email_request(), DATA="554 not verified: Ada@example.com")
+
+
+def test_server_without_password_login_suggests_a_relay(server_tls: ssl.SSLContext, client_tls: ssl.SSLContext) -> None:
+    with smtp_server(starttls=server_tls, login=True, auth_exclude_mechanism=["PLAIN", "LOGIN"]) as box:
+        assert "use an SMTP relay" in (connection_error(as_remote(box, client_tls, PASSWORD)) or "")
 
 
 def test_email_succeeds_if_the_server_stops_before_quit() -> None:
