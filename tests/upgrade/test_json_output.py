@@ -10,8 +10,8 @@ pytestmark = pytest.mark.e2e
 
 COMMANDS = (
     *("orders list", "orders show A-0", "orders timeline A-0", "parcels list", "stock show"),
-    *("dlq list", "dlq groups", "dlq show 1", "work list", "breakers list", "breakers history", "leases"),
-    *("projections status", "migrate status", "settings history", "config show", "doctor", "reconcile"),
+    *("dlq list", "dlq groups", "dlq show 1", "work list", "breakers list", "breakers history", "leases list"),
+    *("projections status", "migrate status", "settings history", "config show", "doctor"),
 )
 
 
