@@ -20,7 +20,7 @@ pytestmark = [
 
 @pytest.mark.skipif(
     os.environ.get("ORDERWRIGHT_TEST_DRILL") != "1" or shutil.which("etcd") is None,
-    reason="takes a minute; requires etcd andORDERWRIGHT_TEST_DRILL=1",
+    reason="takes a minute; requires etcd and ORDERWRIGHT_TEST_DRILL=1",
 )
 def test_node_failures_lose_no_order() -> None:
     faults = ["--only", "cut", "fail over", "--target", "member", "worker-3", "primary"]

@@ -92,5 +92,5 @@ def test_dead_letters_can_be_filtered_by_the_original_order_id(
     assert matching("order~23") == matching('order="B 23"') == ["B 23"]
     (dead_letter,) = program.call("dlq", "list", "--json", "order=#2047").json()
     output = program.call("dlq", "show", str(dead_letter["id"])).out
-    assert "of order #2047 happened" in output
+    assert "for order #2047 is unknown" in output
     assert "The idempotency key was %232047:auth:1" in output  # to look it up at the gateway
