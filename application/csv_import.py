@@ -13,7 +13,7 @@ from orderwright.domain.order.events import CancelReason
 
 MAX_UNITS = 1_000_000_000
 
-_INTEGER = re.compile(r"([+-]?[0-9]{1,30})(?:[.,]0{1,2})?")
+_INTEGER = re.compile(r"([+-]?\d{1,30})(?:[.,]0{1,2})?")
 _GROUPED_INTEGER = re.compile(
     r"([+-]?[1-9][0-9]{0,2}([.,'\u2019 \xa0\u202f])[0-9]{3}(?:\2[0-9]{3}){0,9})(?!\2)([.,]00?)?"
 )
@@ -33,7 +33,7 @@ _CANCELLATION_COLUMNS = (
     Column("line", ("line no", "line number", "order line"), required=False, numeric=True),
     Column("quantity", (*_QUANTITY, "cancel qty", "cancel quantity"), required=False, numeric=True),
     Column("reason", required=False),
-    Column("note", ("notes", "comment", "comments"), required=False),
+    Column("note", ("notes", "comment", "comments", "remark", "remarks"), required=False),
 )
 _ORDER_DETAILS = re.compile(r"customer(id|name|email)?|email|phone|(order)?date|(created|placed)(at)?|status|ticket")
 """Normalized headers that cannot limit a cancellation to a part of the order."""
@@ -109,7 +109,7 @@ def read_cancellations(path: Path) -> tuple[list[Cancellation], list[str]]:
     """Return one cancellation per order, merging its rows, and warnings. Raise `CommandRefused` for an invalid row."""
     table = Table(path, _CANCELLATION_COLUMNS)
     by_order: dict[str, Cancellation] = {}
-    for row in table.read(lambda rows: map(_parse_cancellation, rows)):
+    for row in table.read(lambda rows: _parse_cancellations(table, rows)):
         first = by_order.get(row.order_id)
         by_order[row.order_id] = _merge(first, row) if first else row
     return list(by_order.values()), table.warnings
@@ -128,6 +128,8 @@ def parse_units(text: str, name: str, location: str | None = None, *, signed: bo
         )
     elif match := _GROUPED_INTEGER.fullmatch(text):
         units = int(match[1].replace(match[2], ""))
+    elif _SCIENTIFIC_NOTATION.fullmatch(text.lstrip("-")):
+        raise CommandRefused(f"{name} is in scientific notation and may be rounded; write digits only", field=location)
     else:
         raise CommandRefused(f"{name} must be a whole number, such as 12, not {text[:10]!r}", field=location)
     if abs(units) > MAX_UNITS:
@@ -143,6 +145,14 @@ def _parse_id(text: str, name: str, location: str) -> str:
     if text.startswith('="') and text.endswith('"'):  # exports write ="007" to keep leading zeros in Excel
         text = text[2:-1]
     return keys.encode_id(keys.validate_id(text, f"{location}: {name}"))
+
+
+def _parse_cancellations(table: Table, rows: Iterator[Row]) -> Iterator[Cancellation]:
+    for row in rows:
+        if _TOTAL.fullmatch(row.cells["order_id"]):
+            table.warn(f"{row.location} was skipped as a totals row")
+        else:
+            yield _parse_cancellation(row)
 
 
 def _parse_cancellation(row: Row) -> Cancellation:

@@ -142,7 +142,7 @@ class Table:
                 self.warn(f"{self._at(number)} is above the header and was skipped")
 
     def _records(self, header: "_Header", lines: Iterator[str]) -> Iterator[tuple[str, list[str]]]:
-        """Yield the cells of each record with the location of its first line, skipping repeated headers."""
+        """Yield each record with the location of its first line, skipping repeated headers and code fences."""
         terminated = (line + "\n" for line in lines)
         reader = csv.reader(terminated, delimiter=header.delimiter, skipinitialspace=True, strict=True)
         start = header.line + 1
@@ -153,7 +153,7 @@ class Table:
                 spanned = header.delimiter.join(record).split("\n") if end > start else ()
                 if spanned and sum(header.resembles_data(line.split(header.delimiter)) for line in spanned) > 1:
                     raise CommandRefused(_UNCLOSED_QUOTE, field=self._at(start))
-                if any(cells) and cells != header.names:
+                if any(cells) and cells not in (header.names, ["```"]):
                     yield self._at(start), cells
                 start = end + 1
         except csv.Error as error:

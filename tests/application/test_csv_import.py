@@ -72,6 +72,7 @@ def test_rows_survive_any_spreadsheet_format(tmp_path_factory, rows, order, data
         ("\nN,A,1\nN,B,2\nN,Total,3", "line 4: this looks like a totals row"),
         ("\nN,A,1\nN,B,501234567890", "line 3: quantity exceeds"),
         ("\nN,A,1.000", "line 2: .*thousands separator"),
+        ("\nN,A,1.2E+03", "line 2: quantity is in scientific notation"),
         (" ordered\nN,A,1", "line 1 lacks quantity"),
     ],
 )
@@ -105,7 +106,9 @@ def test_unambiguous_number_formats_are_accepted(text):
 
 
 def test_cancellation_columns_match_by_synonym(save):
-    rows, _ = read_cancellations(save('Order #,Line No,Qty,Comment,Customer\nA,2,1,"too\nbig",Ada\nB,,,,Bo'))
+    rows, _ = read_cancellations(
+        save('Order #,Line No,Qty,Comment,Customer\nA,2,1,"too\nbig",Ada\nB,,,,Bo\nTotal,,1\n```')
+    )
     assert [(row.order_id, row.lines, row.note) for row in rows] == [("A", [(2, 1)], "too\nbig"), ("B", [], "")]
 
 
