@@ -7,7 +7,9 @@ from dataclasses import dataclass, field
 from ipaddress import ip_address, ip_network
 from urllib.parse import unquote_to_bytes, urlsplit
 
-from orderwright.domain.errors import Misconfigured
+import structlog
+
+log = structlog.get_logger()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -20,7 +22,10 @@ class Proxy:
 
 
 def proxy_for(host: str, port: int) -> Proxy | None:
-    """Return the proxy for a remote host, or None to connect directly. Raise `Misconfigured` for an invalid URL."""
+    """Return the proxy for a remote host, or None to connect directly.
+
+    An unsupported proxy URL only causes a warning, so that an installation that connects directly keeps starting.
+    """
     url = _variable("https_proxy")
     exclusions = _variable("no_proxy").lower().replace(",", " ").split()
     if not url or any(_matches(entry, host, port) for entry in exclusions):
@@ -30,10 +35,12 @@ def proxy_for(host: str, port: int) -> Proxy | None:
         if parts.scheme == "http" and parts.hostname and not (parts.path.strip("/") or parts.query or parts.fragment):
             login = unquote_to_bytes(f"{parts.username}:{parts.password or ''}") if parts.username else b""
             return Proxy(host=parts.hostname, port=parts.port or 80, credentials=b64encode(login).decode())
-    raise Misconfigured(
-        "HTTPS_PROXY must be http://[user:password@]host:port, with percent-encoded credentials: "
-        f"correct it, or add {host} to NO_PROXY"
+    log.warning(
+        "HTTPS_PROXY is not supported in this form; connecting directly",
+        host=host,
+        advice="use http://[user:password@]host:port with percent-encoded credentials, or add the host to NO_PROXY",
     )
+    return None
 
 
 def _variable(name: str) -> str:

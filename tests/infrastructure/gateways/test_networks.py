@@ -7,8 +7,9 @@ from contextlib import closing
 from urllib.parse import urlsplit
 
 import pytest
+from structlog.testing import capture_logs
 
-from orderwright.domain.errors import Misconfigured, Unavailable
+from orderwright.domain.errors import Unavailable
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.proxy import proxy_for
 from tests.infrastructure.gateways.scripted_server import Peer, http_response, respond_with, scripted_server
@@ -123,8 +124,9 @@ def test_no_proxy_matching(no_proxy, host, direct, monkeypatch):
 
 
 @pytest.mark.parametrize("url", ["socks5://ada:secret@proxy.test", "http://ada:secret/x@proxy.test", "http://"])
-def test_invalid_proxy_url_is_reported_without_its_password(url, monkeypatch):
+def test_unsupported_proxy_url_is_logged_without_credentials(url, monkeypatch):
     monkeypatch.setenv("HTTPS_PROXY", url)
-    with pytest.raises(Misconfigured, match="HTTPS_PROXY must be") as raised:
-        proxy_for(HOST, 443)
-    assert "secret" not in str(raised.value)
+    with capture_logs() as logs:
+        assert proxy_for(HOST, 443) is None
+    assert [entry["host"] for entry in logs] == [HOST]
+    assert "secret" not in str(logs)
