@@ -4,7 +4,7 @@
 
 Terms are separated by spaces and must all match. A comma separates alternatives. `=` and `!=` compare exactly; `~` and
 `!~` match a substring, ignoring case. `since` and `until` take an age (`90s`, `30m`, `2h`, `7d`) or a time
-(`2026-11-23T12:00`, UTC by default).
+(`2026-11-23T12:00`, in the shop's time zone by default).
 
 Quote a value that contains spaces: reason~"not found". Quotes are optional after `~` if no word looks like a term. In
 an order ID, a space can be written as %20 and a comma as %2C. `state=any` selects all states; without a `state` term,
@@ -14,19 +14,18 @@ the caller's default applies.
 import re
 import shlex
 from collections.abc import Callable, Mapping
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, tzinfo
 from difflib import get_close_matches
 from unicodedata import normalize
 
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter, FilterTerm
+from orderwright.application.support.time_input import parse_time
 from orderwright.domain import keys
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.runs import Step
 
 ANY = "any"
 _TERM = re.compile(r"([a-z_]+)(!=|!~|=|~)(.*)", re.DOTALL)
-_AGE = re.compile(r"(\d{1,6})(s|m|min|h|d)")
-_UNITS = {"s": "seconds", "m": "minutes", "min": "minutes", "h": "hours", "d": "days"}
 _TIME_FIELDS = ("since", "until")
 _SUBSTRING_FIELDS = ("reason", "order", "queue", "cause")
 MAX_LENGTH = 2_000
@@ -36,9 +35,11 @@ class BadFilter(CommandRefused):
     """An invalid filter term, named by `field`."""
 
 
-def parse_filter(text: str, *, now: datetime, state: DeadLetterState | None = DeadLetterState.OPEN) -> Filter:
+def parse_filter(
+    text: str, *, now: datetime, state: DeadLetterState | None = DeadLetterState.OPEN, zone: tzinfo = UTC
+) -> Filter:
     """Parse a filter. `state` applies unless `text` selects by state or ID. Raises `BadFilter`."""
-    terms = [_term(word, now) for word in _split_terms(text)]
+    terms = [_term(word, now, zone) for word in _split_terms(text)]
     has_state = any(term.field == "state" for term in terms)
     terms = [term for term in terms if not (term.field == "state" and ANY in term.values)]
     if not has_state and state is not None and not any(term.field == "id" for term in terms):
@@ -63,7 +64,7 @@ def _split_terms(text: str) -> list[str]:
     return words
 
 
-def _term(word: str, now: datetime) -> FilterTerm:
+def _term(word: str, now: datetime, zone: tzinfo) -> FilterTerm:
     match = _TERM.fullmatch(word)
     if match is None:
         raise BadFilter(f"{word[:40]!a} is not a valid term; write field=value, as in step=capture", field="filter")
@@ -78,7 +79,7 @@ def _term(word: str, now: datetime) -> FilterTerm:
     if name in _TIME_FIELDS:
         if operator != "=":
             raise BadFilter("takes = only", field=name)
-        return FilterTerm(name, (_time(name, text, now),))
+        return FilterTerm(name, (_time(name, text, now, zone),))
     is_substring = operator.endswith("~")
     if is_substring and name not in _SUBSTRING_FIELDS:
         raise BadFilter(f"takes = and != only; ~ works on {', '.join(_SUBSTRING_FIELDS)}", field=name)
@@ -87,18 +88,11 @@ def _term(word: str, now: datetime) -> FilterTerm:
     return FilterTerm(name, values or (text,), negated=operator.startswith("!"), within=is_substring)
 
 
-def _time(name: str, text: str, now: datetime) -> datetime:
+def _time(name: str, text: str, now: datetime, zone: tzinfo) -> datetime:
     try:
-        if age := _AGE.fullmatch(text):
-            return now - timedelta(**{_UNITS[age[2]]: int(age[1])})
-        at = datetime.fromisoformat(text)
-        return at if at.tzinfo else at.replace(tzinfo=UTC)
-    except OverflowError:
-        raise BadFilter(f"{text[:40]!a} is too far in the past", field=name) from None
-    except ValueError:
-        raise BadFilter(
-            f"{text[:40]!a} is neither an age (30m, 2h, 7d) nor a time (2026-11-23T12:00)", field=name
-        ) from None
+        return parse_time(text, zone, now=now)
+    except CommandRefused as error:
+        raise BadFilter(error.reason, field=name) from None
 
 
 def _one_of(*choices: str) -> Callable[[str, str], str]:

@@ -9,6 +9,7 @@ logged and starts a cooldown. It only delays the orders, because the relay proce
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import UTC, tzinfo
 from time import monotonic
 
 import structlog
@@ -87,6 +88,7 @@ class Intake:
         is_open: Callable[[], bool] = lambda: True,
         check_payable: Callable[[Money, str], object] = lambda _amount, _token: None,
         before_storing: Callable[[], object] = lambda: None,
+        zone: tzinfo = UTC,
     ) -> None:
         self._store = store
         self._is_open = is_open
@@ -96,6 +98,7 @@ class Intake:
         self._policy = policy or Policy()
         self._key_store = key_store
         self._actor = actor
+        self._zone = zone
         self._clock = clock
         self._cooldown_until = float("-inf")
 
@@ -146,7 +149,7 @@ class Intake:
         )
         optional_emails, steps = self._policy.letters, dict(self._policy.amount_steps)
         return [
-            to_placed(order, now, key, optional_emails, steps.get(order.currency, 1))
+            to_placed(order, now, key, optional_emails, steps.get(order.currency, 1), zone=self._zone)
             for order, key in zip(batch, customer_keys, strict=True)
         ]
 

@@ -7,9 +7,12 @@ valid name. A secret can be read from a file named by `ORDERWRIGHT_<NAME>_FILE`,
 import os
 import tomllib
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from datetime import UTC, tzinfo
 from difflib import get_close_matches
 from pathlib import Path
 from typing import Annotated, Any, Literal, get_args
+from zoneinfo import ZoneInfo
 
 from pydantic import AfterValidator, BaseModel, ConfigDict, Field, SecretStr, ValidationError
 
@@ -73,6 +76,13 @@ def _validate_retry_target(name: str) -> str:
     if name not in targets:
         raise ValueError(f"unknown service or step; use one of {', '.join(targets)}")
     return name
+
+
+def _validate_time_zone(name: str) -> str:
+    with suppress(KeyError, ValueError, OSError):
+        if name == "UTC" or ZoneInfo(name).key != "localtime":  # `localtime` differs between hosts
+            return name
+    raise ValueError(f"unknown time zone {name[:40]!a}; use an IANA name such as Europe/Berlin (requires tzdata)")
 
 
 class WarehouseSettings(BaseModel):
@@ -342,6 +352,14 @@ class Settings(BaseModel):
     warehouses: tuple[WarehouseSettings, ...] = Field(
         (WarehouseSettings(id="MAIN"),), min_length=1, description="warehouses to ship from, in order of preference"
     )
+    time_zone: Annotated[str, AfterValidator(_validate_time_zone)] = Field(
+        "UTC", description="the shop's time zone, e.g. Europe/Berlin; applies to dates and times without a UTC offset"
+    )
+
+    @property
+    def zone(self) -> tzinfo:
+        """The time zone named by `time_zone`. UTC needs no time zone database."""
+        return UTC if self.time_zone == "UTC" else ZoneInfo(self.time_zone)
 
 
 TYPO_SIMILARITY = 0.85

@@ -6,7 +6,7 @@ unchanged. Metadata that may vary between submissions is excluded. The event sto
 customer's key, which reveals nothing without that key.
 """
 
-from datetime import datetime
+from datetime import UTC, datetime, tzinfo
 from hashlib import sha256
 from itertools import count
 
@@ -14,6 +14,7 @@ import orjson
 
 from orderwright.application.ports.encryption import CustomerKey, wrap_unencrypted
 from orderwright.application.submission.schema import Line, OrderSubmission, ShipTo
+from orderwright.application.submission.timestamps import localize
 from orderwright.application.submission.totals import prorate_tax_and_discount
 from orderwright.domain import keys
 from orderwright.domain.errors import CommandRefused
@@ -45,6 +46,8 @@ def to_placed(
     key: CustomerKey | None = None,
     optional_emails: tuple[OptionalEmail, ...] = (),
     amount_step: int = 1,
+    *,
+    zone: tzinfo = UTC,
 ) -> OrderPlaced:
     """Build the event with encoded IDs. Encrypt personal data if a `key` is given."""
     person, digest, shares = _person(order), content_hash(order), prorate_tax_and_discount(order)
@@ -67,8 +70,8 @@ def to_placed(
         ),
         settled=tuple([SettledElsewhere(by=part.by, amount=part.amount) for part in order.settled]),
         service=order.service,
-        not_before=order.not_before,
-        ordered_at=order.ordered_at,
+        not_before=localize(order.not_before, zone),
+        ordered_at=localize(order.ordered_at, zone),
         channel=order.channel or "",
         language=order.language or "",
         tags=order.tags,

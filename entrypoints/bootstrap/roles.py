@@ -72,6 +72,7 @@ def intake(runtime: "Runtime", actor: str = "intake", before_storing: Callable[[
         is_open=lambda: live.current().intake_open,
         check_payable=payment_validator(runtime.settings),
         before_storing=before_storing,
+        zone=runtime.settings.zone,
     )
 
 

@@ -47,7 +47,7 @@ def list_dead_letters(
 ) -> None:
     """List dead letters, newest first. Shows only open ones unless the filter specifies a state."""
     with cli.runtime() as runtime:
-        manager, criteria = runtime.dead_letter_manager(), build_filter(terms)
+        manager, criteria = runtime.dead_letter_manager(), build_filter(cli, terms)
         if cli.output_format == "jsonl":
             cli.rows(
                 (dead_letter_row(record) for record in iter_dead_letters(manager, criteria, limit, before)),
@@ -72,7 +72,7 @@ def groups(
 ) -> None:
     """Count dead letters by error class, error message (ignoring IDs and numbers), and step or queue."""
     with cli.runtime() as runtime:
-        records = runtime.dead_letter_manager().groups(build_filter(terms), limit=limit)
+        records = runtime.dead_letter_manager().groups(build_filter(cli, terms), limit=limit)
     rows = [{**asdict(entry), "where": entry.place} for entry in records]
     cli.rows(rows, GROUP_COLUMNS, empty="no dead letters")
     if records and cli.output_format == "table":
@@ -119,20 +119,22 @@ def export(
     count = 0
     with cli.runtime() as runtime:
         manager = runtime.dead_letter_manager()
-        for record in iter_dead_letters(manager, build_filter(terms), limit, 0, oldest=True):
+        for record in iter_dead_letters(manager, build_filter(cli, terms), limit, 0, oldest=True):
             [full_record] = manager.dead_letters.get([record.id])
             print(to_json({**dead_letter_row(full_record), **_message_fields(full_record, encoded=True)}))
             count += 1
     cli.echo(f"{count} dead letters")
 
 
-def build_filter(terms: list[str] | None, state: "DeadLetterState | None" = None) -> "Filter":
+def build_filter(cli: Cli, terms: list[str] | None, state: "DeadLetterState | None" = None) -> "Filter":
     """Parse filter terms. Unless they specify a state, match `state` (by default, open)."""
     from orderwright.application.dead_letters.filters import BadFilter, parse_filter
     from orderwright.application.ports.dead_letters import DeadLetterState
 
     try:
-        return parse_filter(" ".join(terms or []), now=datetime.now(UTC), state=state or DeadLetterState.OPEN)
+        return parse_filter(
+            " ".join(terms or []), now=datetime.now(UTC), state=state or DeadLetterState.OPEN, zone=cli.settings.zone
+        )
     except BadFilter as error:
         raise Usage(str(error)) from None
 

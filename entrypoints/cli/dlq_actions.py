@@ -126,10 +126,10 @@ def _preview_retry(cli: Cli, options: BulkOptions) -> int:
             ids = [
                 record.id
                 for record in iter_dead_letters(
-                    manager, build_filter(options.selection), options.limit or MAX_SHOWN, 0, oldest=True
+                    manager, build_filter(cli, options.selection), options.limit or MAX_SHOWN, 0, oldest=True
                 )
             ]
-            total = manager.count(build_filter(options.selection))
+            total = manager.count(build_filter(cli, options.selection))
         else:
             ids = options.ids()
             total = len(ids)

@@ -24,7 +24,7 @@ from orderwright.entrypoints.cli.signals import stopping
 if TYPE_CHECKING:
     from orderwright.application.dead_letters import DeadLetterManager, Outcome, RedriveProgress
     from orderwright.application.dead_letters.decision import Operator
-    from orderwright.application.ports.dead_letters import DeadLetterState
+    from orderwright.application.ports.dead_letters import DeadLetterState, Filter
 
 Selection = Annotated[
     list[str] | None,
@@ -153,7 +153,7 @@ def apply_action(
         ids = options.ids()
         with cli.runtime() as runtime:
             return report_outcomes(cli, action(runtime.dead_letter_manager(), ids, operator))
-    criteria = build_filter(options.selection, state)
+    criteria = build_filter(cli, options.selection, state)
     with cli.runtime() as runtime:
         manager = runtime.dead_letter_manager()
         total = manager.count(criteria)
@@ -161,7 +161,7 @@ def apply_action(
             cli.echo("no dead letters match")
             return OK
         _confirm(verb, min(total, options.limit or total), yes=options.yes)
-        tally = _run_redrive(verb, lambda ids: action(manager, ids, operator), manager, options, state)
+        tally = _run_redrive(verb, lambda ids: action(manager, ids, operator), manager, options, criteria)
     return _report(cli, verb, options, tally)
 
 
@@ -170,7 +170,7 @@ def _run_redrive(
     action: "Callable[[Sequence[int]], list[Outcome]]",
     manager: "DeadLetterManager",
     options: BulkOptions,
-    state: "DeadLetterState | None",
+    criteria: "Filter",
 ) -> "RedriveProgress":
     from orderwright.application.dead_letters import Redrive
 
@@ -183,7 +183,7 @@ def _run_redrive(
             limit=options.limit,
             on_progress=show,
         )
-        return redrive.run(build_filter(options.selection, state), manager.now())
+        return redrive.run(criteria, manager.now())
 
 
 def _report(cli: Cli, verb: str, options: BulkOptions, tally: "RedriveProgress") -> int:
@@ -224,7 +224,7 @@ def _preview(cli: Cli, verb: str, options: BulkOptions, state: "DeadLetterState 
             records = manager.dead_letters.get(options.ids())
             total = len(records)
         else:
-            criteria = build_filter(options.selection, state)
+            criteria = build_filter(cli, options.selection, state)
             total = min(manager.count(criteria), options.limit or 2**62)
             records = list(iter_dead_letters(manager, criteria, min(total, MAX_SHOWN) or 1, 0, oldest=True))
     cli.rows(

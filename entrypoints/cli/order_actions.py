@@ -149,7 +149,8 @@ def hold(  # noqa: PLR0913 - one parameter per option
     until: Annotated[
         datetime | None,
         typer.Option(
-            help="cancel the order if it is still held at this time (UTC)", formats=["%Y-%m-%dT%H:%M:%S", "%Y-%m-%d"]
+            help="cancel the order if it is still held at this time (in time_zone)",
+            formats=["%Y-%m-%dT%H:%M:%S", "%Y-%m-%d"],
         ),
     ] = None,
     key: Key = "",
@@ -158,7 +159,7 @@ def hold(  # noqa: PLR0913 - one parameter per option
     """Stop an order from shipping until the hold is released."""
     from orderwright.application.commands.orders import HoldOrder
 
-    deadline = until.replace(tzinfo=UTC) if until else None
+    deadline = until.replace(tzinfo=cli.settings.zone).astimezone(UTC) if until else None
     request = HoldOrder(checked_id(order_id), reason=reason, note=parse_note(note), until=deadline)
     return execute(cli, request, key=key, dry_run=dry_run)
 

@@ -1,0 +1,50 @@
+"""Parse the dates and times that users type. Values without a UTC offset are in the shop's time zone."""
+
+import re
+from datetime import UTC, date, datetime, time, timedelta, tzinfo
+
+from orderwright.domain.errors import CommandRefused
+
+_AGE = re.compile(r"(\d{1,6})(s|m|min|h|d)")
+_UNITS = {"s": "seconds", "m": "minutes", "min": "minutes", "h": "hours", "d": "days"}
+_MAX_DATE_LENGTH = len("2026-11-23")
+
+
+def parse_time(
+    text: str, zone: tzinfo, *, now: datetime | None = None, end_of_day: bool = False, field: str | None = None
+) -> datetime:
+    """Parse an ISO 8601 date or time, or an age such as `2h`, into UTC. Raises `CommandRefused`, naming `field`.
+
+    A date means the start of that day, or its last microsecond with `end_of_day`. A local time that a clock change
+    skips or repeats uses the offset from before the change.
+    """
+    text = text.strip()
+    age = _AGE.fullmatch(text)
+    try:
+        if age:
+            return (now or datetime.now(UTC)).astimezone(UTC) - timedelta(**{_UNITS[age[2]]: int(age[1])})
+        at = datetime.fromisoformat(text.replace(" UTC", "Z"))
+        if end_of_day and len(text) <= _MAX_DATE_LENGTH:
+            return start_of_day(at.date() + timedelta(days=1), zone) - timedelta.resolution
+        return at.replace(tzinfo=at.tzinfo or zone).astimezone(UTC)
+    except OverflowError:
+        problem = "is too far in the past" if age else "is out of range"
+    except ValueError:
+        problem = "is neither an age (30m, 2h, 7d) nor a date or time (2026-11-23, 2026-11-23T12:00)"
+    raise CommandRefused(f"{text[:40]!a} {problem}", field=field)
+
+
+def parse_date(text: str, *, field: str | None = None) -> date:
+    """Parse an ISO 8601 date. Raises `CommandRefused`, naming `field`."""
+    try:
+        day = date.fromisoformat(text.strip())
+    except ValueError:
+        raise CommandRefused(f"{text[:40]!a} is not a date such as 2026-11-23", field=field) from None
+    if not date.min < day < date.max:
+        raise CommandRefused(f"{day} is out of range", field=field)
+    return day
+
+
+def start_of_day(day: date, zone: tzinfo) -> datetime:
+    """Return the UTC time at which `day` begins in `zone`."""
+    return datetime.combine(day, time.min, zone).astimezone(UTC)
