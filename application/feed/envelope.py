@@ -1,0 +1,117 @@
+"""Convert stored events to their public form: IDs as the shop wrote them, and no readable personal data or tokens."""
+
+from collections.abc import Callable
+from datetime import datetime
+from typing import Any, Generic, TypeVar, get_args
+
+from msgspec import Struct, to_builtins
+from msgspec.structs import fields, replace
+
+from orderwright.application.ports.store import RecordedEvent
+from orderwright.domain.keys import decode_id
+from orderwright.domain.order import OrderPlaced
+from orderwright.domain.personal import Note, Sealed
+
+REDACTED = "[redacted]"
+
+E = TypeVar("E")
+E_co = TypeVar("E_co", covariant=True)
+
+
+class Envelope(Struct, Generic[E_co], frozen=True, gc=False):
+    """An event with its position, time and subject. Order IDs and SKUs are as the shop wrote them, also in `event`.
+
+    Personal data stays encrypted. Payment tokens, and personal data and notes that were stored unencrypted, are
+    replaced by `[redacted]`. Idempotency keys are unchanged, so that they match the provider's records.
+    """
+
+    position: int
+    """The event's place in the global order. Positions are unique and increasing, but not consecutive."""
+    recorded_at: datetime
+    """When the database stored the event."""
+    event: E_co
+    order_id: str | None = None
+    """The order that the event concerns, if any. Stock allocations and backorders have one too."""
+    parcel: int | None = None
+    """The parcel number, if the event concerns one parcel."""
+    warehouse: str | None = None
+    """Set for stock events."""
+    sku: str | None = None
+    """Set for stock events."""
+
+    @property
+    def type(self) -> str:
+        """The name of the event's class, such as `OrderPlaced`."""
+        return type(self.event).__name__
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the JSON object that `orderwright events` prints."""
+        return {"position": self.position, "type": self.type, **to_builtins(self)}
+
+
+def public_envelope(position: int, stream: str, event: E, recorded_at: datetime) -> Envelope[E]:
+    """Build the public form of a stored event."""
+    category, _, subject = stream.partition("-")
+    warehouse = sku = None
+    if category == "stock":
+        warehouse, _, sku = decode_id(subject).partition("+")
+        subject = getattr(event, "order_id", "")
+    elif category == "letter":  # a dead-lettered message, which has no order
+        subject = ""
+    order_id, _, number = subject.partition("+")
+    if not number and (fulfillment := getattr(event, "fulfillment_id", "")):
+        prefix, _, number = fulfillment.partition("+")
+        order_id = order_id or prefix
+    parcel = (int(number) or None) if number.isdecimal() else None
+    return Envelope(position, recorded_at, public_event(event), decode_id(order_id) or None, parcel, warehouse, sku)
+
+
+def from_recorded(recorded: RecordedEvent) -> Envelope[Any]:
+    """Build the public form of a recorded event."""
+    return public_envelope(recorded.position, recorded.stream, recorded.event, recorded.recorded_at)
+
+
+def public_event(event: E) -> E:
+    """Return the public form of an event or of a struct in it. It is copied only if a field changes."""
+    result: Any = event
+    if type(event) is OrderPlaced and not event.person.owner:  # format 1 had no pseudonyms or keyed hashes
+        result = replace(result, customer=REDACTED, content_hash=REDACTED)
+    for name, convert in _CONVERTERS[type(event)]:
+        stored = getattr(event, name)
+        public = tuple(map(convert, stored)) if type(stored) is tuple else convert(stored)
+        if public != stored:
+            result = replace(result, **{name: public})
+    return result  # type: ignore[no-any-return]
+
+
+def _redact(text: str) -> str:
+    return text and REDACTED
+
+
+def _redact_unencrypted(value: Note) -> Note:
+    if isinstance(value, str):
+        return _redact(value)
+    return value if value.owner else Sealed(owner="", text=REDACTED)
+
+
+_Converter = Callable[[Any], Any]
+_BY_FIELD_NAME: dict[str, _Converter] = {
+    **dict.fromkeys(("order_id", "fulfillment_id", "capture_id", "stood_down", "sku"), decode_id),
+    **dict.fromkeys(("token", "payment_token"), _redact),
+    **dict.fromkeys(("person", "note"), _redact_unencrypted),
+}
+
+
+class _ConverterCache(dict[Any, list[tuple[str, _Converter]]]):
+    """The fields of each type that may need conversion, so that a replay does not inspect the others."""
+
+    def __missing__(self, kind: object) -> list[tuple[str, _Converter]]:
+        self[kind] = converters = [
+            (field.name, _BY_FIELD_NAME.get(field.name, public_event))
+            for field in (fields(kind) if isinstance(kind, type) and issubclass(kind, Struct) else ())
+            if field.name in _BY_FIELD_NAME or any(self[part] for part in (field.type, *get_args(field.type)))
+        ]
+        return converters
+
+
+_CONVERTERS = _ConverterCache()
