@@ -87,6 +87,12 @@ SELECT a.sku || CASE WHEN copies.n %% 4 = 0 THEN ''
 FROM copies JOIN order_summary_v1 s ON s.order_id = copies.template_id
 JOIN order_articles_v1 a ON a.placed_position = s.placed_position
 ORDER BY 1, 2""",
+    """
+INSERT INTO attention_items_v1
+SELECT 'W-' || lpad(copies.n::text, 8, '0'), i.key, i.kind, i.tag, i.problem, i.action, i.command, i.amount, i.currency,
+    copies.placed_at, copies.placed_position
+FROM copies JOIN attention_items_v1 i ON i.order_id = copies.template_id""",
+    "VACUUM ANALYZE attention_items_v1",
     "TRUNCATE pipeline_counts_v1, order_rates_v1",
     "INSERT INTO pipeline_counts_v1 SELECT stage, count(*) FROM order_summary_v1 GROUP BY 1",
     """

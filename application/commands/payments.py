@@ -84,8 +84,8 @@ class RefundOrder(OrderCommand):
         )
 
     def matches(self, earlier: Transition, _context: CommandContext) -> bool:
-        gateway = earlier.find(payments.RefundPromised)
-        refund = (gateway or earlier.find(OutsideRefundApproved))[0]
+        gateway, outside = earlier.find(payments.RefundPromised), earlier.find(OutsideRefundApproved)
+        refund = (gateway or outside)[0]
         if by_line(refund.units) != by_line(as_units(self.lines)) or bool(refund.shipping) != bool(self.shipping):
             return False
         if self.lines or self.shipping:

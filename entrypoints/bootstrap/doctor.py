@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterator
 
 from orderwright.application.doctor import (
     Checks,
-    attention,
     coordination,
     encryption,
     full_scan,
@@ -18,6 +17,7 @@ from orderwright.application.doctor import (
     webhooks,
 )
 from orderwright.application.doctor.findings import Finding
+from orderwright.application.queries import attention_checks
 from orderwright.entrypoints.bootstrap.runtime import Runtime
 from orderwright.entrypoints.bootstrap.storage import Storage
 
@@ -63,7 +63,7 @@ def health_checks(
             silence_s=settings.parcel_overdue_after_s,
             verify_all=verify_all,
         ),
-        attention=lambda: attention.examine(runtime.queries.attention),
+        attention=lambda: attention_checks.examine(runtime.queries.attention),
         audit=lambda: orders.audit_all(storage.store(), storage.diagnosis(), runtime.policy(), on_progress),
         full_scan=lambda: full_scan.examine(
             storage.store(),

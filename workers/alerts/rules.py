@@ -2,13 +2,14 @@
 
 from collections.abc import Iterable, Mapping
 
-from orderwright.application.doctor import Finding, attention
+from orderwright.application.doctor import Finding
+from orderwright.application.queries import attention_checks
 from orderwright.application.support.logs import printable
 from orderwright.workers.alerts.state import Alert
 
 ALERTING_WARNINGS = frozenset(
     {
-        *(check.name for check in attention.CHECKS.values()),
+        *(check.name for check in attention_checks.CHECKS.values()),
         "dead messages",
         "late parcels",
         "oldest run",

@@ -68,7 +68,7 @@ def test_order_shipped_without_authorization_is_shown_as_unpaid(shop: PostgresSh
     drive(
         shop, lambda: "HandedOver" in shop.event_types("o1"), shop.worker(steps=set(Step) - {Step.CAPTURE}), woken=True
     )
-    assert "shipped but unpaid" not in call(database, "show", "o1").stderr
+    assert "orders collect" not in call(database, "show", "o1").stdout
     at, amount = shop.store.now(), shop.view("o1").payment.authorized
     void_events = (
         payments.AuthorizationExpiring(at=at),

@@ -1,13 +1,11 @@
 """Report the needs-attention list as health checks, one per kind. The `planning` check reports stalled orders."""
 
-from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
 
 from orderwright.application.doctor.findings import Finding, State
+from orderwright.application.queries.attention import AttentionItem, AttentionQuery
 from orderwright.domain.process.attention import Kind
-
-if TYPE_CHECKING:
-    from orderwright.application.queries.attention import AttentionQuery
 
 MAX_LISTED = 5
 
@@ -35,7 +33,7 @@ CHECKS: Mapping[Kind, KindCheck] = {
 }
 
 
-def examine(query: "AttentionQuery") -> Iterator[Finding]:
+def examine(query: AttentionQuery) -> Iterator[Finding]:
     """Name the newest items of each kind, with the next action for the first."""
     counts = query.counts()
     for kind, check in CHECKS.items():
@@ -45,12 +43,18 @@ def examine(query: "AttentionQuery") -> Iterator[Finding]:
                 yield Finding(check=check.name, state="ok", why=check.all_clear)
         elif kind is Kind.BREAKER:
             for item in items:
-                fix = item.command or item.action
-                yield Finding(check=f"breaker {item.key}", state=check.state, why=item.problem, fix=fix)
+                why, fix = item.problem.removeprefix(f"The {item.key} breaker is "), item.command or item.action
+                yield Finding(check=f"breaker {item.key}", state=check.state, why=why, fix=fix)
         elif kind is Kind.DEAD_LETTER:
             yield Finding(check=check.name, state=check.state, why=str(counts[kind]), fix="orderwright dlq list")
         else:
-            why = "; ".join(f"{item.order_id}: {item.problem}" for item in items)
-            if counts[kind] > MAX_LISTED:
-                why += f"; {counts[kind] - MAX_LISTED} more in orderwright attention list --kind {kind}"
-            yield Finding(check=check.name, state=check.state, why=why, fix=f"{items[0].action} {items[0].command}")
+            fix = f"{items[0].action} {items[0].command}"
+            yield Finding(check=check.name, state=check.state, why=_summary(kind, items, counts[kind]), fix=fix)
+
+
+def _summary(kind: Kind, items: Sequence[AttentionItem], count: int) -> str:
+    more = count - MAX_LISTED
+    if kind is Kind.UNPAID:  # released format: order IDs only
+        return ", ".join(str(item.order_id) for item in items) + (" and more" if more > 0 else "")
+    listed = "; ".join(f"{item.order_id}: {item.problem}" for item in items)
+    return f"{listed}; {more} more in orderwright attention list --kind {kind}" if more > 0 else listed

@@ -1,0 +1,59 @@
+"""Deriving needs-attention items from an order's state."""
+
+import pytest
+
+from orderwright.domain import payment as payments
+from orderwright.domain.fulfillment import Undelivered
+from orderwright.domain.process import AttentionDismissed, StepSucceeded
+from orderwright.domain.process.attention import order_items
+from orderwright.domain.process.runs import Step
+from orderwright.domain.process.steps.refunds import approve_refund
+from tests.domain.examples import CUPS, NOON, POT, assigned, eur, units
+from tests.domain.views import authorized, captured, handed_over, having, parcel, planned
+
+PLANNED = planned(authorized(), assigned(1, units(CUPS)), assigned(2, units(POT)))
+PAID = captured(handed_over(captured(handed_over(PLANNED), 1499), 2), 3000, 2)
+LOST = Undelivered(fate="lost", at=NOON)
+
+
+def listed(view):
+    return {item.key: item.amount and item.amount.amount for item in order_items(view)}
+
+
+def refunded(view, **what):
+    changes = approve_refund(view, reason=payments.RefundReason.LOST, by="ada", note="", now=NOON, **what)
+    return having(*(event for _, events in changes for event in events), view=view)
+
+
+def dismissed(view, key):
+    return having(AttentionDismissed(item=key, by="ada", note="known", at=NOON), view=view)
+
+
+@pytest.mark.parametrize(
+    ("refund", "remaining"),
+    [
+        ({"shipping": True}, ["parcel-1", "parcel-2"]),
+        ({"amount": 999}, ["parcel-1", "parcel-2"]),
+        ({"amount": 3000}, ["parcel-2"]),
+        ({"lines": [(2, 1)]}, ["parcel-1"]),
+        ({}, []),
+    ],
+)
+def test_a_refund_resolves_only_the_lost_parcels_that_it_covers(refund, remaining):
+    view = parcel(parcel(PAID, 1, LOST), 2, LOST)
+    assert list(listed(refunded(view, **refund))) == remaining
+
+
+def test_a_rejected_email_is_listed_again_after_an_earlier_one_was_dismissed():
+    def email(view, detail):
+        return having(StepSucceeded(step=Step.NOTIFY, part=1, ordinal=1, detail=detail, at=NOON), view=view)
+
+    assert listed(email(email(PAID, "message-1"), "refused (no_address)")) == {}
+    view = dismissed(email(PAID, "refused (smtp_550)"), "email-1")
+    assert listed(email(view, "refused (smtp_550)")) == {"email-2": None}
+
+
+def test_a_dispute_is_listed_until_it_is_won():
+    view = having(payments.Disputed(reference="dp", amount=eur(4499), reason="fraudulent", at=NOON), view=PAID)
+    assert listed(view) == {"dispute-1": 4499}
+    assert listed(having(payments.DisputeDecided(reference="dp", lost=False, at=NOON), view=view)) == {}
