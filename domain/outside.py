@@ -64,10 +64,14 @@ MUST_ACT = "customer_must_act"
 
 
 class PaymentDeclined(Struct, frozen=True, kw_only=True):
-    """A declined authorization. `hard` means that this payment method must not be retried."""
+    """A declined authorization. `hard` means that this payment method must not be retried.
+
+    `available` is what the checkout authorized, if its amount or currency is the reason.
+    """
 
     code: str
     hard: bool
+    available: Money | None = None
 
 
 class CapturePayment(Struct, frozen=True, kw_only=True):
@@ -80,10 +84,11 @@ class CapturePayment(Struct, frozen=True, kw_only=True):
 
 
 class PaymentCaptured(Struct, frozen=True, kw_only=True):
-    """A successful capture."""
+    """A successful capture. `needs_sync` marks a checkout payment that already has refunds or disputes."""
 
     reference: str
     amount: Money
+    needs_sync: bool = False
 
 
 class VoidPayment(Struct, frozen=True, kw_only=True):
@@ -113,6 +118,56 @@ class PaymentRefunded(Struct, frozen=True, kw_only=True):
 
     reference: str
     amount: Money
+
+
+class ReadPayments(Struct, frozen=True, kw_only=True):
+    """Request for the current state of an order's payments, by authorization reference or checkout token."""
+
+    order_id: str
+    references: tuple[str, ...]
+
+
+class RefundState(Struct, frozen=True, kw_only=True):
+    """A refund at the provider. `ours` means that a `RefundPayment` request created it. `code` explains a failure."""
+
+    reference: str
+    amount: Money
+    status: Literal["pending", "succeeded", "failed"]
+    ours: bool
+    code: str = ""
+
+
+class DisputeState(Struct, frozen=True, kw_only=True):
+    """A dispute at the provider. `lost` is None until the bank decides."""
+
+    reference: str
+    amount: Money
+    reason: str
+    lost: bool | None = None
+
+
+class PaymentState(Struct, frozen=True, kw_only=True):
+    """The provider's state of one authorization, including changes that Orderwright did not make.
+
+    - `captured`: the total of all captures, before refunds.
+    - `capturable`: what is still authorized, in minor units of the same currency.
+    - `expired`: the authorization ended by timeout, not by a cancellation.
+    - `awaiting_customer`: the customer has not paid, but still can.
+    """
+
+    reference: str
+    captured: Money
+    capturable: int
+    expired: bool = False
+    awaiting_customer: bool = False
+    refunds: tuple[RefundState, ...] = ()
+    disputes: tuple[DisputeState, ...] = ()
+
+
+class PaymentStates(Struct, frozen=True, kw_only=True):
+    """The response to `ReadPayments`, by requested reference. Payments that the order does not have are absent."""
+
+    states: dict[str, PaymentState]
 
 
 class BuyLabel(Struct, frozen=True, kw_only=True):
@@ -313,6 +368,14 @@ class PaymentGateway(Protocol):
         ...
 
 
+class PaymentReader(Protocol):
+    """An optional extension of `PaymentGateway` that reveals changes made at the provider."""
+
+    def read_payment(self, order_id: str, reference: str) -> PaymentState | None:
+        """Return the payment's current state, or None if the order has no such payment."""
+        ...
+
+
 class Carrier(Protocol):
     """A shipping carrier that sells labels and accepts and tracks parcels."""
 
@@ -365,5 +428,16 @@ class Notifier(Protocol):
         ...
 
 
-Request = AssessRisk | PaymentRequest | ParcelRequest | PickRequest | FollowPick | TrackParcel | NotifyCustomer
-Answer = RiskVerdict | PaymentAnswer | ParcelAnswer | PickAnswer | PickStatus | ParcelStatus | CustomerNotified
+Request = (
+    AssessRisk | ReadPayments | PaymentRequest | ParcelRequest | PickRequest | FollowPick | TrackParcel | NotifyCustomer
+)
+Answer = (
+    RiskVerdict
+    | PaymentStates
+    | PaymentAnswer
+    | ParcelAnswer
+    | PickAnswer
+    | PickStatus
+    | ParcelStatus
+    | CustomerNotified
+)

@@ -10,14 +10,14 @@ from orderwright.application.commands.validation import Lines, as_units, checked
 from orderwright.application.submission import parse_note, parse_token
 from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
-from orderwright.domain.order import HoldReason
-from orderwright.domain.outside import MUST_ACT
+from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import RefundReason
 from orderwright.domain.process import OrderView, OutsideRefundApproved
+from orderwright.domain.process.balance import refund_limit
+from orderwright.domain.process.payment_sync import is_explained
 from orderwright.domain.process.pricing import parcel_value
 from orderwright.domain.process.steps import refunds, unpaid_parcels
 from orderwright.domain.process.steps.context import Changes, on_order, on_payment
-from orderwright.domain.process.steps.disputes import record_dispute
 from orderwright.domain.values import Money
 
 
@@ -90,7 +90,7 @@ class RefundOrder(OrderCommand):
             return False
         if self.lines or self.shipping:
             return self.amount is None
-        requested = self.amount or earlier.before.payment.most_refundable()
+        requested = self.amount or refund_limit(earlier.before)
         return requested == sum(share.amount.amount for part in gateway for share in part.shares)
 
 
@@ -227,39 +227,35 @@ class CollectPayment(OrderCommand):
 
 
 @dataclass(frozen=True, kw_only=True)
-class RecordDispute(OrderCommand):
-    """Record a dispute as the gateway reports it, and hold unshipped goods. `lost` is None while it is open."""
+class SyncPayment(OrderCommand):
+    """Have a worker read the order's payments from the provider and record the differences.
 
-    operation = "dispute"
-    records = (payments.DisputeDecided, payments.Disputed)
+    Args:
+        order_id: The shop's order ID.
+    """
 
-    reference: str
-    amount: Money
-    reason: str
-    lost: bool | None = None
+    operation = "sync"
+    records = (payments.PaymentSyncRequested,)
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        dispute = payments.RecordDispute(
-            reference=self.reference, amount=self.amount, reason=self.reason, lost=self.lost, at=context.now
-        )
-        return record_dispute(view, dispute, by=context.actor)
+        if not context.policy.sync_payments:
+            raise CommandRefused("the payment service cannot report a payment's state: see the setting sync_payments")
+        return on_payment(view, payments.RequestSync(reason="on request", at=context.now))
 
 
 @dataclass(frozen=True, kw_only=True)
-class ConfirmCustomerPayment(OrderCommand):
-    """Release the payment hold after the customer completed a required action, such as 3-D Secure."""
+class SyncAfterWebhook(SyncPayment):
+    """Request a sync, unless the order's history explains the event. See `WebhookEvent` for the fields."""
 
-    operation = "customer-paid"
-    records = (orders.HoldReleased,)
+    kind: str
+    payment: str = ""
+    captured: int | None = None
+    closed: bool = False
 
     def decide(self, view: OrderView, context: CommandContext) -> Changes:
-        payment, reason = view.payment, HoldReason.AWAITING_PAYMENT
-        waiting = reason in view.order.holds and payment.open is None and not payment.capture_failed
-        if not waiting or payment.decline_codes.get(payment.authorizations) != MUST_ACT:
+        if self.captured is not None and is_explained(view, self.payment, self.captured, closed=self.closed):
             return ()
-        return on_order(
-            view, orders.ReleaseHold(reason=reason, note="the customer has paid", by="payment", at=context.now)
-        )
+        return on_payment(view, payments.RequestSync(reason=self.kind, at=context.now))
 
 
 def _unpaid_amount(view: OrderView) -> Money | None:

@@ -20,6 +20,9 @@ class InboxStatus(Protocol):
 def examine(inbox: InboxStatus) -> Iterator[Finding]:
     """Check the inbox. Yields nothing if it holds no webhooks."""
     stats = inbox.counts()
+    if stats.polling_fails_since:
+        why = f"polling the payment provider's events has failed since {stats.polling_fails_since:%Y-%m-%d %H:%M} UTC"
+        yield Finding(check="provider events", state="warn", why=why, fix="check the worker's log and the API key")
     if stats.newest is None:
         return
     if stats.waiting:

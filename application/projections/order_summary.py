@@ -202,6 +202,24 @@ def _captured(row: OrderSummary, event: payments.Captured) -> None:
     row.payment = _payment_status(row)
 
 
+def _captured_externally(row: OrderSummary, event: payments.CapturedExternally) -> None:
+    if event.amount.currency == row.currency:
+        row.captured += event.amount.amount
+        row.authorized += event.amount.amount - event.from_authorization
+        row.payment = _status_after_external_change(row)
+
+
+def _voided_externally(row: OrderSummary, event: payments.VoidedExternally) -> None:
+    row.voided += event.amount.amount
+    row.payment = "voided" if row.payment == "authorized" else _status_after_external_change(row)
+
+
+def _status_after_external_change(row: OrderSummary) -> str:
+    """The provider may have closed the authorization early, so using it up does not mean that the order is paid."""
+    status = _payment_status(row)
+    return "partially_paid" if status == "paid" and row.captured < row.total and row.outcome is None else status
+
+
 def _capture_failed(row: OrderSummary, event: payments.CaptureFailed) -> None:
     _parcel_by_fulfillment_id(row, event.fulfillment_id)["money"] = row.payment = "unpaid"
 
@@ -216,24 +234,30 @@ def _parcel_by_fulfillment_id(row: OrderSummary, fulfillment_id: str) -> Parcel:
 
 
 def _voided(row: OrderSummary, event: payments.Voided) -> None:
+    if not event.amount.amount:  # an unused checkout payment
+        row.payment = "voided" if row.payment == "none" else row.payment
+        return
     row.voided += event.amount.amount
     row.payment = "voided" if row.payment == "authorized" else _payment_status(row)
 
 
-def _refunded(row: OrderSummary, event: payments.Refunded) -> None:
-    row.refunded += event.amount.amount
-    row.payment = _payment_status(row)
-
-
-def _refund_settled(row: OrderSummary, event: payments.RefundSettled) -> None:
-    if event.how == "elsewhere":
+def _refunded(
+    row: OrderSummary, event: payments.Refunded | payments.RefundedExternally | payments.RefundSettled
+) -> None:
+    if event.amount.currency == row.currency:
         row.refunded += event.amount.amount
         row.payment = _payment_status(row)
 
 
-def _refund_bounced(row: OrderSummary, event: payments.RefundBounced) -> None:
-    row.refunded -= event.amount.amount
-    row.payment = _payment_status(row)
+def _refund_settled(row: OrderSummary, event: payments.RefundSettled) -> None:
+    if event.how == "elsewhere":
+        _refunded(row, event)
+
+
+def _refund_bounced(row: OrderSummary, event: payments.RefundBounced | payments.ExternalRefundFailed) -> None:
+    if event.amount.currency == row.currency:
+        row.refunded -= event.amount.amount
+        row.payment = _payment_status(row)
 
 
 def _payment_status(row: OrderSummary) -> str:
@@ -241,8 +265,11 @@ def _payment_status(row: OrderSummary) -> str:
     statuses = [parcel["money"] for parcel in row.parcel_details if "money" in parcel]
     if statuses and (uncollected := next((status for status in ("unpaid", "written_off") if status in statuses), None)):
         return uncollected
+    if row.captured - row.refunded > row.total:
+        return "overcharged"
     if row.refunded:
-        return "refunded" if row.refunded >= row.captured else "partially_refunded"
+        # A prepayment counts as captured only once it ships, but can be refunded externally before that.
+        return "refunded" if row.refunded >= (row.captured or row.authorized - row.voided) else "partially_refunded"
     elsewhere = sum(parcel["settled"] for parcel in row.parcel_details if "settled" in parcel) if statuses else 0
     return "paid" if row.captured + elsewhere >= row.authorized - row.voided else "partially_paid"
 
@@ -344,6 +371,10 @@ _CHANGES: Mapping[type[Any], Callable[[OrderSummary, Any], None]] = {
     payments.CaptureFailed: _capture_failed,
     payments.ParcelSettled: _settled,
     payments.Voided: _voided,
+    payments.CapturedExternally: _captured_externally,
+    payments.VoidedExternally: _voided_externally,
+    payments.RefundedExternally: _refunded,
+    payments.ExternalRefundFailed: _refund_bounced,
     payments.Refunded: _refunded,
     payments.RefundSettled: _refund_settled,
     payments.RefundBounced: _refund_bounced,

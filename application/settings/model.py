@@ -320,6 +320,10 @@ class Settings(BaseModel):
         description="set if the gateway allows only one capture per authorization; each parcel is then authorized "
         "separately",
     )
+    sync_payments: bool = Field(
+        False,  # noqa: FBT003 - the default value
+        description="set if a custom payment service can report a payment's state; always on for Stripe",
+    )
     unpaid_remainder: Literal["ask", "cancel"] = Field(
         "ask",
         description="how to handle unshipped items when the payment method cannot be authorized again: ask (the "

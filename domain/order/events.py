@@ -17,13 +17,14 @@ OptionalEmail = Literal["placed", "delayed"]
 
 
 class HoldReason(StrEnum):
-    """Why an order is on hold. The values match Shopify's fulfillment hold reasons."""
+    """Why an order is on hold. Except for `PAYMENT_REVIEW`, the values match Shopify's fulfillment hold reasons."""
 
     AWAITING_PAYMENT = "AWAITING_PAYMENT"
     HIGH_RISK_OF_FRAUD = "HIGH_RISK_OF_FRAUD"
     INCORRECT_ADDRESS = "INCORRECT_ADDRESS"
     INVENTORY_OUT_OF_STOCK = "INVENTORY_OUT_OF_STOCK"
     UNKNOWN_DELIVERY_DATE = "UNKNOWN_DELIVERY_DATE"
+    PAYMENT_REVIEW = "PAYMENT_REVIEW"
     OTHER = "OTHER"
 
 

@@ -47,7 +47,7 @@ class Order(Struct, frozen=True, kw_only=True):
 
     - `placed`: the order as placed, but with its current address.
     - `address`: the number of address changes. `former_people` holds the personal data before each change.
-    - `payment_token`: empty until the original token is replaced.
+    - `payment_token`: empty until the original token is replaced. `former_tokens` holds the replaced ones.
     - `planned_at`: None if planning is due immediately, as for a new order or after a hold is released.
     - `short_since`: since when the order has continuously had backordered units.
     - `cancelling_units`: the units of a pending partial cancellation.
@@ -58,6 +58,7 @@ class Order(Struct, frozen=True, kw_only=True):
     address: int = 0
     former_people: tuple[Sealed, ...] = ()
     payment_token: str = ""
+    former_tokens: tuple[str, ...] = ()
     risk: Literal["approve", "review", "reject"] | None = None
     holds: Mapping[HoldReason, Hold] = field(default_factory=dict)
     holds_placed: int = 0
@@ -84,6 +85,10 @@ class Order(Struct, frozen=True, kw_only=True):
     def cancel_reason(self) -> CancelReason | None:
         """The reason for the latest cancellation, if any."""
         return self.cancel_reasons[-1] if self.cancel_reasons else None
+
+    def payment_tokens(self) -> tuple[str, ...]:
+        """Return every payment token that the order has had, ending with the current one."""
+        return (*self.former_tokens, self.payment_token or self.placed.payment_token) if self.placed else ()
 
     def is_ending(self) -> bool:
         """Return whether the order is closed or all of its unshipped units are being cancelled."""
@@ -164,7 +169,7 @@ def evolve(order: Order, event: OrderEvent) -> Order:  # noqa: C901, PLR0911, PL
         case LinesCancelled():
             return _recount(_apply_cancellation(order, event))
         case PaymentTokenChanged(token=token):
-            return replace(order, payment_token=token)
+            return replace(order, payment_token=token, former_tokens=order.payment_tokens())
         case ShippingAddressChanged():
             return _apply_address_change(order, event)
         case AssignmentReduced():

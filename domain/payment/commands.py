@@ -129,6 +129,13 @@ class RecordRefunded(Struct, frozen=True, kw_only=True):
     at: datetime
 
 
+class RecordRefundPending(Struct, frozen=True, kw_only=True):
+    """Record that the gateway accepted a refund and will pay it later."""
+
+    reference: str
+    at: datetime
+
+
 class RecordRefundRefused(Struct, frozen=True, kw_only=True):
     """Record that the gateway rejected a refund."""
 
@@ -190,6 +197,13 @@ class AskAgain(Struct, frozen=True, kw_only=True):
     at: datetime
 
 
+class RequestSync(Struct, frozen=True, kw_only=True):
+    """Request that the payment be read from the provider. A read that is in progress is repeated."""
+
+    reason: str
+    at: datetime
+
+
 Result = (
     RecordAuthorized
     | RecordDeclined
@@ -198,6 +212,7 @@ Result = (
     | RecordVoided
     | RecordVoidRefused
     | RecordRefunded
+    | RecordRefundPending
     | RecordRefundRefused
 )
 RefundCommand = PromiseRefund | StartRefund | RecordBounced | SettleRefund
@@ -210,6 +225,7 @@ PaymentCommand = (
     | RecordNotDone
     | RecordExpiring
     | AskAgain
+    | RequestSync
     | RecordDispute
     | RefundCommand
     | Result

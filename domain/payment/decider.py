@@ -29,6 +29,7 @@ from orderwright.domain.payment.commands import (
     RecordUnknown,
     RecordVoided,
     RecordVoidRefused,
+    RequestSync,
     Result,
     SettleParcel,
     SettleRefund,
@@ -51,6 +52,7 @@ from orderwright.domain.payment.events import (
     OutcomeUnknown,
     ParcelSettled,
     PaymentEvent,
+    PaymentSyncRequested,
     Voided,
     VoidFailed,
     VoidStarted,
@@ -79,6 +81,8 @@ def decide(command: PaymentCommand, payment: Payment) -> Sequence[PaymentEvent]:
             return [AuthorizationExpiring(at=at)] if payment.holds_money() and not payment.open else []
         case RecordUnknown() | RecordNotDone():
             return _record_missing_response(command, payment)
+        case RequestSync(reason=reason, at=at):
+            return [PaymentSyncRequested(reason=reason, at=at)]
         case RecordDispute():
             return _record_dispute(command, payment)
         case PromiseRefund() | StartRefund() | RecordBounced() | SettleRefund():
@@ -148,18 +152,18 @@ def _reauthorize(payment: Payment, at: datetime) -> Sequence[PaymentEvent]:
 
 
 def _record_dispute(command: RecordDispute, payment: Payment) -> Sequence[PaymentEvent]:
-    """Record a dispute, its result, or both: it may already be decided when it is first reported."""
+    """Record a dispute, its result, or both: it may be decided when first reported. Only a win is final."""
     events: list[PaymentEvent] = []
     reference, existing = command.reference, payment.disputes.get(command.reference)
     if existing is None:
         events.append(Disputed(reference=reference, amount=command.amount, reason=command.reason, at=command.at))
-    if command.lost is not None and (existing is None or existing.lost is None):
+    if command.lost is not None and (existing is None or existing.lost is None or (existing.lost and not command.lost)):
         events.append(DisputeDecided(reference=reference, lost=command.lost, at=command.at))
     return events
 
 
 def _start_void(command: StartVoid, payment: Payment) -> Sequence[PaymentEvent]:
-    if payment.remainder() <= 0:
+    if payment.remainder() <= 0 and not payment.unused:
         return []
     if payment.open:
         if payment.open.operation == "void":
@@ -202,7 +206,8 @@ def _record_authorization(command: Result, operation: OpenOperation) -> Sequence
     key = operation.key
     match command:
         case RecordAuthorized(amount=amount):
-            operation.insist_on(amount, "authorized")
+            if not (command.taken and operation.is_covered_by(amount)):  # the excess of a prepayment is refunded
+                operation.insist_on(amount, "authorized")
             return [Authorized(key=key, **asdict(command))]
         case RecordDeclined(code=code, hard=hard, at=at):
             return [AuthorizationDeclined(key=key, code=code, kind="hard" if hard else "soft", at=at)]
@@ -228,7 +233,8 @@ def _record_capture(command: Result, operation: OpenOperation) -> Sequence[Payme
 def _record_void(command: Result, operation: OpenOperation, payment: Payment) -> Sequence[PaymentEvent]:
     match command:
         case RecordVoided(reference=reference, at=at):
-            currency = payment.authorized.currency if payment.authorized else ""
+            authorized = operation.amount or payment.authorized
+            currency = authorized.currency if authorized else ""
             amount = Money(amount=payment.remainder(), currency=currency)
             return [Voided(key=operation.key, reference=reference, amount=amount, at=at)]
         case RecordVoidRefused(code=code, at=at):

@@ -199,7 +199,7 @@ class VoidStarted(BasePaymentEvent, frozen=True, kw_only=True):
 
 
 class Voided(BasePaymentEvent, frozen=True, kw_only=True):
-    """The uncaptured remainder of the authorization was released."""
+    """The uncaptured remainder of the authorization was released. `amount` is 0 for an `UnusedPayment`."""
 
     LEDGER = LedgerEffect("done", "void")
 
@@ -209,7 +209,7 @@ class Voided(BasePaymentEvent, frozen=True, kw_only=True):
     at: datetime
 
     def summary(self) -> str:
-        return f"{format_money(self.amount)} voided"
+        return f"{format_money(self.amount)} voided" if self.amount.amount else "unused checkout payment cancelled"
 
 
 class VoidFailed(BasePaymentEvent, frozen=True, kw_only=True):
@@ -264,6 +264,21 @@ class RefundStarted(BasePaymentEvent, frozen=True, kw_only=True):
 
     def summary(self) -> str:
         return f"refund of {format_money(self.amount)} requested, key {self.key}"
+
+
+class RefundPending(BasePaymentEvent, frozen=True, kw_only=True):
+    """The gateway accepted one share of a refund and will pay it later. Other payment operations continue."""
+
+    LEDGER = None
+
+    key: str
+    number: int
+    fulfillment_id: str
+    reference: str
+    at: datetime
+
+    def summary(self) -> str:
+        return f"refund pending at the provider ({self.reference})"
 
 
 class Refunded(BasePaymentEvent, frozen=True, kw_only=True):
@@ -351,7 +366,7 @@ class Disputed(BasePaymentEvent, frozen=True, kw_only=True):
 
 
 class DisputeDecided(BasePaymentEvent, frozen=True, kw_only=True):
-    """The bank decided a dispute. If `lost` is true, the customer keeps the money."""
+    """The bank decided a dispute. If `lost` is true, the customer keeps the money. An appeal can reverse this."""
 
     LEDGER = None
 
@@ -390,6 +405,100 @@ class OperationNotDone(BasePaymentEvent, frozen=True, kw_only=True):
         return f"an operator confirmed that the {self.operation} call had no effect, key {self.key}"
 
 
+class PaymentSyncRequested(BasePaymentEvent, frozen=True, kw_only=True):
+    """The payment must be read from the provider before more money or goods move."""
+
+    LEDGER = None
+
+    reason: str
+    at: datetime
+
+    def summary(self) -> str:
+        return f"payment sync requested ({self.reason})"
+
+
+class UnusedPayment(Struct, frozen=True, kw_only=True, gc=False):
+    """A checkout payment that the order has not accepted. `amount` is authorized; it is 0 until the customer pays."""
+
+    token: str
+    amount: Money
+
+
+class PaymentSynced(BasePaymentEvent, frozen=True, kw_only=True, omit_defaults=True):
+    """The payment was compared with the provider's state. `unused` payments are voided when the order ends."""
+
+    LEDGER = None
+
+    at: datetime
+    unused: tuple[UnusedPayment, ...] = ()
+
+    def summary(self) -> str:
+        return "payment compared with the provider"
+
+
+class CapturedExternally(BasePaymentEvent, frozen=True, kw_only=True):
+    """The provider captured money on `payment` that Orderwright did not request. It pays for the next parcels.
+
+    `from_authorization` is the part, in minor units, that came from the current authorization. Refunds use `capture_id`
+    in place of a fulfillment ID.
+    """
+
+    LEDGER = None
+
+    capture_id: str
+    payment: str
+    amount: Money
+    from_authorization: int
+    at: datetime
+
+    def summary(self) -> str:
+        return f"{format_money(self.amount)} captured at the provider"
+
+
+class VoidedExternally(BasePaymentEvent, frozen=True, kw_only=True):
+    """The remainder of the current authorization expired or was released at the provider."""
+
+    LEDGER = None
+
+    payment: str
+    amount: Money
+    expired: bool
+    at: datetime
+
+    def summary(self) -> str:
+        return (
+            f"authorization of {format_money(self.amount)} {'expired' if self.expired else 'released'} at the provider"
+        )
+
+
+class RefundedExternally(BasePaymentEvent, frozen=True, kw_only=True):
+    """The provider issued the refund `reference` on `payment` without a request from Orderwright."""
+
+    LEDGER = None
+
+    payment: str
+    reference: str
+    amount: Money
+    at: datetime
+
+    def summary(self) -> str:
+        return f"{format_money(self.amount)} refunded at the provider ({self.reference})"
+
+
+class ExternalRefundFailed(BasePaymentEvent, frozen=True, kw_only=True):
+    """An external refund failed, so the shop has the money again."""
+
+    LEDGER = None
+
+    payment: str
+    reference: str
+    amount: Money
+    at: datetime
+
+    def summary(self) -> str:
+        return f"external refund of {format_money(self.amount)} failed ({self.reference})"
+
+
 PaymentEvent = (
     AuthorizationStarted
     | Authorized
@@ -412,4 +521,11 @@ PaymentEvent = (
     | DisputeDecided
     | OutcomeUnknown
     | OperationNotDone
+    | RefundPending
+    | PaymentSyncRequested
+    | PaymentSynced
+    | CapturedExternally
+    | VoidedExternally
+    | RefundedExternally
+    | ExternalRefundFailed
 )

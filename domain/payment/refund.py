@@ -14,6 +14,7 @@ from orderwright.domain.payment.commands import (
     PromiseRefund,
     RecordBounced,
     RecordRefunded,
+    RecordRefundPending,
     RecordRefundRefused,
     RefundCommand,
     Result,
@@ -25,6 +26,7 @@ from orderwright.domain.payment.events import (
     PaymentEvent,
     RefundBounced,
     Refunded,
+    RefundPending,
     RefundPromised,
     RefundRefused,
     RefundSettled,
@@ -61,6 +63,8 @@ def record(command: Result, operation: OpenOperation, payment: Payment) -> Seque
                 key=key, number=number, fulfillment_id=parcel, reference=reference, amount=amount, at=at
             )
             return [refunded]
+        case RecordRefundPending(reference=reference, at=at):
+            return [RefundPending(key=key, number=number, fulfillment_id=parcel, reference=reference, at=at)]
         case RecordRefundRefused(code=code, at=at):
             return [RefundRefused(key=key, number=number, fulfillment_id=parcel, code=code, at=at)]
         case _:
@@ -72,8 +76,10 @@ def _approve(command: PromiseRefund, payment: Payment) -> Sequence[PaymentEvent]
     remaining = command.amount.amount
     if remaining <= 0:
         raise CommandRefused("there is nothing to refund", field="amount")
-    refundable_by_parcel = {parcel: payment.refundable(parcel) for parcel in payment.captured}
-    limit = payment.most_refundable()
+    if payment.has_open_dispute():
+        raise CommandRefused("the payment is disputed, so a refund could pay the customer twice; wait for the decision")
+    refundable_by_parcel = payment.refundable_by_capture(command.amount.currency)
+    limit = payment.most_refundable(command.amount.currency)
     if remaining > limit:
         raise CommandRefused(
             f"cannot refund {format_money(command.amount)}: only {format_money(replace(command.amount, amount=limit))} "
@@ -107,15 +113,16 @@ def _start(command: StartRefund, payment: Payment) -> Sequence[PaymentEvent]:
             return []
         raise CommandRefused("another payment operation is pending for this order; try again later")
     if share.state == "bounced":
-        key = _idempotency_key(parcel, share)
+        key = refund_key(parcel, share)
         return [RefundRefused(key=key, number=number, fulfillment_id=parcel, code=share.code, at=command.at)]
-    if not share.is_owed():
+    if not share.is_unsent():
         return []
-    key = _idempotency_key(parcel, replace(share, tries=share.tries + 1))
+    key = refund_key(parcel, replace(share, tries=share.tries + 1))
     return [RefundStarted(key=key, number=number, fulfillment_id=parcel, amount=share.amount, at=command.at)]
 
 
-def _idempotency_key(parcel: str, share: Share) -> str:
+def refund_key(parcel: str, share: Share) -> str:
+    """Return the idempotency key of the share's latest attempt."""
     return f"{parcel}:refund:{share.ordinal}:{share.tries}"
 
 
@@ -128,7 +135,7 @@ def _record_late_failure(command: RecordBounced, payment: Payment) -> Sequence[P
             if share.state != "refunded":
                 return []
             bounced = RefundBounced(
-                key=_idempotency_key(parcel, share),
+                key=refund_key(parcel, share),
                 number=number,
                 fulfillment_id=parcel,
                 amount=share.amount,
@@ -146,6 +153,8 @@ def _settle(command: SettleRefund, payment: Payment) -> Sequence[PaymentEvent]:
     open_run = payment.open.ordinal if payment.open and payment.open.operation == "refund" else 0
     if payment.open and open_run in {share.ordinal for share in refund.shares.values()}:
         raise CommandRefused("waiting for the payment gateway's response to an earlier request; try again later")
+    if {share.state for share in refund.shares.values() if share.is_owed()} == {"pending"}:
+        raise CommandRefused(f"refund {command.number} is pending at the payment provider; wait for its result")
     return [
         RefundSettled(
             number=command.number,
@@ -157,5 +166,5 @@ def _settle(command: SettleRefund, payment: Payment) -> Sequence[PaymentEvent]:
             at=command.at,
         )
         for parcel, share in refund.shares.items()
-        if share.is_owed() and command.fulfillment_id in (None, parcel)
+        if share.is_unsent() and command.fulfillment_id in (None, parcel)
     ]

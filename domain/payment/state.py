@@ -1,5 +1,6 @@
 """The state of an order's payment, rebuilt from its events."""
 
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from datetime import datetime, timedelta
 from typing import Literal, assert_never
@@ -15,23 +16,32 @@ from orderwright.domain.payment.events import (
     AuthorizationStarted,
     Authorized,
     Captured,
+    CapturedExternally,
     CaptureFailed,
     CaptureStarted,
     Disputed,
     DisputeDecided,
+    ExternalRefundFailed,
     Operation,
     OperationNotDone,
     OutcomeUnknown,
     ParcelSettled,
     ParcelShare,
     PaymentEvent,
+    PaymentSynced,
+    PaymentSyncRequested,
     RefundBounced,
     Refunded,
+    RefundedExternally,
+    RefundPending,
     RefundPromised,
+    RefundReason,
     RefundRefused,
     RefundSettled,
     RefundStarted,
+    UnusedPayment,
     Voided,
+    VoidedExternally,
     VoidFailed,
     VoidStarted,
 )
@@ -60,6 +70,11 @@ class OpenOperation(Struct, frozen=True, kw_only=True):
         )
         yield from self.along
 
+    def is_covered_by(self, amount: Money) -> bool:
+        """Return whether `amount` is at least the requested amount, in the same currency."""
+        requested = self.amount
+        return requested is not None and amount.currency == requested.currency and amount.amount >= requested.amount
+
     def insist_on(self, amount: Money, done: str) -> None:
         """Raise `Incident` if the gateway's `amount` differs from the requested one. `done` is the message's verb."""
         if amount == self.amount:
@@ -87,14 +102,22 @@ class Share(Struct, frozen=True, kw_only=True, gc=False):
 
     amount: Money
     ordinal: int
-    state: Literal["owed", "refunded", "refused", "bounced", "elsewhere", "withdrawn"] = "owed"
+    state: Literal["owed", "pending", "refunded", "refused", "bounced", "elsewhere", "withdrawn"] = "owed"
     tries: int = 0
     reference: str = ""
     code: str = ""
 
     def is_owed(self) -> bool:
         """Return whether the customer is still owed this share."""
+        return self.state == "pending" or self.is_unsent()
+
+    def is_unsent(self) -> bool:
+        """Return whether the share is owed and the gateway has not accepted it."""
         return self.state in {"owed", "refused", "bounced"}
+
+    def is_issued(self) -> bool:
+        """Return whether the gateway has paid the share or is paying it."""
+        return self.state in {"pending", "refunded"}
 
 
 class Refund(Struct, frozen=True, kw_only=True):
@@ -103,6 +126,7 @@ class Refund(Struct, frozen=True, kw_only=True):
     shares: Mapping[str, Share]
     units: tuple[Units, ...] = ()
     shipping: int = 0
+    automatic: bool = False
 
     def is_done(self) -> bool:
         """Return whether at least one share was paid and none is still owed."""
@@ -125,6 +149,14 @@ class Dispute(Struct, frozen=True, kw_only=True, gc=False):
     lost: bool | None = None
 
 
+class ExternalRefund(Struct, frozen=True, kw_only=True, gc=False):
+    """A refund that was made at the provider, on the authorization `payment`."""
+
+    payment: str
+    amount: Money
+    failed: bool = False
+
+
 class Payment(Struct, frozen=True, kw_only=True):
     """The current state of an order's payment.
 
@@ -135,10 +167,17 @@ class Payment(Struct, frozen=True, kw_only=True):
     - `one_use`: the payment method cannot be authorized again.
     - `taken`: the capture reference, if the checkout captured it immediately.
     - `lapsed`: it will not last until the next capture and must be voided and replaced.
-    - `drawn_on`: some of it has been captured.
+    - `drawn_on`: some of it has been captured. `closed_by_capture`: that capture released the rest.
 
     `receipts` and `settled` (amounts that the gateway will not collect) are keyed by fulfillment ID, `refunds` by
-    refund number, and `disputes` by gateway reference.
+    refund number, and `disputes` by gateway reference. These fields support the comparison with the provider:
+
+    - `accepted`: the reference of every authorization, with the amount that its checkout captured.
+    - `external_captures`, by capture ID, and `external_refunds`, by reference: what was done at the provider.
+      `drawn_externally` is the part of those captures that came from `authorized`.
+    - `unused`: checkout payments to void when the order ends. A void was already sent for `unused_voided`.
+    - `sync_incomplete`: an operation was open during the last sync, so another sync follows its result.
+    - `sync_requests`: when a sync was last requested, by reason.
     """
 
     open: OpenOperation | None = None
@@ -165,6 +204,56 @@ class Payment(Struct, frozen=True, kw_only=True):
     voids: int = 0
     voided: Money | None = None
     void_failed: str | None = None
+    closed_by_capture: bool = False
+    accepted: Mapping[str, int] = field(default_factory=dict)
+    external_captures: Mapping[str, Money] = field(default_factory=dict)
+    external_refunds: Mapping[str, ExternalRefund] = field(default_factory=dict)
+    drawn_externally: int = 0
+    unused: tuple[UnusedPayment, ...] = ()
+    unused_voided: tuple[UnusedPayment, ...] = ()
+    sync_requested: bool = False
+    sync_incomplete: bool = False
+    sync_requests: Mapping[str, datetime] = field(default_factory=dict)
+    synced_at: datetime | None = None
+
+    def needs_sync(self) -> bool:
+        """Return whether the payment must be read from the provider now."""
+        return self.sync_requested or (self.sync_incomplete and self.open is None)
+
+    def references(self) -> tuple[str, ...]:
+        """Return the gateway's references of all payments that the order has used."""
+        external = [self.receipts[capture].authorization for capture in self.external_captures]
+        return tuple(filter(None, dict.fromkeys([*self.accepted, *external])))
+
+    def captured_on(self, reference: str) -> int:
+        """Return the total captured on one authorization, in minor units: at checkout, for parcels or externally."""
+        prepaid = self.accepted.get(reference, 0)
+        captures = self.external_captures if prepaid else {**self.captured, **self.external_captures}
+        return prepaid + sum(c.amount for key, c in captures.items() if self.receipts[key].authorization == reference)
+
+    def refunded_on(self, reference: str) -> int:
+        """Return the total refunded on one authorization, in minor units, including pending and external refunds."""
+        own = [s for _, key, s in self.shares() if s.is_issued() and self.receipts[key].authorization == reference]
+        return sum(share.amount.amount for share in own) + self._external_refunds_by_payment()[reference]
+
+    def captured_externally(self, currency: str) -> int:
+        """Return the total of the external captures in minor units."""
+        return sum(capture.amount for capture in self.external_captures.values() if capture.currency == currency)
+
+    def refunded_externally(self, currency: str) -> int:
+        """Return the total of the external refunds in minor units."""
+        amounts = [refund.amount for refund in self.external_refunds.values() if not refund.failed]
+        return sum(amount.amount for amount in amounts if amount.currency == currency)
+
+    def _external_refunds_by_payment(self) -> Counter[str]:
+        totals = Counter[str]()
+        for refund in self.external_refunds.values():
+            totals[refund.payment] += 0 if refund.failed else refund.amount.amount
+        return totals
+
+    def prepaid_remainder(self) -> int:
+        """Return the amount, in minor units, that the checkout captured and no parcel has used."""
+        return self.remainder() if self.taken else 0
 
     def captured_total(self) -> int:
         """Return the captured amount in minor units."""
@@ -174,7 +263,8 @@ class Payment(Struct, frozen=True, kw_only=True):
         """Return the amount, in minor units, that is authorized and neither captured nor voided."""
         if self.authorized is None:
             return 0
-        return self.authorized.amount - self.captured_total() - (self.voided.amount if self.voided else 0)
+        voided = self.voided.amount if self.voided else 0
+        return self.authorized.amount - self.captured_total() - self.drawn_externally - voided
 
     def is_paid(self, fulfillment_id: str) -> bool:
         """Return whether the parcel's payment was captured or settled manually."""
@@ -182,26 +272,49 @@ class Payment(Struct, frozen=True, kw_only=True):
 
     def refundable(self, fulfillment_id: str) -> int:
         """Return the parcel's captured amount less approved refunds, in minor units."""
-        if fulfillment_id not in self.captured:
+        captured = self.captured.get(fulfillment_id) or self.external_captures.get(fulfillment_id)
+        if captured is None:
             return 0
         shares = [refund.shares.get(fulfillment_id) for refund in self.refunds.values()]
         approved = sum([share.amount.amount for share in shares if share and share.state != "withdrawn"])
-        return self.captured[fulfillment_id].amount - approved
+        return captured.amount - approved
 
-    def taken_back(self) -> int:
+    def refundable_by_capture(self, currency: str = "") -> dict[str, int]:
+        """Return what each capture can still refund. External refunds use up a prepayment's remainder first."""
+        refunded = self._external_refunds_by_payment() - Counter({self.reference or "": self.prepaid_remainder()})
+        refundable = {}
+        for key, captured in {**self.captured, **self.external_captures}.items():
+            if currency in {"", captured.currency}:
+                reference = self.receipts[key].authorization
+                deducted = min(self.refundable(key), refunded[reference])
+                refunded[reference] -= deducted
+                refundable[key] = self.refundable(key) - deducted
+        return refundable
+
+    def has_open_dispute(self) -> bool:
+        """Return whether a dispute is undecided."""
+        return any(dispute.lost is None for dispute in self.disputes.values())
+
+    def taken_back(self, currency: str = "") -> int:
         """Return the total of lost disputes in minor units."""
-        return sum([dispute.amount.amount for dispute in self.disputes.values() if dispute.lost])
+        lost = [dispute.amount for dispute in self.disputes.values() if dispute.lost]
+        return sum([amount.amount for amount in lost if currency in {"", amount.currency}])
 
-    def most_refundable(self) -> int:
-        """Return the captured amount less approved refunds and lost disputes, in minor units."""
-        return max(0, sum(map(self.refundable, self.captured)) - self.taken_back())
+    def most_refundable(self, currency: str = "") -> int:
+        """Return the captured amount less approved refunds, external refunds and lost disputes, in minor units."""
+        return max(0, sum(self.refundable_by_capture(currency).values()) - self.taken_back(currency))
+
+    def shares(self) -> Iterator[tuple[int, str, Share]]:
+        """Yield every refund share with its refund number and fulfillment ID."""
+        for number, refund in self.refunds.items():
+            for parcel, share in refund.shares.items():
+                yield number, parcel, share
 
     def share_of(self, ordinal: int) -> tuple[int, str, Share]:
         """Return the refund number, fulfillment ID and share for a run ordinal. Raises `KeyError` if there is none."""
-        for number, refund in self.refunds.items():
-            for parcel, share in refund.shares.items():
-                if share.ordinal == ordinal:
-                    return number, parcel, share
+        for number, parcel, share in self.shares():
+            if share.ordinal == ordinal:
+                return number, parcel, share
         raise KeyError(ordinal)
 
     def last_call(self, margin: timedelta) -> datetime | None:
@@ -253,9 +366,10 @@ def evolve(payment: Payment, event: PaymentEvent) -> Payment:  # noqa: C901, PLR
         case CaptureFailed():
             failed = {**payment.capture_failed, event.fulfillment_id: event.code}
             return replace(payment, open=None, capture_failed=failed)
-        case VoidStarted(key=key, ordinal=ordinal, at=at):
-            operation = OpenOperation(operation="void", key=key, ordinal=ordinal, started_at=at)
-            return replace(payment, open=operation, voids=ordinal)
+        case VoidStarted():
+            return _apply_void_started(payment, event)
+        case Voided() | VoidFailed() if payment.open and payment.open.token:  # an unused payment
+            return replace(payment, open=None)
         case Voided():
             return replace(payment, open=None, voided=_sum(payment.voided, event.amount))
         case VoidFailed():
@@ -264,8 +378,13 @@ def evolve(payment: Payment, event: PaymentEvent) -> Payment:  # noqa: C901, PLR
             return _apply_refund_promised(payment, event)
         case RefundStarted():
             return _apply_refund_started(payment, event)
+        case RefundPending(number=number, fulfillment_id=parcel, reference=reference):
+            accepted = replace(payment, open=None, synced_at=event.at)
+            return _with_share(accepted, number, parcel, state="pending", reference=reference, code="")
         case Refunded(reference=reference):
-            return _update_share(replace(payment, open=None), event, state="refunded", reference=reference, code="")
+            was_pending = payment.refunds[event.number].shares[event.fulfillment_id].state == "pending"
+            closed = payment if was_pending else replace(payment, open=None)
+            return _update_share(closed, event, state="refunded", reference=reference, code="")
         case RefundRefused(code=code):
             return _update_share(replace(payment, open=None), event, state="refused", code=code)
         case RefundBounced(code=code):
@@ -281,18 +400,54 @@ def evolve(payment: Payment, event: PaymentEvent) -> Payment:  # noqa: C901, PLR
             return _apply_not_done(payment)
         case OutcomeUnknown():
             return replace(payment, open=replace(payment.open, unknown=True) if payment.open else None)
+        case PaymentSyncRequested(reason=reason, at=at):
+            return replace(payment, sync_requested=True, sync_requests={**payment.sync_requests, reason: at})
+        case PaymentSynced():
+            unused = tuple(item for item in event.unused if item not in payment.unused_voided)
+            incomplete = payment.open is not None
+            return replace(payment, sync_requested=False, sync_incomplete=incomplete, synced_at=event.at, unused=unused)
+        case CapturedExternally():
+            return _apply_external_capture(payment, event)
+        case VoidedExternally():
+            return replace(payment, voided=_sum(payment.voided, event.amount), lapsed=True, void_failed=None)
+        case RefundedExternally() | ExternalRefundFailed():
+            failed_later = isinstance(event, ExternalRefundFailed)
+            refund = ExternalRefund(payment=event.payment, amount=event.amount, failed=failed_later)
+            return replace(payment, external_refunds={**payment.external_refunds, event.reference: refund})
         case _:
             assert_never(event)
 
 
+def _apply_void_started(payment: Payment, event: VoidStarted) -> Payment:
+    """Start voiding the remainder or, if there is none, the first unused payment."""
+    operation = OpenOperation(operation="void", key=event.key, ordinal=event.ordinal, started_at=event.at)
+    if payment.unused and payment.remainder() <= 0:
+        target = payment.unused[0]
+        operation = replace(operation, token=target.token, amount=target.amount)
+        payment = replace(payment, unused=payment.unused[1:], unused_voided=(*payment.unused_voided, target))
+    return replace(payment, open=operation, voids=event.ordinal)
+
+
+def _apply_external_capture(payment: Payment, event: CapturedExternally) -> Payment:
+    return replace(
+        payment,
+        external_captures={**payment.external_captures, event.capture_id: event.amount},
+        receipts={**payment.receipts, event.capture_id: Receipt(capture=event.payment, authorization=event.payment)},
+        drawn_externally=payment.drawn_externally + event.from_authorization,
+        void_failed=payment.void_failed if event.from_authorization < payment.remainder() else None,
+    )
+
+
 def _apply_captured(payment: Payment, event: Captured) -> Payment:
     receipt = Receipt(capture=event.reference, authorization=payment.reference or "")
+    final = payment.one_capture or (payment.open is not None and payment.open.last)
     return replace(
         payment,
         open=None,
         captured={**payment.captured, event.fulfillment_id: event.amount},
         receipts={**payment.receipts, event.fulfillment_id: receipt},
         drawn_on=payment.drawn_on or event.amount.amount > 0,
+        closed_by_capture=payment.closed_by_capture or (final and event.amount.amount > 0),
     )
 
 
@@ -302,7 +457,8 @@ def _apply_refund_promised(payment: Payment, event: RefundPromised) -> Payment:
         share.fulfillment_id: Share(amount=share.amount, ordinal=ordinal)
         for ordinal, share in enumerate(event.shares, start=first)
     }
-    refund = Refund(shares=shares, units=event.units, shipping=event.shipping)
+    automatic = event.by == "payment" and event.reason is RefundReason.NOT_SENT
+    refund = Refund(shares=shares, units=event.units, shipping=event.shipping, automatic=automatic)
     refunds = {**payment.refunds, event.number: refund}
     return replace(payment, refunds=refunds, refund_runs=payment.refund_runs + len(shares))
 
@@ -370,6 +526,9 @@ def _apply_authorized(payment: Payment, event: Authorized) -> Payment:
         voided=_sum(payment.voided, remainder) if remainder.amount else payment.voided,
         lapsed=False,
         drawn_on=False,
+        closed_by_capture=False,
+        accepted={**payment.accepted, event.reference: event.amount.amount if event.taken else 0},
+        unused=() if event.reference else payment.unused,  # it may be one of them; the next sync finds the others again
         one_capture=event.one_capture,
         one_use=event.one_use,
         taken=event.taken,

@@ -57,6 +57,11 @@ class OrderView(Struct, frozen=True, kw_only=True):
     fulfillments: Mapping[int, Fulfillment] = field(default_factory=dict)
     versions: Mapping[str, int] = field(default_factory=dict)
 
+    def has_unshipped_goods(self) -> bool:
+        """Return whether any unit is neither shipped nor cancelled."""
+        parcels = self.fulfillments.values()
+        return bool(self.order.to_plan()) or any(not (parcel.handed_over or parcel.stood_down) for parcel in parcels)
+
     def handed_over(self) -> frozenset[str]:
         """Return the IDs of fulfillments that have shipped or certainly will. Pending handovers are excluded."""
         shipped = [parcel for parcel in self.fulfillments.values() if parcel.handed_over or parcel.leaving]

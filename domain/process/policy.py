@@ -25,6 +25,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     - `pick_within`: the time a warehouse has to ship a parcel.
     - `unheard_of`: the time after which an untracked parcel is assumed to be delivered.
     - `paid_before`: prefixes of payment tokens that the checkout has already authorized or captured.
+    - `sync_payments`: the gateway can report a payment's current state.
     """
 
     backorder_recheck: timedelta = timedelta(hours=1)
@@ -42,6 +43,7 @@ class Policy(Struct, frozen=True, kw_only=True):
     pick_within: timedelta = timedelta(days=2)
     unheard_of: timedelta = timedelta(days=14)
     paid_before: tuple[str, ...] = ()
+    sync_payments: bool = False
 
     def may_act_for(self, since: datetime, now: datetime) -> timedelta:
         """Return how much longer a request whose key was first used at or after `since` can be safely resent.

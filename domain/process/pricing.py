@@ -6,6 +6,7 @@ these charges only in an all-digital order.
 
 Amounts paid outside the gateway are applied to the earliest parcels, and the gateway collects the excess. The running
 total is rounded down to the smallest increment that the gateway accepts, so a later parcel makes up the difference.
+External captures are a credit that pays for the next parcels.
 """
 
 from collections import Counter
@@ -23,7 +24,7 @@ def parcel_value(view: OrderView, number: int, *, after: Collection[int] = ()) -
     for other, parcel in view.fulfillments.items():
         if other in after or view.payment.is_paid(fulfillment_id(view.order_id, other)):
             paid += units_by_line(parcel)
-    return _incremental_value(view, paid, units_by_line(view.fulfillments[number]))
+    return _less_credit(view, paid, units_by_line(view.fulfillments[number]))
 
 
 def outstanding_value(view: OrderView) -> Money:
@@ -35,7 +36,46 @@ def outstanding_value(view: OrderView) -> Money:
             paid += units_by_line(parcel)
         elif not parcel.stood_down:
             outstanding += units_by_line(parcel)
-    return _incremental_value(view, paid, outstanding)
+    return _less_credit(view, paid, outstanding)
+
+
+def unused_credit(view: OrderView) -> int:
+    """Return the part of the external captures that has not paid for a parcel, in minor units."""
+    payment = view.payment
+    if not payment.external_captures:
+        return 0
+    value = value_paid(view)
+    amounts = {**payment.captured, **payment.settled}
+    collected = sum(amount.amount for key, amount in amounts.items() if key != fulfillment_id(view.order_id, 0))
+    return max(0, payment.captured_externally(value.currency) - (value.amount - collected))
+
+
+def _less_credit(view: OrderView, paid: Counter[int], units: Counter[int]) -> Money:
+    """Return the value of `units`, less the credit that is left once the `paid` units have used it."""
+    value = _incremental_value(view, paid, units)
+    if not (credit := unused_credit(view)):
+        return value
+    recorded = _paid_units(view)
+    credit = max(0, credit - _incremental_value(view, recorded, paid - recorded).amount)
+    return Money(amount=max(0, value.amount - credit), currency=value.currency)
+
+
+def _paid_units(view: OrderView) -> Counter[int]:
+    paid = [p for number, p in view.fulfillments.items() if view.payment.is_paid(fulfillment_id(view.order_id, number))]
+    return sum(map(units_by_line, paid), Counter())
+
+
+def value_paid(view: OrderView) -> Money:
+    """Return the value of the parcels that are paid or settled."""
+    return _incremental_value(view, Counter(), _paid_units(view))
+
+
+def value_not_cancelled(view: OrderView) -> Money:
+    """Return the amount that the gateway collects if everything ships that is not cancelled."""
+    units = Counter({line.number: line.quantity for line in view.order.placed.lines} if view.order.placed else {})
+    for cancelled in view.order.cancelled:
+        units[cancelled.line] -= cancelled.quantity
+    return _incremental_value(view, Counter(), units)
 
 
 def value_ordered(view: OrderView) -> Money:

@@ -32,6 +32,7 @@ class Step(StrEnum):
     VOID = "void"
     REFUND = "refund"
     REFUND_LABEL = "refund_label"
+    SYNC = "sync"
     EXPIRE = "expire"
     CLOSE = "close"
 

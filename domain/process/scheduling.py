@@ -4,11 +4,12 @@ An order starts with risk assessment (cheap), then authorization (undone by a vo
 cost). In addition:
 
 - A started external call stays scheduled until its result is known, whatever else happens.
-- A preorder is assessed for risk immediately; the other steps wait for its release date.
+- A preorder's risk and checkout payment are checked immediately; the other steps wait for its release date.
 - A hold or an unknown payment outcome blocks the steps before the handover, but not those after it.
 - A cancellation waits for pending calls, then cancels the parcels that have not shipped.
 - A payment made at checkout is always looked up before the order closes, so that it can be voided or refunded.
 - Payment operations run one at a time: captures first, then refunds, then the void of the remainder.
+- While a payment sync is due, no step starts that moves money or releases goods. `steps/sync.py` requests the syncs.
 """
 
 from collections.abc import Iterator, Sequence
@@ -17,12 +18,16 @@ from datetime import datetime, timedelta
 from orderwright.domain.fulfillment import Fulfillment
 from orderwright.domain.order import HoldReason
 from orderwright.domain.order.events import OptionalEmail
+from orderwright.domain.process.balance import refunds_due
+from orderwright.domain.process.open_operations import is_open
 from orderwright.domain.process.order_view import (
     OrderView,
     fulfillment_id,
     fulfillment_number,
+    payment_stream,
 )
 from orderwright.domain.process.policy import Policy
+from orderwright.domain.process.pricing import parcel_value
 from orderwright.domain.process.runs import DesiredRun, RunKey, Step
 
 
@@ -39,14 +44,17 @@ class Template:
 
 AUTHORIZATION = 1
 """The `part` of `expire` runs for authorizations. Those for holds use part 0."""
+REFUND_APPROVAL = 1
+"""The `part` of `void` runs that approve an automatic refund."""
 LIST_RECHECK = timedelta(hours=1)
+PENDING_REFUND_RECHECK = timedelta(hours=6)
 
 
 def desired_runs(view: OrderView, policy: Policy) -> frozenset[DesiredRun]:
     """Return the runs that the order needs, including those that a dead-lettered run blocks."""
     if view.order.placed is None:
         return frozenset()
-    return frozenset(
+    runs = frozenset(
         (
             *_payment_runs(view, policy),
             *_failed_refund_runs(view),
@@ -56,6 +64,30 @@ def desired_runs(view: OrderView, policy: Policy) -> frozenset[DesiredRun]:
             *_close_runs(view, policy),
         )
     )
+    payment = view.payment
+    if payment.needs_sync():
+        sync = _run(view, Step.SYNC, 0, sync_ordinal(view))
+        return frozenset([sync, *(run for run in runs if not _waits_for_sync(view, run.key))])
+    if payment.synced_at and any(share.state == "pending" for _, _, share in payment.shares()):
+        return runs | {_run(view, Step.SYNC, 0, sync_ordinal(view), payment.synced_at + PENDING_REFUND_RECHECK)}
+    return runs
+
+
+def sync_ordinal(view: OrderView) -> int:
+    """Return the ordinal of the current sync run, which changes with every payment event."""
+    return view.versions.get(payment_stream(view.order_id), 0)
+
+
+def _waits_for_sync(view: OrderView, key: RunKey) -> bool:
+    failed = view.process.failed
+    if is_open(view, key) or (key.step, key.part, key.ordinal) in failed:
+        return False
+    if key.step in {Step.CAPTURE, Step.REFUND} or (key.step, key.part) == (Step.EXPIRE, AUTHORIZATION):
+        # The provider enforces the limits of these, so a dead-lettered sync need not let the authorization expire.
+        return (Step.SYNC, 0, sync_ordinal(view)) not in failed
+    if key.step is Step.ALLOCATE:
+        return not view.order.plans
+    return key.step in {Step.AUTHORIZE, Step.VOID, Step.EXPIRE, Step.CLOSE, *_DISPATCH_STEPS}
 
 
 def _run(view: OrderView, step: Step, part: int = 0, ordinal: int = 1, due: datetime | None = None) -> DesiredRun:
@@ -82,8 +114,21 @@ def _payment_runs(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
         return
     done = not order.cancelling and not order.to_plan() and not _has_unpaid_parcel(view)
     handing_over = any(parcel.open == "hand_over" for parcel in view.fulfillments.values())
-    if (done or (payment.lapsed and not handing_over)) and payment.remainder() > 0 and not payment.void_failed:
-        yield _run(view, Step.VOID, 0, payment.voids + 1)
+    if payment.remainder() > 0 and not payment.void_failed:
+        if done or (payment.lapsed and not handing_over):
+            yield _run(view, Step.VOID, 0, payment.voids + 1)
+    elif done and _has_money_to_return(view):
+        # Approving a refund sends no void, so it gets its own ordinal.
+        part, ordinal = (REFUND_APPROVAL, len(payment.refunds)) if any(refunds_due(view)) else (0, payment.voids)
+        yield _run(view, Step.VOID, part, ordinal + 1)
+
+
+def _has_money_to_return(view: OrderView) -> bool:
+    """Return whether an unused checkout payment is to be voided, or an automatic refund to be approved."""
+    payment = view.payment
+    if payment.unused and payment.remainder() == 0:
+        return True
+    return bool(payment.taken or payment.external_captures) and any(refunds_due(view))
 
 
 def to_capture(view: OrderView) -> Iterator[int]:
@@ -93,6 +138,9 @@ def to_capture(view: OrderView) -> Iterator[int]:
     for number, parcel in sorted(view.fulfillments.items()):
         key = fulfillment_id(view.order_id, number)
         if not parcel.handed_over or payment.is_paid(key):
+            continue
+        if payment.external_captures and parcel_value(view, number).amount == 0:
+            yield number  # needs no authorization
             continue
         if key in payment.capture_failed and (retry_blocked or payment.lapsed):
             continue
@@ -106,7 +154,7 @@ def _defers_capture(view: OrderView) -> bool:
     payment = view.payment
     if not (payment.one_capture and payment.one_use and payment.holds_money()) or payment.drawn_on or payment.taken:
         return False
-    return bool(view.order.to_plan()) or _has_unshipped_parcel(view)
+    return view.has_unshipped_goods()
 
 
 def _next_refund(view: OrderView) -> DesiredRun | None:
@@ -114,7 +162,7 @@ def _next_refund(view: OrderView) -> DesiredRun | None:
     for refund in view.payment.refunds.values():
         for parcel, share in refund.shares.items():
             local_key = (Step.REFUND, fulfillment_number(parcel), share.ordinal)
-            if share.is_owed() and local_key not in view.process.failed:
+            if share.is_unsent() and local_key not in view.process.failed:
                 return _run(view, *local_key)
     return None
 
@@ -124,7 +172,7 @@ def _failed_refund_runs(view: OrderView) -> Iterator[DesiredRun]:
     for refund in view.payment.refunds.values():
         for parcel, share in refund.shares.items():
             local_key = (Step.REFUND, fulfillment_number(parcel), share.ordinal)
-            if share.is_owed() and local_key in view.process.failed:
+            if share.is_unsent() and local_key in view.process.failed:
                 yield _run(view, *local_key)
 
 
@@ -169,6 +217,8 @@ def _has_unshipped_parcel(view: OrderView) -> bool:
 
 def _needs_reauthorization(view: OrderView) -> bool:
     """Return whether the authorization has lapsed while parcels, shipped or not, are still unpaid."""
+    if view.payment.lapsed and not view.order.plans:
+        return bool(view.order.to_plan())  # the first plan delivers the digital lines
     return view.payment.lapsed and any(
         not parcel.stood_down and not view.payment.is_paid(fulfillment_id(view.order_id, number))
         for number, parcel in view.fulfillments.items()
@@ -182,14 +232,14 @@ def _planning_runs(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
         yield _run(view, Step.RISK, 0, order.address + 1)
     elif _needs_reauthorization(view):
         if payment.open is None and (payment.remainder() == 0 or payment.void_failed):
-            yield _run(view, Step.AUTHORIZE, 0, payment.authorizations + 1)
+            yield _run(view, Step.AUTHORIZE, 0, payment.authorizations + 1, release_date(view))
     elif not order.to_plan():
         return
     elif payment.authorized is None:
         if payment.open is None:
-            yield _run(view, Step.AUTHORIZE, 0, payment.authorizations + 1, _not_before(view))
+            yield _run(view, Step.AUTHORIZE, 0, payment.authorizations + 1, _not_before(view, policy))
     elif order.planned_at is None or (order.unplanned() and not order.backorders):
-        yield _run(view, Step.ALLOCATE, 0, order.plans + 1)
+        yield _run(view, Step.ALLOCATE, 0, order.plans + 1, release_date(view))
     else:
         yield _run(view, Step.ALLOCATE, 0, order.plans + 1, order.planned_at + policy.backorder_recheck)
 
@@ -199,15 +249,24 @@ def ended_unseen(view: OrderView, policy: Policy) -> bool:
     order = view.order
     if view.payment.authorizations or order.assignments or order.to_plan() or order.placed is None:
         return False
-    return (order.payment_token or order.placed.payment_token).startswith(policy.paid_before)
+    return view.payment.synced_at is None and order.payment_tokens()[-1].startswith(policy.paid_before)
 
 
-def _not_before(view: OrderView) -> datetime | None:
+def _not_before(view: OrderView, policy: Policy) -> datetime | None:
     """Return when a preorder's first authorization is due, or None if it need not wait."""
-    placed = view.order.placed
-    if placed is None or placed.not_before is None or view.payment.authorizations:
+    if (due := release_date(view)) is None:
         return None
-    return placed.not_before if placed.not_before > placed.placed_at else None
+    from_checkout = [token.startswith(policy.paid_before) for token in view.order.payment_tokens()]
+    already_released = view.payment.authorizations and not any(from_checkout)
+    return None if from_checkout[-1] or already_released else due
+
+
+def release_date(view: OrderView) -> datetime | None:
+    """Return a preorder's release date, or None if the events show that it has passed."""
+    placed = view.order.placed
+    if placed is None or placed.not_before is None or view.order.plans:
+        return None
+    return placed.not_before if placed.not_before > (view.payment.authorized_at or placed.placed_at) else None
 
 
 def _parcel_runs(view: OrderView) -> Iterator[DesiredRun]:
@@ -321,6 +380,7 @@ def _close_runs(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
     no_money_held = payment.remainder() == 0 or payment.void_failed
     if (
         no_money_held
+        and not _has_money_to_return(view)
         and not _has_unpaid_parcel(view)
         and not any(f.useless_label() for f in view.fulfillments.values())
     ):

@@ -2,11 +2,17 @@
 
 from orderwright.application.commands.handler import CommandHandler
 from orderwright.entrypoints.bootstrap.runtime import Runtime
+from orderwright.workers.webhooks.catch_up import catch_up
 from orderwright.workers.webhooks.inbox import InboxProcessor
 
 
-def inbox_processor(runtime: Runtime) -> InboxProcessor:
+def inbox_processor(runtime: Runtime, *, poll_provider: bool = False) -> InboxProcessor:
     """Build the processor. Its command handler needs no access to customer keys."""
     send_wakeups = runtime.messaging.wakeup_sender()
     handler = CommandHandler(store=runtime.storage.store(), send_wakeups=send_wakeups, policy=runtime.policy())
-    return InboxProcessor(runtime.webhooks.inbox(), runtime.webhooks.status_fetcher(), handler, send_wakeups)
+    inbox, stripe = runtime.webhooks.inbox(), runtime.webhooks.stripe()
+    if stripe is None:
+        return InboxProcessor(inbox, lambda webhook: webhook.order_id, handler, send_wakeups)
+    if not poll_provider:
+        return InboxProcessor(inbox, stripe.find_order, handler, send_wakeups)
+    return InboxProcessor(inbox, stripe.find_order, handler, send_wakeups, lambda: catch_up(inbox, stripe.list_events))

@@ -41,6 +41,13 @@ def step_worker(
 ) -> WorkerRole:
     """Build a step worker with its consumer. A gateway router, if given, replaces the configured services."""
     log_durability(runtime.storage.durability())
+    steps, inbox = set(steps), None
+    if Step.AUTHORIZE in steps:  # step lists written for earlier releases do not name `sync`
+        steps.add(Step.SYNC)
+    if gateways is None and runtime.settings.payment_service == "stripe" and Step.SYNC in steps:
+        from orderwright.entrypoints.bootstrap.inbox_role import inbox_processor
+
+        inbox = inbox_processor(runtime, poll_provider=True)
     gateways = gateways or runtime.gateway.router(runtime.storage.store().payment_bindings)
     return worker_role(
         name or default_name("worker"),
@@ -53,6 +60,7 @@ def step_worker(
         send_wakeups=runtime.messaging.wakeup_sender(),
         breakers=runtime.breakers.breakers("worker"),
         rates=runtime.breakers.call_rates(),
+        inbox=inbox,
         heartbeat=heartbeat,
     )
 

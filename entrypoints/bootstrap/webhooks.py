@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
-from orderwright.application.ports.webhooks import PaymentStatus, WebhookEvent
+from orderwright.application.ports.webhooks import WebhookEvent
 from orderwright.application.settings.model import Settings
 from orderwright.application.support.secret_files import reload_secret
 from orderwright.domain.errors import Misconfigured
@@ -14,6 +14,7 @@ from orderwright.entrypoints.bootstrap.storage import Storage
 if TYPE_CHECKING:
     from pydantic import SecretStr
 
+    from orderwright.infrastructure.gateways.stripe import StripeGateway
     from orderwright.infrastructure.postgres.webhook_inbox import PostgresWebhookInbox
 
 Secrets = Callable[[], Sequence[str]]
@@ -51,13 +52,13 @@ class Webhooks:
         token = self._settings.service_token
         return (lambda: [reload_secret(token.get_secret_value())]) if token else None
 
-    def status_fetcher(self) -> Callable[[WebhookEvent], PaymentStatus]:
-        """Return a function that fetches a payment's current status from the gateway. Raises `Misconfigured`."""
+    def stripe(self) -> "StripeGateway | None":
+        """Return the Stripe adapter, or None with another payment service. Raises `Misconfigured`."""
         if self._settings.payment_service != "stripe":
-            return lambda webhook: PaymentStatus(order_id=webhook.order_id)
+            return None
         from orderwright.entrypoints.bootstrap.services import stripe_of
 
-        return stripe_of(self._settings, self._exit_stack, self._storage.store().payment_bindings).look_again
+        return stripe_of(self._settings, self._exit_stack, self._storage.store().payment_bindings)
 
 
 def _split_secrets(secret: "SecretStr") -> Secrets:

@@ -5,6 +5,7 @@ The process also runs a message broker consumer, which tells the worker when new
 
 from collections.abc import Iterable
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from orderwright.application.breakers.fleet import FleetBreakers
 from orderwright.application.breakers.rate_limiter import CallRates, RateLimiter
@@ -30,6 +31,9 @@ from orderwright.workers.step_worker.unknown_orders import UnknownOrderHandler
 from orderwright.workers.step_worker.wakeup_queues import WakeUpQueues
 from orderwright.workers.step_worker.worker import StepWorker
 
+if TYPE_CHECKING:
+    from orderwright.workers.webhooks.inbox import InboxProcessor
+
 POLL_INTERVAL_S = 5.0  # every publisher to these queues sends a notification, so polling can be infrequent
 
 
@@ -46,6 +50,7 @@ def worker_role(  # noqa: PLR0913 - the worker's dependencies
     breakers: FleetBreakers,
     rates: CallRates,
     heartbeat: HeartbeatPort | None,
+    inbox: "InboxProcessor | None" = None,
 ) -> "WorkerRole":
     """Build a worker for these steps that applies live settings changes."""
     settings = worker_settings(live.current(), name, frozenset(steps))
@@ -76,7 +81,7 @@ def worker_role(  # noqa: PLR0913 - the worker's dependencies
 
     live.on_change(apply_settings)
     unknown_orders = UnknownOrderHandler(PostgresDeadLetters(store).unknown_orders, dead_letter)
-    return WorkerRole(worker, consumer, wake_up_sender, unknown_orders, dlq_publisher)
+    return WorkerRole(worker, consumer, wake_up_sender, unknown_orders, dlq_publisher, inbox=inbox)
 
 
 class WorkerRole:
@@ -89,7 +94,10 @@ class WorkerRole:
         wake_up_sender: WakeUpSender,
         unknown_orders: UnknownOrderHandler,
         dlq_publisher: Publisher,
+        *,
+        inbox: "InboxProcessor | None" = None,
     ) -> None:
+        self._inbox = inbox
         self._worker = worker
         self._consumer = consumer
         self._wake_up_sender = wake_up_sender
@@ -102,9 +110,13 @@ class WorkerRole:
         self._unknown_orders.start()
         self._wake_up_sender.start(self._worker.fail)
         self._consumer.start(self._on_message)
+        if self._inbox:
+            self._inbox.start()
         try:
             return self._worker.run()
         finally:
+            if self._inbox:
+                self._inbox.stop()
             self._consumer.stop(3.0)
             self._unknown_orders.stop(3.0)
             self._wake_up_sender.stop(3.0)

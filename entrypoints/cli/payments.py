@@ -14,7 +14,7 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.ids import parse_id
 from orderwright.entrypoints.cli.orders import OrderId
 
-app = group("payments", "Refund customers.")
+app = group("payments", "Refund customers and sync payments with the provider.")
 
 
 @command(app, "refund")
@@ -83,3 +83,11 @@ def refund_failed(
 
     request = RecordRefundBounced(checked_id(order_id), reference=reference, code=parse_note(code, "--code"))
     return execute(cli, request, key=key, dry_run=dry_run)
+
+
+@command(app, "sync")
+def sync(cli: Cli, *, order_id: OrderId, key: Key = "", dry_run: DryRun = False) -> int:
+    """Have a worker record the captures, refunds and disputes that were made at the payment provider."""
+    from orderwright.application.commands.payments import SyncPayment
+
+    return execute(cli, SyncPayment(checked_id(order_id)), key=key, dry_run=dry_run)

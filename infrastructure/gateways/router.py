@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from inspect import signature
 from typing import Any, assert_never
 
-from orderwright.domain.errors import Incident, KeyExpired
+from orderwright.domain.errors import Incident, KeyExpired, Poison
 from orderwright.domain.outside import (
     NOT_OFFERED,
     Answer,
@@ -32,6 +32,7 @@ from orderwright.domain.outside import (
     PaymentGateway,
     PaymentRefunded,
     PaymentRequest,
+    PaymentStates,
     PaymentVoided,
     Pending,
     PickAccepted,
@@ -39,6 +40,7 @@ from orderwright.domain.outside import (
     PickRequest,
     PickShort,
     PickStoodDown,
+    ReadPayments,
     RefundLabel,
     RefundPayment,
     Refused,
@@ -50,7 +52,7 @@ from orderwright.domain.outside import (
     Warehouse,
 )
 
-_REPEATABLE = (AssessRisk, NotifyCustomer, TrackParcel, FollowPick)
+_REPEATABLE = (AssessRisk, NotifyCustomer, TrackParcel, FollowPick, ReadPayments)
 _RESPONSE_TYPES: dict[type[Request], tuple[type[Answer], ...]] = {
     AuthorizePayment: (PaymentAuthorized, PaymentCaptured, PaymentDeclined, Pending),
     CapturePayment: (PaymentCaptured, Refused, Pending),
@@ -113,7 +115,7 @@ class GatewayRouter:
                 return _check_response_type(request, self.carrier.inquire(_lookup_argument(self.carrier, request)))
             case PickParcel() | StandDownPick():
                 return _check_response_type(request, self._warehouse().inquire(request))
-            case AssessRisk() | NotifyCustomer() | TrackParcel() | FollowPick():
+            case AssessRisk() | NotifyCustomer() | TrackParcel() | FollowPick() | ReadPayments():
                 return None
             case _:
                 assert_never(request)
@@ -130,12 +132,20 @@ class GatewayRouter:
                 return self._call_carrier(request)
             case PickParcel() | StandDownPick() | FollowPick():
                 return self._call_warehouse(request)
+            case ReadPayments():
+                return self._read_payments(request)
             case AssessRisk():
                 return self.risk.assess(request)
             case NotifyCustomer():
                 return self.mail.notify(request)
             case _:
                 assert_never(request)
+
+    def _read_payments(self, request: ReadPayments) -> PaymentStates:
+        if (read := getattr(self.payments, "read_payment", None)) is None:
+            raise Poison("the payment adapter has no read_payment method: add one, or turn off sync_payments")
+        states = {reference: read(request.order_id, reference) for reference in request.references}
+        return PaymentStates(states={reference: state for reference, state in states.items() if state is not None})
 
     def _call_payments(self, request: PaymentRequest) -> Answer:
         match request:

@@ -62,6 +62,7 @@ TABLES: Final[Mapping[str, tuple[str, str]]] = {
     "call_rates": (_WRITE, ""),
     "role_partitions": (_WRITE, _READ),
     "stock_snapshots": (_WRITE, ""),
+    "provider_event_cursor": (_WRITE, ""),
     "hints": (_ALL, ""),
     "histories": (_READ, _READ),
     "sealings": ("", ""),

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any
 
 from msgspec.structs import asdict
@@ -43,6 +43,16 @@ class PostgresWebhookInbox:
         """Delete webhooks that are past their retention period."""
         with self._connection() as connection:
             return connection.execute(_SQL["delete_expired"], {}).rowcount
+
+    def claim_cursor(self, interval: timedelta) -> datetime | None:
+        """Return the time of the newest polled event, or None if another poll started within `interval`."""
+        with self._connection() as connection:
+            row = connection.execute(_SQL["claim_cursor"], {"interval": interval}).fetchone()
+        return row[0] if row else None
+
+    def advance_cursor(self, position: datetime) -> None:
+        with self._connection() as connection:
+            connection.execute(_SQL["advance_cursor"], {"position": position})
 
     def expedite(self, order_id: str, steps: Sequence[Step], part: int | None) -> tuple[Sequence[Step], bool]:
         """Make the runs that are polling an external service due now.

@@ -38,12 +38,13 @@ HOLDS = {
     "INCORRECT_ADDRESS",
     "INVENTORY_OUT_OF_STOCK",
     "UNKNOWN_DELIVERY_DATE",
+    "PAYMENT_REVIEW",
     "OTHER",
 }
 REASONS = {"customer", "declined", "fraud", "inventory", "staff", "expired", "other"}
 STEPS = {
     *("risk", "authorize", "allocate", "label", "hand_over", "capture", "deliver", "notify", "cancel", "void"),
-    *("refund", "refund_label", "pick", "ship", "stand_down", "expire", "close"),
+    *("refund", "refund_label", "pick", "ship", "stand_down", "sync", "expire", "close"),
 }
 RUN = {"step": STEPS, "part": "amount", "ordinal": "count"}
 ENCRYPTED = {"owner": "key", "text": "nonblank"}
@@ -56,6 +57,7 @@ PAID = {**RESPONSE, "reference": "nonblank", "amount": MONEY}
 SENT = {"tracking": "text", "carrier": "text", "by": "nonblank", "at": "timestamp"}
 SHARE = {"fulfillment_id": "fulfillment", "amount": MONEY}
 REFUND_SHARE = {"number": "count", **SHARE}
+EXTERNAL = {"payment": "nonblank", "amount": MONEY, "at": "timestamp"}
 OPERATIONS = {"authorize", "capture", "void", "refund"}
 
 SHAPES: dict[str, dict[str, Any]] = {
@@ -140,6 +142,13 @@ SHAPES: dict[str, dict[str, Any]] = {
     },
     "Disputed": {"reference": "nonblank", "amount": MONEY, "reason": "nonblank", "at": "timestamp"},
     "DisputeDecided": {"reference": "nonblank", "lost": "flag", "at": "timestamp"},
+    "RefundPending": {**RESPONSE, "number": "count", "fulfillment_id": "fulfillment", "reference": "nonblank"},
+    "PaymentSyncRequested": {"reason": "nonblank", "at": "timestamp"},
+    "PaymentSynced": {"at": "timestamp", "unused?": [{"token": "nonblank", "amount": MONEY}]},
+    "CapturedExternally": {**EXTERNAL, "capture_id": "nonblank", "from_authorization": "amount"},
+    "VoidedExternally": {**EXTERNAL, "expired": "flag"},
+    "RefundedExternally": {**EXTERNAL, "reference": "nonblank"},
+    "ExternalRefundFailed": {**EXTERNAL, "reference": "nonblank"},
     "OutcomeUnknown": {**RESPONSE, "operation": OPERATIONS, "reason": "text"},
     "OperationNotDone": {**RESPONSE, "operation": OPERATIONS},
     "FulfillmentCreated": {**ASSIGNMENT, "order_id": "key", "at": "timestamp"},

@@ -55,6 +55,8 @@ _PAYMENT = """
     voiding      OutcomeUnknown         voiding?
     authorized   AuthorizationExpiring  authorized
     unvoidable   AuthorizationExpiring  unvoidable
+    authorized   VoidedExternally       voided
+    unvoidable   VoidedExternally       voided
     authorized   ParcelSettled          authorized
     declined     ParcelSettled          declined
     voided       ParcelSettled          voided
@@ -64,7 +66,10 @@ _PAYMENT = """
     voiding      OperationNotDone       authorized
 """
 _IDLE_STATES = ("authorized", "declined", "voided", "unvoidable")
-_ALWAYS_LEGAL = ("RefundPromised", "RefundBounced", "RefundSettled", "Disputed", "DisputeDecided")
+_ALWAYS_LEGAL = (
+    *("RefundPromised", "RefundBounced", "RefundSettled", "Disputed", "DisputeDecided"),
+    *("PaymentSyncRequested", "PaymentSynced", "CapturedExternally", "RefundedExternally", "ExternalRefundFailed"),
+)
 _FULFILLMENT = """
     new          FulfillmentCreated     created
     created      LabelStarted           labelling

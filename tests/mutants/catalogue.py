@@ -226,8 +226,8 @@ MUTANTS: tuple[Mutant, ...] = (
         *("M25", "an approved refund does not reduce the refundable amount", "flaky_refunds", "K40"),
         Edit(
             "domain/payment/state.py",
-            "return self.captured[fulfillment_id].amount - approved",
-            "return self.captured[fulfillment_id].amount",
+            "return captured.amount - approved",
+            "return captured.amount",
         ),
     ),
     _mutant(

@@ -1,7 +1,6 @@
-"""Process incoming webhooks: fetch the current status from the provider and expedite the affected order's jobs.
+"""Process incoming webhooks: request a payment sync for the affected order and expedite its jobs.
 
-Webhooks may arrive twice, late or out of order. Processing is idempotent because it depends only on the current status.
-Failed lookups are retried for days, since a webhook is the only notice of a refund that fails after success.
+Webhooks may arrive twice, late or out of order. That is harmless, because the jobs read the current state.
 """
 
 from collections.abc import Callable, Sequence
@@ -11,16 +10,17 @@ from typing import Protocol
 
 import structlog
 
-from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.handler import CommandHandler
-from orderwright.application.commands.payments import ConfirmCustomerPayment, RecordDispute, RecordRefundBounced
+from orderwright.application.commands.payments import (
+    SyncAfterWebhook,
+)
 from orderwright.application.engine.wakeups import SendWakeUps
-from orderwright.application.ports.webhooks import SERVICES, PaymentStatus, WebhookEvent
+from orderwright.application.ports.webhooks import SERVICES, WebhookEvent
 from orderwright.application.support.backoff import Backoff
 from orderwright.domain.errors import CommandRefused, OrderwrightError, StoreUnavailable, Transient, VersionConflict
 from orderwright.domain.keys import decode_id
 from orderwright.domain.process.runs import Step
-from orderwright.domain.process.steps.definitions import DEPENDENCY
+from orderwright.domain.process.steps.definitions import DEPENDENCY, is_payment
 
 log = structlog.get_logger()
 
@@ -30,7 +30,7 @@ PRUNE_EVERY_ROUNDS = 720
 MAX_ATTEMPTS = 80
 MAX_BACKOFF_S = 3_600
 
-PAYMENT_STEPS = tuple(step for step, dependency in DEPENDENCY.items() if dependency == "payment")
+PAYMENT_STEPS = tuple(filter(is_payment, Step))
 
 
 class WebhookInbox(Protocol):
@@ -55,12 +55,14 @@ class InboxProcessor:
     def __init__(
         self,
         inbox: WebhookInbox,
-        fetch_status: Callable[[WebhookEvent], PaymentStatus],
+        find_order: Callable[[WebhookEvent], str],
         handler: CommandHandler,
         send_wakeups: SendWakeUps,
+        catch_up: Callable[[], None] = lambda: None,
     ) -> None:
         self._inbox = inbox
-        self._fetch_status = fetch_status
+        self._find_order = find_order
+        self._catch_up = catch_up
         self._handler = handler
         self._send_wakeups = send_wakeups
         self._woken = Event()
@@ -93,6 +95,7 @@ class InboxProcessor:
             try:
                 if rounds % PRUNE_EVERY_ROUNDS == 0:
                     self._inbox.delete_expired()
+                self._poll_provider()
                 processed = self.process_batch()
                 self._backoff.reset()
                 rounds += 1
@@ -102,6 +105,14 @@ class InboxProcessor:
                 continue
             if not processed:
                 self._woken.wait(POLL_INTERVAL_S)
+
+    def _poll_provider(self) -> None:
+        try:
+            self._catch_up()
+        except StoreUnavailable:
+            raise
+        except Exception as error:  # noqa: BLE001 - the next poll repeats it, and `doctor` reports a lasting failure
+            log.warning("cannot list the payment provider's events", reason=f"{type(error).__name__}: {error}")
 
     def process_batch(self) -> int:
         """Process one batch of due webhooks and return its size."""
@@ -140,37 +151,22 @@ class InboxProcessor:
         if webhook.service == SERVICES:
             _, _, part = webhook.about.partition(":")[0].partition("+")
             self._expedite(webhook.order_id, tuple(DEPENDENCY), int(part or 0))
+            if self._handler.policy.sync_payments and webhook.about.split(":")[1] in {"auth", "capture", "refund"}:
+                self._sync(webhook, webhook.order_id)
             return webhook.order_id
-        status = self._fetch_status(webhook)
-        if not status.order_id:
-            return ""
-        if status.bounced:
-            self._record_failed_refund(webhook, status)
-        if (dispute := status.dispute) is not None:
-            command = RecordDispute(
-                decode_id(status.order_id),
-                reference=webhook.about,
-                amount=dispute.amount,
-                reason=dispute.reason,
-                lost=dispute.lost,
-            )
-            self._execute(webhook, command)
-        if status.paid:
-            self._execute(webhook, ConfirmCustomerPayment(decode_id(status.order_id)))
-        self._expedite(status.order_id, PAYMENT_STEPS, None)
-        return status.order_id
+        if order_id := self._find_order(webhook):
+            self._expedite(order_id, PAYMENT_STEPS, None)  # first, because a running job may explain the event
+            self._sync(webhook, order_id)
+        return order_id
 
-    def _record_failed_refund(self, webhook: WebhookEvent, status: PaymentStatus) -> None:
-        try:
-            self._execute(
-                webhook, RecordRefundBounced(decode_id(status.order_id), reference=webhook.about, code=status.bounced)
-            )
-        except CommandRefused as error:
-            if error.field == "reference":
-                raise _RetryLaterError("the refund failed before its success was recorded") from None
-            raise
-
-    def _execute(self, webhook: WebhookEvent, command: OrderCommand) -> None:
+    def _sync(self, webhook: WebhookEvent, order_id: str) -> None:
+        command = SyncAfterWebhook(
+            decode_id(order_id),
+            kind="webhook" if webhook.service == SERVICES else webhook.kind,
+            payment=webhook.payment,
+            captured=webhook.captured,
+            closed=webhook.closed,
+        )
         self._handler.execute(command, key=f"{webhook.service}:{webhook.id}", actor=webhook.service)
 
     def _expedite(self, order_id: str, steps: Sequence[Step], part: int | None) -> None:

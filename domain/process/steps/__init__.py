@@ -16,7 +16,7 @@ from orderwright.domain.payment import RecordUnknown
 from orderwright.domain.process.open_operations import is_open
 from orderwright.domain.process.order_view import OrderView
 from orderwright.domain.process.routing import Warehouse
-from orderwright.domain.process.runs import Run, RunKey
+from orderwright.domain.process.runs import Run, RunKey, Step
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,
@@ -29,6 +29,7 @@ from orderwright.domain.process.steps.context import (
 from orderwright.domain.process.steps.definitions import DEFINITIONS, is_payment
 from orderwright.domain.process.steps.manual_resolution import can_resolve, resolve_manually
 from orderwright.domain.process.steps.parcels import tracking_interval
+from orderwright.domain.process.steps.sync import sync_first
 
 __all__ = [
     "Changes",
@@ -50,6 +51,8 @@ __all__ = [
 
 def begin(view: OrderView, run: Run, context: Context) -> StepResult:
     """Start a step and return its events and its request, if any."""
+    if context.policy.sync_payments and (sync := sync_first(view, run.key, context)) is not None:
+        return sync
     return DEFINITIONS[run.key.step].begin(view, run.key, context)
 
 
@@ -58,7 +61,8 @@ def conclude(view: OrderView, run: Run, response: outside.Answer, context: Conte
     handler = DEFINITIONS[run.key.step].conclude
     if handler is None:
         raise unexpected_response(run.key, response)
-    if isinstance(response, outside.Pending):
+    # The sync step follows a pending refund, so that it does not stay the order's one open payment operation.
+    if isinstance(response, outside.Pending) and not (run.key.step is Step.REFUND and context.policy.sync_payments):
         return StepResult(again_after=min(max(response.after, _MIN_POLL_DELAY), _MAX_POLL_DELAY))
     return handler(view, run.key, response, context)
 

@@ -15,6 +15,7 @@ from orderwright.domain.process.steps import (
     picking,
     planning,
     refunds,
+    sync,
     termination,
 )
 from orderwright.domain.process.steps.context import Context, StepResult, parcel_stock
@@ -216,6 +217,14 @@ DEFINITIONS: Mapping[Step, StepDefinition] = {
             needs_reference=False,
         ),
     ),
+    Step.SYNC: StepDefinition(
+        description="compare the payment with the provider",
+        dependency="payment",
+        begin=sync.begin_sync,
+        conclude=sync.conclude_sync,
+        runs_while_blocked=True,
+        failure_blocks_order=False,  # `scheduling` holds back the steps that depend on it
+    ),
     Step.EXPIRE: StepDefinition(
         description="expire a hold or an authorization",
         begin=termination.begin_expire,
@@ -235,5 +244,5 @@ DEPENDENCY: Mapping[Step, str] = {
 
 
 def is_payment(step: Step) -> bool:
-    """Return whether the step calls the payment gateway."""
-    return DEFINITIONS[step].dependency == "payment"
+    """Return whether the step changes a payment at the gateway."""
+    return DEFINITIONS[step].dependency == "payment" and step is not Step.SYNC

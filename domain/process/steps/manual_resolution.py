@@ -55,7 +55,10 @@ def is_rejected_refund(view: OrderView, key: RunKey) -> bool:
     if key.step is not Step.REFUND or is_open(view, key):
         return False
     owed = {
-        share.ordinal for refund in view.payment.refunds.values() for share in refund.shares.values() if share.is_owed()
+        share.ordinal
+        for refund in view.payment.refunds.values()
+        for share in refund.shares.values()
+        if share.is_unsent()
     }
     return key.ordinal in owed
 

@@ -60,7 +60,7 @@ def _email_content(view: OrderView, key: RunKey) -> EmailContent:
             return "order_delayed", (_lines_variable([backorder.units for backorder in view.order.backorders]),)
         case number if number > Template.REFUNDED:
             refund = view.payment.refunds[number - Template.REFUNDED]
-            return "refunded", _amount_variables(refund.amount(), require_placed(view).total.currency)
+            return "refunded", _amount_variables(refund.amount(), next(iter(refund.shares.values())).amount.currency)
         case number if number > Template.CANCELLED:
             return _cancelled_email(view, number - Template.CANCELLED)
         case number:

@@ -6,16 +6,19 @@ skip the payment gateway, which would reject them.
 """
 
 from collections.abc import Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from orderwright.domain import order as orders
 from orderwright.domain import outside
 from orderwright.domain import payment as payments
+from orderwright.domain.amounts import format_money
 from orderwright.domain.order import CancelReason, HoldReason, PlaceHold
-from orderwright.domain.process.order_view import OrderView, fulfillment_id
+from orderwright.domain.payment.comparison import differences
+from orderwright.domain.process.balance import refunds_due
+from orderwright.domain.process.order_view import OrderView, extend, fulfillment_id, payment_stream
 from orderwright.domain.process.pricing import outstanding_value, parcel_value, value_handed_over, value_ordered
 from orderwright.domain.process.runs import RunKey
-from orderwright.domain.process.scheduling import ended_unseen, to_capture
+from orderwright.domain.process.scheduling import REFUND_APPROVAL, ended_unseen, to_capture
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,
@@ -28,6 +31,7 @@ from orderwright.domain.process.steps.context import (
     unexpected_response,
     with_hold,
 )
+from orderwright.domain.process.steps.sync import request_sync
 from orderwright.domain.values import Money
 
 
@@ -97,19 +101,45 @@ def conclude_authorize(view: OrderView, key: RunKey, response: outside.Answer, c
                 one_use=response.one_use,
             )
             return StepResult(changes=on_payment(view, command))
-        case outside.PaymentCaptured(reference=reference, amount=amount):
-            prepaid = payments.RecordAuthorized(
-                reference=reference, amount=amount, expires_at=now, at=now, taken=reference
-            )
-            return StepResult(changes=on_payment(view, prepaid))
+        case outside.PaymentCaptured():
+            changes = _record_prepayment(view, response, context)
+            needs_sync = response.needs_sync
         case outside.PaymentDeclined(code=code, hard=hard):
             changes = on_payment(view, payments.RecordDeclined(code=code, hard=hard, at=now))
-            nothing_left = not (view.order.to_plan() or view.order.assignments)
-            if not changes or view.order.is_ending() or nothing_left:
-                return StepResult(changes=changes)
-            return StepResult(changes=changes + _after_decline(view, response, context))
+            if changes and _can_hold(view):
+                changes += _after_decline(view, response, context)
+            needs_sync = response.available is not None
         case _:
             raise unexpected_response(key, response)
+    if changes and needs_sync:
+        changes += request_sync(view, "the checkout payment differs", context)
+    return StepResult(changes=changes)
+
+
+def _can_hold(view: OrderView) -> bool:
+    return not view.order.is_ending() and bool(view.order.to_plan() or view.order.assignments)
+
+
+def _record_prepayment(view: OrderView, response: outside.PaymentCaptured, context: Context) -> Changes:
+    """Accept a payment that the checkout captured. If it does not match the order, count it and hold the order."""
+    pending, reference, amount, now = view.payment.open, response.reference, response.amount, context.now
+    if pending is None or pending.operation != "authorize":
+        return ()
+    total = value_ordered(view)
+    if pending.is_covered_by(amount) and amount.amount <= total.amount and not view.payment.captured_on(reference):
+        prepaid = payments.RecordAuthorized(reference=reference, amount=amount, expires_at=now, at=now, taken=reference)
+        return on_payment(view, prepaid)
+    code = "amount_mismatch" if amount.currency == total.currency else "currency_mismatch"
+    events = list(payments.decide(payments.RecordDeclined(code=code, hard=False, at=now), view.payment))
+    state = outside.PaymentState(reference=reference, captured=amount, capturable=0)
+    events += differences(view.order_id, payments.DECIDER.fold(events, view.payment), state, now)
+    changes: Changes = ((payment_stream(view.order_id), tuple(events)),)
+    if not _can_hold(view):
+        return changes
+    due = outstanding_value(extend(view, payment_stream(view.order_id), events))
+    note = f"{code}: {format_money(amount)} captured, {format_money(total)} ordered, {format_money(due)} still to pay"
+    reason = HoldReason.AWAITING_PAYMENT if due.amount else HoldReason.PAYMENT_REVIEW
+    return changes + on_order(view, PlaceHold(reason=reason, note=note, by="payment", at=now))
 
 
 def _should_cancel(view: OrderView, response: outside.PaymentDeclined, context: Context) -> bool:
@@ -132,6 +162,8 @@ def _after_decline(view: OrderView, response: outside.PaymentDeclined, context: 
     another payment method, unless `Policy.cancel_unpaid` applies. The hold never expires if shipped goods are unpaid.
     """
     note, now = f"payment declined ({response.code})", context.now
+    if response.available is not None:
+        note += f": {format_money(response.available)} authorized, {format_money(outstanding_value(view))} to pay"
     if _should_cancel(view, response, context):
         return on_order(view, orders.RequestCancellation(reason=CancelReason.DECLINED, note=note, by="payment", at=now))
     until = None if _has_unpaid_shipment(view) else now + context.policy.payment_answer
@@ -225,7 +257,8 @@ def conclude_capture(view: OrderView, key: RunKey, response: outside.Answer, con
             rejected = payments.RecordCaptureRefused(fulfillment_id=parcel_id, code=code, at=now)
             note = f"capture refused ({code}){_expiry_note(view, now)}"
             hold = PlaceHold(reason=HoldReason.AWAITING_PAYMENT, note=note, by="payment", at=now)
-            return StepResult(changes=with_hold(view, on_payment(view, rejected), hold))
+            changes = with_hold(view, on_payment(view, rejected), hold)
+            return StepResult(changes=changes + request_sync(view, "capture rejected", context))
         case _:
             raise unexpected_response(key, response)
 
@@ -242,16 +275,22 @@ def _expiry_note(view: OrderView, now: datetime) -> str:
 
 
 def begin_void(view: OrderView, key: RunKey, context: Context) -> StepResult:
-    if view.payment.taken:
-        return StepResult(changes=_refund_unshipped(view, context))
+    """Return what the order does not need: a prepayment, the remainder of its authorization, or an unused payment."""
+    payment = view.payment
+    if key.part == REFUND_APPROVAL:
+        return StepResult(changes=_approve_due_refunds(view, context))
+    if payment.prepaid_remainder():
+        # The same run continues if an unused payment is to be voided next.
+        return StepResult(changes=_refund_unshipped(view, context), again_after=timedelta(0))
     start = payments.StartVoid(order_id=key.order_id, at=context.now)
-    single_capture = view.payment.one_capture or context.policy.one_capture
-    if single_capture and view.payment.drawn_on and view.payment.open is None:
+    single_capture = payment.one_capture or context.policy.one_capture
+    if single_capture and payment.drawn_on and payment.remainder() and payment.open is None:
         return StepResult(changes=on_payment(view, start, payments.RecordVoided(reference="", at=context.now)))
     changes = on_payment(view, start)
-    request = outside.VoidPayment(
-        key=idempotency_key(changes, _open_key(view)), authorization=view.payment.reference or ""
-    )
+    target = payment.reference or ""
+    if not payment.remainder():
+        target = payment.open.token if payment.open else payment.unused[0].token
+    request = outside.VoidPayment(key=idempotency_key(changes, _open_key(view)), authorization=target)
     return external_call(changes, request, _pending_since(view), context)
 
 
@@ -268,10 +307,17 @@ def _refund_unshipped(view: OrderView, context: Context) -> Changes:
     record = payments.RecordCaptured(
         fulfillment_id=placeholder_id, reference=view.payment.taken, amount=remainder, at=context.now
     )
-    refund = payments.PromiseRefund(
-        amount=remainder, reason=payments.RefundReason.NOT_SENT, by="payment", note="", at=context.now
-    )
-    return on_payment(view, captured, record, refund)
+    stream, events = payment_stream(view.order_id), payments.DECIDER.decide_all([captured, record], view.payment)
+    return ((stream, tuple(events)), *_approve_due_refunds(extend(view, stream, events), context))
+
+
+def _approve_due_refunds(view: OrderView, context: Context) -> Changes:
+    reason = payments.RefundReason.NOT_SENT
+    refunds = [
+        payments.PromiseRefund(amount=amount, reason=reason, by="payment", note="", at=context.now)
+        for amount in refunds_due(view)
+    ]
+    return on_payment(view, *refunds)
 
 
 def conclude_void(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
@@ -279,6 +325,7 @@ def conclude_void(view: OrderView, key: RunKey, response: outside.Answer, contex
         case outside.PaymentVoided(reference=reference):
             return StepResult(changes=on_payment(view, payments.RecordVoided(reference=reference, at=context.now)))
         case outside.Refused(code=code):
-            return StepResult(changes=on_payment(view, payments.RecordVoidRefused(code=code, at=context.now)))
+            changes = on_payment(view, payments.RecordVoidRefused(code=code, at=context.now))
+            return StepResult(changes=changes + request_sync(view, "void rejected", context))
         case _:
             raise unexpected_response(key, response)

@@ -15,6 +15,7 @@ from orderwright.domain.order import CancelReason, Order
 from orderwright.domain.process import routing
 from orderwright.domain.process.order_view import OrderView, fulfillment_id, stock_stream
 from orderwright.domain.process.runs import RunKey
+from orderwright.domain.process.scheduling import release_date
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,
@@ -43,6 +44,8 @@ def begin_allocate(view: OrderView, key: RunKey, context: Context) -> StepResult
     placed, order = require_placed(view), view.order
     if order.holds:
         return _pause_backorders(view, context)
+    if (due := release_date(view)) and context.now < due:
+        return StepResult(again_after=due - context.now)
     demand, digital = split_physical_and_digital(order)
     warehouses = routing.rank_warehouses(context.warehouses, placed.country)
     available = {

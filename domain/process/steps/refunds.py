@@ -15,6 +15,7 @@ from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order import OrderPlaced
 from orderwright.domain.personal import Note
 from orderwright.domain.process import outside_payments
+from orderwright.domain.process.balance import refund_limit
 from orderwright.domain.process.events import OutsideRefundApproved
 from orderwright.domain.process.order_view import OrderView, fulfillment_id, process_stream
 from orderwright.domain.process.pricing import units_by_line
@@ -29,6 +30,7 @@ from orderwright.domain.process.steps.context import (
     require_placed,
     unexpected_response,
 )
+from orderwright.domain.process.steps.sync import request_sync
 from orderwright.domain.values import Money, Units
 
 
@@ -58,10 +60,12 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
     fee = _refundable_shipping(view, placed) if shipping else 0
     owed = 0
     if amount is None:
-        at_gateway, elsewhere = view.payment.most_refundable(), outside_payments.refundable(view)
+        at_gateway, elsewhere = refund_limit(view), outside_payments.refundable(view)
         amount = _price(view, placed, units, fee) if lines or shipping else at_gateway + elsewhere
         if at_gateway < amount <= at_gateway + elsewhere:
             amount, owed = at_gateway, amount - at_gateway
+    if refund_limit(view) < amount <= view.payment.most_refundable(placed.total.currency):
+        raise CommandRefused("this money pays for goods that have not shipped; cancel them instead", field="amount")
     command = payments.PromiseRefund(
         amount=Money(amount=amount, currency=placed.total.currency),
         reason=reason,
@@ -167,8 +171,12 @@ def conclude_refund(view: OrderView, key: RunKey, response: outside.Answer, cont
         case outside.PaymentRefunded(reference=reference, amount=amount):
             record = payments.RecordRefunded(reference=reference, amount=amount, at=context.now)
             return StepResult(changes=on_payment(view, record))
+        case outside.Pending(reference=reference):
+            pending = payments.RecordRefundPending(reference=reference, at=context.now)
+            return StepResult(changes=on_payment(view, pending))
         case outside.Refused(code=code):
             rejected = payments.RecordRefundRefused(code=code, at=context.now)
-            return StepResult(changes=on_payment(view, rejected), failed=f"the gateway rejected the refund ({code})")
+            changes = on_payment(view, rejected) + request_sync(view, "refund rejected", context)
+            return StepResult(changes=changes, failed=f"the gateway rejected the refund ({code})")
         case _:
             raise unexpected_response(key, response)

@@ -1,8 +1,7 @@
 """Incoming webhooks from Stripe (/webhooks/stripe) and custom services (/webhooks/services).
 
 An endpoint verifies the signature, stores the event in the inbox and then responds. The inbox processor triggers a
-status lookup, so that the order continues at once. Polling detects the same changes later, except for refunds that fail
-after they were reported as successful.
+status lookup, so that the order continues at once. Polling detects the same changes later.
 """
 
 from typing import TYPE_CHECKING

@@ -11,7 +11,7 @@ from orderwright.infrastructure.gateways.stripe import metadata
 from orderwright.infrastructure.gateways.stripe.amounts import from_stripe, to_stripe
 from orderwright.infrastructure.gateways.stripe.business_errors import WRONG_STATE, to_rejection
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path, to_stripe_key
-from orderwright.infrastructure.gateways.stripe.intent_status import cancellation_code
+from orderwright.infrastructure.gateways.stripe.intent_status import cancellation_code, has_expired
 from orderwright.infrastructure.gateways.stripe.objects import Intent, Problem
 
 
@@ -48,7 +48,7 @@ def _rejection_if_closed(intent: Intent, now: datetime) -> Refused | None:
     """Return a rejection if the PaymentIntent can no longer be captured, otherwise None."""
     if intent.status == "succeeded" and metadata.CAPTURE not in intent.metadata:
         return Refused(code="captured_elsewhere")
-    if _is_expired_multicapture(intent, now):
+    if has_expired(intent, now):
         return Refused(code="authorization_expired")
     return Refused(code=cancellation_code(intent)) if intent.status in {"canceled", "succeeded"} else None
 
@@ -70,10 +70,3 @@ def _captured(intent: Intent, request: CapturePayment) -> PaymentCaptured:
 
 def _supports_multicapture(intent: Intent) -> bool:
     return intent.latest_charge is not None and intent.latest_charge.supports_multicapture
-
-
-def _is_expired_multicapture(intent: Intent, now: datetime) -> bool:
-    """A partly captured payment expires as `succeeded`, without a cancellation reason (/payments/multicapture)."""
-    deadline = intent.latest_charge.card.capture_before if intent.latest_charge else None
-    released = intent.status == "succeeded" and intent.amount_received < intent.amount
-    return released and _supports_multicapture(intent) and deadline is not None and now.timestamp() >= deadline

@@ -14,7 +14,6 @@ from msgspec.structs import replace
 from orderwright.domain import keys
 from orderwright.domain.errors import OrderwrightError
 from orderwright.domain.outside import (
-    MUST_ACT,
     AuthorizePayment,
     PaymentAuthorized,
     PaymentCaptured,
@@ -25,7 +24,9 @@ from orderwright.infrastructure.gateways.stripe import metadata as tags
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path, to_stripe_key
 from orderwright.infrastructure.gateways.stripe.installation import ANOTHER_ORDER
 from orderwright.infrastructure.gateways.stripe.intent_status import (
+    AWAITING_CUSTOMER,
     Authorization,
+    has_expired,
     incomplete_payment_result,
     to_authorization,
 )
@@ -45,7 +46,7 @@ class CheckoutPayments:
     ) -> Authorization | A:
         """Use a checkout payment as the order's authorization. Idempotent.
 
-        If the payment was already used, call `reauthorize` with its saved payment method.
+        If the payment was already used or has expired, call `reauthorize` with its saved payment method.
         """
         intent = (
             self._resolve_session(object_id, request) if object_id.startswith("cs_") else self._get_intent(object_id)
@@ -54,19 +55,24 @@ class CheckoutPayments:
             return intent
         if not self._client.installation.claim(intent.id, intent.metadata, request.order_id):
             return PaymentDeclined(code=ANOTHER_ORDER, hard=False)
-        if intent.metadata.get(tags.KEY, to_stripe_key(request.key)) != to_stripe_key(request.key):
-            saved_method = _saved_method(intent)
+        saved_method = _saved_method(intent)
+        used = intent.metadata.get(tags.KEY, to_stripe_key(request.key)) != to_stripe_key(request.key)
+        if used or (saved_method and _expired_uncaptured(intent, self._now())):
             return (
                 reauthorize(request, saved_method)
                 if saved_method
                 else PaymentDeclined(code="no_stored_payment_method", hard=False)
             )
         response = to_authorization(intent, request, self._now())
-        if isinstance(response, PaymentAuthorized) and _saved_method(intent) is None:
+        if isinstance(response, PaymentDeclined) and intent.status in AWAITING_CUSTOMER:
+            # A failed attempt is never final: the customer can try again on the same PaymentIntent.
+            waiting = incomplete_payment_result(intent.id, intent.created, self._now())
+            response = waiting if isinstance(waiting, Pending) else replace(response, hard=False)
+        if isinstance(response, PaymentAuthorized) and saved_method is None:
             response = replace(response, one_use=True)
         if isinstance(response, PaymentAuthorized | PaymentCaptured) and tags.KEY not in intent.metadata:
             self._tag_authorization(intent, request)
-        elif _waits_for_customer(response):
+        elif isinstance(response, Pending) or intent.status in AWAITING_CUSTOMER:
             self._tag_waiting_order(intent_path(intent.id), intent.metadata, request)
         return response
 
@@ -100,8 +106,10 @@ class CheckoutPayments:
                 self._client.update(path, {f"metadata[{tags.EXPECTED}]": order}, Resource)
 
 
-def _waits_for_customer(response: Authorization) -> bool:
-    return isinstance(response, Pending) or (isinstance(response, PaymentDeclined) and response.code == MUST_ACT)
+def _expired_uncaptured(intent: Intent, now: datetime) -> bool:
+    """Return whether the customer authorized the payment and it then timed out, unlike an abandoned checkout."""
+    authorized = intent.latest_charge is not None and intent.last_payment_error is None
+    return authorized and intent.status == "canceled" and has_expired(intent, now)
 
 
 def _saved_method(intent: Intent) -> SavedMethod | None:

@@ -64,9 +64,18 @@ class Client:
 
     def find(self, path: str, expected: type[M], fields: Fields | None = None) -> M:
         """Retrieve an object that must exist. If it is missing, the secret key is for another account or mode."""
+        return require_success(self._get(path, expected, fields))
+
+    def find_optional(self, path: str, expected: type[M], fields: Fields | None = None) -> M | None:
+        """Retrieve an object, or return None if it does not exist."""
+        response = self._get(path, expected, fields)
+        missing = isinstance(response, Problem) and response.code == "resource_missing"
+        return None if missing else require_success(response)
+
+    def _get(self, path: str, expected: type[M], fields: Fields | None) -> M | Problem:
         query = f"?{urlencode(fields)}" if fields else ""
         with _safe_to_retry():
-            return require_success(parse(self._pool.get(f"/v1/{path}{query}"), expected))
+            return parse(self._pool.get(f"/v1/{path}{query}"), expected)
 
     def list(self, path: str, expected: type[Page[T]], fields: Fields) -> Iterator[T]:
         """Iterate over all pages of a list, newest first. Unlike search, lists are immediately consistent (/search)."""

@@ -1,11 +1,11 @@
 """Stripe implementation of the `PaymentGateway` port."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
 from typing import Literal, assert_never
 
 from orderwright.application.ports.payment_bindings import PaymentBindings
-from orderwright.application.ports.webhooks import PaymentStatus, WebhookEvent
+from orderwright.application.ports.webhooks import WebhookEvent
 from orderwright.domain.errors import Misconfigured
 from orderwright.domain.outside import (
     AuthorizePayment,
@@ -14,13 +14,14 @@ from orderwright.domain.outside import (
     PaymentCaptured,
     PaymentRefunded,
     PaymentRequest,
+    PaymentState,
     PaymentVoided,
     Pending,
     RefundPayment,
     Refused,
     VoidPayment,
 )
-from orderwright.infrastructure.gateways.stripe import capture, refund, void, webhook_events
+from orderwright.infrastructure.gateways.stripe import capture, payment_state, refund, void, webhook_events
 from orderwright.infrastructure.gateways.stripe.checkout_payments import CheckoutPayments
 from orderwright.infrastructure.gateways.stripe.classify import KeyRefused
 from orderwright.infrastructure.gateways.stripe.client import Client
@@ -35,6 +36,7 @@ _REQUIRED_READS = {
     "charges": "charges",
     "refunds": "refunds",
     "disputes": "disputes",
+    "events": "events",
     "checkout/sessions": "checkout sessions",
 }
 
@@ -84,9 +86,16 @@ class StripeGateway:
             case _:
                 assert_never(request)
 
-    def look_again(self, hint: WebhookEvent) -> PaymentStatus:
-        """Fetch the current status of the payment that a webhook refers to."""
-        return webhook_events.fetch_status(self._client, hint)
+    def read_payment(self, order_id: str, reference: str) -> PaymentState | None:
+        return payment_state.read(self._client, order_id, reference, self._now())
+
+    def list_events(self, since: datetime) -> Iterator[tuple[datetime, WebhookEvent]]:
+        """List the events that webhooks would deliver, with their creation times."""
+        return webhook_events.list_events(self._client, since)
+
+    def find_order(self, webhook: WebhookEvent) -> str:
+        """Return the encoded ID of the order that an event refers to, or "" if there is none."""
+        return webhook_events.find_order(self._client, webhook)
 
     def check(self) -> Literal["live", "test"]:
         """Return the secret key's mode. Raise `Misconfigured` if it is rejected, `Transient` if Stripe is down."""

@@ -17,6 +17,7 @@ from orderwright.infrastructure.gateways.stripe.objects import Intent
 
 Authorization = PaymentAuthorized | PaymentCaptured | PaymentDeclined | Pending
 
+AWAITING_CUSTOMER = frozenset({"requires_payment_method", "requires_confirmation", "requires_action"})
 CHECKOUT_TIMEOUT = timedelta(hours=1)
 """How long a customer has to complete a payment started at checkout."""
 _CHECKOUT_POLL_INTERVAL, _PROCESSING_POLL_INTERVAL = timedelta(minutes=1), timedelta(hours=1)
@@ -30,7 +31,9 @@ def to_authorization(intent: Intent, request: AuthorizePayment, now: datetime) -
             return _verify_authorization(intent, request)
         case "succeeded":  # already captured; the domain handles an amount mismatch
             amount = from_stripe(intent.amount_received, intent.currency)
-            return PaymentCaptured(reference=intent.id, amount=amount)
+            charge = intent.latest_charge
+            needs_sync = charge is not None and (charge.amount_refunded > 0 or charge.disputed)
+            return PaymentCaptured(reference=intent.id, amount=amount, needs_sync=needs_sync)
         case "processing":
             return Pending(reference=intent.id, after=_PROCESSING_POLL_INTERVAL)
         case "canceled":
@@ -53,11 +56,23 @@ def cancellation_code(intent: Intent) -> str:
     return "authorization_expired" if intent.cancellation_reason in {"expired", "automatic"} else "authorization_voided"
 
 
+def has_expired(intent: Intent, now: datetime) -> bool:
+    """Return whether the authorization timed out. A partly captured one does so as `succeeded` (/payments/multicapture)."""
+    if intent.status == "canceled":
+        return cancellation_code(intent) == "authorization_expired"
+    charge = intent.latest_charge
+    if charge is None or not charge.supports_multicapture or charge.card.capture_before is None:
+        return False
+    released = intent.status == "succeeded" and intent.amount_received < intent.amount
+    return released and now.timestamp() >= charge.card.capture_before
+
+
 def _verify_authorization(intent: Intent, request: AuthorizePayment) -> PaymentAuthorized | PaymentDeclined:
+    available = from_stripe(intent.amount_capturable, intent.currency)
     if intent.currency.upper() != request.amount.currency:
-        return PaymentDeclined(code="currency_mismatch", hard=False)
+        return PaymentDeclined(code="currency_mismatch", hard=False, available=available)
     if intent.amount_capturable < to_stripe(request.amount):
-        return PaymentDeclined(code="less_held_than_ordered", hard=False)
+        return PaymentDeclined(code="less_held_than_ordered", hard=False, available=available)
     charge = intent.latest_charge
     if charge is None:
         raise Poison(f"Stripe reports {intent.id} as authorized, but it has no charge")

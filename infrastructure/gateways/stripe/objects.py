@@ -66,6 +66,8 @@ class PaymentMethodDetails(_Object):
 
 
 class Charge(Resource):
+    amount_refunded: Amount = 0
+    disputed: bool = False
     created: Timestamp
     payment_method_details: PaymentMethodDetails | None = None
 
@@ -117,6 +119,7 @@ class Session(Resource):
     """A checkout session."""
 
     status: Code | None = None
+    currency: Code | None = None
     payment_intent: Id | None = None
     created: Timestamp
     metadata: Metadata = {}

@@ -1,5 +1,7 @@
 """Void Stripe authorizations, releasing the uncaptured amount (docs.stripe.com/api/payment_intents/cancel)."""
 
+from msgspec.structs import replace
+
 from orderwright.domain.errors import Transient
 from orderwright.domain.outside import PaymentVoided, Refused, VoidPayment
 from orderwright.infrastructure.gateways.stripe.business_errors import WRONG_STATE
@@ -10,10 +12,13 @@ from orderwright.infrastructure.gateways.stripe.client import (
     require_success,
     to_stripe_key,
 )
-from orderwright.infrastructure.gateways.stripe.objects import Intent, Problem
+from orderwright.infrastructure.gateways.stripe.intent_status import AWAITING_CUSTOMER
+from orderwright.infrastructure.gateways.stripe.objects import Intent, Problem, Session
 
 
 def void(client: Client, request: VoidPayment) -> PaymentVoided | Refused:
+    if request.authorization.startswith("cs_"):
+        return _void_session(client, request)
     path = intent_path(request.authorization)
     current = client.find(path, Intent, WITH_CHARGE)
     if current.status == "requires_capture" and current.amount_received:
@@ -23,6 +28,8 @@ def void(client: Client, request: VoidPayment) -> PaymentVoided | Refused:
         intent = client.send(f"{path}/capture", to_stripe_key(f"{request.key}:release"), fields, Intent)
     else:
         intent = client.send(f"{path}/cancel", to_stripe_key(request.key), WITH_CHARGE, Intent)
+    if isinstance(intent, Problem) and current.status in AWAITING_CUSTOMER:
+        return Refused(code=intent.reason)  # just paid, or owned by a Checkout Session, which expires within a day
     if isinstance(intent, Problem) and intent.code in WRONG_STATE:
         intent = client.find(path, Intent, WITH_CHARGE)
     response = outcome(require_success(intent))
@@ -31,7 +38,22 @@ def void(client: Client, request: VoidPayment) -> PaymentVoided | Refused:
     return response
 
 
+def _void_session(client: Client, request: VoidPayment) -> PaymentVoided | Refused:
+    """Expire an open Checkout Session, which also cancels its PaymentIntent, or void the payment of a completed one."""
+    path = f"checkout/sessions/{request.authorization}"
+    session = client.find(path, Session)
+    if session.status == "complete" and session.payment_intent:
+        return void(client, replace(request, authorization=session.payment_intent))
+    if session.status == "open":
+        expired = client.send(f"{path}/expire", to_stripe_key(f"{request.key}:expire"), {}, Session)
+        if isinstance(expired, Problem):
+            return Refused(code=expired.reason)
+    return PaymentVoided(reference=session.id)
+
+
 def find(client: Client, request: VoidPayment) -> PaymentVoided | Refused | None:
+    if request.authorization.startswith("cs_"):
+        return _void_session(client, request)  # it reads the state first, so it is safe to repeat
     return outcome(client.find(intent_path(request.authorization), Intent, WITH_CHARGE))
 
 

@@ -1,27 +1,42 @@
-"""Parse Stripe webhooks and fetch the current state of the objects that they refer to.
+"""Parse Stripe events, from webhooks or the event list, and find the orders that they refer to.
 
-Events arrive out of order, may be duplicated and describe past state, so only their identifiers are used. Payments
-without Orderwright metadata are ignored, because other applications may share the account. See docs.stripe.com/webhooks
-and /api/events/types.
+Events arrive out of order, may be duplicated and describe past state, so they only decide whether to read a payment.
+See docs.stripe.com/webhooks and /api/events/types.
 """
 
-import re
+from collections.abc import Iterator
+from datetime import UTC, datetime
 from typing import Annotated
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
-from orderwright.application.ports.webhooks import DisputeStatus, PaymentStatus, WebhookEvent
+from orderwright.application.ports.webhooks import WebhookEvent
 from orderwright.domain import keys
+from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused, UndecodableMessage
 from orderwright.infrastructure.gateways.stripe import metadata as tags
 from orderwright.infrastructure.gateways.stripe.amounts import from_stripe
 from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path
-from orderwright.infrastructure.gateways.stripe.objects import Dispute, Intent, Metadata, Refund
+from orderwright.infrastructure.gateways.stripe.objects import Amount, Intent, Metadata, Page, Resource, Timestamp
 
 SERVICE = "stripe"
-_PAYMENT_EVENTS = re.compile(r"payment_intent\.\w+|checkout\.session\.\w+")
-_REFUND_AND_DISPUTE_EVENTS = re.compile(r"refund\.(updated|failed)|charge\.dispute\.(created|closed)")
-_PAID_STATUSES = frozenset({"requires_capture", "succeeded", "processing"})
+EVENT_TYPES = (
+    "payment_intent.amount_capturable_updated",
+    "payment_intent.succeeded",
+    "payment_intent.processing",
+    "payment_intent.payment_failed",
+    "payment_intent.canceled",
+    "checkout.session.completed",
+    "checkout.session.expired",
+    "checkout.session.async_payment_succeeded",
+    "checkout.session.async_payment_failed",
+    "refund.created",
+    "refund.updated",
+    "refund.failed",
+    "charge.dispute.created",
+    "charge.dispute.closed",
+)
+"""The event list accepts at most 20 types."""
 
 _Name = Annotated[str, Field(min_length=1, max_length=255, pattern=r"^[\w.]+$")]
 
@@ -34,72 +49,68 @@ class _EventObject(_Model):
     id: _Name
     payment_intent: _Name | None = None
     metadata: Metadata = {}
+    amount_received: Amount = 0
+    currency: str | None = None
 
 
 class _Data(_Model):
     object: _EventObject
 
 
-class _Event(_Model):
+class _Event(Resource):
     id: _Name
     type: _Name
 
 
 class _EventWithData(_Event):
     data: _Data
+    created: Timestamp = 0
 
 
 def parse_webhook(body: bytes) -> WebhookEvent | None:
     """Parse a webhook body. Return None for an irrelevant event; raise `UndecodableMessage` for an invalid one."""
     try:
-        event = _Event.model_validate_json(body)
-        if not (_PAYMENT_EVENTS.fullmatch(event.type) or _REFUND_AND_DISPUTE_EVENTS.fullmatch(event.type)):
+        if _Event.model_validate_json(body).type not in EVENT_TYPES:
             return None
-        event_object = _EventWithData.model_validate_json(body).data.object
+        return _to_webhook(_EventWithData.model_validate_json(body))
     except ValidationError as error:
         field_path = ".".join(map(str, error.errors(include_url=False, include_input=False)[0]["loc"]))
         raise UndecodableMessage(f"invalid Stripe event ({field_path or 'JSON'})") from None
-    order_id, payment = _order_id(event_object.metadata), event_object.payment_intent or ""
-    if _PAYMENT_EVENTS.fullmatch(event.type):
-        if not order_id:
-            return None
-        payment = payment or (event_object.id if event.type.startswith("payment_intent.") else "")
-        if tags.KEY in event_object.metadata:
-            payment = ""  # already linked to the order, which at most awaits a pending result
-    return WebhookEvent(
-        service=SERVICE, id=event.id, kind=event.type, about=event_object.id, payment=payment, order_id=order_id
-    )
 
 
-def fetch_status(client: Client, webhook: WebhookEvent) -> PaymentStatus:
-    """Fetch the current payment, refund or dispute status from Stripe."""
-    if not webhook.payment:
-        return PaymentStatus(order_id=webhook.order_id)
+def list_events(client: Client, since: datetime) -> Iterator[tuple[datetime, WebhookEvent]]:
+    """List the relevant events, newest first. Stripe retains them for 30 days (/api/events/list)."""
+    types = {f"types[{index}]": name for index, name in enumerate(EVENT_TYPES)}
+    for event in client.list("events", Page[_EventWithData], {"created[gte]": int(since.timestamp()), **types}):
+        yield datetime.fromtimestamp(event.created, UTC), _to_webhook(event)
+
+
+def find_order(client: Client, webhook: WebhookEvent) -> str:
+    """Find the order by its bound payment, or else by the metadata. Other applications may share the account."""
+    bindings = client.installation.bindings
+    if bindings and (orders := bindings.orders_of([webhook.about, webhook.payment])):
+        return orders.get(webhook.payment) or orders[webhook.about]
+    if webhook.captured is not None or not webhook.payment:
+        return webhook.order_id
+    # Refunds and disputes do not carry the payment's metadata.
     intent = client.find(intent_path(webhook.payment), Intent, WITH_CHARGE)
-    order_id = webhook.order_id or _order_id(intent.metadata)
-    if not order_id or client.installation.is_foreign(intent.metadata):
-        return PaymentStatus()  # the payment belongs to another application
-    return PaymentStatus(
-        order_id=order_id,
-        paid=intent.status in _PAID_STATUSES and tags.KEY not in intent.metadata,
-        bounced=_refund_failure_reason(client, webhook.about) if webhook.kind.startswith("refund.") else "",
-        dispute=_dispute(client, webhook.about) if webhook.kind.startswith("charge.dispute.") else None,
+    return "" if client.installation.is_foreign(intent.metadata) else _order_id(intent.metadata)
+
+
+def _to_webhook(event: _EventWithData) -> WebhookEvent:
+    subject, is_intent = event.data.object, event.type.startswith("payment_intent.")
+    currency = (subject.currency or "").upper()
+    captured = from_stripe(subject.amount_received, currency).amount if currency in EXPONENTS else 0
+    return WebhookEvent(
+        service=SERVICE,
+        id=event.id,
+        kind=event.type,
+        about=subject.id,
+        payment=subject.id if is_intent else subject.payment_intent or "",
+        order_id=_order_id(subject.metadata),
+        captured=captured if is_intent or event.type.startswith("checkout.") else None,
+        closed=event.type in {"payment_intent.succeeded", "payment_intent.canceled"},
     )
-
-
-def _refund_failure_reason(client: Client, object_id: str) -> str:
-    """Return the failure reason of a refund made by Orderwright, or "". Stripe Dashboard refunds are ignored."""
-    refund = client.find(f"refunds/{object_id}", Refund)
-    failed = refund.status == "failed" and tags.KEY in refund.metadata
-    return (refund.failure_reason or refund.status) if failed else ""
-
-
-def _dispute(client: Client, object_id: str) -> DisputeStatus:
-    """Fetch a dispute. An inquiry (`warning_...`) has not withdrawn any funds yet (/api/disputes/object)."""
-    dispute = client.find(f"disputes/{object_id}", Dispute)
-    lost_by_status = {"lost": True, "won": False, "warning_closed": False, "prevented": False}
-    amount = from_stripe(dispute.amount, dispute.currency)
-    return DisputeStatus(amount=amount, reason=dispute.reason, lost=lost_by_status.get(dispute.status))
 
 
 def _order_id(metadata: dict[str, str]) -> str:

@@ -1,8 +1,8 @@
 -- The inbox for incoming webhooks (table `hints`), and the runs that wait for them.
 
 -- name: add
-INSERT INTO hints (service, id, kind, about, payment, order_id)
-VALUES (%(service)s, %(id)s, %(kind)s, %(about)s, %(payment)s, %(order_id)s)
+INSERT INTO hints (service, id, kind, about, payment, order_id, captured, closed)
+VALUES (%(service)s, %(id)s, %(kind)s, %(about)s, %(payment)s, %(order_id)s, %(captured)s, %(closed)s)
 ON CONFLICT DO NOTHING
 
 -- name: claim
@@ -17,7 +17,7 @@ FROM (
     FOR UPDATE SKIP LOCKED
 ) AS due
 WHERE (h.service, h.id) = (due.service, due.id)
-RETURNING h.service, h.id, h.kind, h.about, h.payment, h.order_id, h.attempts
+RETURNING h.service, h.id, h.kind, h.about, h.payment, h.order_id, h.captured, h.closed, h.attempts
 
 -- name: complete
 UPDATE hints h SET followed_at = clock_timestamp(), order_id = %(order_id)s, trouble = %(trouble)s
@@ -32,6 +32,17 @@ WHERE (h.service, h.id) = (%(service)s, %(id)s)
 DELETE FROM hints h
 WHERE h.received_at < clock_timestamp() - CASE WHEN h.kind LIKE 'charge.dispute.%%' THEN interval '180 days'
     ELSE interval '30 days' END
+
+-- name: claim_cursor
+-- The first poll covers the previous day.
+INSERT INTO provider_event_cursor AS c (newest_event_at) VALUES (clock_timestamp() - interval '1 day')
+ON CONFLICT (single_row) DO UPDATE SET started_at = clock_timestamp()
+WHERE c.started_at <= clock_timestamp() - %(interval)s
+RETURNING c.newest_event_at
+
+-- name: advance_cursor
+UPDATE provider_event_cursor c
+SET newest_event_at = greatest(c.newest_event_at, %(position)s), succeeded_at = clock_timestamp()
 
 -- name: expedite
 -- Only runs that got a pending response. An untried run has its own schedule, and a failed one would use up attempts.
@@ -54,7 +65,8 @@ SELECT count(*) FILTER (WHERE h.received_at > clock_timestamp() - interval '1 da
     count(*) FILTER (WHERE h.followed_at > clock_timestamp() - interval '1 day' AND h.trouble <> ''),
     coalesce(max(h.trouble) FILTER (WHERE h.followed_at IS NULL
         OR h.followed_at > clock_timestamp() - interval '1 day'), ''),
-    max(h.received_at)
+    max(h.received_at),
+    (SELECT c.succeeded_at FROM provider_event_cursor c WHERE c.started_at > c.succeeded_at + interval '10 min')
 FROM hints h
 
 -- name: disputes

@@ -9,7 +9,7 @@ IGNORED = {
     *("AttentionDismissed", "OutsideRefundApproved", "MoneyOwedSettled"),
     *("AuthorizationStarted", "AuthorizationDeclined", "AuthorizationExpiring", "PaymentTokenChanged"),
     *("CaptureStarted", "VoidStarted", "VoidFailed", "Disputed", "DisputeDecided"),
-    *("RefundPromised", "RefundStarted", "RefundRefused"),
+    *("RefundPromised", "RefundStarted", "RefundRefused", "RefundPending", "PaymentSyncRequested", "PaymentSynced"),
     *("AssignmentReduced", "PickRefused", "StandDownStarted", "StandDownRefused", "HandOverStarted", "HandOverRefused"),
     *("LabelStarted", "LabelFailed", "LabelRefundStarted", "LabelRefundFailed", "LabelRefunded"),
     *("CallNotDone", "OperationNotDone", "OutcomeUnknown", "StepDiscarded", "StepRestored", "StepSucceeded"),

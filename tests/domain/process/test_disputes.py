@@ -1,9 +1,10 @@
 """A dispute holds unshipped goods for review."""
 
 from orderwright.domain.order import HoldPlaced, HoldReason
-from orderwright.domain.payment import RecordDispute
+from orderwright.domain.outside import DisputeState, PaymentState
+from orderwright.domain.payment import PaymentSynced
 from orderwright.domain.process import OrderView
-from orderwright.domain.process.steps.disputes import record_dispute
+from orderwright.domain.process.payment_sync import compare
 from tests.domain.examples import CUPS, NOON, POT, assigned, eur, units
 from tests.domain.views import authorized, handed_over, having, planned
 
@@ -11,9 +12,10 @@ PLANNED = planned(authorized(), assigned(1, units(CUPS), units(POT)))
 
 
 def report_dispute(view: OrderView, *, lost: bool | None = None) -> tuple[OrderView, list[str]]:
-    dispute = RecordDispute(reference="dp_1", amount=eur(10), reason="fraudulent", lost=lost, at=NOON)
-    changes = record_dispute(view, dispute, by="stripe")
-    events = [event for _, stream_events in changes for event in stream_events]
+    dispute = DisputeState(reference="dp_1", amount=eur(10), reason="fraudulent", lost=lost)
+    state = PaymentState(reference="pi_1", captured=eur(0), capturable=0, disputes=(dispute,))
+    changes = compare(view, {"pi_1": state}, NOON)
+    events = [event for _, stream_events in changes for event in stream_events if not isinstance(event, PaymentSynced)]
     assert {event.reason for event in events if isinstance(event, HoldPlaced)} <= {HoldReason.HIGH_RISK_OF_FRAUD}
     return having(*events, view=view), [type(event).__name__ for event in events]
 

@@ -224,7 +224,8 @@ def test_prepayment_covers_shipped_parcels_and_the_rest_is_refunded() -> None:
 def test_lost_dispute_reduces_the_refundable_amount() -> None:
     dispute = payments.RecordDispute(reference="dp_1", amount=eur(4000), reason="fraudulent", at=NOON)
     disputed = having(*payments.decide(dispute, PAID.payment), view=PAID)
-    assert amounts(with_refund(disputed)) == {"o1+1": 4499}, "the bank has not decided"
+    with pytest.raises(CommandRefused, match="disputed"):
+        with_refund(disputed)
     decided = payments.decide(replace(dispute, lost=True), disputed.payment)
     lost = having(*decided, view=disputed)
     assert not payments.decide(replace(dispute, lost=True), lost.payment)

@@ -27,14 +27,18 @@ def test_event_is_stored_once_before_the_response(web: Web) -> None:
     "payload",
     [
         event("customer.created"),
-        event(metadata={}),
         event("invoice.paid", id=7),
-        event(metadata={"orderwright_order": "\n"}),
     ],
 )
 def test_irrelevant_event_is_acknowledged_but_not_stored(web: Web, payload: dict[str, Any]) -> None:
     assert web.send_stripe_event(payload) == (200, "nothing to do\n")
     assert web.inbox() == []
+
+
+@pytest.mark.parametrize("metadata", [{}, {"orderwright_order": "\n"}])
+def test_untagged_payment_is_stored_because_it_may_be_bound_to_an_order(web: Web, metadata: dict[str, str]) -> None:
+    assert web.send_stripe_event(event(metadata=metadata)) == (200, "kept\n")
+    assert [order for _, order, _ in web.inbox()] == [""]
 
 
 def test_invalid_signature_or_body_is_rejected(web: Web) -> None:

@@ -10,8 +10,9 @@ import msgspec
 import pytest
 
 from orderwright.application.commands.payments import RefundOrder
-from orderwright.application.ports.webhooks import PaymentStatus, WebhookEvent
+from orderwright.application.ports.webhooks import WebhookEvent
 from orderwright.domain.order import HoldReason
+from orderwright.domain.process import Policy
 from orderwright.entrypoints.bootstrap.doctor import health_checks
 from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
 from orderwright.infrastructure.encryption.key_store import EnvelopeKeyStore
@@ -38,6 +39,7 @@ def shop(database: str, stripe_account: StripeAccount) -> Iterator[PaidShop]:
     with closing(StripeGateway(client, now=stripe_account.now)) as gateway:
         gateways = DecryptingGateway(replace(InProcessServices().gateways(), payments=gateway), key_store)
         shop = PaidShop(FaultyPostgres(database), gateways)
+        shop.policy = Policy(sync_payments=True, paid_before=("pi_", "cs_"))
         shop.worker()
         shop.receive("cup")
         yield shop
@@ -122,6 +124,7 @@ def test_late_refund_failure_is_recorded_once(shop: PaidShop, stripe_account: St
     stripe_account.advance_clock(days=4)
     stripe_account.get("refunds")
     deliver(web, stripe_account)
+    drive(shop, lambda: "RefundBounced" in shop.event_types("o1"), woken=True)
     [refund] = shop.view("o1").payment.refunds.values()
     assert {(share.state, share.code) for share in refund.shares.values()} == {("bounced", "expired_or_canceled_card")}
     assert shop.event_types("o1").count("RefundBounced") == 1
@@ -159,6 +162,7 @@ def test_doctor_warns_about_a_dispute_until_it_closes(shop: PaidShop, stripe_acc
     deliver(web, stripe_account)
     deliver(web, stripe_account)
     assert [finding.state for finding in health_checks(web.runtime).webhooks()] == ["ok"]
+    run_until(shop, lambda: "DisputeDecided" in shop.event_types("o1"))
     assert [name for name in shop.event_types("o1") if name.startswith("Dispute")] == ["Disputed", "DisputeDecided"]
     assert shop.view("o1").payment.taken_back() == price()
 
@@ -170,6 +174,7 @@ def test_webhook_is_retried_while_stripe_is_unavailable(
     place(shop, stripe_account.paid(price(), DISPUTED_CARD))
     run_until(shop, lambda: shop.closed("o1"))
     [dispute] = stripe_account.all("dispute")
+    shop.store.sql("DELETE FROM payment_bindings")  # so that only Stripe can name the order
     stripe_account._server.handler._lock.acquire()
     try:
         web.send_stripe_event({"id": "evt_1", "type": "charge.dispute.created", "data": {"object": dispute}})
@@ -196,14 +201,14 @@ def test_error_in_one_webhook_does_not_block_others(
 ) -> None:
     payment = stripe_account.paid()
     [processor] = web.role._tasks
-    fetch_status = processor._fetch_status
+    find_order = processor._find_order
 
-    def failing_lookup(webhook: WebhookEvent) -> PaymentStatus:
+    def failing_lookup(webhook: WebhookEvent) -> str:
         if webhook.id == "evt_bad":
             raise KeyError(webhook.id)
-        return fetch_status(webhook)
+        return find_order(webhook)
 
-    monkeypatch.setattr(processor, "_fetch_status", failing_lookup)
+    monkeypatch.setattr(processor, "_find_order", failing_lookup)
     for event_id in ("evt_bad", "evt_good"):
         dispute = {"id": f"dp_{event_id}", "payment_intent": payment}
         web.send_stripe_event({"id": event_id, "type": "charge.dispute.created", "data": {"object": dispute}})

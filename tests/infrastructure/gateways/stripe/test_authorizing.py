@@ -7,6 +7,7 @@ import pytest
 
 from orderwright.domain.errors import OutcomeUnknown, Poison, Transient
 from orderwright.domain.outside import MUST_ACT, PaymentAuthorized, PaymentCaptured, PaymentDeclined, Pending
+from orderwright.domain.values import Money
 from orderwright.infrastructure.gateways.stripe import StripeGateway
 from tests.infrastructure.gateways.stripe.builders import authorization, capture, eur, void
 from tests.servers.stripe import StripeAccount
@@ -90,12 +91,14 @@ def test_unconfirmed_payment_is_pending_until_the_checkout_timeout(
     assert gateway.authorize(authorization(payment)) == soft_decline(MUST_ACT)
 
 
-def test_checkout_decline_is_reported(gateway: StripeGateway, stripe_account: StripeAccount) -> None:
+def test_checkout_decline_is_never_final(gateway: StripeGateway, stripe_account: StripeAccount) -> None:
     with pytest.raises(HTTPError) as caught:
         stripe_account.paid(card="pm_card_visa_chargeDeclinedLostCard")
     caught.value.close()
     payment = stripe_account.all("payment_intent")[0]["id"]
-    assert gateway.authorize(authorization(payment)) == PaymentDeclined(code="lost_card", hard=True)
+    assert isinstance(gateway.authorize(authorization(payment)), Pending)
+    stripe_account.advance_clock(hours=2)
+    assert gateway.authorize(authorization(payment)) == soft_decline("lost_card")
 
 
 def test_cancelled_or_expired_payment_is_declined(gateway: StripeGateway, stripe_account: StripeAccount) -> None:
@@ -107,8 +110,12 @@ def test_cancelled_or_expired_payment_is_declined(gateway: StripeGateway, stripe
 
 
 def test_a_payment_must_cover_the_order_in_its_currency(gateway: StripeGateway, stripe_account: StripeAccount) -> None:
-    assert gateway.authorize(authorization(stripe_account.paid(999))) == soft_decline("less_held_than_ordered")
-    assert gateway.authorize(authorization(stripe_account.paid(currency="usd"))) == soft_decline("currency_mismatch")
+    assert gateway.authorize(authorization(stripe_account.paid(999))) == PaymentDeclined(
+        code="less_held_than_ordered", hard=False, available=Money(amount=999, currency="EUR")
+    )
+    assert gateway.authorize(authorization(stripe_account.paid(currency="usd"))) == PaymentDeclined(
+        code="currency_mismatch", hard=False, available=Money(amount=1000, currency="USD")
+    )
 
 
 def test_payment_cannot_be_used_for_a_second_order(gateway: StripeGateway, stripe_account: StripeAccount) -> None:

@@ -1,0 +1,85 @@
+"""Compare the provider's state of a payment with the recorded one, and express the differences as events.
+
+The state must have been read after the last recorded payment event. Even so, a provider may answer from a lagging
+replica, so a capture or refund that is missing from its answer is never taken as undone.
+"""
+
+from collections.abc import Iterator
+from datetime import datetime
+
+from orderwright.domain.outside import PaymentState, RefundState
+from orderwright.domain.payment.commands import RecordDispute
+from orderwright.domain.payment.decider import decide
+from orderwright.domain.payment.events import (
+    CapturedExternally,
+    ExternalRefundFailed,
+    PaymentEvent,
+    RefundBounced,
+    Refunded,
+    RefundedExternally,
+    VoidedExternally,
+)
+from orderwright.domain.payment.refund import refund_key
+from orderwright.domain.payment.state import Payment
+from orderwright.domain.values import Money
+
+
+def differences(order_id: str, payment: Payment, state: PaymentState, now: datetime) -> Iterator[PaymentEvent]:
+    """Yield the events that bring `payment` in line with `state`.
+
+    An open operation may or may not have taken effect, so the amounts that it could have changed are not compared.
+    """
+    if payment.open is None or payment.open.operation == "refund":
+        yield from _captures_and_voids(order_id, payment, state, now)
+    for refund in state.refunds:
+        yield from _refund(payment, state.reference, refund, now)
+    for dispute in state.disputes:
+        command = RecordDispute(
+            reference=dispute.reference, amount=dispute.amount, reason=dispute.reason, lost=dispute.lost, at=now
+        )
+        yield from decide(command, payment)
+
+
+def _captures_and_voids(order_id: str, payment: Payment, state: PaymentState, now: datetime) -> Iterator[PaymentEvent]:
+    currency = state.captured.currency
+    extra = state.captured.amount - payment.captured_on(state.reference)
+    if extra < 0:
+        return
+    remainder = payment.remainder() if state.reference == payment.reference and not payment.taken else 0
+    if extra:
+        yield CapturedExternally(
+            capture_id=f"{order_id}+e{len(payment.external_captures) + 1}+0",
+            payment=state.reference,
+            amount=Money(amount=extra, currency=currency),
+            from_authorization=min(extra, remainder),
+            at=now,
+        )
+    if remainder > extra and not (state.capturable or state.awaiting_customer or payment.closed_by_capture):
+        yield VoidedExternally(
+            payment=state.reference,
+            amount=Money(amount=remainder - extra, currency=currency),
+            expired=state.expired,
+            at=now,
+        )
+
+
+def _refund(payment: Payment, reference: str, refund: RefundState, now: datetime) -> Iterator[PaymentEvent]:
+    for number, parcel, share in payment.shares():
+        if share.reference != refund.reference:
+            continue
+        key, amount = refund_key(parcel, share), share.amount
+        if share.state == "pending" and refund.status != "pending":
+            yield Refunded(
+                key=key, number=number, fulfillment_id=parcel, reference=refund.reference, amount=amount, at=now
+            )
+        if share.is_issued() and refund.status == "failed":
+            code = refund.code or refund.status
+            yield RefundBounced(key=key, number=number, fulfillment_id=parcel, amount=amount, code=code, at=now)
+        return
+    if refund.ours:
+        return  # its result is still to be recorded, or an operator recorded it under another reference
+    known = payment.external_refunds.get(refund.reference)
+    if known is None and refund.status != "failed":
+        yield RefundedExternally(payment=reference, reference=refund.reference, amount=refund.amount, at=now)
+    elif known and not known.failed and refund.status == "failed":
+        yield ExternalRefundFailed(payment=reference, reference=refund.reference, amount=known.amount, at=now)

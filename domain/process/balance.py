@@ -1,0 +1,90 @@
+"""Compare the money that the shop has kept with the goods that it has shipped or will ship."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from orderwright.domain.payment import Payment
+from orderwright.domain.process.order_view import OrderView, fulfillment_id
+from orderwright.domain.process.pricing import unused_credit, value_handed_over, value_not_cancelled, value_paid
+from orderwright.domain.values import Money
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Balance:
+    """An order's money at the payment provider, in minor units of the order's currency.
+
+    - `refunded`: paid out or pending at the provider, including external refunds. `refunds_owed` are only approved.
+    - `disputed`, `lost`: open and lost disputes.
+    - `overpaid`: kept beyond the value of the goods that are not cancelled, and not approved for a refund.
+    - `shortfall`: the value of shipped goods that an external refund or a lost dispute took back.
+    """
+
+    received: int
+    refunded: int
+    refunds_owed: int
+    disputed: int
+    lost: int
+    shipped: int
+    overpaid: int
+    shortfall: int
+
+
+def balance(view: OrderView) -> Balance:
+    """Return the order's balance."""
+    payment, shipped = view.payment, value_handed_over(view)
+    currency = shipped.currency
+    received = payment.captured_total() + payment.prepaid_remainder() + payment.captured_externally(currency)
+    shares = [share for _, _, share in payment.shares() if share.amount.currency == currency]
+    approved = sum(share.amount.amount for share in shares if share.state != "withdrawn")
+    external, lost = payment.refunded_externally(currency), payment.taken_back(currency)
+    kept = received - approved - external - lost
+    return Balance(
+        received=received,
+        refunded=external + sum(share.amount.amount for share in shares if share.is_issued()),
+        refunds_owed=sum(share.amount.amount for share in shares if share.is_unsent()),
+        disputed=sum(
+            d.amount.amount for d in payment.disputes.values() if d.lost is None and d.amount.currency == currency
+        ),
+        lost=lost,
+        shipped=shipped.amount,
+        overpaid=max(0, kept - max(value_not_cancelled(view).amount, _prepaid_total(payment))),
+        shortfall=max(0, min(external + lost, shipped.amount - kept)),
+    )
+
+
+def _prepaid_total(payment: Payment) -> int:
+    """A prepayment is not an overpayment while it has a remainder, because the void step refunds that."""
+    return payment.captured_total() + payment.remainder() if payment.prepaid_remainder() else 0
+
+
+def refund_limit(view: OrderView) -> int:
+    """Return what an operator can refund. Like a prepayment, credit for unshipped goods is refunded by cancelling."""
+    total = value_not_cancelled(view)
+    reserved = min(unused_credit(view), total.amount - value_paid(view).amount)
+    return max(0, view.payment.most_refundable(total.currency) - max(0, reserved))
+
+
+def refunds_due(view: OrderView) -> Iterator[Money]:
+    """Yield what to refund automatically once nothing is left to ship: money for cancelled goods or in a wrong currency.
+
+    External refunds and lost disputes count toward it. Any other overpayment may be intended, so an operator decides.
+    """
+    payment, placed = view.payment, view.order.placed
+    unshipped = payment.captured.get(fulfillment_id(view.order_id, 0))
+    if placed is None or not (unshipped or payment.external_captures) or payment.has_open_dispute():
+        return
+    for currency in sorted({placed.total.currency, *(c.currency for c in payment.external_captures.values())}):
+        if currency == placed.total.currency:
+            # An operator may have recorded an external capture as "paid elsewhere".
+            credit = unused_credit(view) - sum(amount.amount for amount in payment.settled.values())
+            due = (unshipped.amount if unshipped else 0) + (max(0, credit) if view.order.cancelled else 0)
+        else:
+            due = payment.captured_externally(currency)
+        due -= payment.refunded_externally(currency) + payment.taken_back(currency)
+        due -= sum(
+            share.amount.amount
+            for number, _, share in payment.shares()
+            if share.amount.currency == currency and payment.refunds[number].automatic
+        )
+        if (amount := min(due, payment.most_refundable(currency))) > 0:
+            yield Money(amount=amount, currency=currency)

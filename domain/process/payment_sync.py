@@ -1,0 +1,90 @@
+"""Record what happened to an order's payments at the provider, and hold or release the order accordingly."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import datetime
+
+from orderwright.domain import payment as payments
+from orderwright.domain.amounts import format_money
+from orderwright.domain.order import HoldReason, PlaceHold, ReleaseHold
+from orderwright.domain.outside import PaymentState
+from orderwright.domain.payment.comparison import differences
+from orderwright.domain.process.order_view import OrderView, extend, payment_stream
+from orderwright.domain.process.pricing import outstanding_value, value_ordered
+from orderwright.domain.process.steps.context import Changes, on_order
+from orderwright.domain.values import Money
+
+
+def compare(view: OrderView, states: Mapping[str, PaymentState], now: datetime) -> Changes:
+    """Return the events that follow from the provider's `states`, which are keyed by reference or payment token."""
+    before, stream = view.payment, payment_stream(view.order_id)
+    events: list[payments.PaymentEvent] = []
+    for state in states.values():
+        found = list(differences(view.order_id, view.payment, state, now))
+        view = extend(view, stream, found)
+        events += found
+    unused = before.unused if before.open else tuple(_unused_payments(view, states))
+    events.append(payments.PaymentSynced(unused=unused, at=now))
+    commands: list[PlaceHold | ReleaseHold] = []
+    # Only new money releases a hold, so a payment that keeps being declined cannot cause a loop.
+    new_money = view.payment.external_captures != before.external_captures or set(unused) - set(before.unused)
+    if new_money and (before.declined or before.capture_failed) and _is_covered(view, unused):
+        commands.append(
+            ReleaseHold(reason=HoldReason.AWAITING_PAYMENT, note="the customer has paid", by="payment", at=now)
+        )
+    for reason, note in _holds(view, before, events):
+        commands.append(PlaceHold(reason=reason, note=note, by="payment", at=now))
+    return ((stream, tuple(events)), *on_order(view, *commands))
+
+
+def is_explained(view: OrderView, reference: str, captured: int, *, closed: bool) -> bool:
+    """Return whether a provider event needs no sync, because it reports the checkout or one of our own operations."""
+    payment = view.payment
+    if reference not in payment.accepted:
+        # The first authorization reads the payment anyway.
+        return not payment.authorizations and not view.order.holds and view.has_unshipped_goods()
+    expected_open = reference == payment.reference and payment.holds_money()
+    ended_early = closed and expected_open and not (payment.taken or payment.closed_by_capture)
+    return captured <= payment.captured_on(reference) and not ended_early
+
+
+def _unused_payments(view: OrderView, states: Mapping[str, PaymentState]) -> Iterator[payments.UnusedPayment]:
+    for token, state in states.items():
+        if state.reference not in view.payment.accepted and (state.capturable or state.awaiting_customer):
+            amount = Money(amount=state.capturable, currency=state.captured.currency)
+            yield payments.UnusedPayment(token=token, amount=amount)
+
+
+def _is_covered(view: OrderView, unused: Sequence[payments.UnusedPayment]) -> bool:
+    """Return whether the order can be paid without charging the customer again."""
+    due, token = outstanding_value(view), view.order.payment_tokens()[-1]
+    available = [item.amount.amount for item in unused if (item.token, item.amount.currency) == (token, due.currency)]
+    return due.amount <= max([view.payment.remainder() if view.payment.holds_money() else 0, *available])
+
+
+def _holds(
+    view: OrderView, before: payments.Payment, events: Sequence[payments.PaymentEvent]
+) -> Iterator[tuple[HoldReason, str]]:
+    if view.order.is_ending():
+        return
+    due, total, unshipped = outstanding_value(view), value_ordered(view), view.has_unshipped_goods()
+    captured = Money(
+        amount=view.payment.captured_total() + view.payment.captured_externally(total.currency), currency=total.currency
+    )
+    amounts = f"{format_money(captured)} captured, {format_money(total)} ordered"
+    for event in events:
+        match event:
+            case payments.VoidedExternally(expired=False) if due.amount and not before.lapsed:
+                # Staff ended the authorization, so the saved card is not charged without an operator's decision.
+                note = f"the authorization was released at the provider: {amounts}, {format_money(due)} still to pay"
+                yield HoldReason.AWAITING_PAYMENT, note
+            case payments.CapturedExternally() if unshipped and captured.amount > total.amount:
+                yield HoldReason.PAYMENT_REVIEW, f"overpaid: {amounts}"
+            case payments.RefundedExternally(amount=amount) if unshipped:
+                note = f"{format_money(amount)} refunded at the provider, {format_money(total)} ordered"
+                yield HoldReason.PAYMENT_REVIEW, note
+            case payments.Disputed(reference=reference) | payments.DisputeDecided(reference=reference) if (
+                unshipped and view.payment.disputes[reference].lost is not False
+            ):
+                yield HoldReason.HIGH_RISK_OF_FRAUD, event.summary()
+            case _:
+                pass

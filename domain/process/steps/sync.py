@@ -1,0 +1,102 @@
+"""The step that reads an order's payments from the provider, and the rules for which steps need that first.
+
+The run's ordinal is the version of the payment stream. Any payment event during the read replaces the run, and the
+outdated response is discarded.
+"""
+
+from datetime import timedelta
+
+from orderwright.domain import outside
+from orderwright.domain import payment as payments
+from orderwright.domain.errors import Poison
+from orderwright.domain.process.open_operations import is_open
+from orderwright.domain.process.order_view import OrderView
+from orderwright.domain.process.payment_sync import compare
+from orderwright.domain.process.runs import RunKey, Step
+from orderwright.domain.process.scheduling import AUTHORIZATION, LIST_RECHECK, ended_unseen, sync_ordinal
+from orderwright.domain.process.steps.context import (
+    Changes,
+    Context,
+    StepResult,
+    on_payment,
+    require_placed,
+    unexpected_response,
+)
+
+MAX_AUTHORIZATION_AGE = timedelta(minutes=15)
+"""An order that takes longer than this from authorization to dispatch counts as having waited."""
+MAX_SYNC_AGE = timedelta(hours=1)
+
+
+def begin_sync(view: OrderView, key: RunKey, context: Context) -> StepResult:
+    if not context.policy.sync_payments:  # turned off since the request
+        return StepResult(changes=compare(view, {}, context.now))
+    return StepResult(request=outside.ReadPayments(order_id=key.order_id, references=_references(view, context)))
+
+
+def conclude_sync(view: OrderView, key: RunKey, response: outside.Answer, context: Context) -> StepResult:
+    if not isinstance(response, outside.PaymentStates):
+        raise unexpected_response(key, response)
+    if key.ordinal != sync_ordinal(view):
+        return StepResult()
+    current = view.payment.reference
+    if view.payment.holds_money() and view.has_unshipped_goods() and current not in response.states:
+        raise Poison(f"the provider has no payment {current} for this order: check the account and its mode")
+    return StepResult(changes=compare(view, response.states, context.now))
+
+
+def request_sync(view: OrderView, reason: str, context: Context) -> Changes:
+    """Request a sync, if the gateway supports it."""
+    if not context.policy.sync_payments:
+        return ()
+    return on_payment(view, payments.RequestSync(reason=reason, at=context.now))
+
+
+def sync_first(view: OrderView, key: RunKey, context: Context) -> StepResult | None:
+    """Return a sync request if the run must not start without the provider's current state, otherwise None."""
+    if not _needs_sync(view, key, context) or is_open(view, key) or not _references(view, context):
+        return None
+    if key.step is Step.SHIP:
+        return StepResult(changes=request_sync(view, "still being picked", context), again_after=timedelta(seconds=1))
+    holds = view.order.holds_placed
+    reason = f"before {key.step} {key.part}/{key.ordinal}" + (f", after hold {holds}" if holds else "")
+    requested_at = view.payment.sync_requests.get(reason)
+    if requested_at is not None and context.now - requested_at < MAX_SYNC_AGE:
+        return None
+    return StepResult(changes=request_sync(view, reason, context))
+
+
+def _needs_sync(view: OrderView, key: RunKey, context: Context) -> bool:  # noqa: PLR0911 - one case per step
+    order, payment = view.order, view.payment
+    match key.step:
+        case Step.HAND_OVER | Step.PICK:
+            return _has_waited(view, context)
+        case Step.ALLOCATE:  # the first plan delivers the digital lines
+            has_digital = any(line.digital for line in require_placed(view).lines)
+            return not order.plans and has_digital and _has_waited(view, context)
+        case Step.SHIP:
+            since = view.fulfillments[key.part].picking_since or context.now
+            return not payment.sync_requested and context.now - max(since, payment.synced_at or since) >= LIST_RECHECK
+        case Step.AUTHORIZE:
+            return bool(payment.authorizations or order.former_tokens) or ended_unseen(view, context.policy)
+        case Step.EXPIRE:
+            return key.part != AUTHORIZATION and payment.declined is not None
+        case Step.VOID:
+            return bool(order.cancelled) and payment.remainder() > 0
+        case Step.CLOSE:
+            return bool(order.cancelled or order.former_tokens or payment.decline_codes)
+        case _:
+            return False
+
+
+def _has_waited(view: OrderView, context: Context) -> bool:
+    order, authorized_at = view.order, view.payment.authorized_at or context.now
+    if order.holds_placed or order.plans > 1 or require_placed(view).not_before:
+        return True
+    return context.now - authorized_at > MAX_AUTHORIZATION_AGE
+
+
+def _references(view: OrderView, context: Context) -> tuple[str, ...]:
+    """Return every payment that the order has used, and the checkout payments that it was given."""
+    tokens = [token for token in view.order.payment_tokens() if token.startswith(context.policy.paid_before)]
+    return tuple(dict.fromkeys([*view.payment.references(), *tokens]))

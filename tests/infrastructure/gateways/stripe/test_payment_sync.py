@@ -1,0 +1,373 @@
+"""Orders follow what customers, staff and banks do at Stripe. No webhook arrives unless a test calls `notify`."""
+
+from contextlib import closing, suppress
+from dataclasses import replace
+from datetime import timedelta
+from urllib.error import HTTPError
+
+import msgspec
+import pytest
+
+from orderwright.application.commands.orders import CancelOrder, HoldOrder, ReleaseOrder
+from orderwright.application.commands.parcels import ShipParcel
+from orderwright.application.commands.payments import (
+    ChangePaymentToken,
+    CollectPayment,
+    RefundOrder,
+    SyncAfterWebhook,
+    SyncPayment,
+)
+from orderwright.application.projections.order_summary import fold_order
+from orderwright.domain.errors import CommandRefused, OutcomeUnknown, Poison
+from orderwright.domain.order import HoldPlaced
+from orderwright.domain.outside import CapturePayment, ReadPayments, RefundPayment
+from orderwright.domain.process import Policy
+from orderwright.domain.process.balance import balance
+from orderwright.infrastructure.encryption.decrypting_gateway import DecryptingGateway
+from tests.domain.examples import an_order
+from tests.support.faulty_stores import FaultyMemory
+from tests.support.shop import RecordingGateway, Shop, order_placed_request, step_once
+
+TOTAL, CUPS_AND_SHIPPING = 4499, 1499
+AUTOMATIC = {"capture_method": "automatic"}
+
+
+class OneOrder(Shop):
+    """A shop with a manual warehouse and one order. Every action runs the worker until no job is due."""
+
+    def __init__(self, account):
+        self.account, self.gateway, world = account, account.gateway(), RecordingGateway()
+        world._outside = DecryptingGateway(replace(world.services.gateways(), payments=self.gateway), world.key_store)
+        super().__init__(FaultyMemory(), world)
+        self.store.clock.now = self.started = account.now()
+        self.policy = Policy(sync_payments=True, paid_before=("pi_", "cs_"), sender="person")
+        self.handler = replace(self.handler, policy=self.policy)
+        self.worker()
+
+    def submit(self, token, stock=("cup", "pot"), **changes):
+        for sku in stock:
+            self.receive(sku)
+        placed = msgspec.structs.replace(an_order(), payment_token=token, **changes)
+        self.store.append([order_placed_request(placed, self.store, self.policy)])
+        self.run()
+        return token
+
+    def paid(self, amount=TOTAL, **fields):
+        """Pay at the checkout and save the card, so that a wrong second charge would succeed."""
+        return self.account.paid(amount, customer=self.account.customer(), setup_future_usage="off_session", **fields)
+
+    def run(self):
+        for _ in range(200):
+            if all(
+                run.state == "dead" or (run.state == "ready" and run.due_at > self.store.now())
+                for run in self.store.runs()
+            ):
+                return
+            self.wake(self.workers[0], "o1")
+            step_once(self.workers[0])
+        pytest.fail(f"jobs keep running: {self.store.runs()} {self.event_types('o1')[-12:]}")
+
+    def do(self, command, **fields):
+        self.handler.execute(command("o1", **fields), actor="ada")
+        self.run()
+
+    def wait(self, **duration):
+        self.account.advance_clock(**duration)
+        self.store.clock.advance(timedelta(**duration))
+        self.close()  # its lease has expired
+        self.workers.clear()
+        self.worker()
+        self.run()
+
+    def notify(self):
+        for _, event in self.gateway.list_events(self.started):
+            self.do(
+                SyncAfterWebhook, kind=event.kind, payment=event.payment, captured=event.captured, closed=event.closed
+            )
+
+    def summary(self):
+        return fold_order(sorted(self.store.read_orders(["o1"]), key=lambda row: row.position))
+
+    def picking(self):
+        return [number for number, parcel in self.view("o1").fulfillments.items() if parcel.picking]
+
+    def ship(self):
+        [parcel] = self.picking()
+        self.do(ShipParcel, parcel=parcel)
+
+    def holds(self):
+        """Return the notes of the active holds by reason."""
+        events = [row.event for row in self.store.read_orders(["o1"]) if isinstance(row.event, HoldPlaced)]
+        return {event.reason: event.note for event in events if event.reason in self.view("o1").order.holds}
+
+    def kept(self):
+        """Return what Stripe has captured and not refunded, after checking that the order's ledger agrees."""
+        payment, kept = self.view("o1").payment, 0
+        for intent in self.account.all("payment_intent"):
+            refunds = [refund for refund in self.account.all("refund") if refund["payment_intent"] == intent["id"]]
+            refunded = sum(refund["amount"] for refund in refunds if refund["status"] != "failed")
+            assert payment.captured_on(intent["id"]) == intent["amount_received"]
+            assert payment.refunded_on(intent["id"]) == refunded
+            assert intent["amount_capturable"] == 0
+            kept += intent["amount_received"] - refunded
+        assert not self.store.dead_letters()
+        return kept
+
+
+@pytest.fixture
+def shop(stripe_account):
+    with closing(OneOrder(stripe_account)) as shop:
+        yield shop
+
+
+def refund(account, payment, amount=TOTAL):
+    return account.post("refunds", {"payment_intent": payment, "amount": amount})["id"]
+
+
+def capture(account, payment, amount=TOTAL, **fields):
+    account.post(f"payment_intents/{payment}/capture", {"amount_to_capture": amount, **fields})
+
+
+def cancel(account, payment):
+    account.post(f"payment_intents/{payment}/cancel")
+
+
+def dispute(account, payment):
+    return account.dispute(payment)
+
+
+def confirm(account, payment, card="pm_card_visa"):
+    with suppress(HTTPError):
+        account.post(f"payment_intents/{payment}/confirm", {"payment_method": card})
+
+
+@pytest.mark.parametrize("checkout", [{}, AUTOMATIC])
+def test_an_order_that_never_waits_is_never_read(shop, checkout):
+    shop.submit(shop.paid(**checkout))
+    shop.notify()
+    shop.ship()
+    shop.notify()
+    assert shop.kept() == TOTAL
+    assert not shop.world.requests(ReadPayments)
+
+
+@pytest.mark.parametrize("wait", ["submission", "backorder", "preorder", "hold", "pick list", "webhook"])
+@pytest.mark.parametrize(
+    ("checkout", "action", "hold"),
+    [
+        (AUTOMATIC, refund, "PAYMENT_REVIEW"),
+        (AUTOMATIC, dispute, "HIGH_RISK_OF_FRAUD"),
+        ({}, cancel, "AWAITING_PAYMENT"),
+    ],
+)
+def test_goods_stop_when_their_money_is_gone(shop, wait, checkout, action, hold):
+    payment = shop.paid(**checkout)
+    if wait != "submission":
+        not_before = shop.started + timedelta(hours=1) if wait == "preorder" else None
+        shop.submit(payment, () if wait == "backorder" else ("cup", "pot"), not_before=not_before)
+    action(shop.account, payment)
+    match wait:
+        case "submission":
+            shop.submit(payment)
+        case "backorder":
+            shop.receive("cup")
+            shop.run()
+        case "hold":
+            shop.do(HoldOrder)
+            shop.do(ReleaseOrder)
+        case "webhook":
+            shop.notify()
+        case _:
+            shop.wait(minutes=61)
+    assert (list(shop.holds()), shop.picking()) == ([hold], [])
+    assert len(shop.account.all("payment_intent")) == 1
+
+
+@pytest.mark.parametrize(
+    ("checkout", "action", "amount"),
+    [(AUTOMATIC, refund, 500), (AUTOMATIC, refund, TOTAL), ({}, capture, 3000), ({}, capture, TOTAL)],
+)
+def test_a_cancellation_refunds_what_stripe_still_has(shop, checkout, action, amount):
+    action(shop.account, shop.submit(shop.paid(**checkout)), amount)
+    shop.do(CancelOrder)
+    assert shop.closed("o1")
+    assert shop.kept() == 0
+    assert shop.summary().payment == "refunded"
+
+
+@pytest.mark.parametrize("fields", [{}, {"amount": 1000, "final_capture": "false"}])
+def test_an_external_capture_pays_for_the_parcel(shop, fields):
+    shop.account.behave(multicapture=True)
+    capture(shop.account, shop.submit(shop.paid()), **fields)
+    shop.ship()
+    assert (shop.kept(), shop.holds()) == (TOTAL, {})
+    assert shop.summary().payment == "paid"
+    with pytest.raises(CommandRefused):
+        shop.do(CollectPayment)
+
+
+def test_collect_charges_only_the_difference_and_a_refund_covers_both_payments(shop):
+    capture(shop.account, shop.submit(shop.paid()), 3000)
+    shop.ship()
+    assert shop.kept() == 3000
+    shop.do(CollectPayment)
+    assert shop.kept() == TOTAL
+    shop.do(RefundOrder)
+    assert shop.kept() == 0
+
+
+def test_credit_for_unshipped_goods_cannot_be_refunded(shop):
+    capture(shop.account, shop.submit(shop.paid()))
+    shop.notify()
+    with pytest.raises(CommandRefused, match="cancel them instead"):
+        shop.do(RefundOrder, amount=1)
+
+
+def test_external_refunds_on_an_earlier_payment_count_until_they_fail(shop):
+    shop.account.behave(multicapture=False)
+    first = shop.submit(shop.paid(), ["cup"])
+    shop.ship()
+    shop.receive("pot")
+    shop.run()
+    shop.ship()
+    external = refund(shop.account, first, 500)
+    shop.notify()
+    assert balance(shop.view("o1")).shortfall == 500
+    shop.do(RefundOrder)
+    assert shop.kept() == 0
+    shop.account.set_status(external, "failed")
+    shop.do(SyncPayment)
+    assert shop.kept() == shop.view("o1").payment.most_refundable() == 500
+
+
+@pytest.mark.parametrize("way_out", ["cancel", "pay again"])
+@pytest.mark.parametrize("checkout", [{}, AUTOMATIC])
+@pytest.mark.parametrize(("fields", "named"), [({"amount": 4000}, "EUR 40.00"), ({"currency": "usd"}, "USD 44.99")])
+def test_a_mismatch_is_a_hold_that_names_both_amounts(shop, checkout, fields, named, way_out):
+    shop.submit(shop.paid(**checkout, **fields))
+    [note] = shop.holds().values()
+    assert named in note
+    assert "EUR 44.99" in note
+    if way_out == "cancel":
+        shop.do(CancelOrder)
+    else:
+        shop.do(ChangePaymentToken, token=shop.paid())
+        shop.ship()
+    assert shop.kept() == (0 if way_out == "cancel" else TOTAL)
+
+
+def test_an_overpayment_is_held_and_then_listed_until_it_is_refunded(shop):
+    shop.submit(shop.paid(TOTAL + 1, **AUTOMATIC))
+    assert list(shop.holds()) == ["PAYMENT_REVIEW"]
+    shop.do(ReleaseOrder)
+    shop.ship()
+    assert balance(shop.view("o1")).overpaid == 1
+    shop.do(RefundOrder, amount=1)
+    assert (shop.kept(), balance(shop.view("o1")).overpaid) == (TOTAL, 0)
+
+
+@pytest.mark.parametrize("checkout", [{}, AUTOMATIC])
+def test_a_preorder_outlives_its_authorization_and_pays_only_for_what_ships(shop, checkout):
+    shop.submit(shop.paid(**checkout), not_before=shop.started + timedelta(days=20))
+    shop.do(CancelOrder, lines={2: 1})
+    shop.wait(days=10)
+    shop.notify()
+    assert (shop.picking(), len(shop.account.all("payment_intent"))) == ([], 1)
+    shop.wait(days=11)
+    shop.ship()
+    assert shop.kept() == CUPS_AND_SHIPPING
+
+
+@pytest.mark.parametrize("checkout", [{}, AUTOMATIC])
+@pytest.mark.parametrize("minutes", [0, 61])
+def test_a_customer_can_pay_after_a_failed_attempt(shop, checkout, minutes):
+    payment = shop.paid(confirm="false", **checkout)
+    confirm(shop.account, payment, "pm_card_chargeDeclinedIncorrectCvc")
+    shop.submit(payment)
+    shop.wait(minutes=minutes)
+    confirm(shop.account, payment)
+    shop.wait(days=3)
+    shop.ship()
+    assert shop.kept() == TOTAL
+
+
+def test_an_abandoned_payment_is_cancelled_with_the_order(shop):
+    shop.submit(shop.paid(confirm="false"))
+    shop.wait(hours=2)
+    shop.wait(days=3)
+    assert shop.closed("o1")
+    assert [intent["status"] for intent in shop.account.all("payment_intent")] == ["canceled"]
+
+
+def test_an_open_checkout_session_is_expired_with_the_order(shop):
+    item = "line_items[0][price_data]"
+    fields = {"mode": "payment", f"{item}[currency]": "eur", f"{item}[unit_amount]": TOTAL}
+    shop.submit(shop.account.post("checkout/sessions", fields)["id"])
+    shop.wait(hours=2)
+    shop.do(CancelOrder)
+    assert shop.closed("o1")
+    assert [session["status"] for session in shop.account.all("checkout.session")] == ["expired"]
+
+
+@pytest.mark.parametrize(("result", "state"), [("succeeded", "refunded"), ("failed", "refused")])
+def test_a_pending_refund_blocks_nothing(shop, result, state):
+    shop.account.behave(low_balance=True)
+    shop.submit(shop.paid(), ["cup"])
+    shop.ship()
+    shop.do(RefundOrder, amount=200)
+    shop.receive("pot")
+    shop.run()
+    shop.ship()
+    assert shop.kept() == TOTAL - 200
+    shop.account.set_status(shop.account.all("refund")[0]["id"], result)
+    shop.wait(hours=7)
+    assert [share.state for _, _, share in shop.view("o1").payment.shares()] == [state]
+    assert len(shop.account.all("refund")) == 1
+
+
+def test_a_cancelled_order_is_refunded_only_if_the_shop_wins_the_dispute(shop):
+    chargeback = dispute(shop.account, shop.submit(shop.paid(**AUTOMATIC)))
+    shop.do(CancelOrder)
+    with pytest.raises(CommandRefused, match="disputed"):
+        shop.do(RefundOrder)
+    for status, kept in [("lost", TOTAL), ("won", 0)]:
+        shop.account.set_status(chargeback, status)
+        shop.do(SyncPayment)
+        assert shop.kept() == kept
+
+
+@pytest.mark.parametrize("operation", [CapturePayment, RefundPayment])
+def test_our_own_operation_with_an_unknown_outcome_is_not_external(shop, operation):
+    def lose_response():
+        raise OutcomeUnknown("timeout")
+
+    shop.world.after_call[operation] = lose_response
+    shop.submit(shop.paid())
+    shop.ship()
+    if operation is RefundPayment:
+        shop.do(RefundOrder, amount=200)
+    shop.do(SyncPayment)
+    assert shop.view("o1").payment.open.unknown
+    shop.wait(minutes=1)
+    assert shop.kept() == (TOTAL - 200 if operation is RefundPayment else TOTAL)
+    assert not [name for name in shop.event_types("o1") if "External" in name]
+
+
+def test_a_change_during_a_read_causes_another_read(shop):
+    def refund_and_notify():
+        refund(shop.account, payment)
+        shop.handler.execute(SyncPayment("o1"), actor="stripe")
+
+    payment = shop.submit(shop.paid(**AUTOMATIC))
+    shop.world.after_call[ReadPayments] = refund_and_notify
+    shop.do(SyncPayment)
+    assert shop.kept() == 0
+
+
+def test_a_dead_lettered_sync_does_not_stop_the_capture_of_a_shipped_parcel(shop):
+    shop.submit(shop.paid())
+    shop.world.faults[ReadPayments] = [Poison("unreadable")] * 9
+    shop.do(SyncPayment)
+    shop.ship()
+    assert shop.view("o1").payment.captured_total() == TOTAL
+    assert [run.key.step for run in shop.store.runs() if run.state == "dead"] == ["sync"]

@@ -1,0 +1,32 @@
+"""Copy the provider's event list into the webhook inbox, so that a lost or unconfigured webhook only causes a delay."""
+
+from collections.abc import Callable, Iterable
+from datetime import datetime, timedelta
+from typing import Protocol
+
+from orderwright.application.ports.webhooks import WebhookEvent
+
+POLL_INTERVAL = timedelta(minutes=1)
+OVERLAP = timedelta(minutes=5)
+"""An event may appear in the list after newer ones. The inbox drops the duplicates."""
+
+ListEvents = Callable[[datetime], Iterable[tuple[datetime, WebhookEvent]]]
+"""Lists the events since a time, in any order, each with its creation time at the provider."""
+
+
+class CursorInbox(Protocol):
+    def add(self, webhook: WebhookEvent) -> bool: ...
+
+    def claim_cursor(self, interval: timedelta) -> datetime | None: ...
+
+    def advance_cursor(self, position: datetime) -> None: ...
+
+
+def catch_up(inbox: CursorInbox, list_events: ListEvents, interval: timedelta = POLL_INTERVAL) -> None:
+    """Store the new events, unless a worker has started to within `interval`. The cursor moves once all are stored."""
+    if (position := inbox.claim_cursor(interval)) is None:
+        return
+    for created, event in list_events(position - OVERLAP):
+        inbox.add(event)
+        position = max(position, created)
+    inbox.advance_cursor(position)
