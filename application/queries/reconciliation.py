@@ -5,12 +5,14 @@ Recorded payments are compared with the payment gateway's transactions, and stoc
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 
+from orderwright.application.ports.payment_bindings import PaymentBindings
 from orderwright.application.ports.store import QueryStore
 from orderwright.application.reconcile.event_pages import Progress
 from orderwright.application.reconcile.payment_export import ExportReconciler
 from orderwright.application.reconcile.payments import PaymentReconciler
+from orderwright.application.reconcile.provider_payments import PaymentListing, ProviderReconciler
 from orderwright.application.reconcile.stock import reconcile_stock
 from orderwright.domain.reconciliation.exported_payments import ExportedPayment
 from orderwright.domain.reconciliation.ledgers import Difference, LedgerEntry
@@ -21,6 +23,12 @@ class ReconciliationQuery:
     """The payment comparisons stream their differences from `compare()`; their totals are complete afterwards."""
 
     store: QueryStore
+    bindings: PaymentBindings
+
+    def provider(
+        self, listing: PaymentListing, since: datetime | None, grace: timedelta, on_progress: Progress
+    ) -> ProviderReconciler:
+        return ProviderReconciler(self.store, self.bindings, listing, since, grace, on_progress)
 
     def statement(
         self, pages: Iterator[Sequence[LedgerEntry]], grace: timedelta, on_progress: Progress

@@ -12,6 +12,7 @@ from typing import Any
 
 from orderwright.application.ports.store import EventReader
 from orderwright.application.reconcile.event_pages import PAGE, Progress, iter_events
+from orderwright.domain.errors import CommandRefused
 from orderwright.domain.payment import Authorized
 from orderwright.domain.process import payment_stream
 from orderwright.domain.reconciliation import exported_payments
@@ -27,12 +28,14 @@ class ExportReconciler:
     export: Iterable[ExportedPayment]
     on_progress: Progress = lambda _done, _total: None
     compared: int = 0
+    _has_intent_ids: bool = False
     _matched: set[ExportedPayment] = field(default_factory=set)
 
     def compare(self) -> Iterator[Difference]:
         """Yield differences for recorded payments, then for payments that exist only in the export."""
         mark = self.store.low_water_mark()
         by_reference = {reference: exported for exported in self.export for reference in exported.references}
+        self._has_intent_ids = any(reference.startswith("pi_") for reference in by_reference)
         times = [exported.at for exported in by_reference.values()]
         if not times:
             return
@@ -58,6 +61,15 @@ class ExportReconciler:
             (by_reference[reference] for reference in authorization.references() if reference in by_reference), None
         )
         if exported is None:
+            if (
+                authorization.authorized.reference.startswith("pi_")
+                and not self._has_intent_ids
+                and oldest <= authorization.authorized.at
+            ):
+                raise CommandRefused(
+                    "the export has no PaymentIntent ID column: export it again with that column, "
+                    "or omit --statement to use Stripe's API"
+                )
             if oldest <= authorization.authorized.at <= newest:
                 yield exported_payments.missing_from_export(authorization)
             return

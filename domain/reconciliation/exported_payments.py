@@ -1,10 +1,11 @@
 """Reconcile payment events with an export from the payment provider's dashboard (one row per payment).
 
-The rows have no idempotency keys, so payments are matched by gateway reference. The export combines uncaptured and
-refunded money in one `returned` amount, so the recorded captures must lie between `amount - returned` and `amount`.
+The rows have no idempotency keys, so payments are matched by gateway reference. The export has no captured amount.
+Before API version 2025-03-31, `returned` included the uncaptured remainder, so the recorded captures lie between
+`amount - returned` and `amount`. Since then it does not, so any partial capture of the same authorized amount matches.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
@@ -48,13 +49,18 @@ class RecordedAuthorization:
 
     authorized: payments.Authorized
     captures: list[payments.Captured] = field(default_factory=list)
+    external: list[payments.CapturedExternally] = field(default_factory=list)
 
     def references(self) -> Iterator[str]:
         yield self.authorized.reference
         yield from (capture.reference for capture in self.captures)
 
     def captured(self, until: datetime | None = None) -> int:
-        return sum(capture.amount.amount for capture in self.captures if until is None or capture.at <= until)
+        own: Sequence[payments.Authorized | payments.Captured] = (
+            [self.authorized] if self.authorized.taken else self.captures
+        )
+        amounts = [(e.at, e.amount) for e in own] + [(e.at, e.amount) for e in self.external]
+        return sum(money.amount for at, money in amounts if until is None or at <= until)
 
     def describe(self) -> str:
         """Describe the payment as the events record it."""
@@ -73,6 +79,10 @@ def recorded_authorizations(events: Iterable[payments.PaymentEvent]) -> list[Rec
             authorizations.append(RecordedAuthorization(event))
         elif isinstance(event, payments.Captured) and authorizations:
             authorizations[-1].captures.append(event)
+        elif isinstance(event, payments.CapturedExternally):
+            for recorded in authorizations:
+                if recorded.authorized.reference == event.payment:
+                    recorded.external.append(event)
     return [recorded for recorded in authorizations if recorded.authorized.reference]
 
 
@@ -80,10 +90,11 @@ def compare_payment(
     exported: ExportedPayment, recorded: RecordedAuthorization, *, newest: datetime
 ) -> Difference | None:
     """Compare amounts, allowing for captures made after the export's `newest` row. Return None if they match."""
+    minimum = exported.amount.amount - exported.returned
+    if exported.amount == recorded.authorized.amount:
+        minimum = min(minimum, 1)
     matches = exported.amount.currency == recorded.authorized.amount.currency and any(
-        exported.amount.amount - exported.returned <= captured <= exported.amount.amount
-        if exported.is_captured
-        else captured == 0
+        minimum <= captured <= exported.amount.amount if exported.is_captured else captured == 0
         for captured in (recorded.captured(), recorded.captured(newest))
     )
     return (

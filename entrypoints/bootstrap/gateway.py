@@ -11,6 +11,7 @@ from orderwright.domain.errors import Misconfigured
 
 if TYPE_CHECKING:
     from orderwright.application.ports.diagnosis import ServiceHealth
+    from orderwright.application.reconcile.provider_payments import PaymentListing
     from orderwright.domain.reconciliation.exported_payments import ExportedPayment
     from orderwright.domain.reconciliation.ledgers import LedgerEntry
     from orderwright.infrastructure.gateways.router import GatewayRouter
@@ -72,6 +73,12 @@ class Gateway:
         from orderwright.infrastructure.gateways.health import health_error
 
         return health_error(self._settings.gateway_url or "", headers=auth_headers(self._settings))
+
+    def payment_listing(self, bindings: PaymentBindings) -> "PaymentListing":
+        """Return read access to the Stripe account's payments. Raises `Misconfigured`."""
+        from orderwright.entrypoints.bootstrap.services import stripe_of
+
+        return stripe_of(self._settings, self._exit_stack, bindings).listing
 
     @staticmethod
     def export(file: Path) -> "Iterator[ExportedPayment] | None":

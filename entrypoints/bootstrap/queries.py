@@ -138,7 +138,7 @@ class Queries:
     def reconciliation(self) -> "ReconciliationQuery":
         from orderwright.application.queries.reconciliation import ReconciliationQuery
 
-        return ReconciliationQuery(store=self._storage.store())
+        return ReconciliationQuery(store=self._storage.store(), bindings=self._storage.store().payment_bindings)
 
     @property
     def event_log(self) -> EventReader:

@@ -1,7 +1,7 @@
 """`orderwright reconcile`: compare recorded events with the payment gateway's ledger and stock counts."""
 
 from dataclasses import asdict
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -38,14 +38,24 @@ def reconcile(
         float, typer.Option(help="seconds before a pending payment request is reported as a mismatch", min=0)
     ] = 300,
     limit: Annotated[int, typer.Option(help="maximum number of differences to list", min=1)] = 1000,
+    days: Annotated[
+        int | None,
+        typer.Option(help="with Stripe's API, compare only payments created in the last N days", min=1, max=36_500),
+    ] = None,
 ) -> int:
     """Reconcile payments with the gateway, and stock allocations with orders. Exits with code 1 on any difference."""
     with cli.runtime() as runtime:
         counted = _read_stock_count(cli, count) if count else None
         summary_lines: list[str] = []
-        if count and not statement and not runtime.gateway.statement_url:
+        settings = runtime.settings
+        use_api = settings.payment_service == "stripe" and not statement and (settings.stripe_secret_key or not count)
+        if days and not use_api:
+            raise typer.BadParameter("applies only to Stripe's API, without --statement", param_hint="--days")
+        if use_api:
+            money = _compare_provider(runtime, days, timedelta(seconds=timeout), summary_lines)
+        elif count and not statement and not runtime.gateway.statement_url:
             cli.echo("no payment ledger available: comparing stock only; pass --statement to compare payments")
-            money: Iterator[Difference] = iter(())
+            money = iter(())
         elif statement and (export := runtime.gateway.export(statement)):
             money = _compare_export(runtime, export, summary_lines)
         else:
@@ -87,6 +97,16 @@ def _compare_payments(
             f"at the gateway {format_money(external, currency)}"
             + ("" if recorded == external else f", difference {format_money(external - recorded, currency)}")
         )
+
+
+def _compare_provider(
+    runtime: "Runtime", days: int | None, timeout: timedelta, summary_lines: list[str]
+) -> "Iterator[Difference]":
+    query, since = runtime.queries.reconciliation, datetime.now(UTC) - timedelta(days=days) if days else None
+    with progress("reading payments") as show:
+        comparison = query.provider(runtime.gateway.payment_listing(query.bindings), since, timeout, show)
+        yield from comparison.compare()
+    summary_lines.append(f"{comparison.compared} payments at Stripe compared")
 
 
 def _compare_export(

@@ -27,6 +27,7 @@ from orderwright.infrastructure.gateways.stripe.classify import KeyRefused
 from orderwright.infrastructure.gateways.stripe.client import Client
 from orderwright.infrastructure.gateways.stripe.intent_status import Authorization
 from orderwright.infrastructure.gateways.stripe.objects import IntentSummary, Page, Resource
+from orderwright.infrastructure.gateways.stripe.payment_listing import StripePaymentListing
 from orderwright.infrastructure.gateways.stripe.payment_token import SavedMethod, parse_token
 from orderwright.infrastructure.gateways.stripe.saved_payment_methods import SavedPaymentMethods
 
@@ -51,6 +52,7 @@ class StripeGateway:
     def __init__(self, client: Client, *, now: Callable[[], datetime] = _now) -> None:
         self._client = client
         self._now = now
+        self.listing = StripePaymentListing(client)
         self._checkout_payments = CheckoutPayments(client, now)
         self._saved_methods = SavedPaymentMethods(client, now)
 

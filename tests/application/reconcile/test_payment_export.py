@@ -68,11 +68,12 @@ LAST = exported("last", 1, took=False, at=9)
     ("recorded", "payment"),
     [
         (paid("A", 500, 500), exported("A", 500)),
+        (paid("A", 500, 200), exported("A", 500)),
         (paid("A", 500, 200), exported("A", 500, returned=300)),
         (paid("A", 500, 200, 300), exported("A", 500, returned=100)),
         (paid("A", 500), exported("A", 500, took=False)),
     ],
-    ids=["whole", "the rest was never captured", "refunded by hand", "still held"],
+    ids=["whole", "partial capture", "the rest was never captured", "refunded by hand", "still held"],
 )
 def test_matching_payments_have_no_differences(recorded: AppendRequest, payment: ExportedPayment) -> None:
     assert reconcile([recorded, paid("last", 1, at=9)], [payment, LAST]) == []

@@ -1,0 +1,109 @@
+"""Reconcile recorded payments with the provider's API, in constant memory.
+
+Each page of the provider's list is compared with the orders that it names. To find recorded payments that the list
+lacks without remembering the list, both sides add their references to a fixed number of checksums. Only the payments
+in buckets whose checksums differ are fetched one by one.
+"""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from itertools import islice
+from typing import Protocol
+
+from orderwright.application.ports.payment_bindings import PaymentBindings
+from orderwright.application.reconcile.event_pages import PAGE, Progress, iter_events
+from orderwright.application.reconcile.payments import GRACE_PERIOD, ReconciliationStore
+from orderwright.domain.amounts import format_money
+from orderwright.domain.keys import decode_id
+from orderwright.domain.payment import DECIDER, Authorized, Payment
+from orderwright.domain.process import payment_stream
+from orderwright.domain.reconciliation.ledgers import Difference, difference, format_utc, order_of
+from orderwright.domain.reconciliation.provider_payments import ProviderPayment, compare
+
+BUCKETS = 2**16
+
+
+class PaymentListing(Protocol):
+    """Read access to the provider's payments, except those of other installations."""
+
+    def pages(self, since: datetime | None) -> Iterator[Sequence[ProviderPayment]]:
+        """Yield the payments created at or after `since`."""
+        ...
+
+    def get(self, reference: str) -> ProviderPayment | None:
+        """Fetch one payment, or return None if the provider does not know it."""
+        ...
+
+
+@dataclass(slots=True)
+class ProviderReconciler:
+    """One reconciliation against the API. After `compare` finishes, `compared` is the number of listed payments."""
+
+    store: ReconciliationStore
+    bindings: PaymentBindings
+    provider: PaymentListing
+    since: datetime | None = None
+    grace_period: timedelta = GRACE_PERIOD
+    on_progress: Progress = lambda _done, _total: None
+    compared: int = 0
+    _checksums: Counter[int] = field(default_factory=Counter)
+
+    def compare(self) -> Iterator[Difference]:
+        """Yield differences for the provider's payments, then for payments that are shared or exist only here."""
+        mark = self.store.low_water_mark()
+        for page in self.provider.pages(self.since):
+            self.compared += len(page)
+            yield from self._compare_page(page)
+        for event, owner in self._authorizations(mark):
+            self._checksums[hash(event.reference) % BUCKETS] -= hash(event.reference)
+            if owner != order_of(event.key):
+                yield difference("payment of another order", event.key, _describe(event), f"pays {decode_id(owner)}")
+        if any(self._checksums.values()):
+            for event, _ in self._authorizations(mark):
+                if self._checksums[hash(event.reference) % BUCKETS] and self.provider.get(event.reference) is None:
+                    yield difference("unknown there", event.key, _describe(event), "no record with this reference")
+
+    def _compare_page(self, page: Sequence[ProviderPayment]) -> Iterator[Difference]:
+        bound = self.bindings.orders_of([actual.reference for actual in page])
+        order_ids = [bound.get(actual.reference, actual.order_id) for actual in page]
+        payments = self._load(order_ids)
+        for actual, order_id in zip(page, order_ids, strict=True):
+            reference, payment = actual.reference, payments[order_id]
+            if reference in payment.references():
+                self._checksums[hash(reference) % BUCKETS] += hash(reference)
+            elif reference in bound and not payment.authorizations:
+                continue  # the order has not reached its payment step
+            found = self._difference(actual, order_id, payment)
+            if found and order_id:  # a worker may have acted since the page was fetched
+                found = self._difference(self.provider.get(reference) or actual, order_id, payment)
+                if self._load([order_id])[order_id] != payment:
+                    continue
+            if found:
+                yield found
+
+    def _difference(self, actual: ProviderPayment, order_id: str, payment: Payment) -> Difference | None:
+        return compare(actual, order_id, payment, now=self.store.now(), grace_period=self.grace_period)
+
+    def _load(self, order_ids: Iterable[str]) -> defaultdict[str, Payment]:
+        payments: defaultdict[str, Payment] = defaultdict(Payment)
+        for recorded in self.store.read({payment_stream(order_id): 0 for order_id in order_ids}):
+            order_id = recorded.stream.partition("-")[2]
+            payments[order_id] = DECIDER.evolve(payments[order_id], recorded.event)
+        return payments
+
+    def _authorizations(self, mark: int) -> Iterator[tuple[Authorized, str]]:
+        """Yield each authorization with the order that owns its payment. Those of other gateways have no binding."""
+        events = (
+            event
+            for _, event in iter_events(self.store, mark, "payment", self.on_progress)
+            if isinstance(event, Authorized) and (self.since is None or event.at >= self.since)
+        )
+        while page := list(islice(events, PAGE)):
+            owners = self.bindings.orders_of([event.reference for event in page])
+            yield from ((event, owners[event.reference]) for event in page if event.reference in owners)
+
+
+def _describe(event: Authorized) -> str:
+    return f"{format_money(event.amount)} authorized {format_utc(event.at)} ({event.reference})"

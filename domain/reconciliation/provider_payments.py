@@ -1,0 +1,68 @@
+"""Compare an order's payment with the totals that the provider's API reports for it."""
+
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from orderwright.domain.amounts import format_money
+from orderwright.domain.keys import decode_id
+from orderwright.domain.payment import Payment
+from orderwright.domain.reconciliation.ledgers import Difference, format_utc
+from orderwright.domain.values import Money
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ProviderPayment:
+    """A payment at the provider. Amounts are minor units, and `refunded` includes pending refunds.
+
+    `order_id` is the encoded ID of the order that the payment is tagged with, if any.
+    """
+
+    reference: str
+    order_id: str
+    currency: str
+    capturable: int
+    captured: int
+    refunded: int
+    disputed: bool
+    at: datetime
+
+
+def compare(
+    actual: ProviderPayment, order_id: str, payment: Payment, *, now: datetime, grace_period: timedelta
+) -> Difference | None:
+    """Return the difference, if any. A payment or operation younger than `grace_period` may still be recorded."""
+    reference = actual.reference
+    if reference in payment.references():
+        recorded = (payment.captured_on(reference), payment.refunded_on(reference))
+        kind, here = _mismatch(actual, payment, recorded), _describe(actual.currency, *recorded)
+    else:
+        has_money = actual.capturable or actual.captured > actual.refunded
+        kind = "unknown here" if has_money and now - actual.at >= grace_period else ""
+        here = "no payment has this reference"
+    if not kind or (payment.open and now - payment.open.started_at < grace_period):
+        return None
+    if payment.open:
+        kind = "unanswered here"
+        here += f"; {payment.open.operation} open since {format_utc(payment.open.started_at)}"
+    there = _describe(actual.currency, actual.captured, actual.refunded)
+    if actual.capturable:
+        there += f", {format_money(Money(amount=actual.capturable, currency=actual.currency))} authorized"
+    return Difference(kind=kind, order_id=decode_id(order_id), subject=reference, here=here, there=there)
+
+
+def _mismatch(actual: ProviderPayment, payment: Payment, recorded: tuple[int, int]) -> str:
+    if recorded != (actual.captured, actual.refunded):
+        return "another amount"
+    if actual.disputed and not payment.disputes:
+        return "disputed there"
+    in_use = actual.reference == payment.reference and payment.remainder() > 0 and not payment.void_failed
+    if actual.capturable and not in_use:
+        return "still authorized there"
+    if in_use and not (actual.capturable or actual.captured or payment.lapsed):
+        return "released there"
+    return ""
+
+
+def _describe(currency: str, captured: int, refunded: int) -> str:
+    amounts = [format_money(Money(amount=amount, currency=currency)) for amount in (captured, refunded)]
+    return "{} captured, {} refunded".format(*amounts)

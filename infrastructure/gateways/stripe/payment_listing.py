@@ -1,0 +1,77 @@
+"""List a Stripe account's payments with their totals, for reconciliation (docs.stripe.com/api/payment_intents/list)."""
+
+import time
+from collections.abc import Callable, Iterator, Sequence
+from datetime import UTC, datetime
+from functools import partial
+from typing import TypeVar
+
+from orderwright.domain import keys
+from orderwright.domain.errors import Misconfigured, Transient
+from orderwright.domain.reconciliation.provider_payments import ProviderPayment
+from orderwright.infrastructure.gateways.stripe import metadata
+from orderwright.infrastructure.gateways.stripe.amounts import from_stripe
+from orderwright.infrastructure.gateways.stripe.classify import KeyRefused
+from orderwright.infrastructure.gateways.stripe.client import WITH_CHARGE, Client, intent_path
+from orderwright.infrastructure.gateways.stripe.objects import Intent, Page, Refund
+
+T = TypeVar("T")
+
+PAGE_SIZE = 100
+RETRY_DELAYS_S = (0.5, 2.0, 8.0)
+
+
+class StripePaymentListing:
+    """Implements `PaymentListing`."""
+
+    def __init__(self, client: Client) -> None:
+        self._client = client
+
+    def pages(self, since: datetime | None) -> Iterator[Sequence[ProviderPayment]]:
+        fields: dict[str, str | int] = {"limit": PAGE_SIZE, "expand[]": "data.latest_charge"}
+        if since is not None:
+            fields["created[gte]"] = max(0, int(since.timestamp()))
+        while True:
+            page = _with_retries(partial(self._client.find, "payment_intents", Page[Intent], fields))
+            yield [
+                _to_payment(intent, intent.latest_charge.amount_refunded if intent.latest_charge else 0)
+                for intent in page.data
+                if not self._client.installation.is_foreign(intent.metadata)
+            ]
+            if not page.has_more or not page.data:
+                return
+            fields["starting_after"] = page.data[-1].id
+
+    def get(self, reference: str) -> ProviderPayment | None:
+        """Add up the refunds themselves, rather than rely on how the charge counts pending and failed ones."""
+        intent = _with_retries(lambda: self._client.find_optional(intent_path(reference), Intent, WITH_CHARGE))
+        if intent is None or self._client.installation.is_foreign(intent.metadata):
+            return None
+        refunds = _with_retries(lambda: list(self._client.list("refunds", Page[Refund], {"payment_intent": reference})))
+        return _to_payment(intent, sum(item.amount for item in refunds if item.status not in {"failed", "canceled"}))
+
+
+def _with_retries(read: Callable[[], T]) -> T:
+    """Retry a read, so that one rate limit or timeout does not abort a long listing."""
+    for delay_s in RETRY_DELAYS_S:
+        try:
+            return read()
+        except KeyRefused as error:
+            raise Misconfigured(f"Stripe rejected the secret key: {error.reason}") from None
+        except Transient:
+            time.sleep(delay_s)
+    return read()
+
+
+def _to_payment(intent: Intent, refunded: int) -> ProviderPayment:
+    charge = intent.latest_charge
+    return ProviderPayment(
+        reference=intent.id,
+        order_id=keys.encode_id(intent.metadata.get(metadata.ORDER, "")),
+        currency=intent.currency.upper(),
+        capturable=from_stripe(intent.amount_capturable, intent.currency).amount,
+        captured=from_stripe(intent.amount_received, intent.currency).amount,
+        refunded=from_stripe(refunded, intent.currency).amount,
+        disputed=charge is not None and charge.disputed,
+        at=datetime.fromtimestamp((charge or intent).created, UTC),
+    )

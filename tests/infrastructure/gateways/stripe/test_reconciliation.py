@@ -1,0 +1,98 @@
+"""Reconcile orders with the fake Stripe's API."""
+
+from contextlib import closing
+from datetime import timedelta
+
+import pytest
+
+from orderwright.application.commands.orders import CancelOrder
+from orderwright.application.commands.payments import RefundOrder, SyncPayment
+from orderwright.application.reconcile.payment_export import ExportReconciler
+from orderwright.application.reconcile.provider_payments import ProviderReconciler
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.reconciliation.exported_payments import ExportedPayment
+from orderwright.infrastructure.gateways.stripe import payment_listing
+from tests.infrastructure.gateways.stripe.builders import eur
+from tests.infrastructure.gateways.stripe.stripe_shop import TOTAL
+from tests.servers.stripe import StripeAccount
+from tests.support.shop import drive
+
+
+def differences(shop, listing=None, grace_period=timedelta(0), since=None):
+    bindings, listing = shop.store.payment_bindings, listing or shop.gateway.listing
+    found = ProviderReconciler(shop.store, bindings, listing, since, grace_period).compare()
+    return sorted((difference.order_id, difference.kind) for difference in found)
+
+
+def test_matching_payments_need_one_request_per_page(stripe_shop, stripe_account, monkeypatch):
+    shop, paid = stripe_shop, stripe_account.paid
+    monkeypatch.setattr(payment_listing, "PAGE_SIZE", 2)
+    card = f"{stripe_account.customer()}/pm_card_visa"
+    shop.submit({"a": card, "b": paid(TOTAL), "c": paid(TOTAL), "d": paid(TOTAL, capture_method="automatic")})
+    for name in "cd":
+        shop.handler.execute(CancelOrder(name), actor="ada")
+    shop.finish(*"abcd")
+    shop.handler.execute(RefundOrder("b", amount=100), actor="ada")
+    drive(shop, shop.is_idle)
+    shop.submit({"new": paid(TOTAL)})
+    paid(**{"metadata[orderwright_installation]": "other", "metadata[orderwright_order]": "a"})
+    stripe_account.status_counts.clear()
+    assert differences(shop) == []
+    assert stripe_account.status_counts == {200: 3}
+
+
+def test_external_changes_differ_until_they_are_recorded(stripe_shop, stripe_account):
+    shop, payments = stripe_shop, {name: stripe_account.paid(TOTAL) for name in "abcd"}
+    shop.submit({name: payments[name] for name in "ab"})
+    shop.finish(*"ab")
+    shop.submit({name: payments[name] for name in "cd"}, not_before=shop.store.now() + timedelta(days=2))
+    drive(shop, lambda: all(shop.view(name).payment.authorized for name in "cd"), woken=True)
+    stripe_account.post("refunds", {"payment_intent": payments["a"], "amount": 200})
+    stripe_account.dispute(payments["b"])
+    stripe_account.post(f"payment_intents/{payments['c']}/capture")
+    stripe_account.post(f"payment_intents/{payments['d']}/cancel")
+    expected = {"a": "another amount", "b": "disputed there", "c": "another amount", "d": "released there"}
+    assert dict(differences(shop)) == expected
+    for name in payments:
+        shop.handler.execute(SyncPayment(name), actor="ada")
+    drive(shop, lambda: not differences(shop))
+    assert not list(ExportReconciler(shop.store, [exported(payments["c"], shop.store.now())]).compare())
+
+
+def test_payments_missing_on_either_side_are_reported(stripe_shop, stripe_account):
+    stripe_shop.submit({"a": stripe_account.paid(TOTAL)})
+    stripe_shop.finish("a")
+    with closing(StripeAccount()) as empty:
+        assert differences(stripe_shop, empty.gateway().listing) == [("a", "unknown there")]
+    stripe_account.paid()
+    assert differences(stripe_shop) == [("", "unknown here")]
+    assert differences(stripe_shop, grace_period=timedelta(minutes=5)) == []
+    assert differences(stripe_shop, since=stripe_account.now() + timedelta(minutes=1)) == []
+    stripe_shop.store.sql("UPDATE payment_bindings SET order_id = 'b'")
+    assert ("a", "payment of another order") in differences(stripe_shop)
+
+
+def test_a_capture_during_the_listing_is_no_difference(stripe_shop, stripe_account, monkeypatch):
+    stripe_shop.submit({"a": stripe_account.paid(TOTAL)})
+    stale = list(stripe_shop.gateway.listing.pages(None))
+    stripe_shop.finish("a")
+    monkeypatch.setattr(stripe_shop.gateway.listing, "pages", lambda _since: stale)
+    assert differences(stripe_shop) == []
+
+
+def exported(reference, at):
+    return ExportedPayment(
+        references=(reference,), amount=eur(TOTAL), returned=0, is_captured=True, is_authorized=False, at=at
+    )
+
+
+def test_an_export_without_intent_ids_is_rejected(stripe_shop, stripe_account):
+    stripe_shop.submit({"a": stripe_account.paid(TOTAL, capture_method="automatic")})
+    stripe_shop.finish("a")
+    [charge] = stripe_account.all("charge")
+    with pytest.raises(CommandRefused, match="PaymentIntent ID"):
+        list(
+            ExportReconciler(
+                stripe_shop.store, [exported(charge["id"], stripe_shop.store.now() - timedelta(minutes=1))]
+            ).compare()
+        )
