@@ -1,20 +1,16 @@
-"""Health checks for incoming webhooks: unprocessed or failed events and open payment disputes."""
+"""Health checks for incoming webhooks: unprocessed or failed events."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import Protocol
 
 from orderwright.application.doctor.findings import Finding
 from orderwright.application.ports.webhooks import WebhookCounts
-from orderwright.domain.keys import decode_id
-
-MAX_LISTED = 5
 
 
 class InboxStatus(Protocol):
     """Statistics of the webhook inbox."""
 
     def counts(self) -> WebhookCounts: ...
-    def disputes(self, limit: int) -> Sequence[tuple[str, str]]: ...
 
 
 def examine(inbox: InboxStatus) -> Iterator[Finding]:
@@ -34,11 +30,3 @@ def examine(inbox: InboxStatus) -> Iterator[Finding]:
     else:
         why = f"{stats.received} in the last day, the newest at {stats.newest:%Y-%m-%d %H:%M} UTC"
         yield Finding(check="hints", state="ok", why=why)
-    if disputes := inbox.disputes(MAX_LISTED + 1):
-        yield _disputes(disputes)
-
-
-def _disputes(disputes: Sequence[tuple[str, str]]) -> Finding:
-    listed = ", ".join(f"{decode_id(order_id)} ({dispute})" for dispute, order_id in disputes[:MAX_LISTED])
-    why = f"open payment disputes (chargebacks): {listed}" + (" and more" if len(disputes) > MAX_LISTED else "")
-    return Finding(check="disputes", state="warn", why=why, fix="respond in the Stripe Dashboard before the deadline")

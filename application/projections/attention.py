@@ -22,6 +22,7 @@ ROUTINE_EVENTS = frozenset(
         *(orders.OrderPlaced, orders.RiskAssessed, orders.FulfillmentPlanned, orders.OrderClosed),
         *(payments.AuthorizationStarted, payments.Authorized, payments.CaptureStarted, payments.Captured),
         *(payments.VoidStarted, payments.Voided, payments.OutcomeUnknown),
+        *(payments.PaymentSyncRequested, payments.PaymentSynced),
         *(parcels.FulfillmentCreated, parcels.LabelStarted, parcels.LabelPurchased, parcels.TrackingNamed),
         *(parcels.PickStarted, parcels.PickAccepted, parcels.HandOverStarted, parcels.HandedOver, parcels.Delivered),
     }

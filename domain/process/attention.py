@@ -12,6 +12,7 @@ from orderwright.domain.amounts import format_money
 from orderwright.domain.keys import shell_quote_id
 from orderwright.domain.order import HoldReason
 from orderwright.domain.process import outside_payments
+from orderwright.domain.process.balance import balance
 from orderwright.domain.process.events import Debt
 from orderwright.domain.process.order_view import OrderView, fulfillment_number
 from orderwright.domain.process.pricing import parcel_value, units_by_line
@@ -86,7 +87,7 @@ def order_items(view: OrderView) -> list[Item]:
     """Return the order's items that are neither resolved nor dismissed."""
     if view.order.placed is None:
         return []
-    rules = (money_owed, _unpaid, _shipped_after_cancel, _disputes, _undelivered, _holds, _failed_emails)
+    rules = (money_owed, _unpaid, _shipped_after_cancel, _shortfall, _disputes, _undelivered, _holds, _failed_emails)
     return [item for rule in rules for item in rule(view) if item.key not in view.process.dismissed]
 
 
@@ -94,9 +95,24 @@ def money_owed(view: OrderView) -> list[Item]:
     """Return what the shop owes and no worker will pay."""
     payers = " / ".join(part.by for part in require_placed(view).settled)
     outside = outside_payments.unused(view) + outside_payments.refunded(view)
+    overpaid, refund = balance(view).overpaid, "Refund that amount, or pay it another way and record it as settled."
     return [
         *_failed_refunds(view),
-        *_debt(view, "outside", outside, f"to {payers} after a cancellation or refund", "Refund or credit it there"),
+        *_debt(view, "overpayment", overpaid, "to the customer, who paid more than the goods cost", refund),
+        *_debt(
+            view,
+            "external_refund",
+            _failed_external_refunds(view, overpaid),
+            "to the customer: a refund made at the provider failed",
+            "Pay the customer another way, then record it as settled.",
+        ),
+        *_debt(
+            view,
+            "outside",
+            outside,
+            f"to {payers} after a cancellation or refund",
+            "Refund or credit it there, then record it as settled.",
+        ),
     ]
 
 
@@ -109,16 +125,24 @@ def _debt(view: OrderView, debt: Debt, total: int, cause: str, action: str) -> I
             key=key,
             tag=f"{format_money(amount)} owed",
             problem=f"{format_money(amount)} is owed {cause}",
-            action=f"{action}, then record it as settled.",
+            action=action,
             command=_command(view, "attention settle", f"{key} --reason ..."),
             amount=amount,
             debt=debt,
         )
 
 
+def _failed_external_refunds(view: OrderView, overpaid: int) -> int:
+    """Return the total of the failed external refunds, up to the money that is still kept and not listed otherwise."""
+    currency = require_placed(view).total.currency
+    failed = [refund.amount for refund in view.payment.external_refunds.values() if refund.failed]
+    total = sum(amount.amount for amount in failed if amount.currency == currency)
+    return total and min(total, view.payment.most_refundable(currency) + view.payment.prepaid_remainder() - overpaid)
+
+
 def _failed_refunds(view: OrderView) -> Iterator[Item]:
     for number, refund in view.payment.refunds.items():
-        owed = {parcel: share for parcel, share in refund.shares.items() if share.is_owed()}
+        owed = {parcel: share for parcel, share in refund.shares.items() if share.is_unsent()}
         codes = [
             share.code or "see its dead letter"
             for parcel, share in owed.items()
@@ -126,7 +150,8 @@ def _failed_refunds(view: OrderView) -> Iterator[Item]:
             or (Step.REFUND, fulfillment_number(parcel), share.ordinal) in view.process.failed
         ]
         if codes:
-            amount = _money(view, sum(share.amount.amount for share in owed.values()))
+            first, *others = [share.amount for share in owed.values()]
+            amount = sum(others, first)
             yield Item(
                 kind=Kind.MONEY_OWED,
                 key=f"refund-{number}",
@@ -165,6 +190,22 @@ def _shipped_after_cancel(view: OrderView) -> Iterator[Item]:
                 action="Recall the parcel and record the outcome.",
                 command=_command(view, "orders parcel", f"{number} returned, lost or delivered"),
             )
+
+
+def _shortfall(view: OrderView) -> Iterator[Item]:
+    money = balance(view)
+    if money.shortfall:
+        amount, key = _money(view, money.shortfall), f"shortfall-{money.shortfall}"
+        cause = "lost in a dispute" if money.lost else "refunded at the provider"
+        yield Item(
+            kind=Kind.SHORTFALL,
+            key=key,
+            tag=f"{format_money(amount)} short",
+            problem=f"Goods shipped, but {format_money(amount)} was {cause}",
+            action="Recover the goods or the money, or accept the loss; then dismiss this item.",
+            command=_command(view, "attention dismiss", f"{key} --reason ..."),
+            amount=amount,
+        )
 
 
 def _disputes(view: OrderView) -> Iterator[Item]:
@@ -211,9 +252,13 @@ def _undelivered(view: OrderView) -> Iterator[Item]:
 
 def _refunded_without_lines(view: OrderView) -> int:
     """Return the money that went back to the customer and is not attributed to lines or shipping."""
-    gateway = [refund.amount() for refund in view.payment.refunds.values() if not (refund.units or refund.shipping)]
+    gateway = [
+        refund.amount()
+        for refund in view.payment.refunds.values()
+        if not (refund.units or refund.shipping or refund.automatic)
+    ]
     outside = [refund.amount.amount for refund in view.process.outside_refunds if not (refund.units or refund.shipping)]
-    return sum(gateway) + sum(outside) + view.payment.taken_back()
+    return sum(gateway) + sum(outside) + balance(view).shortfall
 
 
 def _holds(view: OrderView) -> Iterator[Item]:

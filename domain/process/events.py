@@ -13,8 +13,8 @@ from orderwright.domain.personal import Note
 from orderwright.domain.process.runs import Step
 from orderwright.domain.values import Money, Units
 
-Debt = Literal["outside", "overpayment"]
-"""Why the shop owes money: a payment outside the gateway is to be returned, or the gateway collected too much."""
+Debt = Literal["outside", "overpayment", "external_refund"]
+"""Why the shop owes money: an outside payment is to be returned, the customer overpaid, or an external refund failed."""
 
 
 class StepSucceeded(TimelineEvent, frozen=True, kw_only=True):

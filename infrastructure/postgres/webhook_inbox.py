@@ -70,11 +70,6 @@ class PostgresWebhookInbox:
             [row] = connection.execute(_SQL["counts"]).fetchall()
         return WebhookCounts(*row)
 
-    def disputes(self, limit: int) -> Sequence[tuple[str, str]]:
-        """Return (gateway dispute ID, order ID) for open disputes."""
-        with self._connection() as connection:
-            return connection.execute(_SQL["disputes"], {"limit": limit}).fetchall()
-
     def _update(self, name: str, webhook: WebhookEvent, trouble: str, **extra: Any) -> None:  # noqa: ANN401 - columns
         arguments = {
             "service": webhook.service,

@@ -199,7 +199,7 @@ SHAPES |= {
 _DECIDED_2 = {**_DECIDED, "note": "text or encrypted"}
 SHAPES |= {
     "AttentionDismissed": {"item": "nonblank", **_DECIDED_2},
-    "MoneyOwedSettled": {"debt": {"outside", "overpayment"}, "amount": MONEY, **_DECIDED_2},
+    "MoneyOwedSettled": {"debt": {"outside", "overpayment", "external_refund"}, "amount": MONEY, **_DECIDED_2},
     "OutsideRefundApproved": {
         "amount": MONEY,
         "refund": "count",

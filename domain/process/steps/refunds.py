@@ -65,7 +65,10 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
         if at_gateway < amount <= at_gateway + elsewhere:
             amount, owed = at_gateway, amount - at_gateway
     if refund_limit(view) < amount <= view.payment.most_refundable(placed.total.currency):
-        raise CommandRefused("this money pays for goods that have not shipped; cancel them instead", field="amount")
+        raise CommandRefused(
+            "this money was already returned another way, or pays for unshipped goods: cancel them instead",
+            field="amount",
+        )
     command = payments.PromiseRefund(
         amount=Money(amount=amount, currency=placed.total.currency),
         reason=reason,

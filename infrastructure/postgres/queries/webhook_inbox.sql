@@ -68,12 +68,3 @@ SELECT count(*) FILTER (WHERE h.received_at > clock_timestamp() - interval '1 da
     max(h.received_at),
     (SELECT c.succeeded_at FROM provider_event_cursor c WHERE c.started_at > c.succeeded_at + interval '10 min')
 FROM hints h
-
--- name: disputes
-SELECT h.about, h.order_id
-FROM hints h
-WHERE h.kind = 'charge.dispute.created' AND h.order_id <> ''
-  AND NOT EXISTS (SELECT FROM hints c WHERE c.service = h.service AND c.about = h.about
-      AND c.kind = 'charge.dispute.closed')
-ORDER BY h.received_at
-LIMIT %(limit)s

@@ -3,8 +3,9 @@
 import pytest
 
 from orderwright.domain import payment as payments
+from orderwright.domain.errors import CommandRefused
 from orderwright.domain.fulfillment import Undelivered
-from orderwright.domain.process import AttentionDismissed, StepSucceeded
+from orderwright.domain.process import AttentionDismissed, MoneyOwedSettled, StepSucceeded
 from orderwright.domain.process.attention import order_items
 from orderwright.domain.process.runs import Step
 from orderwright.domain.process.steps.refunds import approve_refund
@@ -57,3 +58,33 @@ def test_a_dispute_is_listed_until_it_is_won():
     view = having(payments.Disputed(reference="dp", amount=eur(4499), reason="fraudulent", at=NOON), view=PAID)
     assert listed(view) == {"dispute-1": 4499}
     assert listed(having(payments.DisputeDecided(reference="dp", lost=False, at=NOON), view=view)) == {}
+
+
+def test_an_overpayment_is_owed_until_it_is_refunded_or_settled_and_is_not_returned_twice():
+    extra = payments.CapturedExternally(
+        capture_id="o1+x1+0", payment="r2", amount=eur(500), from_authorization=0, at=NOON
+    )
+    view = having(extra, view=PAID)
+    assert listed(view) == {"overpayment-500": 500}
+    assert listed(refunded(view, amount=500)) == {}
+    settled = having(MoneyOwedSettled(debt="overpayment", amount=eur(500), by="ada", note="cash", at=NOON), view=view)
+    assert listed(settled) == {}
+    assert refunded(settled).payment.refunds[1].amount() == 4499
+    with pytest.raises(CommandRefused):
+        refunded(settled, amount=4999)
+
+
+def test_a_dismissed_shortfall_is_listed_again_when_it_grows():
+    view = having(payments.RefundedExternally(payment="r1", reference="a", amount=eur(500), at=NOON), view=PAID)
+    assert listed(view) == {"shortfall-500": 500}
+    view = dismissed(view, "shortfall-500")
+    assert listed(view) == {}
+    view = having(payments.RefundedExternally(payment="r1", reference="b", amount=eur(500), at=NOON), view=view)
+    assert listed(view) == {"shortfall-1000": 1000}
+
+
+def test_a_failed_external_refund_is_money_owed():
+    refund = {"payment": "r1", "reference": "a", "amount": eur(500), "at": NOON}
+    view = having(payments.RefundedExternally(**refund), payments.ExternalRefundFailed(**refund), view=PAID)
+    assert listed(view) == {"external_refund-500": 500}
+    assert listed(refunded(view)) == {}

@@ -14,11 +14,12 @@ from orderwright.entrypoints.cli.registry import app
 
 GROUPS = {
     "orders": {"list", "show", "timeline", "cancel", "hold", "release", "change", "collect", "parcel"},
+    "attention": {"list", "dismiss", "settle"},
     "parcels": {"list", "shipped", "short"},
-    "payments": {"refund", "withdraw", "refund-failed"},
+    "payments": {"refund", "withdraw", "refund-failed", "sync"},
     "customers": {"erase", "export", "encrypt", "master-key", "rewrap"},
     "stock": {"receive", "adjust", "show"},
-    "migrate": {"up", "status", "check", "wait", "sql", "grants"},
+    "migrate": {"up", "status", "check", "wait", "sql", "grants", "revoke"},
     "jobs": {"list", "rebuild", "audit"},
     "health": {"live", "ready"},
     "leases": {"list"},

@@ -44,7 +44,7 @@ def test_pending_change_is_shown_with_its_barrier(dsn: str) -> None:
     partition(dsn, 3, ["stock_levels"])
     execute(dsn, "UPDATE checkpoints SET position = 5 WHERE name = 'stock_levels/1'")
     code, _, stderr = call("partition", "2", "stock_levels", "--wait", "0.2")
-    assert (code, "barrier" in stderr) == (1, True)
+    assert (code, "the same event" in stderr) == (1, True)
     _, (row,), _ = call("status", "stock_levels", "--json")
     assert (row["state"], row["partitions"], row["wanted"], row["barrier"]) == ("repartitioning", 3, 2, 5)
     catch_up(dsn)

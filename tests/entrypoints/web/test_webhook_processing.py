@@ -22,6 +22,7 @@ from orderwright.infrastructure.gateways.stripe import StripeGateway
 from orderwright.infrastructure.gateways.stripe.client import Client
 from tests.domain.examples import CUPS, an_order
 from tests.entrypoints.web.conftest import Web
+from tests.infrastructure.postgres.projections import helpers as projections
 from tests.memory.customer_keys import MemoryPersonKeys
 from tests.servers.stripe import SECRET_KEY, StripeAccount
 from tests.support.faulty_stores import FaultyPostgres
@@ -151,18 +152,17 @@ def test_doctor_warns_about_a_dispute_until_it_closes(shop: PaidShop, stripe_acc
     run_until(shop, lambda: shop.closed("o1"))
     [dispute] = stripe_account.all("dispute")
     deliver(web, stripe_account)
-    assert [
-        (finding.state, dispute["id"] in finding.why, "o1" in finding.why)
-        for finding in health_checks(web.runtime).webhooks()
-    ] == [
-        ("ok", False, False),
-        ("warn", True, True),
-    ]
+
+    def warnings_after(event: str) -> dict[str, str]:
+        run_until(shop, lambda: event in shop.event_types("o1"))
+        projections.catch_up(web.runtime.storage.dsn())
+        return {found.check: found.why for found in health_checks(web.runtime).attention() if found.state != "ok"}
+
+    assert dispute["id"] in warnings_after("Disputed")["disputes"]
     stripe_account.post(f"disputes/{dispute['id']}", {"evidence[uncategorized_text]": "losing_evidence"})
     deliver(web, stripe_account)
     deliver(web, stripe_account)
-    assert [finding.state for finding in health_checks(web.runtime).webhooks()] == ["ok"]
-    run_until(shop, lambda: "DisputeDecided" in shop.event_types("o1"))
+    assert list(warnings_after("DisputeDecided")) == ["shortfalls"]
     assert [name for name in shop.event_types("o1") if name.startswith("Dispute")] == ["Disputed", "DisputeDecided"]
     assert shop.view("o1").payment.taken_back() == price()
 
