@@ -89,7 +89,7 @@ def run_scenario(program: Program, simulator: Simulator, user: DashboardDriver) 
     simulator.behave(**OUTAGE)
     submit(program, orders[ORDERS_BEFORE_OUTAGE:])
     user.click_link("Pipeline")
-    user.wait_for_text(*EARLY_STAGES_EMPTY, "open: calls blocked", within_s=TIMEOUT_S)
+    user.wait_for_text(*EARLY_STAGES_EMPTY, "calls blocked", "circuit breaker (1)", within_s=TIMEOUT_S)
 
 
 def submit(program: Program, orders: list[bytes]) -> None:

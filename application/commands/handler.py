@@ -22,7 +22,15 @@ from orderwright.application.commands.command import (
     Transition,
 )
 from orderwright.application.commands.idempotency import command_id, find_earlier
-from orderwright.application.commands.result import CommandResult, Effect, KeyConflict, Status, StockChange, TooLate
+from orderwright.application.commands.result import (
+    CommandResult,
+    Effect,
+    EffectChanged,
+    KeyConflict,
+    Status,
+    StockChange,
+    TooLate,
+)
 from orderwright.application.commands.stock import ReceiveStock
 from orderwright.application.commands.stock_additions import Booking, StockAddition
 from orderwright.application.commands.stock_losses import StockLoss
@@ -56,17 +64,20 @@ class CommandHandler:
     warehouses: Sequence[str] = ()
     key_store: KeyStore | None = None
 
-    def execute(self, command: Command, *, actor: str, key: str = "", dry_run: bool = False) -> CommandResult:
+    def execute(
+        self, command: Command, *, actor: str, key: str = "", dry_run: bool = False, expect: Effect | None = None
+    ) -> CommandResult:
         """Run a command at most once per `key`. A dry run returns the same result and writes nothing.
 
         Raises `CommandRefused` if a rule forbids the command, `KeyConflict` if the key was used for a different
         request, and `StoreUnavailable` if the outcome is unknown. Retrying with the same key is always safe.
+        With `expect`, the effect of an earlier dry run, raises `EffectChanged` instead of applying a different effect.
         """
 
         def attempt() -> CommandResult:
             if isinstance(command, OrderCommand):
-                return self._on_order(command, key, _meta(command, key, actor), dry_run=dry_run)
-            return self._on_stock(command, key, actor, dry_run=dry_run)
+                return self._on_order(command, key, _meta(command, key, actor), expect, dry_run=dry_run)
+            return self._on_stock(command, key, actor, expect, dry_run=dry_run)
 
         for _ in range(MAX_ATTEMPTS - 1):
             with suppress(VersionConflict):
@@ -92,7 +103,9 @@ class CommandHandler:
             raise CommandRefused(f"there is no order {decode_id(order_id)}")
         return view, history
 
-    def _on_order(self, command: OrderCommand, key: str, meta: Meta, *, dry_run: bool) -> CommandResult:
+    def _on_order(
+        self, command: OrderCommand, key: str, meta: Meta, expect: Effect | None, *, dry_run: bool
+    ) -> CommandResult:
         view, history = self._load(encode_id(command.order_id))
         context = CommandContext(
             now=self.now(), policy=self.policy, actor=meta.actor, key_store=self.key_store, dry_run=dry_run
@@ -109,7 +122,7 @@ class CommandHandler:
         if not key and command.repeats(view, history):
             return CommandResult(status=Status.DUPLICATE, awaited=_awaited(view))
         try:
-            return self._change_order(command, view, context, meta)
+            return self._change_order(command, view, context, meta, expect)
         except TooLate as refusal:
             return CommandResult(status=Status.TOO_LATE, refusal=refusal)
         except CommandRefused:
@@ -123,7 +136,7 @@ class CommandHandler:
             raise VersionConflict(newer[0].stream, expected=view.versions[newer[0].stream], current=newer[0].version)
 
     def _change_order(
-        self, command: OrderCommand, view: OrderView, context: CommandContext, meta: Meta
+        self, command: OrderCommand, view: OrderView, context: CommandContext, meta: Meta, expect: Effect | None
     ) -> CommandResult:
         target: TransactionalStore | Transaction = self.store
         with ExitStack() as stack:
@@ -134,6 +147,7 @@ class CommandHandler:
             versions = {stream: context.stock.version(stream) for stream in streams}
             change = Transition.of(view, command.decide(view, context))
             result = _order_result(command, change)
+            _require_effect(result.effect, expect)
             if context.dry_run or not change.events:
                 return result
             audit = next((kind.__name__ for kind in command.records if change.find(kind)), result.events[0])
@@ -145,7 +159,7 @@ class CommandHandler:
         return result
 
     def _on_stock(
-        self, command: StockCommand | StockBatchCommand, key: str, actor: str, *, dry_run: bool
+        self, command: StockCommand | StockBatchCommand, key: str, actor: str, expect: Effect | None, *, dry_run: bool
     ) -> CommandResult:
         parts = {
             processes.stock_stream(part.warehouse, encode_id(part.sku)): (part, _meta(part, key, actor))
@@ -155,29 +169,29 @@ class CommandHandler:
             return CommandResult(status=Status.DUPLICATE)
         delay = self.policy.consolidation_window if isinstance(command, ReceiveStock) else timedelta(0)
         try:
-            requests, orders = self._change_stock(missing, delay, dry_run=dry_run)
+            booking = self._change_stock(missing, delay, expect, dry_run=dry_run)
         except CommandRefused:
             if not self._not_booked(missing):  # a concurrent call with this key took the units
                 return CommandResult(status=Status.DUPLICATE)
             raise
-        if not requests:
+        if not booking.requests:
             return CommandResult(status=Status.NO_CHANGE)
         if not dry_run:
-            self._wake_workers(requests)
-        events = [event for request in requests for event in request.events]
-        effect = Effect(stock=_stock_changes(events), other_orders=tuple(sorted(map(decode_id, orders))))
-        return CommandResult(status=Status.APPLIED, effect=effect, events=_names(events))
+            self._wake_workers(booking.requests)
+        return _stock_result(booking)
 
-    def _change_stock(self, parts: _StockParts, delay: timedelta, *, dry_run: bool) -> Booking:
+    def _change_stock(self, parts: _StockParts, delay: timedelta, expect: Effect | None, *, dry_run: bool) -> Booking:
+        def check(booking: Booking) -> None:
+            _require_effect(_stock_result(booking).effect, expect)
+
         now = self.now()
         changes = {stream: (part.to_domain(meta.actor, now), meta) for stream, (part, meta) in parts.items()}
         match list(changes.items()):
             case [(stream, (stocks.Adjust() as loss, meta))] if loss.quantity < 0:
                 cache = self._read_stock([stream], dry_run=dry_run)
-                requests = StockLoss(self.store, self.policy, stream, loss).book(cache, meta, dry_run=dry_run)
-                return Booking(requests, [request.lock for request in requests if request.lock != stream])
+                return StockLoss(self.store, self.policy, stream, loss).book(cache, meta, check, dry_run=dry_run)
             case _:
-                return StockAddition(self.store, self.warehouses, changes, delay).book(dry_run=dry_run)
+                return StockAddition(self.store, self.warehouses, changes, delay).book(check, dry_run=dry_run)
 
     def _not_booked(self, parts: _StockParts) -> _StockParts:
         """Return the parts whose key is unused. Raises `KeyConflict` if one was booked with another quantity."""
@@ -205,6 +219,17 @@ def _meta(command: OrderCommand | StockCommand, key: str, actor: str) -> Meta:
     identity = command_id(command, key)
     audit = command.records.__name__ if isinstance(command, StockCommand) else ""
     return Meta(command_id=identity, causation_id=identity, actor=actor, audit=audit)
+
+
+def _require_effect(effect: Effect, expected: Effect | None) -> None:
+    if expected is not None and effect != expected:
+        raise EffectChanged
+
+
+def _stock_result(booking: Booking) -> CommandResult:
+    events = [event for request in booking.requests for event in request.events]
+    effect = Effect(stock=_stock_changes(events), other_orders=tuple(sorted(map(decode_id, booking.orders))))
+    return CommandResult(status=Status.APPLIED, effect=effect, events=_names(events))
 
 
 def _order_result(command: OrderCommand, change: Transition) -> CommandResult:

@@ -23,6 +23,13 @@ class KeyConflict(CommandRefused):
     """The idempotency key was already used for a different request."""
 
 
+class EffectChanged(CommandRefused):
+    """The action no longer has the effect that its dry run showed. Nothing was written."""
+
+    def __init__(self) -> None:
+        super().__init__("the effect has changed since the preview; review it again")
+
+
 class TooLate(CommandRefused):
     """The goods have shipped. The handler turns this error into the status `too_late`."""
 

@@ -1,6 +1,6 @@
 """Add stock of any number of SKUs in one transaction, so that a worker sees either all of it or none."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import NamedTuple
@@ -33,8 +33,8 @@ class StockAddition:
     changes: Mapping[str, tuple[stocks.StockCommand, Meta]]
     delay: timedelta
 
-    def book(self, *, dry_run: bool) -> Booking:
-        """Append one request per SKU, each with its own command ID. An error leaves nothing written."""
+    def book(self, check: Callable[[Booking], None], *, dry_run: bool) -> Booking:
+        """Append one request per SKU, each with its own command ID. An error, also from `check`, leaves nothing written."""
         streams = {name for stream in self.changes for name in (stream, *self._other_warehouses(stream))}
         cache = StockCache(self.store.stock, self.store.now, save_snapshots=not dry_run)
         cache.read(streams)
@@ -43,6 +43,7 @@ class StockAddition:
         with self.store.transaction() as transaction:
             command_locks = [f"command {meta.command_id}" for _, meta in self.changes.values()]
             booking = self._decide(cache.locked_book(transaction, streams, command_locks))
+            check(booking)
             if booking.requests:
                 append(transaction, booking.requests)
             if self.delay and booking.orders:

@@ -1,12 +1,13 @@
 """Write off stock and update the orders that lose their allocation, in one transaction."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
 from orderwright.application.commands.appending import append, request_for
 from orderwright.application.commands.command import Transition
+from orderwright.application.commands.stock_additions import Booking
 from orderwright.application.engine.batch import BatchProcessor, TransactionalStore
 from orderwright.application.engine.stock_cache import StockCache
 from orderwright.application.ports.store import AppendRequest, Meta
@@ -33,7 +34,7 @@ class StockLoss:
         self._adjust = adjust
         self._orders: dict[str, LoadedOrder] = {}
 
-    def book(self, cache: StockCache, meta: Meta, *, dry_run: bool) -> Sequence[AppendRequest]:
+    def book(self, cache: StockCache, meta: Meta, check: Callable[[Booking], None], *, dry_run: bool) -> Booking:
         """Append and return a request per affected order and one for the stock. An error leaves nothing written."""
         unlocked = cache.book([self._stream])
         self._lost_allocations(unlocked[self._stream])  # loads the orders to lock
@@ -44,9 +45,11 @@ class StockLoss:
             if len(self._orders) > len(locked):  # the loss now affects orders that are not locked
                 raise VersionConflict(self._stream, expected=version, current=book.version(self._stream))
             requests = self._requests(book, lost, meta)
+            booking = Booking(requests, [request.lock for request in requests if request.lock != self._stream])
+            check(booking)
             if not dry_run:
                 append(transaction, requests)
-        return requests
+        return booking
 
     def _lost_allocations(self, stock: stocks.Stock) -> dict[str, int]:
         """Return the units to take from each fulfillment, skipping parcels that can no longer change."""

@@ -15,6 +15,7 @@ from itertools import groupby
 
 from msgspec import structs
 
+from orderwright.application.commands.result import EffectChanged
 from orderwright.application.dead_letters import message_decisions, run_decisions
 from orderwright.application.dead_letters.advice import advice, history_of
 from orderwright.application.dead_letters.decision import DecisionContext, Operator, Outcome, Plan
@@ -38,8 +39,11 @@ from orderwright.application.ports.store import RecordedEvent
 from orderwright.application.submission import parse_note
 from orderwright.domain import process as processes
 from orderwright.domain import stock as stocks
+from orderwright.domain.amounts import format_money
 from orderwright.domain.dead_letters import dead_letter_stream
 from orderwright.domain.errors import CommandRefused, Poison
+from orderwright.domain.event import TimelineEvent
+from orderwright.domain.payment import Authorized
 from orderwright.domain.personal import NoteEncryptor, plaintext_note
 from orderwright.domain.process import Policy, steps
 from orderwright.domain.process.routing import Warehouse
@@ -110,6 +114,14 @@ class DeadLetterManager:
         context = self._load_context(records)
         return [self._dry_run(record, context) for record in records]
 
+    def preview_resolution(self, letter_id: int, *, happened: bool, reference: str, taken: bool) -> tuple[str, ...]:
+        """Describe the order events that `resolve` would record, without changing anything."""
+        record = self.get(letter_id)
+        context = self._load_context([record])
+        if error := context.read_error(record):
+            raise CommandRefused(error)
+        return _summaries(self._resolution(record, context, reference, happened=happened, taken=taken)[1])
+
     # --- actions ---
 
     def retry(self, ids: Sequence[int], operator: Operator) -> list[Outcome]:
@@ -156,27 +168,22 @@ class DeadLetterManager:
         operator: Operator,
         *,
         taken: bool = False,
+        expect: tuple[str, ...] | None = None,
     ) -> Outcome:
         """Record the result of an operation whose outcome was unknown.
 
-        `taken` means that the checkout captured the payment immediately.
+        `taken` means that the checkout captured the payment immediately. Raises `EffectChanged` if `expect`, a result
+        of `preview_resolution`, is out of date.
         """
 
         def plan(record: DeadLetterRecord, context: DecisionContext, operator: Operator) -> Plan:
-            if record.run is None:
-                return Plan(rejection="a message cannot be resolved; retry, edit or discard it")
-            if record.state not in (DeadLetterState.OPEN, DeadLetterState.DISCARDED):
-                return Plan(rejection=_not_open_message(record))
-            view = context.orders[record.run.order_id].view
-            book = self._load_stock(steps.stock_to_conclude(view, record.run))
-            step_context = Context(now=context.now, policy=self.policy, warehouses=self.warehouses, stock=book)
-            versions = {stream: version for stream, (_, version) in book.entries().items()}
             try:
-                result = steps.resolve_manually(view, record.run, happened, reference, step_context, taken=taken)
+                run, changes, versions = self._resolution(record, context, reference, happened=happened, taken=taken)
             except CommandRefused as error:
                 return Plan(rejection=str(error))
-            changes = [(stream, event) for stream, events in result.changes for event in events]
-            resolution = run_decisions.plan_resolution(record, record.run, context, self.policy, operator, changes)
+            if expect is not None and expect != _summaries(changes):
+                raise EffectChanged
+            resolution = run_decisions.plan_resolution(record, run, context, self.policy, operator, changes)
             assert resolution.request is not None  # noqa: S101 - a resolution always writes events
             return replace(
                 resolution,
@@ -262,6 +269,21 @@ class DeadLetterManager:
             self.send_wakeups(wake_ups)
         return conflicts
 
+    def _resolution(
+        self, record: DeadLetterRecord, context: DecisionContext, reference: str, *, happened: bool, taken: bool
+    ) -> tuple[RunKey, list[run_decisions.Change], dict[str, int]]:
+        """Return the run, the events that resolve it, and the versions of the stock that they depend on."""
+        if record.run is None:
+            raise CommandRefused("a message cannot be resolved; retry, edit or discard it")
+        if record.state not in (DeadLetterState.OPEN, DeadLetterState.DISCARDED):
+            raise CommandRefused(_not_open_message(record))
+        view = context.orders[record.run.order_id].view
+        book = self._load_stock(steps.stock_to_conclude(view, record.run))
+        step_context = Context(now=context.now, policy=self.policy, warehouses=self.warehouses, stock=book)
+        versions = {stream: version for stream, (_, version) in book.entries().items()}
+        result = steps.resolve_manually(view, record.run, happened, reference, step_context, taken=taken)
+        return record.run, [(stream, event) for stream, events in result.changes for event in events], versions
+
     def _encrypt_reason(self, operator: Operator, record: DeadLetterRecord, context: DecisionContext) -> Operator:
         return replace(operator, reason=self.encrypt_note(context.key_owner(record), _validate_reason(operator)))
 
@@ -312,6 +334,17 @@ class DeadLetterManager:
             events = [recorded.event for recorded in stream_events]
             loaded[stream] = (stocks.fold(events), len(events))
         return StockBook(loaded)
+
+
+def _summaries(changes: Sequence[run_decisions.Change]) -> tuple[str, ...]:
+    """Omit an authorization's expiry: it depends on the clock, so no preview would stay valid."""
+    return tuple(
+        f"{format_money(event.amount)} {'captured' if event.taken else 'authorized'}"
+        if isinstance(event, Authorized)
+        else event.summary()
+        for _, event in changes
+        if isinstance(event, TimelineEvent)
+    )
 
 
 def _note(letter_id: int, state: DeadLetterState, operator: Operator) -> Resolution:

@@ -26,6 +26,8 @@ class OrderFilter:
     stuck: bool = False
     customers: Sequence[str] | None = None
     sku: str | None = None
+    placed_from: datetime | None = None
+    placed_before: datetime | None = None
 
 
 class ListedOrder(NamedTuple):

@@ -39,6 +39,8 @@ class BlockingReason:
     message: str
     detail: str = ""
     at: datetime | None = None
+    worker: str = ""
+    """The process that runs the current job."""
 
 
 def describe_status(  # noqa: PLR0913 - the extra arguments are optional
@@ -84,9 +86,9 @@ def _stuck(order: OrderState, runs: Sequence[RunRow], stalled: str, *, unpaid: b
 def _running(runs: Sequence[RunRow], holder: str) -> BlockingReason | None:
     for run in runs:
         if run.state == "running":
-            worker = holder or "a worker"
+            attempt = f" (attempt {run.attempts})" if run.attempts > 1 else ""
             return BlockingReason(
-                "moves", f"In progress: {worker} is on attempt {run.attempts} to {_step(run)}.", _last_error(run)
+                "moves", f"In progress: a worker is trying to {_step(run)}{attempt}.", _last_error(run), worker=holder
             )
     return None
 

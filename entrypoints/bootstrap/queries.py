@@ -145,6 +145,12 @@ class Queries:
         """Read-only access to the events."""
         return self._storage.store()
 
+    def tracking_url(self) -> Callable[[str, str], str]:
+        """Return the function that builds the tracking links of customer emails."""
+        from orderwright.infrastructure.gateways.mail.tracking_links import TrackingLinks
+
+        return TrackingLinks(self._settings.tracking_url, self._settings.tracking_urls).url_for
+
     def event_count(self) -> int:
         return self._storage.diagnosis().events()[0]
 

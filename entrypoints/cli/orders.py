@@ -135,7 +135,7 @@ def _load_order(runtime: "Runtime", order_id: str) -> dict[str, Any]:
         "events": [_event_row(event) for event in order.events],
         "runs": [run_row(run) for run in order.runs],
         "stalled": f"{order.stall.why}; {order.stall.fix}" if order.stall else "",
-        "why": f"{order.status.message}{when}",
+        "why": f"{order.status.message}{when}" + (f" Worker: {order.status.worker}" if order.status.worker else ""),
     }
 
 

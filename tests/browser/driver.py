@@ -36,20 +36,29 @@ class DashboardDriver:
         self.fill(name, "Username")
         self.fill(password, "Password")
         self.click_button("Sign in")
-        self.wait_for_text(f"{name} (")
+        self.wait_for_text("Sign out")
 
-    def click_link(self, link: str) -> None:
-        self._click(f"//a[normalize-space()='{link}']")
+    def click_link(self, link: str, *, beside: str = "") -> None:
+        self._click(f"{_entry(beside)}//a[normalize-space()='{link}']")
 
     def click_button(self, button: str, *, beside: str = "") -> None:
         self._click(_button(button, beside))
 
-    def confirm(self) -> None:
-        """Accept the open confirmation dialog."""
-        self.browser.switch_to.alert.accept()
+    def confirm(self, effect: str) -> None:
+        """Check the previewed effect, double-click Confirm, and check that the result repeats the effect."""
+        button = self.button("Confirm")
+        assert self.browser.find_element(By.TAG_NAME, "h1").text == effect
+        ActionChains(self.browser, duration=0).double_click(button).perform()
+        self.wait_for_text(f"Effect: {effect}.")
+
+    def invalid_field(self) -> tuple[str | None, str]:
+        """Return the value and error message of the field that is marked invalid."""
+        field = self._find_visible("//*[@aria-invalid]")
+        error = self.browser.find_element(By.ID, field.get_attribute("aria-describedby"))
+        return field.get_attribute("value"), error.text
 
     def expand(self, summary: str, *, beside: str = "") -> None:
-        self._click(f"{_entry(beside)}//summary[normalize-space()='{summary}']")
+        self._click(f"{_entry(beside)}//summary[text()[normalize-space()='{summary}']]")
 
     def check(self, label: str) -> None:
         self._click(_field(label))

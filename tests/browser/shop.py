@@ -15,7 +15,7 @@ from tests.e2e.program import Program, order_line
 from tests.servers.simulator import Simulator
 from tests.waiting import await_that
 
-STOCK_CSV = "warehouse,sku,quantity\nMAIN,TEA,100\nMAIN,MUG,100\n"
+STOCK_CSV = "warehouse,sku,quantity\nMAIN,TEA,100\nMAIN,MUG,100\nMAIN,JUG,80\n"
 SETTINGS = {
     "ORDERWRIGHT_WAREHOUSE_SERVICE": "manual",
     "ORDERWRIGHT_RETRIES": "risk:attempts=1",
@@ -35,14 +35,18 @@ class Shop:
         self._simulator = simulator
         self._runtime = runtime
 
-    def process_orders(self, *order_ids: str, behavior: dict[str, Any] | None = None, sku: str = "TEA") -> None:
+    def process_orders(
+        self, *order_ids: str, behavior: dict[str, Any] | None = None, sku: str = "TEA", **fields: Any
+    ) -> None:
         """Submit orders and wait until processing is idle, with the given simulator behavior."""
         if behavior:
             self._simulator.behave(**behavior)
         with OrderProducer.connect(self.database) as producer:
             lines = [{"sku": sku, "quantity": 2, "amount": 500}]
             outcomes = list(
-                producer.submit_many(order_line(0, order_id=order_id, lines=lines) for order_id in order_ids)
+                producer.submit_many(
+                    order_line(0, order_id=order_id, **{"lines": lines, **fields}) for order_id in order_ids
+                )
             )
         assert len(outcomes) == len(order_ids)
         await_that(self.is_idle, within_s=60)
@@ -54,6 +58,15 @@ class Shop:
         lags = [model.lag_events for model in self._runtime.storage.projections().status()]
         return not (work.due or work.running or any(lags))
 
+    def ledger(self, table: str, order_id: str) -> list[int]:
+        """Return the amounts of the order's captures, voids or refunds at the gateway, once the worker is idle."""
+        await_that(self.is_idle)
+        return [row[0] for row in self._simulator.rows(f"SELECT amount FROM {table} WHERE order_id = ?", order_id)]
+
+    def on_hand(self, sku: str) -> int:
+        await_that(self.is_idle)
+        return sum(row.on_hand for row in self._runtime.queries.stock.levels(sku=sku))
+
     def rows(self, query: Any, *parameters: object) -> list[tuple[Any, ...]]:
         """Run a query and return all rows."""
         with psycopg.connect(self.database) as connection:
@@ -62,7 +75,7 @@ class Shop:
 
 @contextmanager
 def open_shop(directory: Path, database: str) -> Iterator[Shop]:
-    """Start an installation with TEA and MUG in stock."""
+    """Start an installation with TEA, MUG and JUG in stock."""
     program = Program(directory, {"DATABASE_URL": database, **SETTINGS})
     simulator = Simulator(directory, drop_offs=True)
     with ExitStack() as stack:

@@ -10,34 +10,13 @@ from orderwright.entrypoints.cli.registry import app
 from orderwright.entrypoints.web.dashboard.roles import Role
 from orderwright.entrypoints.web.dashboard.routes import ROUTES
 from tests.browser.driver import DashboardDriver
-from tests.browser.shop import RISK_IS_DOWN, WRONG_AMOUNT_AUTHORIZED, Shop, open_shop
-from tests.servers.chromium import chromium, required_chromium
+from tests.browser.shop import RISK_IS_DOWN, WRONG_AMOUNT_AUTHORIZED, Shop
 from tests.waiting import await_that
 
 PASSWORD = "seven ochre kettles sing"
 LONG_ID = "LONG-" + 55 * "W"
 
 pytestmark = [pytest.mark.e2e, pytest.mark.xdist_group("chromium")]
-
-
-@pytest.fixture(scope="module")
-def browser() -> Iterator[Chrome]:
-    with chromium(required_chromium()) as browser:
-        yield browser
-
-
-@pytest.fixture(scope="module")
-def shop(browser: Chrome, module_database: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
-    with open_shop(tmp_path_factory.mktemp("shop"), module_database) as shop:
-        yield shop
-
-
-@pytest.fixture
-def user(browser: Chrome, shop: Shop) -> DashboardDriver:
-    """A local user who opened the startup link."""
-    user = DashboardDriver(browser, shop.address)
-    user.start()
-    return user
 
 
 @pytest.fixture
@@ -71,7 +50,7 @@ def every_page(shop: Shop) -> list[str]:
         shop.process_orders("DEAD", behavior=RISK_IS_DOWN)
     [(letter_id,)] = shop.rows("SELECT id FROM dead_letters WHERE order_id = 'DEAD'")
     parts = {"<key:order_id>": LONG_ID, "<int:letter_id>": str(letter_id), "<int:number>": "1"}
-    paths = [route.path for route in ROUTES if route.method == "GET"]
+    paths = [route.path for route in ROUTES if route.method == "GET" and route.name != "export"]
     for part, value in parts.items():
         paths = [path.replace(part, value) for path in paths]
     return [*paths, f"/order/{LONG_ID}?reveal=1", "/there-is-no-such-page"]
@@ -81,12 +60,16 @@ def test_operator_finds_and_retries_a_stuck_order(shop: Shop, user: DashboardDri
     shop.process_orders("WEB-1")
     shop.process_orders("WEB-2", behavior=RISK_IS_DOWN)
     user.start()
-    user.check("stuck only")
+    user.click_link("Orders")
+    user.expand("Filters")
+    user.check("Needs attention")
     user.click_button("Apply filter")
     assert "WEB-1" not in user.wait_for_text("dead letter of risk")
     user.click_link("WEB-2")
     user.wait_for_text("Blocked: failed once to assess the fraud risk. An operator must review the dead letter.")
     user.click_link("Review dead letter")
+    user.wait_for_text("Retry preview")
+    user.click_link("Retry")
     user.fill("their service is back", "Reason for retry")
     user.click_button("Retry")
     user.wait_for_text("Retry requested")
@@ -130,10 +113,10 @@ def test_look_role_sees_orders_without_personal_data_or_actions(
     shop.process_orders("SEEN")
     sign_in(Role.LOOK)
     assert "Users" not in user.text()
+    user.click_link("Orders")
     user.click_link("SEEN")
     user.wait_for_text("Viewing personal data requires the operate role.")
-    user.expand("Hold")
-    assert not user.button("Hold the order").is_enabled()
+    assert "Hold" not in user.text()
     user.click_button("Sign out")
     assert "SEEN" not in user.wait_for_text("Password")
 
@@ -145,10 +128,11 @@ def test_operate_role_has_personal_data_and_single_actions_but_no_bulk_actions(
     shop.process_orders("DIED", behavior=RISK_IS_DOWN)
     sign_in(Role.OPERATE)
     assert "Users" not in user.text()
+    user.click_link("Orders")
     user.click_link("OURS")
     user.click_link("Show personal data")
     user.wait_for_text("Berlin")
-    user.expand("Hold")
+    user.click_link("Hold")
     user.fill("customer called", "Note")
     user.click_button("Hold the order")
     user.wait_for_text("The order is on hold.", "On hold (other) until an operator releases it.")
@@ -179,21 +163,20 @@ def test_release_and_hold_work_with_the_keyboard_only(shop: Shop, user: Dashboar
     shop.process_orders("HELD", behavior={"review_share": 1.0})
     user.start()
     user.tab_to("Skip to content")
-    user.keys(Keys.ENTER)
-    user.tab_to("Order ID prefix")
+    user.keys("/")
     user.enter("HEL")
     user.tab_to("HELD")
     user.enter()
     user.wait_for_text("On hold (high risk of fraud) until an operator releases it.")
     user.tab_to("Release")
-    user.keys(Keys.ENTER)
+    user.enter()
     user.tab_to("Note")
     user.keys("a customer of many years")
     user.tab_to("Release the order")
     user.keys(Keys.ENTER)
-    user.wait_for_text("The order is released.", "Waiting for the warehouse to ship parcel 1.")
+    user.wait_for_text("This hold is released.", "Waiting for the warehouse to ship parcel 1.")
     user.tab_to("Hold")
-    user.keys(Keys.ENTER)
+    user.enter()
     user.tab_to("Hold reason")
     user.keys("incorrect")
     user.tab_to("Hold the order")
@@ -218,15 +201,20 @@ def test_no_page_scrolls_horizontally_on_a_phone(phone: None, every_page: list[s
     assert not {path: parts for path, parts in violations.items() if parts}
 
 
+def test_first_order_is_visible_on_a_phone(phone: None, every_page: list[str], user: DashboardDriver) -> None:
+    user.visit("/orders")
+    assert user.evaluate("document.querySelector('tbody tr').getBoundingClientRect().bottom") < 500
+
+
 def test_warehouse_actions_work_on_a_phone(shop: Shop, phone: None, user: DashboardDriver) -> None:
     shop.process_orders("P-1", "P-2", sku="MUG")
     user.click_link("Warehouse")
     user.click_button("Mark shipped", beside="P-1")
-    user.wait_for_text("Parcel 1 of order P-1 has shipped.")
-    user.expand("Missing units", beside="P-2")
+    user.confirm("Ship 2 \u00d7 MUG and capture EUR 5.00")
+    user.click_link("Missing units", beside="P-2")
     user.fill("1", "of 2")
-    user.click_button("Report missing units", beside="P-2")
-    user.confirm()
+    user.click_button("Review")
+    user.click_button("Confirm")
     user.wait_for_text("Parcel 1 of order P-2 continues without the missing units.")
     await_that(shop.is_idle)
     query = "SELECT units_shipped, units_backordered FROM order_summary_v1 WHERE order_id = %s"

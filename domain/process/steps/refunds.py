@@ -93,21 +93,31 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
     return (*(on_payment(view, command) if amount else ()), (process_stream(view.order_id), (remainder,)))
 
 
-def _validate_units(view: OrderView, placed: OrderPlaced, lines: Sequence[tuple[int, int]]) -> tuple[Units, ...]:
-    """Return the requested units, checking that they are paid and not yet refunded."""
+def refundable_amount(view: OrderView) -> int:
+    """Return the amount of a full refund in minor units, including the part that was paid outside the gateway."""
+    return view.payment.most_refundable() + outside_payments.refundable(view)
+
+
+def refundable_units(view: OrderView) -> Counter[int]:
+    """Return the quantities that are paid and not yet refunded, by line number."""
     paid: Counter[int] = Counter()
     for number, parcel in view.fulfillments.items():
         if fulfillment_id(view.order_id, number) in view.payment.captured:
             paid += units_by_line(parcel)
+    return paid - refunded_units(view)
+
+
+def _validate_units(view: OrderView, placed: OrderPlaced, lines: Sequence[tuple[int, int]]) -> tuple[Units, ...]:
+    """Return the requested units, checking that they are paid and not yet refunded."""
     requested: Counter[int] = Counter()
     for line, quantity in lines:
         requested[line] += quantity
-    refunded = refunded_units(view)
+    remaining = refundable_units(view)
     skus = {line.number: line.sku for line in placed.lines}
     for line, quantity in requested.items():
         if line not in skus:
             raise CommandRefused(f"there is no line {line} in this order", field="lines")
-        if quantity > (refundable := paid[line] - refunded[line]):
+        if quantity > (refundable := remaining[line]):
             raise CommandRefused(
                 f"line {line} has {refundable} paid unit(s) left to refund, not {quantity}", field="lines"
             )

@@ -1,9 +1,15 @@
-"""Read-only administration views: live settings, read models, users and the audit log."""
+"""Administration views: live settings, read models, users and the audit log."""
 
 from typing import Any
 
+from orderwright.application.commands.result import EffectChanged
+from orderwright.application.ports.settings_store import StaleVersion
+from orderwright.application.settings.editor import Values, assign, differences, format_differences, remove
 from orderwright.application.settings.live import setting_descriptions
-from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
+from orderwright.domain.errors import CommandRefused
+from orderwright.entrypoints.web.dashboard.confirmation import Preview, confirm
+from orderwright.entrypoints.web.dashboard.forms import required_reason
+from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 
 MAX_LOG_ENTRIES = 200
 
@@ -18,6 +24,50 @@ def settings(context: RequestContext) -> Page:
         for name, description in setting_descriptions().items()
     ]
     return Page("settings.html", {"rows": rows, "models": runtime.queries.projection_status()})
+
+
+def setting_form(context: RequestContext) -> Page:
+    """Show the form that changes a live setting."""
+    name, descriptions = context.request.form.get("name") or context.query_param("name") or "", setting_descriptions()
+    if name not in descriptions:
+        raise CommandRefused("choose a setting on the Settings page")
+    values = context.services.runtime.live_settings.effective(context.services.settings.current()).live_values()
+    return Page("forms/setting.html", {"name": name, "description": descriptions[name], "value": values[name]})
+
+
+def change_setting(context: RequestContext) -> ViewResult:
+    """Override a live setting. An empty value removes the override."""
+    editor, reason = context.services.settings, required_reason(context.request)
+    name, text = (context.request.form.get(field, "").strip() for field in ("name", "value"))
+
+    def edit(values: Values) -> Values:
+        if text:
+            return assign(values, name, text)
+        return remove(values, name) if name in values else values
+
+    def apply(version: int, summary: str) -> Redirect:
+        try:
+            editor.change(edit, who=context.user.actor, why=reason, expect=version)
+        except StaleVersion:
+            raise EffectChanged from None
+        return Redirect(f"Saved. Effect: {summary}.", "settings")
+
+    def dry_run() -> Preview | Redirect:
+        try:
+            current, values = editor.dry_run(edit)
+        except CommandRefused as error:
+            raise CommandRefused(str(error), field="value") from None
+        if values == current.values:
+            return Redirect(f"{name} already has this value.", "settings")
+        summary = f"Change {format_differences(differences(current.values, values))}"
+        return Preview(
+            summary=summary,
+            effect=current.version,
+            warning="All processes apply the change within a second.",
+            apply=lambda: apply(current.version, summary),
+        )
+
+    return confirm(context, "Settings", dry_run)
 
 
 def users_and_audit_log(context: RequestContext) -> Page:

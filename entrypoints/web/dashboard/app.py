@@ -1,6 +1,6 @@
 """The dashboard's WSGI application: authentication, authorization, dispatch and security headers."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from functools import cached_property
 from typing import TYPE_CHECKING
 from uuid import uuid4
@@ -11,15 +11,16 @@ from werkzeug.exceptions import Forbidden, HTTPException, NotFound
 from werkzeug.routing import RequestRedirect
 from werkzeug.utils import redirect
 
-from orderwright.domain.errors import Misconfigured, OrderwrightError, Transient
+from orderwright.domain.errors import CommandRefused, Misconfigured, OrderwrightError, Transient
 from orderwright.entrypoints.web.aliases import current_parameters, current_path
 from orderwright.entrypoints.web.dashboard import rendering
 from orderwright.entrypoints.web.dashboard.auth import Authenticator, is_same_origin
+from orderwright.entrypoints.web.dashboard.forms import field_errors
 from orderwright.entrypoints.web.dashboard.login import Login
 from orderwright.entrypoints.web.dashboard.page_context import PageContext
-from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext
-from orderwright.entrypoints.web.dashboard.responses import ResponseBuilder
-from orderwright.entrypoints.web.dashboard.routes import BY_NAME, PUBLIC_ROUTES, URL_MAP
+from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
+from orderwright.entrypoints.web.dashboard.responses import ORDER_IN_QUERY, ResponseBuilder
+from orderwright.entrypoints.web.dashboard.routes import BY_NAME, PUBLIC_ROUTES, URL_MAP, Route
 
 if TYPE_CHECKING:
     from _typeshed.wsgi import StartResponse, WSGIEnvironment
@@ -104,10 +105,29 @@ class Dashboard:
         route = BY_NAME[name]
         if not builder.user.role.includes(route.required_role):
             raise Forbidden(f"This requires the {route.required_role} role. You have the {builder.user.role} role.")
-        result = route.view(
-            RequestContext(request=builder.request, user=builder.user, services=self._services), **values
-        )
-        return builder.redirect(result) if isinstance(result, Redirect) else builder.page(result)
+        if values.get("order_id") == ORDER_IN_QUERY:
+            values = {**values, "order_id": builder.request.args.get("order", ORDER_IN_QUERY)}
+        builder.form_action = builder.url(name, **values)
+        context = RequestContext(request=builder.request, user=builder.user, services=self._services)
+        result = _call_view(route, context, values)
+        if isinstance(result, Page):
+            return builder.page(result)
+        return builder.redirect(result) if isinstance(result, Redirect) else result
+
+
+def _call_view(route: Route, context: RequestContext, values: Mapping[str, object]) -> ViewResult:
+    """Call the view. If it rejects a form, or the user chose Edit, show the form again with its input."""
+    if route.form is None:
+        return route.view(context, **values)
+    errors: dict[str, str] = {}
+    if "edit" not in context.request.form:
+        try:
+            return route.view(context, **values)
+        except CommandRefused as error:
+            errors = field_errors(error)
+    page = route.form(context, **values)
+    data = {**page.data, "submitted": context.request.form, "errors": errors}
+    return Page(page.template, data, 409 if errors else 200)
 
 
 def _error_page(error: HTTPException | OrderwrightError) -> Page:
@@ -118,7 +138,11 @@ def _error_page(error: HTTPException | OrderwrightError) -> Page:
         case HTTPException():
             return Page("error.html", {"error": error.description or error.name}, error.code or 500)
         case Transient() | Misconfigured():
-            return Page("error.html", {"error": f"{error}. Try again, or run orderwright doctor for details."}, 503)
+            return Page(
+                "error.html",
+                {"error": f"{error}. Reload this page to try again safely, or run orderwright doctor for details."},
+                503,
+            )
         case _:
             return Page("error.html", {"error": str(error)}, 409)
 

@@ -1,6 +1,7 @@
 """Dashboard views that list, inspect, retry, discard and resolve dead letters."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 from enum import StrEnum
 
 from orderwright.application.dead_letters import Outcome, parse_filter
@@ -9,10 +10,10 @@ from orderwright.application.dead_letters.dry_run import DryRunResult
 from orderwright.application.ports.dead_letters import DeadLetterRecord, DeadLetterState, Filter, FilterTerm
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.process.runs import Step
+from orderwright.entrypoints.web.dashboard.confirmation import Preview, confirm
 from orderwright.entrypoints.web.dashboard.forms import required_reason
 from orderwright.entrypoints.web.dashboard.labels import STEPS
-from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext
-from orderwright.entrypoints.web.dashboard.roles import Role
+from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 
 PAGE_SIZE = 25
 MAX_BODY_BYTES = 4_000
@@ -43,8 +44,10 @@ def bulk_operations(criteria: Filter) -> Sequence[BulkOperation]:
 
 def index(context: RequestContext) -> Page:
     """List matching dead letters, by cause and newest first. The state filter defaults to open."""
-    manager, text = context.services.dead_letters, context.query_param("q") or ""
-    criteria = parse_filter(text, now=context.services.runtime.queries.now(), state=DeadLetterState.OPEN)
+    manager, text = context.services.dead_letters, context.query_param("q") or context.request.form.get("q", "")
+    criteria = parse_filter(
+        text, now=context.services.runtime.queries.now(), zone=context.services.runtime.settings.zone
+    )
     before = context.query_param("before") or ""
     records = manager.page(criteria, after=int(before) if before.isdecimal() else 0, limit=PAGE_SIZE, newest=True)
     dry_runs = {dry_run.letter: dry_run for dry_run in manager.dry_run([record.id for record in records])}
@@ -61,9 +64,7 @@ def index(context: RequestContext) -> Page:
 
 def show(context: RequestContext, letter_id: int) -> Page:
     """Show a dead letter. Its message body is shown only on request and requires the operate role."""
-    revealed = context.query_param("reveal") is not None
-    if revealed and not context.has_role(Role.OPERATE):
-        raise CommandRefused("viewing personal data requires the operate role")
+    revealed = context.reveals_personal_data()
     detail = context.services.runtime.queries.dead_letter.get(letter_id, personal_data=revealed)
     record, dry_run = detail.record, detail.retry
     if revealed:
@@ -84,6 +85,11 @@ def show(context: RequestContext, letter_id: int) -> Page:
     return Page("dead_letter.html", data)
 
 
+def decision_form(name: str, context: RequestContext, letter_id: int) -> Page:
+    """Show the form that retries, discards, restores or resolves a dead letter."""
+    return Page(f"forms/{name}.html", show(context, letter_id).data)
+
+
 def retry(context: RequestContext, letter_id: int) -> Redirect:
     """Requeue the failed job or message."""
     return _redirect_or_raise(context.services.dead_letters.retry([letter_id], operator(context))[0])
@@ -99,17 +105,33 @@ def restore(context: RequestContext, letter_id: int) -> Redirect:
     return _redirect_or_raise(context.services.dead_letters.restore([letter_id], operator(context))[0])
 
 
-def resolve(context: RequestContext, letter_id: int) -> Redirect:
+def resolve(context: RequestContext, letter_id: int) -> ViewResult:
     """Record the outcome of an external operation, as verified by the operator."""
-    form = context.request.form
+    form, manager = context.request.form, context.services.dead_letters
     happened = {"yes": True, "no": False}.get(form.get("happened", ""))
     if happened is None:
-        raise CommandRefused("select whether the operation took effect")
-    reference = form.get("reference", "").strip() if happened else ""
-    captured = happened and "captured" in form
-    return _redirect_or_raise(
-        context.services.dead_letters.resolve(letter_id, happened, reference, operator(context), taken=captured)
-    )
+        raise CommandRefused("select whether the operation took effect", field="happened")
+    reference, captured, actor = form.get("reference", "").strip(), "captured" in form, operator(context)
+    if not happened:
+        if (reference or captured) and "confirmed" in form:
+            raise CommandRefused("an operation without effect has no reference or capture", field="reference")
+        reference, captured = "", False
+
+    def dry_run() -> Preview | Redirect:
+        if "confirmed" in form and (record := manager.get(letter_id)).state is DeadLetterState.CONCLUDED:
+            message = f"Already resolved by {record.noted_by}. The order's timeline shows the outcome."
+            return Redirect(message, "dead_letter", {"letter_id": letter_id}, is_warning=True)
+        effect = manager.preview_resolution(letter_id, happened=happened, reference=reference, taken=captured)
+        summary = f"Record: {'; '.join(effect)}"
+
+        def apply() -> Redirect:
+            outcome = manager.resolve(letter_id, happened, reference, actor, taken=captured, expect=effect)
+            return replace(_redirect_or_raise(outcome), message=f"Dead letter resolved. Effect: {summary}.")
+
+        warning = "The order continues without this call." if happened else "The worker may send the request again."
+        return Preview(summary=summary, effect=effect, apply=apply, warning=f"{warning} This cannot be undone.")
+
+    return confirm(context, f"Dead letter {letter_id}", dry_run)
 
 
 def operator(context: RequestContext) -> Operator:

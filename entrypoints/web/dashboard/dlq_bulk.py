@@ -10,7 +10,7 @@ from datetime import datetime
 from werkzeug import Request
 
 from orderwright.application.dead_letters import parse_filter
-from orderwright.application.ports.dead_letters import DeadLetterState, Filter, FilterTerm
+from orderwright.application.ports.dead_letters import Filter, FilterTerm
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.dead_letters import BulkOperation, bulk_operations, operator
 from orderwright.entrypoints.web.dashboard.forms import choice
@@ -25,7 +25,7 @@ def process_batch(context: RequestContext) -> Page:
     form, manager = context.request.form, context.services.dead_letters
     operation, actor, text = choice(context.request, "operation", BulkOperation), operator(context), form.get("q", "")
     until = _until(context.request) or context.services.runtime.queries.now()
-    criteria = parse_filter(text, now=until, state=DeadLetterState.OPEN)
+    criteria = parse_filter(text, now=until, zone=context.services.runtime.settings.zone)
     if operation not in bulk_operations(criteria):
         raise CommandRefused(f"cannot {operation} dead letters in this state")
     matching = Filter((*criteria.terms, FilterTerm("until", (until,))))
@@ -33,7 +33,7 @@ def process_batch(context: RequestContext) -> Page:
     if "until" not in form:
         total = manager.count(matching)
         if _number(context.request, "count") != total:
-            raise CommandRefused(f"{total} dead letters match now: enter that number to confirm; nothing was changed")
+            raise CommandRefused(f"{total} dead letters match now: enter that number to confirm", field="count")
     previous = {name: _number(context.request, name) for name in ("done", "not_done")}
     limit = min(max(FIRST_BATCH_SIZE, sum(previous.values())), MAX_BATCH_SIZE)
     batch = manager.page(matching, after=_number(context.request, "after"), limit=limit)

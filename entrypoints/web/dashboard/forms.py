@@ -9,13 +9,16 @@ from werkzeug import Request
 
 from orderwright.application.commands.validation import one_of
 from orderwright.application.submission import parse_note
+from orderwright.application.submission.errors import Refusal
 from orderwright.domain import keys
+from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.errors import CommandRefused
 
 E = TypeVar("E", bound=StrEnum)
 
 _ID = re.compile(r"[0-9a-f]{32}")
 _UNITS = re.compile(r"[0-9]{1,9}")
+_AMOUNT = re.compile(r"([0-9]{1,12})(?:([.,])([0-9]+))?")
 _LINE = re.compile(r"line-([0-9]{1,6})")
 
 
@@ -40,8 +43,27 @@ def number(request: Request, name: str, *, maximum: int) -> int:
     """Parse a whole number. An empty field is 0."""
     text = request.form.get(name, "").strip() or "0"
     if not _UNITS.fullmatch(text) or int(text) > maximum:
-        raise CommandRefused(f"must be a whole number up to {maximum}", field=name)
+        raise CommandRefused(f"must be a whole number up to {maximum}, without separators", field=name)
     return int(text)
+
+
+def parse_major_units(text: str, currency: str) -> int:
+    """Convert an amount such as `20`, `20.5` or `20,50` to minor units. Reject possible thousands separators."""
+    match, decimals = _AMOUNT.fullmatch(text.strip()), EXPONENTS[currency]
+    whole, separator, fraction = match.groups("") if match else ("", "", "")
+    if not whole or len(fraction) > decimals or (separator == "," and len(fraction) == 3):
+        example = f"1200 or 12.{'5'.ljust(decimals, '0')}" if decimals else "1200"
+        raise CommandRefused(f"enter {currency} without thousands separators, such as {example}", field="amount")
+    if not (amount := int(whole + fraction.ljust(decimals, "0"))):
+        raise CommandRefused("must be more than zero", field="amount")
+    return amount
+
+
+def field_errors(error: CommandRefused) -> dict[str, str]:
+    """Return the error messages by field. The key is empty for an error about the whole form."""
+    if isinstance(error, Refusal):
+        return {item.field.removeprefix("ship_to."): item.reason for item in error.errors}
+    return {error.field or "": error.reason}
 
 
 def idempotency_key(request: Request) -> str:
@@ -61,7 +83,7 @@ def _lines(request: Request) -> Iterator[tuple[int, int]]:
     for name, text in request.form.items():
         if (line := _LINE.fullmatch(name)) and (text := text.strip()):
             if not _UNITS.fullmatch(text):
-                raise CommandRefused("must be a whole number of units", field=f"line {line[1]}")
+                raise CommandRefused("must be a whole number of units, without separators", field=name)
             if int(text):
                 yield int(line[1]), int(text)
 

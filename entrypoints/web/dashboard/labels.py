@@ -16,14 +16,17 @@ __all__ = [
     "SERVICES",
     "STAGES",
     "STEPS",
+    "TONES",
     "decode_id",
     "email_description",
     "format_duration",
     "sentence",
     "spaced",
+    "status",
 ]
 
 NAVIGATION: Mapping[str, str] = {
+    "attention": "Home",
     "orders": "Orders",
     "warehouse": "Warehouse",
     "dead_letters": "Dead letters",
@@ -71,12 +74,40 @@ PAYMENTS = (
     "written_off",
 )
 FULFILLMENTS = ("unfulfilled", "backordered", "partial", "fulfilled", "delivered", "cancelled")
+TONES: Mapping[str, str] = {
+    **dict.fromkeys(("paid", "delivered", "fulfilled", "closed", "running"), "success"),
+    **dict.fromkeys(
+        ("authorized", "planned", "labelled", "picking", "handed_over", "partial", "partially_paid"), "info"
+    ),
+    **dict.fromkeys(("held", "backordered", "cancelling", "returned", "half_open", "recovering"), "warning"),
+    **dict.fromkeys(("unpaid", "overcharged", "lost", "dead", "open", "stopped"), "danger"),
+}
+"""Badge colors by status. Other statuses are gray."""
 BREAKERS: Mapping[str, str] = {
     "closed": "closed: calls allowed",
     "open": "open: calls blocked",
     "half_open": "half-open: probe calls only",
     "recovering": "recovering: resuming gradually",
 }
+_STATUSES = {
+    "handed_over": "shipped",
+    "stood_down": "cancelled",
+    "sent_anyway": "shipped after cancellation",
+    "bounced": "failed",
+}
+_EVENTS = {
+    "HandedOver": "Shipped",
+    "StoodDown": "Parcel cancelled",
+    "StandDownStarted": "Parcel cancellation started",
+    "SentAnyway": "Shipped after cancellation",
+    "RefundPromised": "Refund approved",
+    "RefundBounced": "Refund failed",
+}
+
+
+def status(name: str) -> str:
+    """Return the display name of a stored status."""
+    return _STATUSES.get(name) or spaced(name).lower()
 
 
 def email_description(part: int, ordinal: int) -> str:
@@ -98,4 +129,4 @@ def email_description(part: int, ordinal: int) -> str:
 
 def sentence(name: str) -> str:
     """Convert a class name to sentence case: `OrderPlaced` becomes "Order placed"."""
-    return re.sub(r"(?<=[a-z])(?=[A-Z])", " ", name).capitalize()
+    return _EVENTS.get(name) or re.sub(r"(?<=[a-z])(?=[A-Z])", " ", name).capitalize()

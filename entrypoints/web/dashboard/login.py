@@ -30,11 +30,11 @@ class Login:
             case "sign_in", "POST":
                 return self._sign_in(builder)
             case "home" | "sign_in", _ if builder.user is not None:
-                return redirect(builder.urls.build("orders"), 303)
+                return redirect(builder.urls.build("attention"), 303)
             case "home" | "sign_in", _ if self._authenticator.is_startup_key(
                 builder.request, builder.request.args.get("key", "")
             ):
-                response = redirect(builder.urls.build("orders"), 303)
+                response = redirect(builder.urls.build("attention"), 303)
                 builder.set_cookie(response, KEY_COOKIE, self._authenticator.key)
                 return response
             case "home" | "sign_in", _:
@@ -54,7 +54,7 @@ class Login:
             token = self._authenticator.sign_in(builder.request, form.get("name", ""), form.get("password", ""))
         except CommandRefused as error:
             return self._page(builder, next_path, str(error))
-        response = redirect(_safe_redirect_url(builder, next_path) or builder.urls.build("orders"), 303)
+        response = redirect(_safe_redirect_url(builder, next_path) or builder.urls.build("attention"), 303)
         builder.set_cookie(response, SECURE_SESSION_COOKIE if builder.is_https() else SESSION_COOKIE, token)
         return response
 

@@ -5,30 +5,31 @@ from enum import StrEnum
 
 import orjson
 
-from orderwright.application.commands.command import Command, OrderCommand
+from orderwright.application.commands.command import OrderCommand
 from orderwright.application.commands.orders import CancelOrder, ChangeAddress, HoldOrder, ReleaseOrder
 from orderwright.application.commands.parcels import DeliveryOutcome, RecordDelivery
 from orderwright.application.commands.payments import Collection, CollectPayment, RefundOrder
-from orderwright.application.commands.result import Status
 from orderwright.application.submission import parse_amount, parse_ship_to
 from orderwright.domain.errors import CommandRefused
-from orderwright.domain.keys import decode_id
 from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.payment.events import RefundReason
-from orderwright.entrypoints.web.dashboard.forms import choice, idempotency_key, lines, note, number, parse_id
-from orderwright.entrypoints.web.dashboard.request_context import Redirect, RequestContext
+from orderwright.entrypoints.web.dashboard.confirmation import confirm_command, run_command
+from orderwright.entrypoints.web.dashboard.forms import (
+    choice,
+    lines,
+    note,
+    number,
+    parse_id,
+    parse_major_units,
+)
+from orderwright.entrypoints.web.dashboard.request_context import Redirect, RequestContext, ViewResult
 
 ADDRESS = ("name", "company", "street", "street2", "postal_code", "city", "region", "country")
 
-_COLLECTED = {
-    Collection.AGAIN: "The customer will be charged again.",
-    Collection.ELSEWHERE: "Recorded as paid elsewhere.",
-    Collection.WRITTEN_OFF: "The unpaid amount is written off.",
-}
-_NOT_APPLIED = {
-    Status.DUPLICATE: "This form was already submitted. Nothing changed.",
-    Status.NO_CHANGE: "There was nothing to do.",
-    Status.TOO_LATE: "Too late: all units have shipped. A return is offered instead.",
+_COLLECTIONS = {
+    Collection.AGAIN: ("The customer will be charged again.", "Charge the customer again"),
+    Collection.ELSEWHERE: ("Recorded as paid elsewhere.", "Mark as paid elsewhere"),
+    Collection.WRITTEN_OFF: ("The unpaid amount is written off.", "Write off the unpaid parcels"),
 }
 
 
@@ -50,42 +51,50 @@ def hold(context: RequestContext, order_id: str) -> Redirect:
 
 def release(context: RequestContext, order_id: str) -> Redirect:
     """Release one hold, or all holds."""
+    if "confirmed" in context.request.form and "reason" not in context.request.form:
+        raise CommandRefused("choose the hold to release", field="reason")
     reason = choice(context.request, "reason", HoldReason) if context.request.form.get("reason") else None
     command = ReleaseOrder(order_id, reason=reason, note=note(context.request))
     return _submit(context, command, "This hold is released." if reason else "The order is released.")
 
 
-def cancel(context: RequestContext, order_id: str) -> Redirect:
+def cancel(context: RequestContext, order_id: str) -> ViewResult:
     """Cancel all unshipped units, or the selected ones."""
-    selected, partial = lines(context.request), context.request.form.get("scope") == "lines"
-    if partial and not selected:
-        raise CommandRefused("select the units to cancel, or cancel the whole order")
+    selected, scope = lines(context.request), context.request.form.get("scope")
+    if scope == "lines" and not selected:
+        raise CommandRefused("enter the units to cancel, or choose all unshipped units", field="lines")
+    if scope != "lines" and selected:
+        raise CommandRefused('you entered units: choose "Only these units", or clear them', field="lines")
     reason = choice(context.request, "reason", CancelReason)
-    command = CancelOrder(order_id, lines=selected if partial else None, reason=reason, note=note(context.request))
-    return _submit(context, command, "Cancellation requested.")
+    command = CancelOrder(order_id, lines=selected or None, reason=reason, note=note(context.request))
+    return confirm_on_order(context, command, "Cancellation requested.", "Cancel {units}")
 
 
-def refund(context: RequestContext, order_id: str) -> Redirect:
+def refund(context: RequestContext, order_id: str) -> ViewResult:
     """Refund units, the shipping, an amount or everything."""
-    form, scope = context.request.form, choice(context.request, "scope", RefundScope)
-    selected, shipping, amount = None, False, None
-    if scope is RefundScope.LINES:
-        selected, shipping = lines(context.request) or None, "shipping" in form
-        if not (selected or shipping):
-            raise CommandRefused("select the units to refund, the shipping, an amount, or everything")
-    elif scope is RefundScope.AMOUNT:
-        amount = parse_amount(form.get("amount", ""), context.services.handler.currency(parse_id(order_id)))
-    reason = choice(context.request, "reason", RefundReason)
+    request = context.request
+    selected, shipping, amount = lines(request), "shipping" in request.form, _refund_amount(context, order_id)
+    entered = {RefundScope.AMOUNT: amount is not None, RefundScope.LINES: bool(selected or shipping)}
+    implied = next((option for option, is_entered in entered.items() if is_entered), None)
+    scope = choice(request, "scope", RefundScope) if "scope" in request.form else implied
+    if scope is None:
+        raise CommandRefused("choose what to refund", field="scope")
+    for option, is_entered in entered.items():
+        if is_entered and option is not scope:
+            raise CommandRefused("another option is selected: clear this input, or select its option", field=option)
+    if not entered.get(scope, True):
+        raise CommandRefused("enter what to refund", field=scope)
+    reason = choice(request, "reason", RefundReason)
     command = RefundOrder(
-        order_id, lines=selected, shipping=shipping, amount=amount, reason=reason, note=note(context.request)
+        order_id, lines=selected or None, shipping=shipping, amount=amount, reason=reason, note=note(request)
     )
-    return _submit(context, command, "Refund requested. The customer will get an email.")
+    return confirm_on_order(context, command, "Refund requested.", warning="Includes shipping." if shipping else "")
 
 
-def collect(context: RequestContext, order_id: str) -> Redirect:
+def collect(context: RequestContext, order_id: str) -> ViewResult:
     """Resolve parcels that shipped but are unpaid."""
     how = choice(context.request, "resolution", Collection)
-    return _submit(context, CollectPayment(order_id, how=how, note=note(context.request)), _COLLECTED[how])
+    return confirm_on_order(context, CollectPayment(order_id, how=how, note=note(context.request)), *_COLLECTIONS[how])
 
 
 def address(context: RequestContext, order_id: str) -> Redirect:
@@ -95,26 +104,31 @@ def address(context: RequestContext, order_id: str) -> Redirect:
     return _submit(context, command, "Unshipped units will go to the new address.")
 
 
-def parcel(context: RequestContext, number: int, order_id: str) -> Redirect:
+def parcel(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Record a parcel as delivered, lost or returned."""
     outcome = choice(context.request, "outcome", DeliveryOutcome)
-    return _submit(context, RecordDelivery(order_id, parcel=number, outcome=outcome), f"Parcel {number} was {outcome}.")
+    command = RecordDelivery(order_id, parcel=number, outcome=outcome)
+    return confirm_on_order(context, command, f"Parcel {number} was {outcome}.", f"Record {{units}} as {outcome}")
 
 
-def execute(context: RequestContext, command: Command, success: str) -> str:
-    """Run a form's command and return the message to show."""
-    result = context.services.handler.execute(command, actor=context.user.actor, key=idempotency_key(context.request))
-    if result.refusal:
-        raise CommandRefused(f"Too late: {result.refusal.reason}")
-    message = _NOT_APPLIED.get(result.status, success)
-    if effect := str(result.effect):
-        message += f" Effect: {effect}."
-    if result.effect.unbilled:
-        message += " Correct the stock and recall the parcel."
-    if result.awaited:
-        message += f" Waiting for the outcome of {', '.join(map(decode_id, result.awaited))}."
-    return message
+def confirm_on_order(
+    context: RequestContext, command: OrderCommand, success: str, action: str = "", *, warning: str = ""
+) -> ViewResult:
+    """Run a command after confirmation, then return to its order."""
+    done = Redirect(success, "order", {"order_id": command.order_id})
+    return confirm_command(context, command, done, subject=f"Order {command.order_id}", action=action, warning=warning)
+
+
+def _refund_amount(context: RequestContext, order_id: str) -> int | None:
+    """Parse `amount_major`, or the `amount` field of earlier releases, in which `500` means minor units."""
+    major, legacy = (context.request.form.get(name, "").strip() for name in ("amount_major", "amount"))
+    if major and legacy:
+        raise CommandRefused("send either amount_major or amount, not both", field="amount")
+    if not (major or legacy):
+        return None
+    currency = context.services.handler.currency(parse_id(order_id))
+    return parse_major_units(major, currency) if major else parse_amount(legacy, currency)
 
 
 def _submit(context: RequestContext, command: OrderCommand, success: str) -> Redirect:
-    return Redirect(execute(context, command, success), "order", {"order_id": command.order_id})
+    return run_command(context, command, Redirect(success, "order", {"order_id": command.order_id}))

@@ -1,101 +1,95 @@
-"""The order detail view: status, lines, parcels, payments and history, read from the event store."""
+"""The order page and the forms of its actions, read from the event store."""
 
-from typing import TYPE_CHECKING, Any
+from collections import Counter
+from typing import Any
 
-from msgspec import structs
-
+from orderwright.application.commands.command import by_line
 from orderwright.application.commands.parcels import DeliveryOutcome
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter, FilterTerm
-from orderwright.application.queries.labels import format_money
-from orderwright.domain.errors import CommandRefused
+from orderwright.application.queries.order_detail import OrderDetail
 from orderwright.domain.keys import decode_id
+from orderwright.domain.order.cancellation import open_units
 from orderwright.domain.order.events import CancelReason, HoldReason
 from orderwright.domain.payment.events import RefundReason
-from orderwright.domain.process.events import StepSucceeded
-from orderwright.domain.process.runs import Step
+from orderwright.domain.process import OrderView
+from orderwright.domain.process.steps.context import require_placed
+from orderwright.domain.process.steps.refunds import refundable_amount, refundable_units
 from orderwright.entrypoints.web.dashboard.forms import parse_id
-from orderwright.entrypoints.web.dashboard.labels import email_description
+from orderwright.entrypoints.web.dashboard.order_amounts import payment_records, price_breakdown
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
-from orderwright.entrypoints.web.dashboard.roles import Role
-
-if TYPE_CHECKING:
-    from orderwright.application.queries.order_detail import OrderEvent
-    from orderwright.domain.process.order_view import OrderView
-    from orderwright.domain.values import OrderLine
+from orderwright.entrypoints.web.dashboard.timeline import timeline
 
 MAX_DEAD_LETTERS = 10
-_AMOUNT_FIELDS = ("total", "authorized", "captured", "voided", "refunded")
 
 
 def show(context: RequestContext, order_id: str) -> Page:
     """Show an order. Personal data is shown only on request and requires the operate role."""
-    encoded_id = parse_id(order_id)
-    revealed = context.query_param("reveal") is not None
-    if revealed and not context.has_role(Role.OPERATE):
-        raise CommandRefused("viewing personal data requires the operate role")
-    order = context.services.runtime.queries.order_detail.get(encoded_id, personal_data=revealed)
-    summary, view = order.summary, order.view
-    if revealed:
-        context.services.users.log_data_access(context.user.actor, [f"order {summary.order_id}"])
+    order, revealed = _load(context, order_id), context.reveals_personal_data()
+    view = order.view
+    criteria = Filter((FilterTerm("order", (view.order_id,)), FilterTerm("state", (DeadLetterState.OPEN.value,))))
     data = {
-        "order": summary,
-        "status": order.status,
-        "is_unpaid": bool(order.unpaid),
-        "runs": order.runs,
-        "money": {name: format_money(getattr(summary, name), summary.currency) for name in _AMOUNT_FIELDS},
-        "lines": [_line(line, summary.currency) for line in order.lines],
-        "cancelled": {units.line: units.quantity for units in view.order.cancelled},
-        "refunds": _refunds(view, summary.currency),
-        "dead_letters": _open_dead_letters(context, encoded_id),
-        "events": [_event(event) for event in order.events],
-        "notes": [_event(event) for event in order.notes if revealed],
+        "order": order.summary,
+        "detail": order,
+        "actions": _possible_actions(order),
+        "cancelled": by_line(view.order.cancelled),
+        "breakdown": price_breakdown(require_placed(view)),
+        "payments": list(payment_records(order)),
+        "tracking_url": context.services.tracking_url,
+        "dead_letters": context.services.dead_letters.page(criteria, limit=MAX_DEAD_LETTERS, newest=True),
+        "timeline": list(timeline(order.events)),
         "revealed": revealed,
         "customer": order.person if revealed else None,
-        "in_transit": [parcel["number"] for parcel in summary.parcel_details if parcel["state"] == "handed_over"],
-        "delivery_outcomes": list(DeliveryOutcome),
-        "hold_reasons": list(HoldReason),
-        "cancel_reasons": list(CancelReason),
-        "refund_reasons": list(RefundReason),
     }
     return Page("order.html", data)
 
 
-def _line(line: "OrderLine", currency: str) -> dict[str, Any]:
-    money = format_money(line.amount, currency)
-    return {**structs.asdict(line), "sku": decode_id(line.sku), "money": money}
-
-
-def _event(event: "OrderEvent") -> dict[str, Any]:
-    return {
-        "at": event.recorded.recorded_at,
-        "type": event.type,
-        "description": _describe(event),
-        "by": event.recorded.meta.actor,
-        "stream": event.stream,
-        "position": event.recorded.position,
-        "data": event.data,
+def action_form(name: str, context: RequestContext, order_id: str, number: int = 0) -> Page:
+    """Show the form of an action on the order, or on its parcel `number`."""
+    order = _load(context, order_id)
+    data = {
+        "order_id": order_id,
+        "order": order.summary,
+        "number": number,
+        "customer": order.person if context.reveals_personal_data() else None,
+        "cancellable": _lines(order, _cancellable_units(order.view)),
+        "refundable": _lines(order, refundable_units(order.view)),
+        "refundable_amount": refundable_amount(order.view),
+        "shipping": require_placed(order.view).shipping.amount,
+        "choices": {"hold": HoldReason, "cancel": CancelReason, "refund": RefundReason, "parcel": DeliveryOutcome},
     }
+    return Page(f"forms/{name}.html", data)
 
 
-def _describe(entry: "OrderEvent") -> str:
-    event = entry.recorded.event
-    if isinstance(event, StepSucceeded) and event.step is Step.NOTIFY:
-        outcome = f"not sent ({code})" if (code := event.unsent_reason()) else "sent"
-        return f"email {outcome}: {email_description(event.part, event.ordinal)}"
-    return entry.summary
+def _load(context: RequestContext, order_id: str) -> OrderDetail:
+    revealed = context.reveals_personal_data()
+    order = context.services.runtime.queries.order_detail.get(parse_id(order_id), personal_data=revealed)
+    if revealed:
+        context.services.users.log_data_access(context.user.actor, [f"order {order.summary.order_id}"])
+    return order
 
 
-def _refunds(view: "OrderView", currency: str) -> list[dict[str, Any]]:
+def _possible_actions(order: OrderDetail) -> list[tuple[str, str]]:
+    """Return the route and label of each action that can change the order now."""
+    view, is_open = order.view, order.summary.outcome is None
+    is_unshipped = is_open and not view.order.is_ending() and bool(_cancellable_units(view))
+    actions = (
+        ("collect", "Resolve payment", bool(order.unpaid)),
+        ("release", "Release", is_open and bool(view.order.holds)),
+        ("hold", "Hold", is_unshipped),
+        ("address", "Change address", is_unshipped),
+        ("cancel", "Cancel", is_unshipped),
+        ("refund", "Refund", refundable_amount(view) > 0),
+    )
+    return [(route, label) for route, label, is_possible in actions if is_possible]
+
+
+def _cancellable_units(view: OrderView) -> Counter[int]:
+    return by_line(open_units(view.order, view.handed_over())) - by_line(view.order.cancelling_units)
+
+
+def _lines(order: OrderDetail, quantities: Counter[int]) -> list[dict[str, Any]]:
     return [
-        {
-            "number": number,
-            "money": format_money(refund.amount(), currency),
-            "state": ", ".join(sorted({share.state.replace("_", " ") for share in refund.shares.values()})),
-        }
-        for number, refund in sorted(view.payment.refunds.items())
+        {"number": line.number, "sku": decode_id(line.sku), "name": line.name, "quantity": quantities[line.number]}
+        for line in order.lines
+        if quantities[line.number]
     ]
-
-
-def _open_dead_letters(context: RequestContext, encoded_id: str) -> list[Any]:
-    criteria = Filter((FilterTerm("order", (encoded_id,)), FilterTerm("state", (DeadLetterState.OPEN.value,))))
-    return list(context.services.dead_letters.page(criteria, limit=MAX_DEAD_LETTERS, newest=True))

@@ -1,64 +1,107 @@
 """The order list view. Its query parameters mirror the filters of `orderwright orders list`."""
 
+import csv
+from contextlib import suppress
+from datetime import datetime, timedelta
+from io import StringIO
 from typing import Any
+from zoneinfo import ZoneInfo
+
+from werkzeug import Response
 
 from orderwright.application.projections.read_models import OrderFilter
 from orderwright.application.queries.labels import format_money
+from orderwright.application.support.time_input import parse_date, start_of_day
 from orderwright.domain import keys
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import HoldReason
-from orderwright.entrypoints.web.dashboard.forms import parse_id
+from orderwright.entrypoints.web.dashboard.forms import field_errors, parse_id
 from orderwright.entrypoints.web.dashboard.labels import FULFILLMENTS, PAYMENTS, STAGES
-from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext
+from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 
 PAGE_SIZE = 50
-MAX_PSEUDONYMS = 40
-"""Limit per email address. A guest has a separate pseudonym for each order."""
-MAX_EMAIL_LENGTH = 320
+MAX_EXPORT_ROWS = 20_000
+EXPORT_TEXTS = ("order_id", "placed_at", "stage", "payment", "fulfillment", "country", "currency")
+EXPORT_AMOUNTS = ("total", "captured", "refunded")
 FILTERS = {"stage": STAGES, "payment": PAYMENTS, "fulfillment": FULFILLMENTS, "hold": HoldReason}
 _MAX_POSITION_DIGITS = 18
 
 
 def index(context: RequestContext) -> Page:
-    """List orders, newest first, with the reasons why any of them is stuck."""
-    criteria: dict[str, Any] = {name: _one_of(context, name) for name in FILTERS}
-    params = {**criteria, **{name: context.query_param(name) for name in ("id_prefix", "sku", "customer", "stuck")}}
-    if params["id_prefix"]:
-        criteria["prefix"] = keys.encode_id(params["id_prefix"][: keys.MAX_ID_LENGTH])
-    if params["sku"]:
-        criteria["sku"] = parse_id(params["sku"], "sku")
-    if params["customer"]:
-        criteria["customers"] = params["customer"].split(",")
-    criteria["stuck"] = params["stuck"] is not None
-    queries = context.services.runtime.queries
-    orders = list(queries.orders.find(OrderFilter(**criteria), limit=PAGE_SIZE, before=_before(context)))
-    rows = [(order.summary, order.stuck, format_money(order.summary.total, order.summary.currency)) for order in orders]
-    active_params = {name: value for name, value in params.items() if value}
-    next_page = {**active_params, "before": orders[-1].summary.placed_position} if len(orders) == PAGE_SIZE else None
-    data = {"rows": rows, "params": params, "filters": FILTERS, "next_page": next_page}
-    return Page("orders.html", {**data, "behind_s": queries.pipeline.behind_s()})
+    """List orders, newest first, with the reasons why any of them needs attention."""
+    queries, revealed = context.services.runtime.queries, context.reveals_personal_data()
+    errors, orders = {}, []
+    try:
+        criteria = _criteria(context)
+        orders = list(queries.orders.find(criteria, limit=PAGE_SIZE, before=_before(context), personal_data=revealed))
+    except CommandRefused as error:
+        errors = field_errors(error)
+    if revealed:
+        context.services.users.log_data_access(context.user.actor, ["customer IDs in the order list"])
+    names = (*FILTERS, "id_prefix", "sku", "customer", "stuck", "from", "to", "tz", "reveal")
+    data = {
+        "orders": orders,
+        "params": {name: value for name in names if (value := context.query_param(name))},
+        "filters": FILTERS,
+        "errors": errors,
+        "revealed": revealed,
+        "before": orders[-1].summary.placed_position if len(orders) == PAGE_SIZE else None,
+        "behind_s": queries.pipeline.behind_s(),
+    }
+    return Page("orders.html", data, 409 if errors else 200)
 
 
-def find(context: RequestContext) -> Redirect:
-    """Find orders by customer email address.
+def export(context: RequestContext) -> Response:
+    """Download the filtered list as CSV, in major units and without personal data."""
+    orders = list(context.services.runtime.queries.orders.find(_criteria(context), limit=MAX_EXPORT_ROWS + 1))
+    if len(orders) > MAX_EXPORT_ROWS:
+        raise CommandRefused(f"more than {MAX_EXPORT_ROWS} orders match: choose a shorter date range")
+    text = StringIO()
+    writer = csv.writer(text, quoting=csv.QUOTE_ALL)
+    writer.writerow((*EXPORT_TEXTS, *EXPORT_AMOUNTS))
+    for order, _ in orders:
+        amounts = (format_money(getattr(order, name), order.currency).split()[1] for name in EXPORT_AMOUNTS)
+        writer.writerow((*(_escape_formula(str(getattr(order, name))) for name in EXPORT_TEXTS), *amounts))
+    headers = {"Content-Disposition": "attachment; filename=orders.csv"}
+    return Response(text.getvalue().encode("utf-8-sig"), mimetype="text/csv", headers=headers)
 
-    The resulting URL contains only pseudonyms, which keeps the email address out of logs. The search reveals who is a
-    customer, so it is recorded in the access log.
-    """
-    email = context.request.form.get("email", "").strip()
-    if not email or len(email) > MAX_EMAIL_LENGTH:
-        raise CommandRefused("must be a complete email address", field="email")
-    context.services.users.log_data_access(context.user.actor, ["orders by e-mail address"])
-    pseudonyms = context.services.runtime.queries.orders.customers_by_email(email)[:MAX_PSEUDONYMS]
-    if not pseudonyms:
-        return Redirect("No orders found for this email address.", "orders")
-    return Redirect("Showing orders for this email address.", "orders", {"customer": ",".join(pseudonyms)})
+
+def _escape_formula(text: str) -> str:
+    return f"'{text}" if text.startswith(("=", "+", "-", "@")) else text
+
+
+def _criteria(context: RequestContext) -> OrderFilter:
+    statuses: dict[str, Any] = {name: _one_of(context, name) for name in FILTERS}
+    prefix, sku, customers = (context.query_param(name) for name in ("id_prefix", "sku", "customer"))
+    start, end = _midnight(context, "from"), _midnight(context, "to", days_later=1)
+    if start and end and end <= start:
+        raise CommandRefused("must not be before the start date", field="to")
+    return OrderFilter(
+        **statuses,
+        prefix=keys.encode_id(prefix[: keys.MAX_ID_LENGTH]) if prefix else None,
+        sku=parse_id(sku, "sku") if sku else None,
+        customers=customers.split(",") if customers else None,
+        stuck=context.query_param("stuck") is not None,
+        placed_from=start,
+        placed_before=end,
+    )
+
+
+def _midnight(context: RequestContext, name: str, days_later: int = 0) -> datetime | None:
+    """Parse a date in the browser's time zone, in which the page displays times, or else in the shop's."""
+    text, zone_name = context.query_param(name), context.query_param("tz")
+    if text is None:
+        return None
+    zone = context.services.runtime.settings.zone
+    with suppress(KeyError, ValueError, OSError):  # the server does not know the browser's zone
+        zone = ZoneInfo(zone_name) if zone_name else zone
+    return start_of_day(parse_date(text, field=name) + timedelta(days=days_later), zone)
 
 
 def _one_of(context: RequestContext, name: str) -> str | None:
     value = context.query_param(name)
     if value is not None and value not in [str(option) for option in FILTERS[name]]:
-        raise CommandRefused(f"unknown {name} {value[:40]!a}; choose one from the list")
+        raise CommandRefused(f"unknown {name} {value[:40]!a}; choose one from the list", field=name)
     return value
 
 

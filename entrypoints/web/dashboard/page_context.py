@@ -1,8 +1,12 @@
 """Application services that all dashboard requests share. Each is created on first use and then reused."""
 
+from collections.abc import Callable, Mapping
 from functools import cached_property
 from typing import TYPE_CHECKING
 
+from orderwright.application.queries.pipeline import SHORT_TTL_S
+from orderwright.application.support.ttl_cache import TtlCache
+from orderwright.domain.process.attention import Kind
 from orderwright.entrypoints.bootstrap.web_users import WebUsers, web_users
 
 if TYPE_CHECKING:
@@ -18,6 +22,7 @@ class PageContext:
 
     def __init__(self, runtime: "Runtime") -> None:
         self.runtime = runtime
+        self.attention_counts = TtlCache(SHORT_TTL_S, self._count_attention_items)
 
     @cached_property
     def users(self) -> WebUsers:
@@ -43,3 +48,11 @@ class PageContext:
     def settings(self) -> "SettingsEditor":
         """The editor for live settings."""
         return self.runtime.live_settings.editor()
+
+    @cached_property
+    def tracking_url(self) -> Callable[[str, str], str]:
+        """Maps a carrier and a tracking number to a URL, or to "" if none is known."""
+        return self.runtime.queries.tracking_url()
+
+    def _count_attention_items(self) -> Mapping[Kind, int]:
+        return self.runtime.queries.attention.counts()

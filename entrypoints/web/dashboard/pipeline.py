@@ -15,6 +15,7 @@ def show(context: RequestContext) -> Page:
     overview = context.services.runtime.queries.pipeline.overview(minutes=MINUTES)
     data = {
         "charts": _charts(overview.rates, overview.now),
+        "attention": context.services.attention_counts(),
         "counts": overview.counts,
         "steps": overview.steps,
         "oldest_due_s": overview.oldest_due_s,
@@ -35,6 +36,6 @@ def _charts(rates: Sequence[Rate], now: datetime) -> list[Chart]:
     y_max = max(*accepted, *closed)
     return [
         chart("Orders accepted", accepted, y_max),
-        chart("Orders closed", closed, y_max),
+        chart("Orders closed or cancelled", closed, y_max),
         chart("New dead letters", dead_lettered, max(dead_lettered)),
     ]

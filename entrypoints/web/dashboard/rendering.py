@@ -1,7 +1,7 @@
 """Jinja environment and static files. Output is HTML-escaped, and control characters are made visible."""
 
 import re
-from datetime import datetime
+from datetime import UTC, datetime
 from functools import cache
 from hashlib import sha256
 from importlib.resources import files
@@ -12,6 +12,7 @@ import orjson
 from jinja2 import Environment, PackageLoader, StrictUndefined
 from markupsafe import Markup
 
+from orderwright.application.queries.labels import format_money
 from orderwright.entrypoints.web.dashboard import labels
 
 _CONTROL_CHARACTERS = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069\ufeff]")
@@ -26,13 +27,14 @@ def _finalize(value: object) -> object:
     return value
 
 
-def time_element(value: datetime | str | None) -> Markup:
+def time_element(value: datetime | str | None, *, seconds: bool = False) -> Markup:
     """Render a `<time>` element in UTC. dashboard.js converts it to the browser's time zone."""
     if value is None:
         return Markup("")
     when = datetime.fromisoformat(value) if isinstance(value, str) else value
-    return Markup('<time datetime="{}">{}</time>').format(
-        when.isoformat(timespec="seconds"), f"{when:%Y-%m-%d %H:%M} UTC"
+    text = when.astimezone(UTC).strftime("%Y-%m-%d %H:%M:%S UTC" if seconds else "%Y-%m-%d %H:%M UTC")
+    return Markup('<time datetime="{}"{}>{}</time>').format(
+        when.isoformat(timespec="seconds"), " data-seconds" if seconds else "", text
     )
 
 
@@ -64,6 +66,11 @@ def environment() -> Environment:
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    env.filters |= {"timestamp": time_element, "duration": labels.format_duration, "as_json": as_json}
+    env.filters |= {
+        "timestamp": time_element,
+        "duration": labels.format_duration,
+        "as_json": as_json,
+        "money": format_money,
+    }
     env.globals |= {"labels": labels, "version": version, "new_form_id": lambda: uuid4().hex}
     return env

@@ -4,8 +4,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from werkzeug import Request
+from werkzeug import Request, Response
 
+from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.web.dashboard.page_context import PageContext
 from orderwright.entrypoints.web.dashboard.roles import CurrentUser, Role
 
@@ -21,6 +22,13 @@ class RequestContext:
     def has_role(self, role: Role) -> bool:
         """Return whether the user's role includes `role`."""
         return self.user.role.includes(role)
+
+    def reveals_personal_data(self) -> bool:
+        """Return whether the user asked for personal data. Raise `CommandRefused` if the role forbids it."""
+        requested = self.query_param("reveal") is not None
+        if requested and not self.has_role(Role.OPERATE):
+            raise CommandRefused("viewing personal data requires the operate role")
+        return requested
 
     def query_param(self, name: str) -> str | None:
         """Return a query parameter, or None if it is missing or blank."""
@@ -43,6 +51,7 @@ class Redirect:
     message: str
     route: str
     values: Mapping[str, Any] = field(default_factory=dict)
+    is_warning: bool = False
 
 
-ViewResult = Page | Redirect
+ViewResult = Page | Redirect | Response

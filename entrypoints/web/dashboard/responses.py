@@ -17,24 +17,32 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 FLASH_COOKIE = "flash"
+WARNING_PREFIX = "!"
+ORDER_IN_QUERY = "-"
 FLASH_MAX_AGE_S = 60
 MAX_FLASH_LENGTH = 1_000
 
 
 @dataclass(slots=True)
 class ResponseBuilder:
-    """Builds the response to one request. `user` is set after authentication."""
+    """Builds the response to one request. `user` and `form_action` are set after authentication."""
 
     request: Request
     urls: MapAdapter
     user: CurrentUser | None = None
+    form_action: str = ""
 
     def can_access(self, route: str) -> bool:
         """Return whether the user's role permits this route."""
         return self.user is not None and self.user.role.includes(BY_NAME[route].required_role)
 
     def url(self, route: str, /, **values: object) -> str:
-        """Build the URL of a route."""
+        """Build the URL of a route.
+
+        Browsers and proxies would normalize an order ID such as `a/../b` in a path, so it moves to the query string.
+        """
+        if "order_id" in values and {"", ".", ".."} & set(str(values["order_id"]).split("/")):
+            values |= {"order_id": ORDER_IN_QUERY, "order": values["order_id"]}
         return self.urls.build(route, values)
 
     def is_https(self) -> bool:
@@ -43,14 +51,20 @@ class ResponseBuilder:
 
     def page(self, page: Page) -> Response:
         """Render a page. A successful page also consumes the pending flash message."""
-        flash = self.request.cookies.get(FLASH_COOKIE, "") if page.status == 200 else ""
+        shows_flash = page.status == 200 and "X-Refresh" not in self.request.headers
+        flash = unquote(self.request.cookies.get(FLASH_COOKIE, "")) if shows_flash else ""
         data: Mapping[str, Any] = {
             "url": self.url,
             "current_user": self.user,
             "can_access": self.can_access,
             "required_role": lambda name: BY_NAME[name].required_role,
             "can_reveal": self.user is not None and self.user.role.includes(Role.OPERATE),
-            "flash": unquote(flash),
+            "flash": flash.removeprefix(WARNING_PREFIX),
+            "flash_is_warning": flash.startswith(WARNING_PREFIX),
+            "form_action": self.form_action,
+            "args": self.request.args,
+            "submitted": {},
+            "errors": {},
             **page.data,
         }
         text = rendering.environment().get_template(page.template).render(data)
@@ -61,8 +75,9 @@ class ResponseBuilder:
 
     def redirect(self, result: Redirect) -> Response:
         """Redirect with a flash message, so that reloading the next page does not resubmit the form."""
-        response = redirect(self.urls.build(result.route, result.values), 303)
-        self.set_cookie(response, FLASH_COOKIE, quote(result.message[:MAX_FLASH_LENGTH]), max_age=FLASH_MAX_AGE_S)
+        response = redirect(self.url(result.route, **result.values), 303)
+        message = (WARNING_PREFIX if result.is_warning else "") + result.message[:MAX_FLASH_LENGTH]
+        self.set_cookie(response, FLASH_COOKIE, quote(message), max_age=FLASH_MAX_AGE_S)
         return response
 
     def set_cookie(self, response: Response, name: str, value: str, max_age: int | None = None) -> None:

@@ -8,7 +8,7 @@ class Role(StrEnum):
     """An access level. Each role includes the previous one.
 
     `look` views everything except personal data. `operate` also views personal data and makes changes. `administer`
-    also runs bulk operations and views the audit log.
+    also runs bulk operations, changes settings and views the audit log.
     """
 
     LOOK = "look"

@@ -1,35 +1,39 @@
 """Dashboard URL routes and the role that each requires. All changes use POST."""
 
 from collections.abc import Callable
+from functools import partial
 from typing import NamedTuple
 
 from werkzeug.routing import BaseConverter, Map, Rule
 
 from orderwright.entrypoints.web.dashboard import (
     admin,
+    attention,
     dead_letters,
     dlq_bulk,
     order_actions,
     order_detail,
     order_list,
     pipeline,
+    search,
     stock,
     warehouse,
 )
-from orderwright.entrypoints.web.dashboard.request_context import ViewResult
+from orderwright.entrypoints.web.dashboard.request_context import Page, ViewResult
 from orderwright.entrypoints.web.dashboard.roles import Role
 
 LOOK, OPERATE, ADMINISTER = Role
 
 
 class Route(NamedTuple):
-    """A route. `view` receives a `RequestContext` and the path parameters."""
+    """A route. `view` receives a `RequestContext` and the path parameters. `form` redisplays rejected input."""
 
     path: str
     name: str
     required_role: Role
     view: Callable[..., ViewResult]
     method: str = "GET"
+    form: Callable[..., Page] | None = None
 
 
 class OrderIdConverter(BaseConverter):
@@ -39,32 +43,47 @@ class OrderIdConverter(BaseConverter):
     part_isolating = False
 
 
+def _action(path: str, name: str, view: Callable[..., ViewResult], form: Callable[..., Page]) -> tuple[Route, Route]:
+    """Return the routes that show and submit an action's form. `form` takes the action's name first."""
+    show = partial(form, name)
+    return Route(path, f"{name}_form", OPERATE, show), Route(path, name, OPERATE, view, "POST", show)
+
+
 ROUTES = (
+    Route("/attention", "attention", LOOK, attention.index),
+    *_action("/dismiss/<key:order_id>", "dismiss", attention.dismiss, attention.item_form),
+    *_action("/settle/<key:order_id>", "settle", attention.settle, attention.item_form),
     Route("/orders", "orders", LOOK, order_list.index),
-    Route("/find", "find", OPERATE, order_list.find, "POST"),
+    Route("/orders.csv", "export", LOOK, order_list.export),
+    Route("/search", "search", LOOK, search.search, "POST"),
+    Route("/find", "find", OPERATE, search.find, "POST"),
     Route("/order/<key:order_id>", "order", LOOK, order_detail.show),
-    Route("/hold/<key:order_id>", "hold", OPERATE, order_actions.hold, "POST"),
-    Route("/release/<key:order_id>", "release", OPERATE, order_actions.release, "POST"),
-    Route("/cancel/<key:order_id>", "cancel", OPERATE, order_actions.cancel, "POST"),
-    Route("/refund/<key:order_id>", "refund", OPERATE, order_actions.refund, "POST"),
-    Route("/collect/<key:order_id>", "collect", OPERATE, order_actions.collect, "POST"),
-    Route("/address/<key:order_id>", "address", OPERATE, order_actions.address, "POST"),
-    Route("/parcel/<int:number>/<key:order_id>", "parcel", OPERATE, order_actions.parcel, "POST"),
+    *_action("/hold/<key:order_id>", "hold", order_actions.hold, order_detail.action_form),
+    *_action("/release/<key:order_id>", "release", order_actions.release, order_detail.action_form),
+    *_action("/cancel/<key:order_id>", "cancel", order_actions.cancel, order_detail.action_form),
+    *_action("/refund/<key:order_id>", "refund", order_actions.refund, order_detail.action_form),
+    *_action("/collect/<key:order_id>", "collect", order_actions.collect, order_detail.action_form),
+    *_action("/address/<key:order_id>", "address", order_actions.address, order_detail.action_form),
+    *_action("/parcel/<int:number>/<key:order_id>", "parcel", order_actions.parcel, order_detail.action_form),
     Route("/warehouse", "warehouse", LOOK, warehouse.index),
     Route("/slips", "slips", OPERATE, warehouse.slips),
     Route("/slip/<int:number>/<key:order_id>", "slip", OPERATE, warehouse.slip),
-    Route("/shipped/<int:number>/<key:order_id>", "shipped", OPERATE, warehouse.shipped, "POST"),
-    Route("/short/<int:number>/<key:order_id>", "short", OPERATE, warehouse.short, "POST"),
+    *_action("/shipped/<int:number>/<key:order_id>", "shipped", warehouse.shipped, warehouse.report_form),
+    *_action("/short/<int:number>/<key:order_id>", "short", warehouse.short, warehouse.report_form),
     Route("/dead-letters", "dead_letters", LOOK, dead_letters.index),
-    Route("/dead-letters", "dead_letters_bulk", ADMINISTER, dlq_bulk.process_batch, "POST"),
+    Route("/dead-letters", "dead_letters_bulk", ADMINISTER, dlq_bulk.process_batch, "POST", dead_letters.index),
     Route("/dead-letter/<int:letter_id>", "dead_letter", LOOK, dead_letters.show),
-    Route("/retry/<int:letter_id>", "retry", OPERATE, dead_letters.retry, "POST"),
-    Route("/discard/<int:letter_id>", "discard", OPERATE, dead_letters.discard, "POST"),
-    Route("/restore/<int:letter_id>", "restore", OPERATE, dead_letters.restore, "POST"),
-    Route("/resolve/<int:letter_id>", "resolve", OPERATE, dead_letters.resolve, "POST"),
+    *_action("/retry/<int:letter_id>", "retry", dead_letters.retry, dead_letters.decision_form),
+    *_action("/discard/<int:letter_id>", "discard", dead_letters.discard, dead_letters.decision_form),
+    *_action("/restore/<int:letter_id>", "restore", dead_letters.restore, dead_letters.decision_form),
+    *_action("/resolve/<int:letter_id>", "resolve", dead_letters.resolve, dead_letters.decision_form),
     Route("/pipeline", "pipeline", LOOK, pipeline.show),
     Route("/stock", "stock", LOOK, stock.index),
+    *_action("/stock/receive", "receive", stock.receive, stock.change_form),
+    *_action("/stock/adjust", "adjust", stock.adjust, stock.change_form),
     Route("/settings", "settings", LOOK, admin.settings),
+    Route("/setting", "setting_form", ADMINISTER, admin.setting_form),
+    Route("/setting", "setting", ADMINISTER, admin.change_setting, "POST", admin.setting_form),
     Route("/users", "users", ADMINISTER, admin.users_and_audit_log),
 )
 BY_NAME = {route.name: route for route in ROUTES}

@@ -1,9 +1,13 @@
-"""The stock levels view."""
+"""Stock levels, and the forms that receive and adjust stock."""
 
-from orderwright.entrypoints.web.dashboard.forms import parse_id
-from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
+from orderwright.application.commands.stock import AdjustStock, ReceiveStock
+from orderwright.domain.errors import CommandRefused
+from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
+from orderwright.entrypoints.web.dashboard.forms import number, parse_id, required_reason
+from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 
 PAGE_SIZE = 100
+MAX_QUANTITY = 999_999_999
 
 
 def index(context: RequestContext) -> Page:
@@ -19,3 +23,46 @@ def index(context: RequestContext) -> Page:
     if len(rows) == PAGE_SIZE:
         next_page = {**params, "after_warehouse": rows[-1].warehouse, "after": rows[-1].sku}
     return Page("stock.html", {"rows": rows, "sku": sku, "warehouse": warehouse, "next_page": next_page})
+
+
+def change_form(name: str, context: RequestContext) -> Page:
+    """Show the form that receives or adjusts stock. A row's link may name a warehouse that is no longer configured."""
+    linked = context.request.form.get("warehouse") or context.query_param("warehouse")
+    warehouses = dict.fromkeys(filter(None, [*_configured_warehouses(context), linked]))
+    return Page(f"forms/{name}.html", {"warehouses": list(warehouses)})
+
+
+def receive(context: RequestContext) -> ViewResult:
+    """Book delivered units, once per delivery ID."""
+    command = ReceiveStock(*_item(context), delivery=context.request.form.get("delivery", "").strip())
+    return _confirm(context, command, f"Delivery {command.delivery}", "Stock received.")
+
+
+def adjust(context: RequestContext) -> ViewResult:
+    """Add found units or write off lost ones."""
+    warehouse, sku, quantity = _item(context)
+    sign = {"add": 1, "remove": -1}.get(context.request.form.get("direction", ""))
+    if sign is None:
+        raise CommandRefused("choose whether to add or write off the units", field="direction")
+    command = AdjustStock(warehouse, sku, sign * quantity, reason=required_reason(context.request))
+    return _confirm(context, command, "Stock adjustment", "Stock adjusted.")
+
+
+def _configured_warehouses(context: RequestContext) -> list[str]:
+    return [warehouse.id for warehouse in context.services.runtime.settings.warehouses]
+
+
+def _item(context: RequestContext) -> tuple[str, str, int]:
+    form, quantity = context.request.form, number(context.request, "quantity", maximum=MAX_QUANTITY)
+    if not quantity:
+        raise CommandRefused("must be at least 1", field="quantity")
+    return form.get("warehouse", ""), form.get("sku", "").strip(), quantity
+
+
+def _confirm(context: RequestContext, command: ReceiveStock | AdjustStock, subject: str, success: str) -> ViewResult:
+    warehouse, sku = command.warehouse, command.sku
+    levels = context.services.runtime.queries.stock.levels(sku=parse_id(sku, "sku"), warehouse=warehouse, limit=1)
+    warning = f"On hand now: {levels[0].on_hand}." if levels else f"{sku} is new at {warehouse}: check its spelling."
+    if warehouse not in _configured_warehouses(context):
+        warning += f" {warehouse} is not a configured warehouse, so no order ships from it."
+    return confirm_command(context, command, Redirect(success, "stock", {"sku": sku}), subject=subject, warning=warning)

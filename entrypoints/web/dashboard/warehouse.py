@@ -3,11 +3,12 @@
 from collections import Counter
 from typing import TYPE_CHECKING, Any
 
-from orderwright.application.commands.command import Command
 from orderwright.application.commands.parcels import ReportShortPick, ShipParcel
-from orderwright.entrypoints.web.dashboard.forms import lines, parse_id
-from orderwright.entrypoints.web.dashboard.order_actions import execute
-from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext
+from orderwright.application.commands.result import Status
+from orderwright.domain.errors import CommandRefused
+from orderwright.entrypoints.web.dashboard.confirmation import confirm_command
+from orderwright.entrypoints.web.dashboard.forms import idempotency_key, lines, parse_id
+from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
 
 if TYPE_CHECKING:
     from orderwright.application.queries.pick_list import PickListEntry
@@ -48,9 +49,17 @@ def slip(context: RequestContext, number: int, order_id: str) -> Page:
     )
 
 
-def shipped(context: RequestContext, number: int, order_id: str) -> Redirect:
+def report_form(name: str, context: RequestContext, number: int, order_id: str) -> Page:
+    """Show the form for a shipment or a short pick."""
+    parcel = context.services.runtime.queries.pick_list.parcel(parse_id(order_id), number)
+    return Page(f"forms/{name}.html", {"parcel": _row(parcel)})
+
+
+def shipped(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Report that a parcel has shipped, or some of its units."""
     form = context.request.form
+    if not lines(context.request) and any(text.strip() for name, text in form.items() if name.startswith("line-")):
+        raise CommandRefused("enter the units that shipped, or clear every line to ship them all", field="lines")
     command = ShipParcel(
         order_id,
         parcel=number,
@@ -58,13 +67,29 @@ def shipped(context: RequestContext, number: int, order_id: str) -> Redirect:
         carrier=form.get("carrier", ""),
         lines=lines(context.request) or None,
     )
-    return _submit(context, command, f"Parcel {number} of order {order_id} has shipped.")
+    return _confirm(context, command, "has shipped", "Ship {units}")
 
 
-def short(context: RequestContext, number: int, order_id: str) -> Redirect:
+def short(context: RequestContext, number: int, order_id: str) -> ViewResult:
     """Report units as missing from the shelf."""
     command = ReportShortPick(order_id, parcel=number, lines=lines(context.request))
-    return _submit(context, command, f"Parcel {number} of order {order_id} continues without the missing units.")
+    form = context.request.form
+    if "confirmed" in form and "additional" not in form and _repeats_another_form(context, command):
+        raise CommandRefused(
+            "this shortage was already reported; tick the box if more units are missing", field="additional"
+        )
+    warning = "A shortage means that the shelf is empty, so the write-off includes all unallocated stock."
+    return _confirm(context, command, "continues without the missing units", "Report {units} missing", warning)
+
+
+def _repeats_another_form(context: RequestContext, command: ReportShortPick) -> bool:
+    """Without a key, any equal report is a duplicate. With the form's key, only a resubmission of this form is."""
+
+    def is_duplicate(key: str) -> bool:
+        result = context.services.handler.execute(command, actor=context.user.actor, key=key, dry_run=True)
+        return result.status is Status.DUPLICATE
+
+    return is_duplicate("") and not is_duplicate(idempotency_key(context.request))
 
 
 def _slips(context: RequestContext, parcels: "list[PickListEntry]") -> Page:
@@ -79,6 +104,9 @@ def _row(parcel: "PickListEntry") -> dict[str, Any]:
     return {**parcel._asdict(), "goods": [dict(zip(names, line, strict=True)) for line in parcel.goods]}
 
 
-def _submit(context: RequestContext, command: Command, success: str) -> Redirect:
-    warehouse = context.request.form.get("warehouse")
-    return Redirect(execute(context, command, success), "warehouse", {"warehouse": warehouse} if warehouse else {})
+def _confirm(
+    context: RequestContext, command: ShipParcel | ReportShortPick, outcome: str, action: str, warning: str = ""
+) -> ViewResult:
+    subject = f"Parcel {command.parcel} of order {command.order_id}"
+    done = Redirect(f"{subject} {outcome}.", "warehouse", {"warehouse": context.request.form.get("warehouse") or None})
+    return confirm_command(context, command, done, subject=subject, action=action, warning=warning)

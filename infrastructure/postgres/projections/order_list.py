@@ -24,6 +24,8 @@ _FRAGMENTS: Mapping[str, SQL] = {name: SQL(text.decode()) for name, text in load
 _JOB_ITEMS = SQL(load("attention")["job_items"].decode())
 _CONDITIONS: Mapping[str, SQL] = {
     "before": SQL("s.placed_position < %(before)s"),
+    "placed_from": SQL("s.placed_at >= %(placed_from)s"),
+    "placed_before": SQL("s.placed_at < %(placed_before)s"),
     "stage": SQL("s.stage = %(stage)s"),
     "payment": SQL("s.payment = %(payment)s"),
     "fulfillment": SQL("s.fulfillment = %(fulfillment)s"),

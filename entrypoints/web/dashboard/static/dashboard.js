@@ -1,4 +1,4 @@
-// Optional dashboard enhancements: local times, confirmation dialogs, auto-refresh and bulk operation progress.
+// Optional dashboard enhancements: local times, form shortcuts, auto-refresh and bulk operation progress.
 "use strict";
 
 const REFRESH_INTERVAL_MS = 5000;
@@ -12,23 +12,26 @@ function localizeTimes(root) {
     const at = new Date(time.dateTime);
     if (Number.isNaN(at.getTime()) || time.title) continue;
     time.title = time.textContent;
-    time.textContent = at.toLocaleString(undefined, { dateStyle: "medium", timeStyle: "short" });
+    time.textContent = at.toLocaleString(undefined, { dateStyle: "medium", timeStyle: "seconds" in time.dataset ? "medium" : "short" });
   }
 }
 
+const isInUse = (section) => section.contains(document.activeElement) || section.querySelector("details[open]") || !getSelection().isCollapsed;
+
 async function refresh(section) {
-  if (document.hidden || section.contains(document.activeElement)) return;
+  if (document.hidden || isInUse(section)) return;
   const response = await fetch(section.dataset.live, { headers: { "X-Refresh": "1" }, credentials: "same-origin" });
   if (!response.ok) return;
   const fresh = (await parseHtml(response)).getElementById(section.id);
-  if (!fresh) return;
+  if (!fresh || isInUse(section)) return;
   section.replaceChildren(...fresh.childNodes);
   localizeTimes(section);
 }
 
 async function autoRefresh(section) {
-  for (;;) {
-    await sleep(REFRESH_INTERVAL_MS);
+  // The first refresh after an action comes sooner, to show what the workers did with it.
+  for (let delay = document.querySelector(".flash") ? 1000 : REFRESH_INTERVAL_MS; ; delay = REFRESH_INTERVAL_MS) {
+    await sleep(delay);
     try { await refresh(section); } catch { /* retry at the next interval */ }
   }
 }
@@ -60,14 +63,22 @@ async function runBulkOperation(form) {
   stop.disabled = true;
 }
 
-document.addEventListener("submit", (event) => {
-  const question = event.target.dataset.confirm;
-  if (question && !window.confirm(question)) event.preventDefault();
+document.addEventListener("input", ({ target }) => {
+  const radio = target.closest(".option")?.querySelector("[type=radio]");
+  if (radio && (target.type === "checkbox" ? target.checked : target.value)) radio.checked = true;
+});
+document.addEventListener("keydown", (event) => {
+  if (event.key !== "/" || event.target.closest("input, select")) return;
+  event.preventDefault();
+  document.querySelector(".search input")?.focus();
 });
 document.addEventListener("click", (event) => {
+  // The second half of a double click must not submit again, or confirm a page that has only just appeared.
+  if (event.detail > 1 && event.target.closest("form button")) event.preventDefault();
   if (event.target.closest("[data-print]")) window.print();
 });
 localizeTimes(document);
+for (const field of document.getElementsByName("tz")) field.value = Intl.DateTimeFormat().resolvedOptions().timeZone;
 for (const button of document.querySelectorAll("[data-print]")) button.hidden = false;
 for (const form of document.querySelectorAll("form[data-bulk]")) runBulkOperation(form);
 for (const section of document.querySelectorAll("[data-live]")) autoRefresh(section);

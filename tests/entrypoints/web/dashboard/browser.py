@@ -12,7 +12,7 @@ class ParsedPage(HTMLParser):
     def __init__(self, page: str) -> None:
         super().__init__()
         self.forms: list[tuple[dict[str, str | None], dict[str, str]]] = []
-        self.disabled = 0
+        self.links: list[str] = []
         self.text = ""
         self._select = ""
         self.feed(page)
@@ -30,7 +30,8 @@ class ParsedPage(HTMLParser):
             self._select = name or ""
         if tag == "option" and ("selected" in attributes or self._select not in self.forms[-1][1]):
             self.forms[-1][1][self._select] = attributes.get("value") or ""
-        self.disabled += tag == "button" and "disabled" in attributes
+        if tag == "a":
+            self.links.append(attributes.get("href") or "")
 
     def handle_data(self, data: str) -> None:
         self.text += data
@@ -63,15 +64,24 @@ class Browser:
         request_headers = headers or {"Sec-Fetch-Site": "same-origin"}
         return self._client.post(path, data=data or {}, headers=request_headers, **self._base)
 
+    def review(self, path: str, action: str, **fields: str) -> TestResponse:
+        """Fill in and post the form whose action starts with `action`. Page `path` must contain it or link to it."""
+        page = self.page(path)
+        if not any((form.get("action") or "").startswith(action) for form, _ in page.forms):
+            [link] = {link for link in page.links if link.startswith(action)}
+            page = self.page(link)
+        [(form, values)] = [entry for entry in page.forms if (entry[0].get("action") or "").startswith(action)]
+        return self.post(form["action"] or "", {**values, **fields})
+
+    def confirm(self, response: TestResponse, **fields: str) -> TestResponse:
+        """Post the main form of a response."""
+        form, values = ParsedPage(response.text).forms[-1]
+        return self.post(form["action"] or "", {**values, **fields})
+
     def submit(self, path: str, action: str, **fields: str) -> TestResponse:
-        """Fill in and submit the form on page `path` whose action starts with `action`."""
-        found = [
-            (attributes, values)
-            for attributes, values in self.page(path).forms
-            if (attributes.get("action") or "").startswith(action)
-        ]
-        [(attributes, values)] = found
-        return self.post(attributes["action"] or "", {**values, **fields})
+        """Post a form like `review`, and confirm its effect if asked to."""
+        response = self.review(path, action, **fields)
+        return self.confirm(response) if "<button>Confirm<" in response.text else response
 
     def follow(self, response: TestResponse) -> str:
         """Follow a redirect and return the text of the target page."""

@@ -5,7 +5,7 @@ import pytest
 from orderwright.domain import outside
 from orderwright.domain.errors import OutcomeUnknown, Poison
 from orderwright.entrypoints.web.dashboard.roles import Role
-from tests.entrypoints.web.dashboard.browser import Browser
+from tests.entrypoints.web.dashboard.browser import Browser, ParsedPage
 from tests.entrypoints.web.dashboard.test_auth import PASSWORD, add_users
 from tests.entrypoints.web.dashboard.test_dead_letters import create_dead_letters
 from tests.infrastructure.postgres.projections.helpers import catch_up
@@ -58,7 +58,9 @@ def test_legacy_partial_cancellation_stays_partial(shop, admin, defaults):
 )
 def test_legacy_choice_fields_are_parsed(shop, admin, path, old, new, value):
     shop.place("o1")
-    legacy, current, missing = (admin.post(path, {"id": "0" * 32, name: value}).text for name in (old, new, "other"))
+    legacy, current, missing = (
+        ParsedPage(admin.post(path, {"id": "0" * 32, name: value}).text).text for name in (old, new, "other")
+    )
     assert legacy == current != missing
 
 

@@ -77,16 +77,16 @@ def test_every_route_enforces_its_required_role(shop: PostgresShop, database: st
             assert response.status_code < 500, (role, route.path, response.text)
 
 
-def test_look_role_sees_no_personal_data_and_only_disabled_actions(
-    shop: PostgresShop, database: str, dashboard: Any
-) -> None:
+def test_look_role_sees_no_personal_data_and_no_actions(shop: PostgresShop, database: str, dashboard: Any) -> None:
     shop.place("o1", note="ring twice")
     add_users(database, Role.LOOK, Role.OPERATE)
     viewer, operator = Browser(dashboard), Browser(dashboard)
     viewer.sign_in("look", PASSWORD)
     operator.sign_in("operate", PASSWORD)
     page = viewer.page("/order/o1")
-    assert page.disabled == len(page.forms) - 1  # only "Sign out" is enabled
+    assert not [link for link in page.links if link.endswith("/o1")]
+    assert viewer.get("/orders?reveal=1").status_code == 409
+    assert "requires the operate role" in viewer.follow(viewer.post("/search", {"search": "ada@example.com"}))
     assert viewer.get("/order/o1?reveal=1").status_code == 409
     for text in (viewer.get("/order/o1").text, operator.get("/order/o1").text):
         assert "Oslo" not in text
@@ -157,8 +157,8 @@ def test_sign_in_redirects_only_to_local_pages(database: str, dashboard: Any) ->
     assert page.forms[0][1]["next"] == "/orders?stage=held"
     for next_path, location in (
         ("/orders?stage=held", "/orders?stage=held"),
-        ("//evil.example/", "/orders"),
-        ("x:y", "/orders"),
+        ("//evil.example/", "/attention"),
+        ("x:y", "/attention"),
     ):
         response = browser.post("/sign-in", {"name": "look", "password": PASSWORD, "next": next_path})
         assert response.headers["Location"] == location

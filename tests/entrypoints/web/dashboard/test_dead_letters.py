@@ -47,7 +47,7 @@ def test_discarded_dead_letter_can_be_restored(shop: PostgresShop, admin: Browse
     assert "Discarded without a retry" in admin.follow(admin.submit("/dead-letter/1", "/discard/", note="a test order"))
     assert "No dead letters." in admin.page("/dead-letters").text
     restored = admin.follow(admin.submit("/dead-letter/1", "/restore/", note="no test after all"))
-    assert "Reason for retry" in restored
+    assert "is a dead letter again" in restored
     assert "a test order" not in restored
     assert "a test order" in admin.page("/dead-letter/1?reveal=1").text
 
@@ -55,10 +55,14 @@ def test_discarded_dead_letter_can_be_restored(shop: PostgresShop, admin: Browse
 @pytest.mark.parametrize(("happened", "event"), [("yes", "Captured"), ("no", "OperationNotDone")])
 def test_operator_resolves_an_unknown_outcome(shop: PostgresShop, admin: Browser, happened: str, event: str) -> None:
     create_dead_letters(shop, outside.CapturePayment, OutcomeUnknown("lost"), "o1")
-    forms = {form[1].get("happened"): form for form in admin.page("/dead-letter/1").forms}
-    attributes, values = forms[happened]
-    fields = {**values, "reference": "cap_1", "note": "it is in their ledger"}
-    assert "Resolved manually" in admin.follow(admin.post(attributes["action"] or "", fields))
+    contradictory = admin.review("/dead-letter/1", "/resolve/", happened="no", reference="cap_1", note="checked")
+    assert 'id="error-reference"' in contradictory.text
+    review = admin.confirm(contradictory, happened=happened, reference="cap_1" if happened == "yes" else "")
+    effect = "EUR 44.99 captured" if happened == "yes" else "the capture call had no effect"
+    assert effect in review.text
+    assert event not in shop.event_types("o1")
+    assert effect in admin.follow(admin.confirm(review))
+    assert "Already resolved" in admin.follow(admin.confirm(review))
     assert event in shop.event_types("o1")
 
 
@@ -69,7 +73,7 @@ def test_discarded_dead_letters_can_be_bulk_restored_but_not_retried(shop: Postg
     discarded_path = "/dead-letters?q=state%3Ddiscarded"
     assert "state%3Ddiscarded" in admin.get(discarded_path).text.partition("By cause")[2].partition("</table>")[0]
     rejected = admin.submit(discarded_path, "/dead-letters", operation="retry", note="x", count="2")
-    assert "cannot retry dead letters in this state" in rejected.text
+    assert "Cannot retry dead letters in this state" in rejected.text
     assert (
         "2 of 2 dead letters processed"
         in admin.submit(discarded_path, "/dead-letters", note="no tests after all", count="2").text
@@ -84,6 +88,5 @@ def test_bulk_operation_runs_in_batches(shop: PostgresShop, admin: Browser, monk
     first = admin.submit("/dead-letters", "/dead-letters", note="fixed", count="3")
     assert "2 of 3 dead letters processed" in first.text
     assert len(shop.store.sql("SELECT id FROM dead_letters WHERE state = 'open'")) == 1
-    [(attributes, values)] = type(admin.page("/dead-letters"))(first.text).forms
-    assert "Finished" in admin.post(attributes["action"] or "", values).text
+    assert "Finished" in admin.confirm(first).text
     drive(shop, lambda: shop.closed("o1", "o2", "o3"))

@@ -131,7 +131,7 @@ def test_post_routes_reject_get_and_cross_site_requests(client: SessionClient) -
             path = re.sub("<int:[a-z_]+>", "1", route.path.replace("<key:order_id>", "o1"))
             assert client.request("POST", path, **{"Sec-Fetch-Site": "cross-site"}).status == 403, path
             assert client.request("POST", path, Origin="http://evil.example").status == 403, path
-            if path != "/dead-letters":  # this path also has a GET route
+            if route.form is None:  # otherwise GET shows the form
                 assert client.request("GET", path).status == 405, path
 
 

@@ -1,6 +1,7 @@
 """Dashboard order list, order detail and order actions."""
 
-from datetime import timedelta
+import csv
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
@@ -8,11 +9,18 @@ from msgspec.structs import replace
 
 from orderwright.application.breakers.model import State
 from orderwright.application.commands.orders import HoldOrder
+from orderwright.application.ports.store import AppendRequest, Meta
+from orderwright.application.submission.schema import OrderSubmission
+from orderwright.application.submission.to_event import to_placed
 from orderwright.domain import outside
 from orderwright.domain.errors import Poison
+from orderwright.domain.payment import CapturedExternally, RefundedExternally
 from orderwright.domain.personal import CustomerIdentity
+from orderwright.domain.values import Money
 from orderwright.entrypoints.bootstrap import Runtime
+from orderwright.entrypoints.web.dashboard.order_amounts import price_breakdown
 from tests.domain.examples import CUPS
+from tests.e2e.program import order_line
 from tests.entrypoints.web.dashboard.browser import Browser
 from tests.infrastructure.postgres.projections.helpers import catch_up
 from tests.infrastructure.postgres.stores import make_key_store
@@ -31,11 +39,11 @@ def test_order_list_marks_stuck_orders_and_applies_filters(shop: PostgresShop, d
     catch_up(database)
     everything = admin.page("/orders").text
     assert "fine" in everything
-    assert "hold OTHER" in everything
+    assert "hold: other" in everything
     assert "fine" not in admin.page("/orders?stuck=1").text
     assert "fine" not in admin.page("/orders?stage=held&hold=OTHER").text
     assert "held" not in admin.page("/orders?id_prefix=fi&payment=").text.partition("Placed")[2]
-    assert "unknown stage" in admin.page("/orders?stage=nonsense", 409).text
+    assert "Unknown stage" in admin.page("/orders?stage=nonsense", 409).text
 
 
 def test_order_list_filters_by_sku(shop: PostgresShop, database: str, admin: Browser) -> None:
@@ -45,7 +53,7 @@ def test_order_list_filters_by_sku(shop: PostgresShop, database: str, admin: Bro
     catch_up(database)
     listed = admin.page("/orders?sku=cup").text.partition("Placed")[2]
     assert "cups" in listed
-    assert "hold OTHER" in listed
+    assert "hold: other" in listed
     assert "tea" not in listed
     assert "tea" in admin.page("/orders?sku=tea/green").text.partition("Placed")[2]
     assert "cups" not in admin.page("/orders?sku=cup&stuck=1").text.partition("Placed")[2]
@@ -102,7 +110,7 @@ def test_hold_and_release_record_actor_and_note(shop: PostgresShop, admin: Brows
     placed = last_event(shop, "o1", "HoldPlaced")
     assert (placed.reason, placed.by, placed.note) == ("INCORRECT_ADDRESS", "web", "no such street")
     assert "On hold (incorrect address)" in admin.page("/order/o1").text
-    assert "The order is released." in admin.follow(admin.submit("/order/o1", "/release/", note="asked"))
+    assert "This hold is released." in admin.follow(admin.submit("/order/o1", "/release/", note="asked"))
     assert last_event(shop, "o1", "HoldReleased").by == "web"
 
 
@@ -113,11 +121,12 @@ def test_holds_can_expire_and_are_released_individually(shop: PostgresShop, admi
     until = next(event.event.until for event in shop.store.read_orders(["o1"]) if hasattr(event.event, "until"))
     assert timedelta(days=1.9) < until - shop.store.now() < timedelta(days=2.1)
     assert admin.submit("/order/o1", "/hold/", reason="OTHER", days="-1").status_code == 409
+    assert 'id="error-reason"' in admin.submit("/order/o1", "/release/").text
     assert "This hold is released" in admin.follow(admin.submit("/order/o1", "/release/", reason="OTHER"))
     assert "On hold (incorrect address)" in admin.page("/order/o1").text
 
 
-def test_operator_records_a_lost_parcel(shop: PostgresShop, admin: Browser) -> None:
+def test_lost_parcel_needs_attention_until_dismissed(shop: PostgresShop, database: str, admin: Browser) -> None:
     shop.world.services.behave(transit_ms=86_400_000)
     shop.receive("cup")
     shop.receive("pot")
@@ -126,6 +135,12 @@ def test_operator_records_a_lost_parcel(shop: PostgresShop, admin: Browser) -> N
     drive(shop, lambda: "Captured" in shop.event_types("o1"), woken=True)
     assert "Parcel 1 was lost." in admin.follow(admin.submit("/order/o1", "/parcel/1/o1", outcome="lost"))
     assert last_event(shop, "o1", "Undelivered").fate == "lost"
+    catch_up(database)
+    assert "Needs attention: lost or returned (1)" in admin.page("/pipeline").text
+    assert 'id="error-reason"' in admin.submit("/attention", "/dismiss/").text
+    assert "Dismissed." in admin.follow(admin.submit("/attention", "/dismiss/", note="replacement sent"))
+    catch_up(database)
+    assert "Nothing needs attention" in admin.page("/attention").text
 
 
 def test_resubmitted_form_is_idempotent(shop: PostgresShop, admin: Browser) -> None:
@@ -144,10 +159,14 @@ def test_paid_order_can_be_refunded_by_amount_or_line(shop: PostgresShop, admin:
     drive(shop, lambda: shop.closed("o1"), woken=True)
     page = admin.page("/order/o1").text
     assert "Finished (" in page
+    assert "took " in page
+    assert [link for link in admin.page("/order/o1").links if link.endswith("/o1")] == ["/refund/o1"]
     assert "email sent: parcel 1 shipped" in page
-    rejected = admin.submit("/order/o1", "/refund/", scope="amount", amount="many")
+    rejected = admin.submit("/order/o1", "/refund/", scope="amount", amount_major="many")
     assert rejected.status_code == 409
-    assert "Refund requested" in admin.follow(admin.submit("/order/o1", "/refund/", scope="amount", amount="5.00"))
+    assert "Refund requested" in admin.follow(
+        admin.submit("/order/o1", "/refund/", scope="amount", amount_major="5.00")
+    )
     assert "Refund requested" in admin.follow(
         admin.submit("/order/o1", "/refund/", **{"scope": "lines", "line-1": "1"})
     )
@@ -170,7 +189,7 @@ def test_unpaid_parcel_can_be_marked_paid_elsewhere(
     shop.worker()
     drive(shop, lambda: "CaptureFailed" in shop.event_types("o1"), woken=True)
     assert "Shipped but not paid" in admin.get("/order/o1").text.partition('class="status ')[2][:300]
-    assert "Recorded as paid elsewhere. Effect: settle EUR 44.99." in admin.follow(
+    assert "Recorded as paid elsewhere. Effect: Mark as paid elsewhere and settle EUR 44.99." in admin.follow(
         admin.submit("/order/o1", "/collect/", resolution="elsewhere", note="a transfer")
     )
     assert last_event(shop, "o1", "ParcelSettled").by == "web"
@@ -194,7 +213,50 @@ def test_order_note_is_escaped(shop: PostgresShop, admin: Browser, text: str) ->
     shop.place("o1", note=text)
     response = admin.get("/order/o1?reveal=1").text
     assert "<script>alert" not in response
-    assert "<img" not in response
+    assert "<img src=x" not in response
     assert "\u202e" not in response
     assert "49" * 80 not in response
     assert text.replace("\u202e", "\\u202e") in admin.page("/order/o1?reveal=1").text
+
+
+def test_one_search_box_finds_orders_prefixes_and_skus(shop, database, admin):
+    shop.place("W-1", "W-12")
+    catch_up(database)
+    targets = {" w-1 ": "/order/W-1", "#W-12": "/order/W-12", "W-": "/orders?id_prefix=W-", "cup": "/orders?sku=cup"}
+    assert {text: admin.post("/search", {"search": text}).headers["Location"] for text in targets} == targets
+    assert "No order ID or SKU matches" in admin.follow(admin.post("/search", {"search": "x" * 100}))
+
+
+def test_date_range_is_inclusive_and_applies_to_the_export(shop, database, admin):
+    shop.place("%3D1")
+    catch_up(database)
+    shop.store.sql("UPDATE order_summary_v1 SET placed_at = '2026-03-01 23:30Z'")
+    day = "from=2026-03-01&to=2026-03-01"
+    assert "=1" in admin.page(f"/orders?{day}").text
+    assert "No matching orders" in admin.page(f"/orders?{day}&tz=Europe/Berlin").text
+    [_, row] = csv.reader(admin.get(f"/orders.csv?{day}").text.splitlines())
+    assert (row[0], row[-3]) == ("'=1", "44.99")
+    assert len(admin.get("/orders.csv?from=2026-03-02").text.splitlines()) == 1
+    assert 'id="error-to"' in admin.get("/orders?from=2026-03-02&to=2026-03-01").text
+
+
+@pytest.mark.parametrize(("discount", "shipping_tax"), [(100, 0), (100, 40), (700, 0)])
+def test_price_breakdown_shows_the_submitted_amounts(discount, shipping_tax):
+    raw = order_line(1, shipping=490, tax=95, shipping_tax=shipping_tax, discount=discount, total=1085 - discount)
+    placed = to_placed(OrderSubmission.model_validate_json(raw), datetime.now(UTC))
+    assert price_breakdown(placed) == [("Subtotal", 500), ("Shipping", 490), ("Discount", -discount), ("Tax", 95)]
+
+
+def test_order_page_shows_captures_and_refunds_made_at_the_provider(shop, admin):
+    shop.place("o1")
+    common = {"payment": "pi_1", "at": shop.store.now()}
+    events = [
+        CapturedExternally(
+            capture_id="o1+e1+0", amount=Money(amount=4499, currency="EUR"), from_authorization=0, **common
+        ),
+        RefundedExternally(reference="re_1", amount=Money(amount=500, currency="EUR"), **common),
+    ]
+    stored = [("payment-o1", event) for event in events]
+    shop.store.append([AppendRequest(lock="o1", expected={"payment-o1": 0}, events=stored, meta=Meta(command_id="1"))])
+    page = " ".join(admin.page("/order/o1").text.split())
+    assert "Net captured EUR 39.99 Capture at provider EUR 44.99 Refund at provider EUR 5.00" in page

@@ -9,8 +9,8 @@ from orderwright.entrypoints.web.dashboard.passwords import hash_password, verif
 @pytest.mark.parametrize(
     ("password", "message"),
     [
-        ("short one", "10 characters"),
-        ("x" * 2000, "10 characters"),
+        ("short one", r"10 to \d+ characters"),
+        ("x" * 2000, r"10 to \d+ characters"),
         ("abababababab", "too easy to guess"),
         ("Grace's own secret", "too easy to guess"),
         ("1234567890", "too common"),

@@ -59,7 +59,7 @@ def test_pipeline_charts_have_text_alternatives(shop: PostgresShop, database: st
     page = admin.get("/pipeline").text
     assert "Orders accepted by minute: 2 in 60 minutes, peak 2 per minute" in page
     assert page.count("v-20h") == 1
-    assert "Orders closed by minute: 0 in 60 minutes" in page
+    assert "Orders closed or cancelled by minute: 0 in 60 minutes" in page
 
 
 def test_bars_are_proportional_with_a_minimum_height() -> None:

@@ -5,6 +5,8 @@ from typing import Any
 
 import pytest
 
+from orderwright.application.commands.result import EffectChanged
+from orderwright.application.commands.stock import AdjustStock, ReceiveStock
 from orderwright.domain.process import Policy
 from tests.entrypoints.web.dashboard.browser import Browser
 from tests.infrastructure.postgres.projections.helpers import catch_up
@@ -37,6 +39,7 @@ def test_shipped_parcel_is_removed_from_the_pick_list(shop: PostgresShop, packer
     assert "Totals by SKU" in listed
     assert "6 cup" in " ".join(listed.split()), "two orders of three"
     assert "Waiting for the warehouse to ship parcel 1" in packer.page("/order/o1").text
+    assert packer.submit("/warehouse", "/shipped/1/o1", **{"line-1": "0"}).status_code == 409
     shipped = packer.submit("/warehouse", "/shipped/1/o1", carrier="UPS", tracking="1Z 999")
     assert "Parcel 1 of order o1 has shipped." in packer.follow(shipped)
     assert shop.view("o1").fulfillments[1].handed_over
@@ -49,7 +52,11 @@ def test_missing_units_are_recorded_as_a_short_pick(shop: PostgresShop, packer: 
     assert packer.submit("/warehouse", "/short/1/o1").status_code == 409
     missing = packer.submit("/warehouse", "/short/1/o1", **{"line-1": "1"})
     assert "continues without the missing units" in packer.follow(missing)
-    assert "ShortPicked" in shop.event_types("o1")
+    repeated = packer.submit("/short/1/o1", "/short/1/o1", **{"line-1": "1"})
+    assert 'id="error-additional"' in repeated.text
+    assert shop.event_types("o1").count("ShortPicked") == 1
+    packer.confirm(packer.confirm(repeated, additional="on"))
+    assert shop.event_types("o1").count("ShortPicked") == 2
 
 
 def test_packing_slips_show_the_address_and_log_the_access(shop: PostgresShop, packer: Browser) -> None:
@@ -63,3 +70,22 @@ def test_packing_slips_show_the_address_and_log_the_access(shop: PostgresShop, p
         ("slip of order o2",),
     ]
     assert packer.get("/slip/7/o2").status_code == 409
+
+
+def test_short_pick_asks_again_if_the_write_off_grew(shop: PostgresShop, packer: Browser) -> None:
+    review = packer.review("/warehouse", "/short/1/o1", **{"line-1": "1"})
+    shop.handler.execute(ReceiveStock("north", "cup", 5, delivery="late"), actor="bob")
+    assert "your action was not applied" in packer.confirm(review).text
+    assert "ShortPicked" not in shop.event_types("o1")
+
+
+def test_write_off_is_refused_if_it_would_now_affect_an_order(shop: PostgresShop, packer: Browser) -> None:
+    def adjust(quantity: int, **options: Any) -> Any:
+        return shop.handler.execute(AdjustStock("north", "cup", quantity, reason="broken"), actor="ada", **options)
+
+    [(available,)] = shop.store.sql("SELECT on_hand - allocated FROM stock_levels_v1 WHERE sku = 'cup'")
+    preview = adjust(-1, dry_run=True)
+    adjust(-available)
+    with pytest.raises(EffectChanged):
+        adjust(-1, expect=preview.effect)
+    assert shop.store.sql("SELECT count(*) FROM events WHERE type = 'StockAdjusted'") == [(1,)]

@@ -1,0 +1,52 @@
+"""The home page, which lists everything that needs an operator, and the forms that dismiss or settle an item."""
+
+from orderwright.application.commands.attention import DismissItem, SettleMoneyOwed
+from orderwright.application.commands.validation import one_of
+from orderwright.application.queries.pipeline import NORMAL_LAG_S
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.process.attention import Item, Kind
+from orderwright.entrypoints.web.dashboard.forms import parse_id, required_reason
+from orderwright.entrypoints.web.dashboard.order_actions import confirm_on_order
+from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext, ViewResult
+
+PAGE_SIZE = 50
+
+
+def index(context: RequestContext) -> Page:
+    """List the open items, optionally of one kind."""
+    query, name = context.services.runtime.queries.attention, context.query_param("kind")
+    kind, lag_s = one_of(Kind, name, "kind") if name else None, query.lag_s()
+    data = {
+        "kind": kind,
+        "counts": query.counts(),
+        "page": query.page(kind=kind, limit=PAGE_SIZE, after=context.query_param("after")),
+        "behind_s": lag_s if lag_s > NORMAL_LAG_S else 0,
+    }
+    return Page("attention.html", data)
+
+
+def item_form(name: str, context: RequestContext, order_id: str) -> Page:
+    """Show the form that dismisses or settles an item."""
+    if (item := _item(context, order_id)) is None:
+        raise CommandRefused(f"this item of order {order_id} no longer needs attention")
+    return Page(f"forms/{name}.html", {"item": item, "order_id": order_id})
+
+
+def dismiss(context: RequestContext, order_id: str) -> ViewResult:
+    """Remove an item from the list, with a reason."""
+    command = DismissItem(order_id, item=context.request.form.get("item", ""), note=required_reason(context.request))
+    item = _item(context, order_id)
+    return confirm_on_order(context, command, "Dismissed.", f'Dismiss "{item.problem}"' if item else "Dismiss")
+
+
+def settle(context: RequestContext, order_id: str) -> ViewResult:
+    """Record that the shop paid the customer outside the gateway."""
+    key, how = context.request.form.get("item", ""), required_reason(context.request)
+    command = SettleMoneyOwed(order_id, item=key, note=how)
+    return confirm_on_order(context, command, "Recorded as paid.", "Record a manual repayment")
+
+
+def _item(context: RequestContext, order_id: str) -> Item | None:
+    key = context.request.form.get("item") or context.query_param("item")
+    order = context.services.runtime.queries.order_detail.get(parse_id(order_id))
+    return next((item for item in order.attention if item.key == key), None)

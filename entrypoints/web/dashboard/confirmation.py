@@ -1,0 +1,123 @@
+"""Show the exact effect of an irreversible action, and apply it only after the operator confirms that effect.
+
+A form posts an empty `confirmed` field and gets the review page. That page posts the same input with a digest of the
+effect, so the server keeps no state. A POST without the field, as earlier releases sent it, is applied directly.
+"""
+
+import re
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from hashlib import sha256
+
+from orderwright.application.commands.command import Command
+from orderwright.application.commands.result import CommandResult, Effect, EffectChanged, Status
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.values import Units
+from orderwright.entrypoints.web.dashboard.forms import idempotency_key
+from orderwright.entrypoints.web.dashboard.request_context import Page, Redirect, RequestContext, ViewResult
+
+TIMES = "\N{MULTIPLICATION SIGN}"
+MAX_INLINE_LINES = 3
+_NOT_APPLIED = {
+    Status.TOO_LATE: "Too late: all units have already shipped.",
+    Status.NO_CHANGE: "There was nothing to do.",
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Preview:
+    """The result of a dry run. `apply` raises `EffectChanged` if the action would no longer have this `effect`."""
+
+    summary: str
+    effect: object
+    apply: Callable[[], Redirect]
+    details: Sequence[str] = ()
+    warning: str = "This cannot be undone."
+
+    @property
+    def digest(self) -> str:
+        return sha256(ascii((self.summary, self.effect)).encode()).hexdigest()
+
+
+def confirm(context: RequestContext, subject: str, dry_run: Callable[[], Preview | Redirect]) -> ViewResult:
+    """Apply the action if its current effect is the confirmed one. Otherwise show the review page."""
+    form, preview = context.request.form, dry_run()
+    if isinstance(preview, Preview) and form.get("confirmed") in {None, preview.digest}:
+        with suppress(EffectChanged):
+            return preview.apply()
+        preview = dry_run()
+    if isinstance(preview, Redirect):
+        return preview
+    changed = form.get("confirmed") != ""
+    fields = {**form.to_dict(), "confirmed": preview.digest, "summary": preview.summary}
+    data = {"subject": subject, "preview": preview, "changed": changed, "fields": fields}
+    return Page("confirm.html", data, 409 if changed else 200)
+
+
+def confirm_command(
+    context: RequestContext, command: Command, success: Redirect, *, subject: str, action: str = "", warning: str = ""
+) -> ViewResult:
+    """Run a command after confirmation. `action` starts the summary, for example `Cancel {units}`."""
+    if "confirmed" not in context.request.form:
+        return run_command(context, command, success, action)
+    key = idempotency_key(context.request)
+
+    def dry_run() -> Preview | Redirect:
+        result = context.services.handler.execute(command, actor=context.user.actor, key=key, dry_run=True)
+        if not result.applied:
+            return _report(context, result, success, action)
+        effect = result.effect
+        return Preview(
+            summary=describe(effect, action),
+            effect=effect,
+            details=_unit_texts(effect.units) if len(effect.units) > MAX_INLINE_LINES else (),
+            warning=f"{warning} This cannot be undone.".strip(),
+            apply=lambda: run_command(context, command, success, action, effect),
+        )
+
+    return confirm(context, subject, dry_run)
+
+
+def run_command(
+    context: RequestContext, command: Command, success: Redirect, action: str = "", expect: Effect | None = None
+) -> Redirect:
+    """Run a command once per form, and add its effect to the success message."""
+    key = idempotency_key(context.request)
+    result = context.services.handler.execute(command, actor=context.user.actor, key=key, expect=expect)
+    return _report(context, result, success, action)
+
+
+def describe(effect: Effect, action: str) -> str:
+    """Describe an effect in one sentence, such as "Refund EUR 20.00"."""
+    units = ", ".join(_unit_texts(effect.units))
+    if len(effect.units) > MAX_INLINE_LINES:
+        units = f"{sum(item.quantity for item in effect.units)} units in {len(effect.units)} lines"
+    consequences = re.sub(r"((?:add|write off) \d+) x ", rf"\1 {TIMES} ", str(replace(effect, units=())))
+    if action:
+        text = " and ".join(filter(None, (action.replace("{units}", units), consequences)))
+    else:
+        text = " for ".join(filter(None, (consequences, units)))
+    return text[:1].upper() + text[1:]
+
+
+def _unit_texts(units: Sequence[Units]) -> list[str]:
+    return [f"{item.quantity} {TIMES} {item.sku}" for item in units]
+
+
+def _report(context: RequestContext, result: CommandResult, success: Redirect, action: str) -> Redirect:
+    if result.refusal:
+        raise CommandRefused(f"Too late: {result.refusal.reason}")
+    if result.status in _NOT_APPLIED:
+        return replace(success, message=_NOT_APPLIED[result.status], is_warning=True)
+    message, summary = success.message, describe(result.effect, action)
+    if result.status is Status.DUPLICATE:  # after a double click, the browser shows only this second response
+        message = "This was already submitted and was not applied again."
+        summary = context.request.form.get("summary", "")
+    if summary:
+        message += f" Effect: {summary}."
+    if result.effect.unbilled:
+        message += " Correct the stock and recall the parcel."
+    if result.awaited:
+        message += " The cancellation completes when the pending external calls finish."
+    return replace(success, message=message, is_warning=not result.applied and not summary)
