@@ -27,6 +27,7 @@ from datetime import timedelta
 from typing import Any
 
 import structlog
+from structlog.typing import FilteringBoundLogger
 
 from orderwright.application.ports.leases import Grant, LeaseLost, LeaseStore, LeaseTaken
 from orderwright.application.ports.store import LeaseOwner
@@ -49,7 +50,12 @@ class Lease:
     """A lease that this process holds or used to hold."""
 
     def __init__(
-        self, grant: Grant, table: LeaseStore, clock: Callable[[], float], on_lost: Callable[[], object]
+        self,
+        grant: Grant,
+        table: LeaseStore,
+        clock: Callable[[], float],
+        on_lost: Callable[[], object],
+        log: FilteringBoundLogger = log,
     ) -> None:
         self.grant = grant
         self.name = grant.name
@@ -57,6 +63,7 @@ class Lease:
         self._table = table
         self._clock = clock
         self._on_lost = on_lost
+        self._log = log
         self._trusted_until = float("-inf")
         self._ended = False
 
@@ -89,7 +96,7 @@ class Lease:
         """Mark the lease as lost and call `on_lost` once."""
         if not self._ended:
             self._ended = True
-            log.warning("lease lost", lease=self.name, epoch=self.epoch)
+            self._log.warning("lease lost", lease=self.name, epoch=self.epoch)
             self._on_lost()
 
 
@@ -103,10 +110,12 @@ class LeaseManager:
         time: timedelta = timedelta(seconds=10),
         *,
         clock: Callable[[], float] = boot_clock,
+        log: FilteringBoundLogger = log,
     ) -> None:
         self.table = table
         self.time = time
         self._name = name
+        self._log = log
         self._clock = clock
         self._lock = threading.RLock()
         self._holder: LeaseOwner | None = None
@@ -143,11 +152,11 @@ class LeaseManager:
         grant = self.table.acquire(name, holder, self.time, outside=outside)
         if grant is None:
             return None
-        lease = Lease(grant, self.table, self._clock, on_lost)
+        lease = Lease(grant, self.table, self._clock, on_lost, self._log)
         lease.trust(requested_at + self._trust_s)
         with self._lock:
             self._held[lease.epoch] = lease
-        log.info("lease taken", lease=name, epoch=lease.epoch)
+        self._log.info("lease taken", lease=name, epoch=lease.epoch)
         return lease
 
     def release(self, lease: Lease) -> None:
@@ -159,10 +168,10 @@ class LeaseManager:
         try:
             was_owned = self.table.release(lease.grant)
         except StoreUnavailable as error:
-            log.warning("failed to release lease; it will expire", lease=lease.name, reason=error.reason)
+            self._log.warning("failed to release lease; it will expire", lease=lease.name, reason=error.reason)
             return
         if was_trusted and not was_owned:
-            log.error("lease was lost while still considered valid", lease=lease.name, epoch=lease.epoch)
+            self._log.error("lease was lost while still considered valid", lease=lease.name, epoch=lease.epoch)
 
     def close(self) -> None:
         """Release all leases and deregister as a lease owner."""
@@ -222,8 +231,8 @@ class LeaseManager:
             if self._clock() - self._renewed_at >= renew_interval_s or not self.table.is_connected(holder):
                 try:
                     self._renew(holder)
-                except Exception:  # the renewal thread must survive any error
-                    log.exception("leases not renewed")
+                except Exception:  # noqa: BLE001 - the renewal thread must survive any error
+                    self._log.exception("leases not renewed")
             self._lose_untrusted()
             self._release_lost()
 
@@ -236,7 +245,7 @@ class LeaseManager:
         except StoreUnavailable as error:
             self._failures += 1
             if self._failures == 1:
-                log.warning("leases not renewed", reason=error.reason)
+                self._log.warning("leases not renewed", reason=error.reason)
             return
         self._failures = 0
         with self._lock:

@@ -5,6 +5,9 @@ from contextlib import closing
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
+import structlog
+from structlog.typing import FilteringBoundLogger
+
 from orderwright.application.leases.manager import LeaseManager
 from orderwright.application.ports.etcd_status import ClusterStatus, EpochStatus
 from orderwright.application.ports.leases import LeaseRow, LeaseStore
@@ -31,10 +34,10 @@ class Coordination:
         self._storage = storage
         self._exit_stack = exit_stack
 
-    def leases(self, role: str) -> LeaseManager:
+    def leases(self, role: str, *, log: FilteringBoundLogger | None = None) -> LeaseManager:
         """Create a lease manager that releases its leases on shutdown."""
         duration = timedelta(seconds=self._settings.lease_s)
-        leases = LeaseManager(self._table(), default_name(role), duration)
+        leases = LeaseManager(self._table(), default_name(role), duration, log=log or structlog.get_logger())
         self._exit_stack.callback(leases.close)
         return leases
 

@@ -52,6 +52,7 @@ TABLES: Final[Mapping[str, tuple[str, str]]] = {
     "installation": (_READ, ""),
     "holders": (_ALL, _ALL),
     "step_runs": (_ALL, ""),
+    "subscriptions": (_ALL, ""),
     "dead_letters": (_WRITE, ""),
     "breakers": (_WRITE, ""),
     "breaker_transitions": (_APPEND, ""),

@@ -12,6 +12,7 @@ from orderwright.application.support.failpoints import reach
 from orderwright.domain.errors import StoreUnavailable
 from orderwright.infrastructure.postgres.append_notifier import AppendNotifier
 from orderwright.infrastructure.postgres.database import Connection, Database, TransactionConflict, transaction
+from orderwright.infrastructure.postgres.event_feed import PostgresEventFeed
 from orderwright.infrastructure.postgres.event_rows import AppendCall, decode_rows
 from orderwright.infrastructure.postgres.job_queue import PostgresJobQueue
 from orderwright.infrastructure.postgres.payment_bindings import PostgresPaymentBindings
@@ -88,6 +89,10 @@ class PostgresStore(PostgresJobQueue):
         statement = _SQL["read_all" if category is None else "read_category"]
         with self._database.connection() as connection:
             return decode_rows(connection.execute(statement, arguments, binary=True))
+
+    def open_feed(self) -> PostgresEventFeed:
+        """Open the event feed on the current database timeline."""
+        return PostgresEventFeed(self._database, self.low_water_mark)
 
     def low_water_mark(self) -> int:
         with self._mark_lock, self._database.connection() as connection:

@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     )
     from orderwright.entrypoints.client.order_desk import OrderDesk
     from orderwright.entrypoints.client.order_producer import OrderProducer
+    from orderwright.entrypoints.client.subscription import Subscription
 
 __all__ = [
     "Accepted",
@@ -43,6 +44,7 @@ __all__ = [
     "Refusal",
     "Refused",
     "StoreUnavailable",
+    "Subscription",
     "Transient",
 ]
 
@@ -55,6 +57,7 @@ _EXPORTS_BY_MODULE = {
     "application.intake.accept": ("Accepted", "AlreadyKnown", "Outcome", "Refused"),
     "entrypoints.client.order_desk": ("OrderDesk",),
     "entrypoints.client.order_producer": ("OrderProducer",),
+    "entrypoints.client.subscription": ("Subscription",),
 }
 
 

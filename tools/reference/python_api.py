@@ -9,6 +9,7 @@ from msgspec import Struct
 
 import orderwright
 from orderwright import commands
+from orderwright.events import Envelope
 from tools.reference.markdown import code_list, field_doc, literal, prose, table, type_name
 
 LINE_LENGTH = 100
@@ -21,7 +22,8 @@ def blocks() -> list[str]:
         result += [f"## {module.__name__}", ", ".join(f"[{name}](#{name.lower()})" for name in names)]
         for name in names:
             result += [f"### {name}", *_describe(getattr(module, name))]
-    return result
+    events = "Exports `Envelope`, the base class `Event`, and every class in the [event reference](events.md)."
+    return [*result, "## orderwright.events", events, "### Envelope", *_describe(Envelope)]
 
 
 def _describe(cls: object) -> list[str]:

@@ -23,6 +23,7 @@ GROUPS = {
     "jobs": {"list", "rebuild", "audit"},
     "health": {"live", "ready"},
     "leases": {"list"},
+    "subscriptions": {"list", "delete"},
     "settings": {"get", "set", "unset", "rollback", "restore", "history", "diff", "watch"},
     "broker": {"check", "definitions", "setup"},
     "projections": {"status", "partition"},
@@ -35,7 +36,7 @@ GROUPS = {
 }
 TOP_LEVEL_COMMANDS = {
     "reconcile",
-    *("demo", "dev", "submit", "replay", "doctor"),
+    *("demo", "dev", "submit", "replay", "doctor", "events"),
     *("worker", "relay", "projector", "intake", "dlq-consumer", "alerts", "web", "simulator"),
 }
 SLOW_TO_IMPORT = ("kombu", "psycopg", "pydantic", "structlog", "orderwright.entrypoints.bootstrap", "urllib3")

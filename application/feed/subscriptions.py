@@ -1,0 +1,173 @@
+"""Subscriptions: deliver events to a handler in order and at least once, with a durable checkpoint.
+
+The consumer that holds the subscription's lease calls the handler and then advances the checkpoint in a fenced
+transaction. Side effects cannot be fenced, so the lease is an `outside` lease and is checked before each event.
+"""
+
+import inspect
+import re
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Any, Literal
+
+from structlog.typing import FilteringBoundLogger
+
+from orderwright.application.feed.envelope import Envelope, from_recorded
+from orderwright.application.feed.reader import POLL_INTERVAL_S, read_pages
+from orderwright.application.leases.manager import Lease, LeaseManager
+from orderwright.application.ports.event_feed import EventFeed, EventFilter
+from orderwright.application.ports.leases import LeaseLost, LeaseTaken
+from orderwright.application.support.backoff import Backoff
+from orderwright.domain.errors import CommandRefused, StoreUnavailable
+
+Handler = Callable[[Envelope[Any]], object]
+Start = Literal["now", "beginning"]
+
+CHECKPOINT_INTERVAL_S = 0.1
+MAX_RETRY_DELAY_S = 60.0
+_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}")
+
+
+def lease_name(name: str) -> str:
+    """Return the name of the lease that a subscription's active consumer holds."""
+    return f"subscription:{name}"
+
+
+def create_subscription(feed: EventFeed, name: str, start: Start) -> None:
+    """Create a subscription, unless it exists. Raises `CommandRefused` for an invalid argument."""
+    if not _NAME.fullmatch(name):
+        raise CommandRefused(
+            f"invalid subscription name {name!r}: use up to 64 letters, digits, dots, hyphens and underscores, "
+            "starting with a letter or digit"
+        )
+    if start not in {"now", "beginning"}:
+        raise CommandRefused(f"must be 'now' or 'beginning', not {start!r}", field="start")
+    feed.create_subscription(name, feed.head() if start == "now" else 0)
+
+
+def delete_subscription(feed: EventFeed, leases: LeaseManager, name: str) -> None:
+    """Delete a subscription. Raises `CommandRefused` if it does not exist or has an active consumer."""
+    _load_position(feed, name)
+    try:
+        with leases.hold(lease_name(name)) as lease:
+            feed.delete_subscription(name, lease.guard)
+    except LeaseTaken:
+        raise CommandRefused(f"subscription {name!r} has an active consumer; stop it first") from None
+
+
+class Consumer:
+    """One consumer of an existing subscription."""
+
+    def __init__(
+        self,
+        name: str,
+        matching: EventFilter,
+        open_feed: Callable[[], EventFeed],
+        leases: LeaseManager,
+        log: FilteringBoundLogger,
+    ) -> None:
+        self._name = name
+        self._matching = matching
+        self._open_feed = open_feed
+        self._leases = leases
+        self._log = log.bind(subscription=name)
+        self._stopping = False  # not a threading.Event, whose lock can deadlock in a signal handler
+
+    def run(self, handler: Handler) -> None:
+        """Deliver events until stopped. Wait for the lease, and retry after handler errors and database outages."""
+        backoff = Backoff()
+        while not self._stopping:
+            try:
+                self._consume(handler, follow=True)
+            except LeaseTaken:
+                pass
+            except (LeaseLost, StoreUnavailable) as error:
+                self._log.warning("subscription interrupted; it will resume at its checkpoint", reason=str(error))
+            self._wait(backoff.next_delay())
+
+    def catch_up(self, handler: Handler) -> int:
+        """Deliver the events stored so far and return their number. Errors propagate."""
+        return self._consume(handler, follow=False)
+
+    def stop(self) -> None:
+        """Stop after the current event."""
+        self._stopping = True
+
+    def _consume(self, handler: Handler, *, follow: bool) -> int:
+        handled = 0
+        with self._leases.hold(lease_name(self._name), outside=True) as lease:
+            feed = self._open_feed()
+            checkpoint = _Checkpoint(feed, self._name, lease)
+            try:
+                for page in read_pages(feed, self._matching, after=checkpoint.position, follow=follow):
+                    for recorded in page.events:
+                        if not self._deliver(handler, from_recorded(recorded), checkpoint, retry=follow):
+                            break
+                        handled += 1
+                    else:
+                        checkpoint.advance(page.position)
+                    if self._stopping:
+                        break
+                    lease.check()
+            except BaseException:
+                with suppress(LeaseLost, StoreUnavailable):  # the next consumer repeats the unsaved events
+                    checkpoint.save()
+                raise
+            checkpoint.save()
+        return handled
+
+    def _deliver(self, handler: Handler, envelope: Envelope[Any], checkpoint: "_Checkpoint", *, retry: bool) -> bool:
+        """Call the handler until it succeeds. Return False if the consumer was stopped first."""
+        backoff = Backoff(max_s=MAX_RETRY_DELAY_S)
+        while not self._stopping:
+            checkpoint.lease.check()
+            try:
+                result = handler(envelope)
+            except Exception as error:
+                # The message is not stored, because it can contain secrets or personal data.
+                checkpoint.save(error=f"{type(error).__name__} on {envelope.type} at position {envelope.position}")
+                if not retry:
+                    raise
+                self._log.exception("subscription handler failed; retrying", position=envelope.position)
+                self._wait(backoff.next_delay())
+                continue
+            if inspect.iscoroutine(result):
+                result.close()
+                raise TypeError("the handler must be synchronous; call asyncio.run() in it to run async code")
+            checkpoint.advance(envelope.position)
+            return True
+        return False
+
+    def _wait(self, seconds: float) -> None:
+        deadline = time.monotonic() + seconds
+        while not self._stopping and time.monotonic() < deadline:
+            time.sleep(POLL_INTERVAL_S)
+
+
+class _Checkpoint:
+    """The consumer's position. Saves are rate-limited, so that a fast handler does not cost a commit per event."""
+
+    def __init__(self, feed: EventFeed, name: str, lease: Lease) -> None:
+        self.lease = lease
+        self.position = self._saved = _load_position(feed, name)
+        self._feed = feed
+        self._name = name
+        self._saved_at = time.monotonic()
+
+    def advance(self, position: int) -> None:
+        self.position = position
+        if time.monotonic() - self._saved_at >= CHECKPOINT_INTERVAL_S:
+            self.save()
+
+    def save(self, error: str | None = None) -> None:
+        if error or self.position != self._saved:
+            self._feed.save_checkpoint(self._name, self.position, self.lease.guard, error=error)
+            self._saved, self._saved_at = self.position, time.monotonic()
+
+
+def _load_position(feed: EventFeed, name: str) -> int:
+    position = feed.checkpoint(name) if _NAME.fullmatch(name) else None
+    if position is None:
+        raise CommandRefused(f"there is no subscription {name!r}; see `orderwright subscriptions list`")
+    return position

@@ -1,0 +1,69 @@
+"""The port for filtered reads of the event log and for the checkpoints of subscriptions."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Protocol
+
+from orderwright.application.ports.store import RecordedEvent
+
+Guard = Callable[[Any], None]
+"""`Lease.guard`, which fences the transaction that it receives."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EventFilter:
+    """The events to read. Empty `types` means all types, `order_id` is encoded, and both times are inclusive."""
+
+    types: frozenset[str] = frozenset()
+    order_id: str | None = None
+    since: datetime | None = None
+    until: datetime | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class FeedPage:
+    """All matching events up to `position`, after which the next read starts."""
+
+    events: Sequence[RecordedEvent]
+    position: int
+
+
+@dataclass(frozen=True, slots=True)
+class SubscriptionStatus:
+    """A subscription's progress. `lag` (in positions) and `oldest_unread` include the types that it filters out."""
+
+    name: str
+    position: int
+    lag: int
+    oldest_unread: datetime | None
+    error: str | None
+
+
+class EventFeed(Protocol):
+    """The event log and the checkpoints of one database timeline.
+
+    After a failover or restore, the positions of lost events can be reused. Every method then raises
+    `StoreUnavailable`; the caller must open a new feed and reload its checkpoint.
+    """
+
+    def head(self) -> int:
+        """Return the highest visible position. Lower positions may still be uncommitted."""
+
+    def read(self, matching: EventFilter, after: int, up_to: int | None) -> FeedPage:
+        """Return the next page, which never passes the low-water mark. A page can be empty although more follow."""
+
+    def create_subscription(self, name: str, position: int) -> None:
+        """Create a subscription, unless it exists."""
+
+    def checkpoint(self, name: str) -> int | None:
+        """Return a subscription's position, or None if it does not exist."""
+
+    def save_checkpoint(self, name: str, position: int, guard: Guard, *, error: str | None = None) -> None:
+        """Store the position and set or clear the handler's error. Raises `LeaseLost`."""
+
+    def delete_subscription(self, name: str, guard: Guard) -> None:
+        """Delete a subscription. Raises `LeaseLost`."""
+
+    def subscriptions(self) -> Sequence[SubscriptionStatus]:
+        """Return all subscriptions, sorted by name."""

@@ -1,0 +1,44 @@
+"""`orderwright subscriptions`: list and delete the subscriptions of Python programs."""
+
+from dataclasses import asdict
+from typing import Annotated
+
+import typer
+
+from orderwright.entrypoints.cli.app import group
+from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.exit_codes import Usage
+
+app = group("subscriptions", "List and delete the event subscriptions of Python programs.")
+
+COLUMNS = ["name", "position", "lag", "oldest_unread", "consumer", "error"]
+
+
+@command(app, "list", data=True)
+def list_subscriptions(cli: Cli) -> None:
+    """Show each subscription's checkpoint, lag in positions, active consumer and handler error."""
+    from orderwright.application.feed.subscriptions import lease_name
+
+    with cli.runtime() as runtime:
+        subscriptions = runtime.storage.store().open_feed().subscriptions()
+        owners = {lease.name: lease.holder for lease in runtime.coordination.held() if lease.held}
+    rows = [{**asdict(status), "consumer": owners.get(lease_name(status.name))} for status in subscriptions]
+    cli.rows(rows, COLUMNS, empty="no subscriptions")
+
+
+@command(app, "delete")
+def delete(
+    cli: Cli,
+    name: Annotated[str, typer.Argument(help="subscription name")],
+    *,
+    yes: Annotated[bool, typer.Option("--yes", help="confirm the deletion")] = False,
+) -> None:
+    """Delete a subscription and its checkpoint. Stop its consumers first."""
+    from orderwright.application.feed.subscriptions import delete_subscription
+
+    if not yes:
+        raise Usage(f"without its checkpoint, {name!r} skips or repeats events if it runs again; pass --yes to confirm")
+    with cli.runtime() as runtime:
+        cli.log_quietly()
+        delete_subscription(runtime.storage.store().open_feed(), runtime.coordination.leases("cli"), name)
+    cli.echo(f"deleted subscription {name}")

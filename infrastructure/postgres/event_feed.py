@@ -1,0 +1,87 @@
+"""Filtered reads of the event log, and the checkpoints of subscriptions, in PostgreSQL."""
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+
+from orderwright.application.ports.event_feed import EventFilter, FeedPage, Guard, SubscriptionStatus
+from orderwright.domain.errors import StoreUnavailable
+from orderwright.infrastructure.postgres.database import Connection, Database, transaction
+from orderwright.infrastructure.postgres.event_rows import decode_rows
+from orderwright.infrastructure.postgres.queries import load
+from orderwright.infrastructure.postgres_failover import timeline_of
+
+PAGE_SIZE = 500
+MAX_SCANNED = 50_000  # positions per statement, so that a filter with few matches cannot reach the statement timeout
+
+_SQL = load("event_feed")
+_HEAD = load("events")["head"]
+_READ_ALL = _SQL["read"].replace(b"{source}", b"events")
+_READ_ORDER = _SQL["read"].replace(b"{source}", b"events_of_orders(ARRAY[%(order_id)s::text])")
+
+
+class PostgresEventFeed:
+    """Implements `EventFeed`. Not thread-safe."""
+
+    def __init__(self, database: Database, low_water_mark: Callable[[], int]) -> None:
+        self._database = database
+        self._low_water_mark = low_water_mark
+        self._mark = 0
+        with database.connection() as connection:
+            self._timeline = timeline_of(connection)
+
+    def head(self) -> int:
+        with self._connection() as connection:
+            [(position,)] = connection.execute(_HEAD)
+        return int(position)
+
+    def read(self, matching: EventFilter, after: int, up_to: int | None) -> FeedPage:
+        if self._mark <= after < self.head():  # the mark reads pg_locks, which an idle consumer should not poll
+            self._mark = self._low_water_mark()
+        end = self._mark if up_to is None else min(self._mark, up_to)
+        if not matching.order_id:
+            end = min(end, after + MAX_SCANNED)
+        if end <= after:
+            return FeedPage((), after)
+        arguments = {
+            "after": after,
+            "up_to": end,
+            "limit": PAGE_SIZE,
+            "types": list(matching.types) or None,
+            "order_id": matching.order_id,
+            "since": matching.since,
+            "until": matching.until,
+        }
+        with self._connection() as connection:
+            statement = _READ_ORDER if matching.order_id else _READ_ALL
+            events = decode_rows(connection.execute(statement, arguments, binary=True, prepare=False))
+        return FeedPage(events, events[-1].position if len(events) == PAGE_SIZE else end)
+
+    def create_subscription(self, name: str, position: int) -> None:
+        with self._connection() as connection:
+            connection.execute(_SQL["create"], {"name": name, "position": position})
+
+    def checkpoint(self, name: str) -> int | None:
+        with self._connection() as connection:
+            row = connection.execute(_SQL["checkpoint"], {"name": name}).fetchone()
+        return row[0] if row else None
+
+    def save_checkpoint(self, name: str, position: int, guard: Guard, *, error: str | None = None) -> None:
+        with self._connection() as connection, transaction(connection):
+            guard(connection)
+            connection.execute(_SQL["save"], {"name": name, "position": position, "error": error})
+
+    def delete_subscription(self, name: str, guard: Guard) -> None:
+        with self._connection() as connection, transaction(connection):
+            guard(connection)
+            connection.execute(_SQL["delete"], {"name": name})
+
+    def subscriptions(self) -> Sequence[SubscriptionStatus]:
+        with self._connection() as connection:
+            return [SubscriptionStatus(*row) for row in connection.execute(_SQL["list"])]
+
+    @contextmanager
+    def _connection(self) -> Iterator[Connection]:
+        with self._database.connection() as connection:
+            if timeline_of(connection) != self._timeline:
+                raise StoreUnavailable("the database timeline changed after a failover or restore")
+            yield connection

@@ -1,0 +1,28 @@
+-- Filtered reads of the event log, and the checkpoints of subscriptions.
+
+-- name: read
+SELECT e.position, e.stream, e.version, e.type, e.schema, e.data::text, e.meta::text, e.recorded_at
+FROM {source} AS e
+WHERE e.position > %(after)s AND e.position <= %(up_to)s
+  AND (%(types)s::text[] IS NULL OR e.type = ANY (%(types)s::text[]))
+  AND e.recorded_at BETWEEN coalesce(%(since)s::timestamptz, '-infinity') AND coalesce(%(until)s::timestamptz, 'infinity')
+ORDER BY e.position
+LIMIT %(limit)s
+
+-- name: create
+INSERT INTO subscriptions (name, position) VALUES (%(name)s, %(position)s) ON CONFLICT DO NOTHING
+
+-- name: checkpoint
+SELECT position FROM subscriptions WHERE name = %(name)s
+
+-- name: save
+UPDATE subscriptions SET position = %(position)s, error = %(error)s WHERE name = %(name)s
+
+-- name: delete
+DELETE FROM subscriptions WHERE name = %(name)s
+
+-- name: list
+SELECT s.name, s.position, greatest((SELECT max(e.position) FROM events e) - s.position, 0),
+    (SELECT e.recorded_at FROM events e WHERE e.position > s.position ORDER BY e.position LIMIT 1), s.error
+FROM subscriptions s
+ORDER BY s.name
