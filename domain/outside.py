@@ -371,7 +371,7 @@ class PaymentGateway(Protocol):
 class PaymentReader(Protocol):
     """An optional extension of `PaymentGateway` that reveals changes made at the provider."""
 
-    def read_payment(self, order_id: str, reference: str) -> PaymentState | None:
+    def read_payment(self, order_id: str, reference: str, /) -> PaymentState | None:
         """Return the payment's current state, or None if the order has no such payment."""
         ...
 

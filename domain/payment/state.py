@@ -47,6 +47,9 @@ from orderwright.domain.payment.events import (
 )
 from orderwright.domain.values import Money, Units
 
+AMOUNT_MISMATCH = "amount_mismatch"
+"""Decline code: the checkout captured another amount than the order needs."""
+
 
 class OpenOperation(Struct, frozen=True, kw_only=True):
     """A gateway operation with no result yet. `unknown` means that it may have been processed without confirmation."""
@@ -150,11 +153,16 @@ class Dispute(Struct, frozen=True, kw_only=True, gc=False):
 
 
 class ExternalRefund(Struct, frozen=True, kw_only=True, gc=False):
-    """A refund that was made at the provider, on the authorization `payment`."""
+    """A refund that was made at the provider, on the authorization `payment`.
+
+    `of_rejected` means that it returned a payment which the order had rejected for its amount. The customer owes that
+    money again, whereas any other refund lowers the price.
+    """
 
     payment: str
     amount: Money
     failed: bool = False
+    of_rejected: bool = False
 
 
 class Payment(Struct, frozen=True, kw_only=True):
@@ -243,6 +251,11 @@ class Payment(Struct, frozen=True, kw_only=True):
     def refunded_externally(self, currency: str) -> int:
         """Return the total of the external refunds in minor units."""
         amounts = [refund.amount for refund in self.external_refunds.values() if not refund.failed]
+        return sum(amount.amount for amount in amounts if amount.currency == currency)
+
+    def returned_credit(self, currency: str) -> int:
+        """Return the part of the external refunds that returned a rejected payment."""
+        amounts = [refund.amount for refund in self.external_refunds.values() if refund.of_rejected]
         return sum(amount.amount for amount in amounts if amount.currency == currency)
 
     def _external_refunds_by_payment(self) -> Counter[str]:
@@ -411,9 +424,7 @@ def evolve(payment: Payment, event: PaymentEvent) -> Payment:  # noqa: C901, PLR
         case VoidedExternally():
             return replace(payment, voided=_sum(payment.voided, event.amount), lapsed=True, void_failed=None)
         case RefundedExternally() | ExternalRefundFailed():
-            failed_later = isinstance(event, ExternalRefundFailed)
-            refund = ExternalRefund(payment=event.payment, amount=event.amount, failed=failed_later)
-            return replace(payment, external_refunds={**payment.external_refunds, event.reference: refund})
+            return _apply_external_refund(payment, event)
         case _:
             assert_never(event)
 
@@ -426,6 +437,16 @@ def _apply_void_started(payment: Payment, event: VoidStarted) -> Payment:
         operation = replace(operation, token=target.token, amount=target.amount)
         payment = replace(payment, unused=payment.unused[1:], unused_voided=(*payment.unused_voided, target))
     return replace(payment, open=operation, voids=event.ordinal)
+
+
+def _apply_external_refund(payment: Payment, event: RefundedExternally | ExternalRefundFailed) -> Payment:
+    failed = isinstance(event, ExternalRefundFailed)
+    # Once an authorization for the difference has started, its amount relies on the credit.
+    rejected = AMOUNT_MISMATCH in payment.decline_codes.values() and payment.authorized is None and payment.open is None
+    refund = ExternalRefund(
+        payment=event.payment, amount=event.amount, failed=failed, of_rejected=rejected and not failed
+    )
+    return replace(payment, external_refunds={**payment.external_refunds, event.reference: refund})
 
 
 def _apply_external_capture(payment: Payment, event: CapturedExternally) -> Payment:

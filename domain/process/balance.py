@@ -48,7 +48,7 @@ def balance(view: OrderView) -> Balance:
         lost=lost,
         shipped=shipped.amount,
         overpaid=max(0, kept - max(value_not_cancelled(view).amount, _prepaid_total(payment))),
-        shortfall=max(0, min(external + lost, shipped.amount - kept)),
+        shortfall=max(0, min(external - payment.returned_credit(currency) + lost, shipped.amount - kept)),
     )
 
 
@@ -85,6 +85,7 @@ def refunds_due(view: OrderView) -> Iterator[Money]:
             due = (
                 (unshipped.amount if unshipped else 0) + (max(0, credit) if view.order.cancelled else 0) - _repaid(view)
             )
+            due += payment.returned_credit(currency)  # already deducted from the credit
         else:
             due = payment.captured_externally(currency)
         due -= payment.refunded_externally(currency) + payment.taken_back(currency)

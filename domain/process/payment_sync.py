@@ -3,18 +3,20 @@
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 
+from orderwright.domain import order as orders
 from orderwright.domain import payment as payments
 from orderwright.domain.amounts import format_money
 from orderwright.domain.order import HoldReason, PlaceHold, ReleaseHold
 from orderwright.domain.outside import PaymentState
 from orderwright.domain.payment.comparison import differences
-from orderwright.domain.process.order_view import OrderView, extend, payment_stream
+from orderwright.domain.process.order_view import OrderStreamEvent, OrderView, extend, order_stream, payment_stream
 from orderwright.domain.process.pricing import outstanding_value, value_ordered
-from orderwright.domain.process.steps.context import Changes, on_order
 from orderwright.domain.values import Money
 
 
-def compare(view: OrderView, states: Mapping[str, PaymentState], now: datetime) -> Changes:
+def compare(
+    view: OrderView, states: Mapping[str, PaymentState], now: datetime
+) -> tuple[tuple[str, tuple[OrderStreamEvent, ...]], ...]:
     """Return the events that follow from the provider's `states`, which are keyed by reference or payment token."""
     before, stream = view.payment, payment_stream(view.order_id)
     events: list[payments.PaymentEvent] = []
@@ -33,7 +35,9 @@ def compare(view: OrderView, states: Mapping[str, PaymentState], now: datetime) 
         )
     for reason, note in _holds(view, before, events):
         commands.append(PlaceHold(reason=reason, note=note, by="payment", at=now))
-    return ((stream, tuple(events)), *on_order(view, *commands))
+    holds = tuple(orders.DECIDER.decide_all(commands, view.order))
+    changes = ((stream, tuple(events)),)
+    return (*changes, (order_stream(view.order_id), holds)) if holds else changes
 
 
 def is_explained(view: OrderView, reference: str, captured: int, *, closed: bool) -> bool:
@@ -70,6 +74,7 @@ def _holds(
     captured = Money(
         amount=view.payment.captured_total() + view.payment.captured_externally(total.currency), currency=total.currency
     )
+    kept = captured.amount - view.payment.returned_credit(total.currency)
     amounts = f"{format_money(captured)} captured, {format_money(total)} ordered"
     for event in events:
         match event:
@@ -77,9 +82,11 @@ def _holds(
                 # Staff ended the authorization, so the saved card is not charged without an operator's decision.
                 note = f"the authorization was released at the provider: {amounts}, {format_money(due)} still to pay"
                 yield HoldReason.AWAITING_PAYMENT, note
-            case payments.CapturedExternally() if unshipped and captured.amount > total.amount:
+            case payments.CapturedExternally() if unshipped and kept > total.amount:
                 yield HoldReason.PAYMENT_REVIEW, f"overpaid: {amounts}"
-            case payments.RefundedExternally(amount=amount) if unshipped:
+            case payments.RefundedExternally(amount=amount, reference=reference) if (
+                unshipped and not view.payment.external_refunds[reference].of_rejected
+            ):
                 note = f"{format_money(amount)} refunded at the provider, {format_money(total)} ordered"
                 yield HoldReason.PAYMENT_REVIEW, note
             case payments.Disputed(reference=reference) | payments.DisputeDecided(reference=reference) if (

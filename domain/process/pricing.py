@@ -47,7 +47,8 @@ def unused_credit(view: OrderView) -> int:
     value = value_paid(view)
     amounts = {**payment.captured, **payment.settled}
     collected = sum(amount.amount for key, amount in amounts.items() if key != fulfillment_id(view.order_id, 0))
-    return max(0, payment.captured_externally(value.currency) - (value.amount - collected))
+    credit = payment.captured_externally(value.currency) - payment.returned_credit(value.currency)
+    return max(0, credit - (value.amount - collected))
 
 
 def _less_credit(view: OrderView, paid: Counter[int], units: Counter[int]) -> Money:

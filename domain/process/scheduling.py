@@ -237,7 +237,7 @@ def _planning_runs(view: OrderView, policy: Policy) -> Iterator[DesiredRun]:
         return
     elif payment.authorized is None:
         if payment.open is None:
-            yield _run(view, Step.AUTHORIZE, 0, payment.authorizations + 1, _not_before(view, policy))
+            yield _run(view, Step.AUTHORIZE, 0, payment.authorizations + 1, first_authorization_due(view, policy))
     elif order.planned_at is None or (order.unplanned() and not order.backorders):
         yield _run(view, Step.ALLOCATE, 0, order.plans + 1, release_date(view))
     else:
@@ -252,11 +252,14 @@ def ended_unseen(view: OrderView, policy: Policy) -> bool:
     return view.payment.synced_at is None and order.payment_tokens()[-1].startswith(policy.paid_before)
 
 
-def _not_before(view: OrderView, policy: Policy) -> datetime | None:
+def first_authorization_due(view: OrderView, policy: Policy) -> datetime | None:
     """Return when a preorder's first authorization is due, or None if it need not wait."""
     if (due := release_date(view)) is None:
         return None
-    from_checkout = [token.startswith(policy.paid_before) for token in view.order.payment_tokens()]
+    # A checkout payment is verified at once, because a sync notices if it expires before the release date.
+    from_checkout = [
+        policy.sync_payments and token.startswith(policy.paid_before) for token in view.order.payment_tokens()
+    ]
     already_released = view.payment.authorizations and not any(from_checkout)
     return None if from_checkout[-1] or already_released else due
 

@@ -70,6 +70,9 @@ class HttpPaymentGateway:
             return outside.Refused(code=outside.NOT_OFFERED)
         return parse(response, protocol.REFUND.response_type).to_domain()
 
+    def read_payment(self, _order_id: str, reference: str) -> outside.PaymentState:
+        return protocol.PAYMENT_STATE.call(self._pool, reference).to_domain(reference)
+
     def inquire(self, request: outside.PaymentRequest) -> outside.PaymentAnswer | None:
         result = protocol.PAYMENT.find(self._pool, request.key)
         return None if result is None else result.to_domain()

@@ -93,6 +93,11 @@ CAPTURE = Mutation("Capture an authorized payment", "/payments/captures", reques
 VOID = Mutation("Void the uncaptured amount", "/payments/voids", requests.Void, responses.VOIDED)
 REFUND = Mutation("Refund a captured payment", "/payments/refunds", requests.Refund, responses.MONEY_REFUNDED)
 PAYMENT = StatusLookup("Look up a payment request", "/payments/operations/{key}", responses.PAYMENT, UNKNOWN_KEY)
+PAYMENT_STATE = Query(
+    "Get the current state of a payment; called only if `sync_payments` is set",
+    "/payments/authorizations/{reference}",
+    responses.PAYMENT_STATE,
+)
 MOVEMENTS = Query(
     "List ledger entries for `orderwright reconcile`; the first cursor is `start`",
     "/payments/movements/{cursor}",
@@ -121,7 +126,7 @@ NOTIFY = Mutation("Send an email to a customer", "/mail/messages", requests.Noti
 
 Operation = Mutation[Any, Any] | Query[Any]
 OPERATIONS: Mapping[str, Sequence[Operation]] = {
-    "payment": (AUTHORIZE, CAPTURE, VOID, REFUND, PAYMENT, MOVEMENTS),
+    "payment": (AUTHORIZE, CAPTURE, VOID, REFUND, PAYMENT, PAYMENT_STATE, MOVEMENTS),
     "carrier": (BUY_LABEL, REFUND_LABEL, HAND_OVER, TRACK, PARCEL),
     "warehouse": (PICK, FOLLOW, STAND_DOWN, PICKING),
     "mail": (NOTIFY,),

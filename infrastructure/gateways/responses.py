@@ -107,6 +107,60 @@ class MoneyRefunded(_WithMoney):
         return outside.PaymentRefunded(reference=self.reference, amount=self.money)
 
 
+class RefundState(_Response):
+    """`ours`: Orderwright requested this refund. `code` explains a failure."""
+
+    reference: Text
+    amount: Amount
+    status: Literal["pending", "succeeded", "failed"]
+    ours: bool
+    code: Text | None = None
+
+
+class DisputeState(_Response):
+    """`lost` is null until the bank decides."""
+
+    reference: Text
+    amount: Amount
+    reason: Text
+    lost: bool | None = None
+
+
+class PaymentState(_Response):
+    """The current state of an authorization, including changes that Orderwright did not request.
+
+    `captured`: the total before refunds. `capturable`: what is still authorized. `expired`: it ended by timeout.
+    """
+
+    currency: Currency
+    captured: Amount
+    capturable: Amount
+    expired: bool = False
+    refunds: list[RefundState] = []
+    disputes: list[DisputeState] = []
+
+    def to_domain(self, reference: str) -> outside.PaymentState:
+        def money(amount: int) -> Money:
+            return Money(amount=amount, currency=self.currency)
+
+        return outside.PaymentState(
+            reference=reference,
+            captured=money(self.captured),
+            capturable=self.capturable,
+            expired=self.expired,
+            refunds=tuple(
+                outside.RefundState(
+                    reference=r.reference, amount=money(r.amount), status=r.status, ours=r.ours, code=r.code or ""
+                )
+                for r in self.refunds
+            ),
+            disputes=tuple(
+                outside.DisputeState(reference=d.reference, amount=money(d.amount), reason=d.reason, lost=d.lost)
+                for d in self.disputes
+            ),
+        )
+
+
 class Bought(_Response):
     result: Literal["bought"]
     tracking: Identifier
@@ -316,6 +370,7 @@ PICK: TypeAdapter[PickAccepted | PickShort | PickStoodDown | Refused | PendingPa
 PICK_STATUS: TypeAdapter[Picking | Shipped | FoundShort] = TypeAdapter(
     Annotated[Picking | Shipped | FoundShort, _Result]
 )
+PAYMENT_STATE = TypeAdapter(PaymentState)
 MOVED = TypeAdapter(Moved)
 MOVEMENTS = TypeAdapter(Movements)
 SENT: TypeAdapter[Sent | Refused] = TypeAdapter(Annotated[Sent | Refused, _Result])

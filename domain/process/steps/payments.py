@@ -14,11 +14,12 @@ from orderwright.domain import payment as payments
 from orderwright.domain.amounts import format_money
 from orderwright.domain.order import CancelReason, HoldReason, PlaceHold
 from orderwright.domain.payment.comparison import differences
+from orderwright.domain.payment.state import AMOUNT_MISMATCH
 from orderwright.domain.process.balance import refunds_due
 from orderwright.domain.process.order_view import OrderView, extend, fulfillment_id, payment_stream
 from orderwright.domain.process.pricing import outstanding_value, parcel_value, value_handed_over, value_ordered
 from orderwright.domain.process.runs import RunKey
-from orderwright.domain.process.scheduling import REFUND_APPROVAL, ended_unseen, to_capture
+from orderwright.domain.process.scheduling import REFUND_APPROVAL, ended_unseen, first_authorization_due, to_capture
 from orderwright.domain.process.steps.context import (
     Changes,
     Context,
@@ -68,6 +69,9 @@ def _open_key(view: OrderView) -> str | None:
 
 def begin_authorize(view: OrderView, key: RunKey, context: Context) -> StepResult:
     placed, pending = require_placed(view), view.payment.open
+    due = first_authorization_due(view, context.policy) if view.order.former_tokens and not pending else None
+    if due and context.now < due and view.order.to_plan():  # queued for a checkout token that was then replaced
+        return StepResult(again_after=due - context.now)
     amount = pending.amount if pending and pending.amount else outstanding_value(view)
     if ended_unseen(view, context.policy):
         amount = value_ordered(view)
@@ -129,7 +133,7 @@ def _record_prepayment(view: OrderView, response: outside.PaymentCaptured, conte
     if pending.is_covered_by(amount) and amount.amount <= total.amount and not view.payment.captured_on(reference):
         prepaid = payments.RecordAuthorized(reference=reference, amount=amount, expires_at=now, at=now, taken=reference)
         return on_payment(view, prepaid)
-    code = "amount_mismatch" if amount.currency == total.currency else "currency_mismatch"
+    code = AMOUNT_MISMATCH if amount.currency == total.currency else "currency_mismatch"
     events = list(payments.decide(payments.RecordDeclined(code=code, hard=False, at=now), view.payment))
     state = outside.PaymentState(reference=reference, captured=amount, capturable=0)
     events += differences(view.order_id, payments.DECIDER.fold(events, view.payment), state, now)

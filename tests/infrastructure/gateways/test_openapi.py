@@ -2,6 +2,7 @@
 
 import json
 import re
+from contextlib import closing
 from typing import Any
 
 import pytest
@@ -9,12 +10,15 @@ from jsonschema import Draft202012Validator, FormatChecker
 from openapi_spec_validator import OpenAPIV31SpecValidator
 
 from orderwright.application.conformance import CHECKS, CheckRunner, run_checks
+from orderwright.domain import outside
 from orderwright.infrastructure.gateways.connection import HttpResponse
 from orderwright.infrastructure.gateways.connection_pool import ConnectionPool
 from orderwright.infrastructure.gateways.http import http_gateways
 from orderwright.infrastructure.gateways.openapi import document
 from orderwright.infrastructure.gateways.payment_ledger import fetch_ledger_pages
 from orderwright.infrastructure.gateways.protocol import OPERATIONS
+from tests.domain.examples import eur
+from tests.infrastructure.gateways.scripted_server import respond_with, scripted_server
 from tests.servers.simulator import Simulator
 
 DOCUMENT = document()
@@ -108,7 +112,7 @@ def test_all_client_and_simulator_traffic_is_documented(simulator: Simulator, re
         f"{method} {path} 200"
         for path, methods in DOCUMENT["paths"].items()
         for method in METHODS & methods.keys()
-        if path != "/healthz"
+        if path not in {"/healthz", "/payments/authorizations/{reference}"}  # the simulator offers no payment state
     }
     assert expected <= documented
     assert {
@@ -135,3 +139,23 @@ def test_undocumented_response_or_field_fails_validation() -> None:
         assert_documented(("post", "/payments/captures", headers, json.dumps(request).encode(), response))
     with pytest.raises(AssertionError):
         assert_documented(("post", "/payments/captures", headers, json.dumps({**request, "new": 1}).encode(), response))
+
+
+def test_a_service_can_report_a_payments_state(recorded: list[Exchange]) -> None:
+    refund = {"reference": "r1", "amount": 5, "status": "pending", "ours": False}
+    dispute = {"reference": "d1", "amount": 7, "reason": "fraudulent", "lost": True}
+    body = json.dumps({"currency": "EUR", "captured": 30, "capturable": 10, "refunds": [refund], "disputes": [dispute]})
+    reply = f"HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: {len(body)}\r\n\r\n{body}".encode()
+    with (
+        scripted_server(respond_with(reply)) as server,
+        closing(http_gateways(server.url, threads=1, deadline_s=10)) as router,
+    ):
+        response = router.call(outside.ReadPayments(order_id="o1", references=("a1",)), inquire_first=False)
+    assert list(map(assert_documented, recorded)) == ["get /payments/authorizations/{reference} 200"]
+    assert response.states["a1"] == outside.PaymentState(
+        reference="a1",
+        captured=eur(30),
+        capturable=10,
+        refunds=(outside.RefundState(**{**refund, "amount": eur(5)}),),
+        disputes=(outside.DisputeState(**{**dispute, "amount": eur(7)}),),
+    )

@@ -371,3 +371,29 @@ def test_a_dead_lettered_sync_does_not_stop_the_capture_of_a_shipped_parcel(shop
     shop.ship()
     assert shop.view("o1").payment.captured_total() == TOTAL
     assert [run.key.step for run in shop.store.runs() if run.state == "dead"] == ["sync"]
+
+
+@pytest.mark.parametrize("checkout", [{}, AUTOMATIC])
+@pytest.mark.parametrize("returned", [500, 4000])
+def test_a_wrong_payment_that_staff_returned_is_no_credit(shop, checkout, returned):
+    refund(shop.account, shop.submit(shop.paid(4000, **AUTOMATIC)), returned)
+    shop.do(ChangePaymentToken, token=shop.paid(499 + returned, **checkout))
+    shop.ship()
+    assert shop.kept() == TOTAL
+
+
+@pytest.mark.parametrize(("first", "second"), [(4000, TOTAL), (4000, 100)])
+def test_a_cancellation_refunds_both_checkout_payments(shop, first, second):
+    shop.submit(shop.paid(first, **AUTOMATIC))
+    shop.do(ChangePaymentToken, token=shop.paid(second, **AUTOMATIC))
+    assert shop.picking() == []
+    shop.do(CancelOrder)
+    assert shop.kept() == 0
+
+
+def test_a_saved_card_that_replaces_a_preorders_checkout_waits_for_the_release_date(shop):
+    shop.submit(shop.paid(4000), not_before=shop.started + timedelta(days=2))
+    shop.do(ChangePaymentToken, token=f"{shop.account.customer()}/pm_card_visa")
+    assert shop.view("o1").payment.authorizations == 1
+    shop.wait(days=2)
+    assert shop.view("o1").payment.authorizations == 2

@@ -1,0 +1,34 @@
+"""Polling Stripe's event list replaces webhooks, also for closed orders."""
+
+from contextlib import closing
+from datetime import timedelta
+
+import pytest
+
+from orderwright.domain.errors import Transient
+from orderwright.workers.webhooks.catch_up import catch_up
+from orderwright.workers.webhooks.inbox import InboxProcessor
+from tests.infrastructure.gateways.stripe.stripe_shop import TOTAL, StripeShop
+from tests.support.shop import drive
+
+
+def test_an_interrupted_poll_loses_no_event_of_a_closed_order(database, stripe_account):
+    def interrupted(since):
+        yield next(shop.gateway.list_events(since))
+        raise Transient("connection reset")
+
+    with closing(StripeShop(database, stripe_account)) as shop:
+        inbox, payment = shop.store.webhooks, stripe_account.paid(TOTAL)
+        shop.submit({"o1": payment})
+        shop.finish("o1")
+        stripe_account.post("refunds", {"payment_intent": payment, "amount": 500})
+        stripe_account.advance_clock(hours=1)
+        stripe_account.paid()  # a newer event, of another application
+        with pytest.raises(Transient):
+            catch_up(inbox, interrupted)
+        catch_up(inbox, lambda _: pytest.fail("polled twice within the interval"))
+        catch_up(inbox, shop.gateway.list_events, timedelta(0))
+        InboxProcessor(inbox, shop.gateway.find_order, shop.handler, shop.announce).process_batch()
+        drive(shop, lambda: shop.view("o1").payment.refunded_on(payment) == 500)
+        assert shop.event_types("o1").count("PaymentSyncRequested") == 1
+        assert inbox.claim_cursor(timedelta(0)) > stripe_account.now() - timedelta(minutes=5)
