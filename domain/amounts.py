@@ -1,5 +1,7 @@
 """Format amounts of money for display."""
 
+from decimal import Decimal
+
 from orderwright.domain.currencies import EXPONENTS
 from orderwright.domain.values import Money
 
@@ -10,3 +12,8 @@ def format_money(amount: Money) -> str:
     whole, fraction = divmod(abs(amount.amount), 10**digits)
     sign = "-" if amount.amount < 0 else ""
     return f"{amount.currency} {sign}{whole}.{fraction:0{digits}}" if digits else f"{amount.currency} {sign}{whole}"
+
+
+def major_units(minor_units: int, currency: str) -> Decimal:
+    """Convert an amount to an exact decimal with the currency's number of digits, such as `12.50`."""
+    return Decimal(minor_units).scaleb(-EXPONENTS.get(currency, 2))

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import takewhile
 from typing import Any
 
 from orderwright.application.breakers.control import BreakerControl
@@ -13,8 +14,10 @@ from orderwright.application.ports.store import EventReader, QueryStore, Recorde
 from orderwright.application.projections.order_summary import OrderSummary, fold_order
 from orderwright.application.projections.order_timeline import summarize
 from orderwright.application.queries.event_view import display_data, redacted
+from orderwright.application.queries.history import AsOf, check_position, includes
 from orderwright.application.queries.order_status import BlockingReason, describe_status
 from orderwright.domain.errors import CommandRefused
+from orderwright.domain.formatting import format_time
 from orderwright.domain.keys import decode_id
 from orderwright.domain.process import OrderView
 from orderwright.domain.process.attention import Item, order_items
@@ -47,11 +50,12 @@ class OrderDetail:
     unpaid: Sequence[int]
     stall: Stall | None
     status: BlockingReason
+    is_historical: bool = False
 
     @property
     def attention(self) -> list[Item]:
         """The order's needs-attention items. Its dead letters are in `runs`."""
-        return order_items(self.view)
+        return [] if self.is_historical else order_items(self.view)
 
     @property
     def person(self) -> Mapping[str, Any] | str:
@@ -67,12 +71,20 @@ class OrderDetail:
         return [event for event in self.events[1:] if event.data.get("note")]
 
 
-def order_events(store: EventReader, order_id: str) -> Sequence[RecordedEvent]:
-    """Return all events of an order. Raises `CommandRefused` if it does not exist."""
+def order_events(store: EventReader, order_id: str, as_of: AsOf | None = None) -> Sequence[RecordedEvent]:
+    """Return an order's events, optionally up to `as_of`. Raises `CommandRefused` if there are none."""
     events = store.read_orders([order_id])
     if not events:
         raise CommandRefused(f"there is no order {decode_id(order_id)}")
-    return events
+    if as_of is None:
+        return events
+    check_position(store, as_of)
+    if not includes(as_of, placed := events[0]):
+        raise CommandRefused(
+            f"order {decode_id(order_id)} did not exist yet: "
+            f"it was placed at {format_time(placed.recorded_at)}, position {placed.position}"
+        )
+    return list(takewhile(lambda recorded: includes(as_of, recorded), events))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -83,10 +95,14 @@ class OrderDetailQuery:
     breakers: Callable[[], BreakerControl]
     stall: Callable[[], Stall | None]
 
-    def get(self, order_id: str, *, personal_data: bool = False) -> OrderDetail:
-        """Return the order, or raise `CommandRefused`. The shop's customer ID is included even when redacted."""
-        events, keys = order_events(self.store, order_id), self.keys()
-        summary, view, runs = fold_order(events), view_of(order_id, events), self.store.runs(order_id)
+    def get(self, order_id: str, *, personal_data: bool = False, as_of: AsOf | None = None) -> OrderDetail:
+        """Return the order, or raise `CommandRefused`. The shop's customer ID is included even when redacted.
+
+        With `as_of`, return its past state. That has no jobs, because the job queue keeps no history.
+        """
+        events, keys = order_events(self.store, order_id, as_of), self.keys()
+        summary, view = fold_order(events), view_of(order_id, events)
+        runs = self.store.runs(order_id) if as_of is None else []
         summary.order_id = decode_id(summary.order_id)
         summary.customer_id = keys.customer_ids([summary.customer_id]).get(summary.customer_id, summary.customer_id)
         owed = unpaid_parcel_numbers(view) if summary.outcome is None else []
@@ -101,7 +117,8 @@ class OrderDetailQuery:
             runs=runs,
             unpaid=owed,
             stall=stall,
-            status=self._status(summary, runs, stall, is_unpaid=bool(owed)),
+            status=self._status(summary, runs, stall, is_unpaid=bool(owed)) if as_of is None else _past(events[-1]),
+            is_historical=as_of is not None,
         )
 
     def _status(
@@ -115,6 +132,10 @@ class OrderDetailQuery:
         return describe_status(
             summary, runs, breakers, now=self.store.now(), holder=worker, stalled=stalled, unpaid=is_unpaid
         )
+
+
+def _past(last: RecordedEvent) -> BlockingReason:
+    return BlockingReason("waits", f"This is the order as it was after event {last.position}, at", at=last.recorded_at)
 
 
 def _event(recorded: RecordedEvent, keys: Decryptor | None) -> OrderEvent:

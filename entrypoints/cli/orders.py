@@ -17,8 +17,10 @@ from orderwright.entrypoints.cli.exit_codes import Usage
 from orderwright.entrypoints.cli.ids import encode_prefix, parse_id
 from orderwright.entrypoints.cli.jobs import run_row
 from orderwright.entrypoints.cli.order_details import format_details
+from orderwright.entrypoints.cli.time_options import AsOfOption, parse_as_of_option
 
 if TYPE_CHECKING:
+    from orderwright.application.queries.history import AsOf
     from orderwright.application.queries.order_detail import OrderEvent
     from orderwright.entrypoints.bootstrap import Runtime
 
@@ -83,10 +85,11 @@ def _check_choice(option: str, value: str | None, choices: tuple[str, ...]) -> N
 
 
 @command(app, "show", data=True)
-def show(cli: Cli, order_id: OrderId) -> None:
+def show(cli: Cli, order_id: OrderId, as_of: AsOfOption = None) -> None:
     """Show an order's status, events and pending jobs."""
+    cutoff = None if as_of is None else parse_as_of_option(cli, as_of)
     with cli.runtime() as runtime:
-        order = _load_order(runtime, parse_id(order_id, "ORDER"))
+        order = _load_order(runtime, parse_id(order_id, "ORDER"), cutoff)
         formatted = _format_amounts(order)
     if cli.output_format != "table":
         cli.object(order)
@@ -120,10 +123,10 @@ _SECTIONS = (
 )
 
 
-def _load_order(runtime: "Runtime", order_id: str) -> dict[str, Any]:
+def _load_order(runtime: "Runtime", order_id: str, as_of: "AsOf | None" = None) -> dict[str, Any]:
     """Return the order in the shape of the JSON output."""
-    order = runtime.queries.order_detail.get(order_id, personal_data=True)
-    when = f" {order.status.at.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC" if order.status.at else ""
+    order = runtime.queries.order_detail.get(order_id, personal_data=True, as_of=as_of)
+    when = f" {order.status.at.astimezone(runtime.settings.zone):%Y-%m-%d %H:%M:%S %Z}" if order.status.at else ""
     return {
         **asdict(order.summary),
         "person": order.person,

@@ -11,6 +11,7 @@ import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, is_dataclass
 from datetime import UTC, datetime
+from decimal import Decimal
 from itertools import islice
 from typing import Any, Literal
 
@@ -143,7 +144,7 @@ def _write_plain_table(rows: Sequence[Row], widths: dict[str, int], *, is_first:
 
 
 def _is_numeric(column: str, rows: Sequence[Row]) -> bool:
-    return all(isinstance(row.get(column), (int, float)) for row in rows)
+    return all(isinstance(row.get(column), (int, float, Decimal)) for row in rows)
 
 
 def _title(column: str) -> str:

@@ -24,6 +24,7 @@ from orderwright.entrypoints.cli import (  # noqa: F401 - importing a module reg
     projections,
     reconcile,
     replay,
+    report,
     roles,
     services,
     settings,
@@ -40,7 +41,7 @@ __all__ = ["app"]
 
 PANELS = {
     "Try it": ("demo", "dev"),
-    "Orders": ("submit", "orders", "attention", "parcels", "payments", "customers", "stock"),
+    "Orders": ("submit", "orders", "attention", "parcels", "payments", "customers", "stock", "report"),
     "Roles": ("worker", "relay", "projector", "intake", "dlq-consumer", "alerts", "web", "simulator"),
     "Operate": (
         "migrate",

@@ -17,6 +17,7 @@ from orderwright.entrypoints.cli.command import Cli, MinPosition, command
 from orderwright.entrypoints.cli.execution import DryRun, Key, checked_id, report
 from orderwright.entrypoints.cli.exit_codes import OK, PARTIAL, Usage
 from orderwright.entrypoints.cli.ids import parse_id
+from orderwright.entrypoints.cli.time_options import AsOfOption, parse_as_of_option
 
 if TYPE_CHECKING:
     from orderwright.application.commands.result import CommandResult
@@ -191,13 +192,20 @@ def show(
     sku: Annotated[str | None, typer.Option(help="only this SKU")] = None,
     warehouse: Annotated[str | None, typer.Option(help="only this warehouse")] = None,
     at_least: MinPosition = 0,
+    as_of: AsOfOption = None,
 ) -> None:
     """Show the stock on hand, allocated and available per warehouse and SKU."""
+    from orderwright.application.queries.stock_history import stock_as_of
+
+    encoded_sku = parse_id(sku, "--sku") if sku else None
+    cutoff = None if as_of is None else parse_as_of_option(cli, as_of)
     with cli.runtime() as runtime:
-        rows = runtime.queries.stock.levels(
-            sku=parse_id(sku, "--sku") if sku else None, warehouse=warehouse, at_least=at_least
-        )
-    cli.rows([asdict(row) for row in rows], COLUMNS, empty="no stock (or the projector has not caught up yet)")
+        if cutoff is None:
+            rows = runtime.queries.stock.levels(sku=encoded_sku, warehouse=warehouse, at_least=at_least)
+        else:
+            rows = list(stock_as_of(runtime.queries.event_log, cutoff, sku=encoded_sku, warehouse=warehouse))
+    empty = "no stock (or the projector has not caught up yet)" if as_of is None else "no stock at that time"
+    cli.rows(map(asdict, rows), COLUMNS, empty=empty)
 
 
 def _checked_warehouse(warehouse: str, name: str = "WAREHOUSE") -> str:

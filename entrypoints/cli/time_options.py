@@ -1,16 +1,36 @@
 """Parse command-line options that take a date or time, in the shop's time zone."""
 
 from datetime import datetime
+from typing import Annotated
+
+import typer
 
 from orderwright.application.support.time_input import parse_time
 from orderwright.domain.errors import CommandRefused
 from orderwright.entrypoints.cli.command import Cli
 from orderwright.entrypoints.cli.exit_codes import Usage
 
+AsOfOption = Annotated[
+    str | None,
+    typer.Option(
+        "--as-of", metavar="TIME|POSITION", help="show the state at an event position, a time, or the end of a date"
+    ),
+]
+
 
 def parse_time_option(cli: Cli, text: str, option: str, *, end_of_day: bool = False) -> datetime:
     """Parse a date, time or age. Raises `Usage`, naming the option."""
     try:
         return parse_time(text, cli.settings.zone, end_of_day=end_of_day, field=option)
+    except CommandRefused as error:
+        raise Usage(str(error)) from None
+
+
+def parse_as_of_option(cli: Cli, text: str) -> int | datetime:
+    """Parse `--as-of` into an event position or a time. Raises `Usage`."""
+    from orderwright.application.queries.history import parse_as_of
+
+    try:
+        return parse_as_of(text, cli.settings.zone, field="--as-of")
     except CommandRefused as error:
         raise Usage(str(error)) from None

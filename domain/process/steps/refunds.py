@@ -85,7 +85,7 @@ def approve_refund(  # noqa: PLR0913 - one argument per refund field
         refund=len(view.payment.refunds) + 1 if amount else 0,
         units=units,
         shipping=fee,
-        reason=reason.value,
+        reason=str(reason),
         by=by,
         note=note,
         at=now,

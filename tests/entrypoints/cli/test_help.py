@@ -36,7 +36,7 @@ GROUPS = {
 }
 TOP_LEVEL_COMMANDS = {
     "reconcile",
-    *("demo", "dev", "submit", "replay", "doctor", "events"),
+    *("demo", "dev", "submit", "replay", "report", "doctor", "events"),
     *("worker", "relay", "projector", "intake", "dlq-consumer", "alerts", "web", "simulator"),
 }
 SLOW_TO_IMPORT = ("kombu", "psycopg", "pydantic", "structlog", "orderwright.entrypoints.bootstrap", "urllib3")

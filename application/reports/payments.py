@@ -1,0 +1,110 @@
+"""The payments report: one row per movement of money at the payment provider.
+
+A row is the change that one event made to `Payment.captured_on` or `refunded_on`. Reconciliation compares the same
+values with the provider, so the totals agree.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterator
+from datetime import date
+from decimal import Decimal
+from typing import Any, NamedTuple
+
+from orderwright.application.ports.store import EventReader, RecordedEvent
+from orderwright.application.queries.history import read_category
+from orderwright.application.reports.period import Period
+from orderwright.domain import payment as payments
+from orderwright.domain.amounts import major_units
+from orderwright.domain.keys import decode_id
+from orderwright.domain.payment import Payment
+
+_SOURCES = {
+    payments.Authorized: "checkout",
+    payments.CapturedExternally: "provider",
+    payments.RefundedExternally: "provider",
+    payments.ExternalRefundFailed: "provider",
+    payments.DisputeDecided: "provider",
+}
+
+
+class PaymentRow(NamedTuple):
+    """Amounts are in major units. `payment` and `reference` are the provider's IDs of the payment and the operation."""
+
+    date: date
+    order_id: str
+    type: str
+    currency: str
+    captured: Decimal
+    refunded: Decimal
+    charged_back: Decimal
+    net: Decimal
+    source: str
+    payment: str
+    reference: str
+    recorded_at: str
+    position: int
+
+
+class _Movement(NamedTuple):
+    type: str
+    payment: str = ""
+    captured: int = 0
+    refunded: int = 0
+    charged_back: int = 0
+
+
+def payment_rows(store: EventReader, period: Period, up_to: int) -> Iterator[PaymentRow]:
+    """Yield the period's rows, oldest first. Only the payments of one page of events are in memory."""
+    for page in period.pages(read_category(store, "payment", up_to)):
+        positions, rows = {recorded.position for recorded in page}, []
+        states: defaultdict[str, Payment] = defaultdict(Payment)
+        for recorded in store.read({recorded.stream: 0 for recorded in page}):
+            before = states[recorded.stream]
+            after = states[recorded.stream] = payments.DECIDER.evolve(before, recorded.event)
+            if recorded.position in positions:
+                rows += [_row(movement, recorded, after, period) for movement in _movements(before, after)]
+        yield from sorted(rows, key=lambda row: row.position)
+
+
+def _movements(before: Payment, after: Payment) -> Iterator[_Movement]:
+    for reference in after.references():
+        if captured := after.captured_on(reference) - before.captured_on(reference):
+            yield _Movement("capture", reference, captured=captured)
+        if refunded := after.refunded_on(reference) - before.refunded_on(reference):
+            yield _Movement("refund" if refunded > 0 else "refund_failed", reference, refunded=refunded)
+    if lost := after.taken_back() - before.taken_back():
+        yield _Movement("chargeback" if lost > 0 else "chargeback_reversed", charged_back=lost)
+
+
+def _row(movement: _Movement, recorded: RecordedEvent, payment: Payment, period: Period) -> PaymentRow:
+    currency, reference = _currency_and_reference(recorded.event, payment)
+    return PaymentRow(
+        date=period.day_of(recorded),
+        order_id=decode_id(recorded.stream.removeprefix("payment-")),
+        type=movement.type,
+        currency=currency,
+        captured=major_units(movement.captured, currency),
+        refunded=major_units(movement.refunded, currency),
+        charged_back=major_units(movement.charged_back, currency),
+        net=major_units(movement.captured - movement.refunded - movement.charged_back, currency),
+        source=_SOURCES.get(type(recorded.event), "orderwright"),
+        payment=movement.payment,
+        reference=reference,
+        recorded_at=period.format_time(recorded.recorded_at),
+        position=recorded.position,
+    )
+
+
+def _currency_and_reference(event: Any, payment: Payment) -> tuple[str, str]:  # noqa: ANN401 - an event that moved money
+    match event:
+        case payments.Authorized():
+            return event.amount.currency, event.taken
+        case payments.CapturedExternally():
+            return event.amount.currency, event.payment
+        case payments.DisputeDecided():
+            return payment.disputes[event.reference].amount.currency, event.reference
+        case payments.RefundPending() | payments.RefundRefused() | payments.RefundBounced() | payments.RefundSettled():
+            share = payment.refunds[event.number].shares[event.fulfillment_id]
+            return share.amount.currency, share.reference
+        case _:
+            return event.amount.currency, event.reference

@@ -1,0 +1,69 @@
+"""The shipments report: one row per order line in each shipped parcel."""
+
+from collections import defaultdict
+from collections.abc import Iterator
+from datetime import date
+from typing import NamedTuple
+
+from orderwright.application.ports.store import EventReader, RecordedEvent
+from orderwright.application.queries.history import read_category
+from orderwright.application.reports.period import Period
+from orderwright.domain.fulfillment import DECIDER, Fulfillment, HandedOver, SentAnyway
+from orderwright.domain.keys import decode_id
+
+
+class ShipmentRow(NamedTuple):
+    """`line` is the line's number in the submitted order, from 1. `status` is the parcel's current status."""
+
+    date: date
+    order_id: str
+    parcel: int
+    line: int
+    sku: str
+    quantity: int
+    warehouse: str
+    carrier: str
+    tracking_number: str
+    status: str
+    shipped_at: str
+    position: int
+
+
+def shipment_rows(store: EventReader, period: Period, up_to: int) -> Iterator[ShipmentRow]:
+    """Yield the period's rows, oldest first. Only one page of parcels is in memory."""
+    events = read_category(store, "fulfillment", up_to)
+    for page in period.pages(recorded for recorded in events if isinstance(recorded.event, HandedOver | SentAnyway)):
+        parcels: defaultdict[str, Fulfillment] = defaultdict(Fulfillment)
+        for recorded in store.read({recorded.stream: 0 for recorded in page}):
+            parcels[recorded.stream] = DECIDER.evolve(parcels[recorded.stream], recorded.event)
+        for recorded in page:
+            yield from _rows(recorded, parcels[recorded.stream], period)
+
+
+def _rows(recorded: RecordedEvent, parcel: Fulfillment, period: Period) -> Iterator[ShipmentRow]:
+    order_id, _, number = recorded.stream.removeprefix("fulfillment-").rpartition("+")
+    event, warehouse = recorded.event, parcel.created.warehouse if parcel.created else ""
+    carrier, tracking = (parcel.carrier, parcel.tracking or "") if parcel.is_numbered else ("", "")
+    if isinstance(event, SentAnyway) and event.tracking not in {"", parcel.tracking}:
+        carrier, tracking = event.carrier, event.tracking
+    for units in parcel.units:
+        yield ShipmentRow(
+            date=period.day_of(recorded),
+            order_id=decode_id(order_id),
+            parcel=int(number),
+            line=units.line,
+            sku=decode_id(units.sku),
+            quantity=units.quantity,
+            warehouse=warehouse,
+            carrier=carrier,
+            tracking_number=tracking,
+            status=_status(parcel) if warehouse else "digital",
+            shipped_at=period.format_time(event.at),
+            position=recorded.position,
+        )
+
+
+def _status(parcel: Fulfillment) -> str:
+    if parcel.sent_anyway:
+        return "shipped_after_cancel"
+    return "delivered" if parcel.delivered else parcel.undelivered or "in_transit"

@@ -1,0 +1,42 @@
+"""The stock report: opening stock, movements and closing stock per warehouse and SKU."""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from orderwright.application.ports.store import EventReader
+from orderwright.application.queries.history import read_category
+from orderwright.application.queries.stock_history import MOVEMENTS, warehouse_and_sku
+from orderwright.application.reports.period import Period
+from orderwright.domain.keys import decode_id
+
+
+class StockMovementRow(NamedTuple):
+    """Units on hand: `opening + received - shipped + adjusted = closing`."""
+
+    warehouse: str
+    sku: str
+    opening: int = 0
+    received: int = 0
+    shipped: int = 0
+    adjusted: int = 0
+    closing: int = 0
+
+
+def stock_rows(store: EventReader, period: Period, up_to: int) -> Iterator[StockMovementRow]:
+    """Yield the rows sorted by warehouse and SKU. Memory grows with the number of SKUs, not events."""
+    totals: defaultdict[str, Counter[str]] = defaultdict(Counter)
+    for recorded in read_category(store, "stock", up_to):
+        column = MOVEMENTS.get(type(recorded.event))
+        if column is None or (day := period.day_of(recorded)) > period.last:
+            continue
+        row, quantity = totals[recorded.stream], recorded.event.quantity
+        change = -quantity if column == "shipped" else quantity
+        row["closing"] += change
+        if day < period.first:
+            row["opening"] += change
+        else:
+            row[column] += quantity
+    for stream in sorted(totals):
+        warehouse, sku = warehouse_and_sku(stream)
+        yield StockMovementRow(warehouse, decode_id(sku), **totals[stream])

@@ -1,0 +1,51 @@
+"""`orderwright report`: export payments, shipments or stock movements for a range of days."""
+
+import sys
+from datetime import UTC, datetime
+from typing import Annotated, Literal
+
+import typer
+
+from orderwright.domain.errors import CommandRefused
+from orderwright.entrypoints.cli.app import app
+from orderwright.entrypoints.cli.command import Cli, command
+from orderwright.entrypoints.cli.exit_codes import Usage
+
+
+@command(app, "report")
+def report(
+    cli: Cli,
+    name: Annotated[Literal["payments", "shipments", "stock"], typer.Argument(metavar="REPORT", help="which report")],
+    *,
+    first: Annotated[
+        str | None, typer.Option("--from", metavar="DATE", help="first day (default: the start of the --to month)")
+    ] = None,
+    last: Annotated[str | None, typer.Option("--to", metavar="DATE", help="last day (default: today)")] = None,
+    output_format: Annotated[
+        Literal["table", "csv", "json", "jsonl"], typer.Option("--output", "-o", help="output format")
+    ] = "table",
+    as_json: Annotated[bool, typer.Option("--json", help="shorthand for --output json")] = False,
+) -> None:
+    """Export payments, shipments or stock for a range of days.
+
+    Both days are included and follow the time_zone setting. Amounts are in major units, such as 12.50.
+    """
+    from orderwright.application.reports import REPORTS
+    from orderwright.application.reports.period import Period
+    from orderwright.application.support.csv_export import csv_chunks
+
+    try:
+        period = Period.parse(first, last, cli.settings.zone, datetime.now(UTC))
+    except CommandRefused as error:
+        raise Usage(f"--{error}") from None
+    cli.has_result, columns = True, REPORTS[name].columns
+    if as_json:
+        output_format = "json"
+    with cli.runtime() as runtime:
+        rows = REPORTS[name].rows(runtime.queries.event_log, period)
+        if output_format == "csv":
+            sys.stdout.buffer.writelines(chunk.encode() for chunk in csv_chunks(columns, rows))
+        else:
+            cli.output_format = output_format
+            cli.rows((dict(zip(columns, row, strict=True)) for row in rows), columns)
+    cli.echo(f"{name} from {period.first} to {period.last} ({period.zone})")
