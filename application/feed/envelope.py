@@ -74,7 +74,7 @@ def from_recorded(recorded: RecordedEvent) -> Envelope[Any]:
 def public_event(event: E) -> E:
     """Return the public form of an event or of a struct in it. It is copied only if a field changes."""
     result: Any = event
-    if type(event) is OrderPlaced and not event.person.owner:  # format 1 had no pseudonyms or keyed hashes
+    if type(event) is OrderPlaced and not result.person.owner:  # format 1 had no pseudonyms or keyed hashes
         result = replace(result, customer=REDACTED, content_hash=REDACTED)
     for name, convert in _CONVERTERS[type(event)]:
         stored = getattr(event, name)

@@ -5,6 +5,7 @@ from contextlib import ExitStack
 from typing import TYPE_CHECKING, Self
 
 from orderwright.application.commands.handler import CommandHandler
+from orderwright.application.ports.event_feed import EventFeed
 from orderwright.application.settings.model import Settings
 from orderwright.application.support.health import Heartbeat, NullHeartbeat
 from orderwright.domain.process import Policy
@@ -82,6 +83,10 @@ class Runtime:
             warehouses=[warehouse.id for warehouse in self.settings.warehouses],
             key_store=self.storage.unchecked_key_store() if dry_run else self.storage.key_store(),
         )
+
+    def open_feed(self) -> EventFeed:
+        """Open the event feed on the primary database."""
+        return self.storage.store().open_feed()
 
     def dead_letter_manager(self) -> "DeadLetterManager":
         """Create the dead-letter manager."""

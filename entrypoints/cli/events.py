@@ -54,7 +54,7 @@ def events(  # noqa: PLR0913 - one parameter per option
     if matching.since and matching.until and matching.since > matching.until:
         raise Usage(f"--since {since} is later than --until {until}; swap them")
     with cli.runtime() as runtime:
-        pages = read_pages(runtime.storage.store().open_feed(), matching, after=after, follow=follow)
+        pages = read_pages(runtime.open_feed(), matching, after=after, follow=follow)
         with stopping() as stopper:
             recorded = _until_stopped(pages, stopper, follow=follow)
             if cli.output_format == "table":

@@ -20,7 +20,7 @@ def list_subscriptions(cli: Cli) -> None:
     from orderwright.application.feed.subscriptions import lease_name
 
     with cli.runtime() as runtime:
-        subscriptions = runtime.storage.store().open_feed().subscriptions()
+        subscriptions = runtime.open_feed().subscriptions()
         owners = {lease.name: lease.holder for lease in runtime.coordination.held() if lease.held}
     rows = [{**asdict(status), "consumer": owners.get(lease_name(status.name))} for status in subscriptions]
     cli.rows(rows, COLUMNS, empty="no subscriptions")
@@ -40,5 +40,5 @@ def delete(
         raise Usage(f"without its checkpoint, {name!r} skips or repeats events if it runs again; pass --yes to confirm")
     with cli.runtime() as runtime:
         cli.log_quietly()
-        delete_subscription(runtime.storage.store().open_feed(), runtime.coordination.leases("cli"), name)
+        delete_subscription(runtime.open_feed(), runtime.coordination.leases("cli"), name)
     cli.echo(f"deleted subscription {name}")

@@ -32,7 +32,7 @@ class Subscription:
     def __init__(self, runtime: "Runtime", name: str, matching: EventFilter) -> None:
         self._runtime = runtime
         leases = runtime.coordination.leases("subscription", log=log)
-        self._consumer = Consumer(name, matching, runtime.storage.store().open_feed, leases, log)
+        self._consumer = Consumer(name, matching, runtime.open_feed, leases, log)
 
     @classmethod
     def connect(
@@ -59,7 +59,7 @@ class Subscription:
         matching = EventFilter(types=type_names([types] if isinstance(types, str) else types))
         runtime = open_runtime(database_url=url)
         try:
-            create_subscription(runtime.storage.store().open_feed(), name, start)
+            create_subscription(runtime.open_feed(), name, start)
             return cls(runtime, name, matching)
         except BaseException:
             runtime.close()
