@@ -160,7 +160,7 @@ class LeaseManager:
         return lease
 
     def release(self, lease: Lease) -> None:
-        """Release a lease. Never raises: if the store is unavailable, the lease expires instead."""
+        """Release a lease. Never raises: if the store is unavailable, it is released later or expires."""
         was_trusted = lease.trusted()
         lease.end()
         with self._lock:
@@ -169,6 +169,7 @@ class LeaseManager:
             was_owned = self.table.release(lease.grant)
         except StoreUnavailable as error:
             self._log.warning("failed to release lease; it will expire", lease=lease.name, reason=error.reason)
+            self._lost.append((self._clock(), lease))  # retry, or this owner's renewals would keep it forever
             return
         if was_trusted and not was_owned:
             self._log.error("lease was lost while still considered valid", lease=lease.name, epoch=lease.epoch)

@@ -231,6 +231,13 @@ def test_failed_release_is_logged_and_not_raised(leases: LeaseManager, table: Fa
     assert "failed to release lease; it will expire" in [log["event"] for log in logs]
 
 
+def test_failed_release_is_retried(leases: LeaseManager, rival: LeaseManager, table: FaultyLeaseTable) -> None:
+    with leases.hold("thing"):
+        table.down = True
+    table.down = False
+    await_that(lambda: rival.take("thing") is not None)
+
+
 def test_close_releases_all_leases_and_is_idempotent(leases: LeaseManager, table: FaultyLeaseTable) -> None:
     one, two = leases.take("one"), leases.take("two", outside=True)
     leases.close()
