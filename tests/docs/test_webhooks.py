@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from orderwright.infrastructure.gateways.stripe.client import VERSION
-from orderwright.infrastructure.gateways.stripe.webhook_events import parse_webhook
+from orderwright.infrastructure.gateways.stripe.webhook_events import EVENT_TYPES, parse_webhook
 from tests.docs.page import Page, run_script
 
 PAGE = Page("docs/how-to/webhooks.md")
@@ -41,11 +41,12 @@ def test_documented_webhook_request_is_accepted(tmp_path: Path, database: str) -
 
 
 def test_every_documented_stripe_event_is_handled() -> None:
-    rows = re.findall(r"^\| (`[a-z_]+\..*?) \|", PAGE.text, re.MULTILINE)
-    documented = [name for row in rows for name in re.findall(r"`([\w.]+)`", row)]
-    assert len(documented) == 12
-    for name in documented:
-        kind = documented[0].rpartition(".")[0] + name if name.startswith(".") else name
+    documented = []
+    for row in re.findall(r"^- `[a-z_]+\..*", PAGE.text, re.MULTILINE):
+        first, *suffixes = re.findall(r"`([\w.]+)`", row)
+        documented += [first, *(first.rpartition(".")[0] + suffix for suffix in suffixes)]
+    assert sorted(documented) == sorted(EVENT_TYPES)
+    for kind in documented:
         stripe_object = b'{"id": "x_1", "metadata": {"orderwright_order": "o1"}}'
         assert parse_webhook(
             b'{"id": "evt_1", "type": "%s", "data": {"object": %s}}' % (kind.encode(), stripe_object)
