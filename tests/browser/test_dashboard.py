@@ -53,7 +53,7 @@ def every_page(shop: Shop) -> list[str]:
     paths = [route.path for route in ROUTES if route.method == "GET" and route.name != "export"]
     for part, value in parts.items():
         paths = [path.replace(part, value) for path in paths]
-    return [*paths, f"/order/{LONG_ID}?reveal=1", "/there-is-no-such-page"]
+    return [*paths, f"/order/{LONG_ID}?reveal=1", f"/order/{LONG_ID}?as_of=0s", "/there-is-no-such-page"]
 
 
 def test_operator_finds_and_retries_a_stuck_order(shop: Shop, user: DashboardDriver) -> None:

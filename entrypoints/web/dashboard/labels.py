@@ -32,6 +32,7 @@ NAVIGATION: Mapping[str, str] = {
     "dead_letters": "Dead letters",
     "pipeline": "Pipeline",
     "stock": "Stock",
+    "reports": "Reports",
     "settings": "Settings",
     "users": "Users",
 }

@@ -1,11 +1,13 @@
 """The order page and the forms of its actions, read from the event store."""
 
 from collections import Counter
+from functools import partial
 from typing import Any
 
 from orderwright.application.commands.command import by_line
 from orderwright.application.commands.parcels import DeliveryOutcome
 from orderwright.application.ports.dead_letters import DeadLetterState, Filter, FilterTerm
+from orderwright.application.queries.history import parse_as_of
 from orderwright.application.queries.order_detail import OrderDetail
 from orderwright.domain.keys import decode_id
 from orderwright.domain.order.cancellation import open_units
@@ -16,6 +18,7 @@ from orderwright.domain.process.steps.context import require_placed
 from orderwright.domain.process.steps.refunds import refundable_amount, refundable_units
 from orderwright.entrypoints.web.dashboard.forms import parse_id
 from orderwright.entrypoints.web.dashboard.order_amounts import payment_records, price_breakdown
+from orderwright.entrypoints.web.dashboard.order_changes import changes
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 from orderwright.entrypoints.web.dashboard.timeline import timeline
 
@@ -23,20 +26,25 @@ MAX_DEAD_LETTERS = 10
 
 
 def show(context: RequestContext, order_id: str) -> Page:
-    """Show an order. Personal data is shown only on request and requires the operate role."""
-    order, revealed = _load(context, order_id), context.reveals_personal_data()
+    """Show an order, now or `as_of` an event. Personal data is shown on request and requires the operate role."""
+    current, revealed = _load(context, order_id), context.reveals_personal_data()
+    as_of = context.query_param("as_of")
+    before, order = _past_states(context, current, as_of) if as_of else (None, current)
     view = order.view
     criteria = Filter((FilterTerm("order", (view.order_id,)), FilterTerm("state", (DeadLetterState.OPEN.value,))))
     data = {
         "order": order.summary,
         "detail": order,
-        "actions": _possible_actions(order),
+        "changes": changes(before, order) if as_of else [],
+        "actions": [] if as_of else _possible_actions(order),
         "cancelled": by_line(view.order.cancelled),
         "breakdown": price_breakdown(require_placed(view)),
         "payments": list(payment_records(order)),
         "tracking_url": context.services.tracking_url,
-        "dead_letters": context.services.dead_letters.page(criteria, limit=MAX_DEAD_LETTERS, newest=True),
-        "timeline": list(timeline(order.events)),
+        "dead_letters": []
+        if as_of
+        else context.services.dead_letters.page(criteria, limit=MAX_DEAD_LETTERS, newest=True),
+        "timeline": list(timeline(current.events)),
         "revealed": revealed,
         "customer": order.person if revealed else None,
     }
@@ -66,6 +74,16 @@ def _load(context: RequestContext, order_id: str) -> OrderDetail:
     if revealed:
         context.services.users.log_data_access(context.user.actor, [f"order {order.summary.order_id}"])
     return order
+
+
+def _past_states(context: RequestContext, current: OrderDetail, as_of: str) -> tuple[OrderDetail | None, OrderDetail]:
+    """Return the order before and after its last event up to `as_of`."""
+    runtime, revealed = context.services.runtime, context.reveals_personal_data()
+    load = partial(runtime.queries.order_detail.get, current.view.order_id, personal_data=revealed)
+    after = load(as_of=parse_as_of(as_of, runtime.settings.zone, field="as_of"))
+    if len(after.events) > len(current.events):  # an event arrived between the two reads
+        after = load(as_of=current.events[-1].recorded.position)
+    return load(as_of=after.events[-2].recorded.position) if len(after.events) > 1 else None, after
 
 
 def _possible_actions(order: OrderDetail) -> list[tuple[str, str]]:

@@ -1,22 +1,20 @@
 """The order list view. Its query parameters mirror the filters of `orderwright orders list`."""
 
-import csv
-from contextlib import suppress
-from datetime import datetime, timedelta
-from io import StringIO
+from datetime import datetime, timedelta, tzinfo
 from typing import Any
-from zoneinfo import ZoneInfo
 
 from werkzeug import Response
 
+from orderwright.application.projections.order_summary import OrderSummary
 from orderwright.application.projections.read_models import OrderFilter
-from orderwright.application.queries.labels import format_money
 from orderwright.application.support.time_input import parse_date, start_of_day
 from orderwright.domain import keys
+from orderwright.domain.amounts import major_units
 from orderwright.domain.errors import CommandRefused
 from orderwright.domain.order.events import HoldReason
 from orderwright.entrypoints.web.dashboard.forms import field_errors, parse_id
 from orderwright.entrypoints.web.dashboard.labels import FULFILLMENTS, PAYMENTS, STAGES
+from orderwright.entrypoints.web.dashboard.reports import csv_download
 from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
 
 PAGE_SIZE = 50
@@ -38,7 +36,7 @@ def index(context: RequestContext) -> Page:
         errors = field_errors(error)
     if revealed:
         context.services.users.log_data_access(context.user.actor, ["customer IDs in the order list"])
-    names = (*FILTERS, "id_prefix", "sku", "customer", "stuck", "from", "to", "tz", "reveal")
+    names = (*FILTERS, "id_prefix", "sku", "customer", "stuck", "from", "to", "reveal")
     data = {
         "orders": orders,
         "params": {name: value for name in names if (value := context.query_param(name))},
@@ -56,18 +54,14 @@ def export(context: RequestContext) -> Response:
     orders = list(context.services.runtime.queries.orders.find(_criteria(context), limit=MAX_EXPORT_ROWS + 1))
     if len(orders) > MAX_EXPORT_ROWS:
         raise CommandRefused(f"more than {MAX_EXPORT_ROWS} orders match: choose a shorter date range")
-    text = StringIO()
-    writer = csv.writer(text, quoting=csv.QUOTE_ALL)
-    writer.writerow((*EXPORT_TEXTS, *EXPORT_AMOUNTS))
-    for order, _ in orders:
-        amounts = (format_money(getattr(order, name), order.currency).split()[1] for name in EXPORT_AMOUNTS)
-        writer.writerow((*(_escape_formula(str(getattr(order, name))) for name in EXPORT_TEXTS), *amounts))
-    headers = {"Content-Disposition": "attachment; filename=orders.csv"}
-    return Response(text.getvalue().encode("utf-8-sig"), mimetype="text/csv", headers=headers)
+    zone = context.services.runtime.settings.zone
+    rows = (_export_row(order.summary, zone) for order in orders)
+    return csv_download("orders.csv", (*EXPORT_TEXTS, *EXPORT_AMOUNTS), rows)
 
 
-def _escape_formula(text: str) -> str:
-    return f"'{text}" if text.startswith(("=", "+", "-", "@")) else text
+def _export_row(order: OrderSummary, zone: tzinfo) -> list[object]:
+    texts = {name: getattr(order, name) for name in EXPORT_TEXTS} | {"placed_at": order.placed_at.astimezone(zone)}
+    return [*texts.values(), *(major_units(getattr(order, name), order.currency) for name in EXPORT_AMOUNTS)]
 
 
 def _criteria(context: RequestContext) -> OrderFilter:
@@ -88,14 +82,9 @@ def _criteria(context: RequestContext) -> OrderFilter:
 
 
 def _midnight(context: RequestContext, name: str, days_later: int = 0) -> datetime | None:
-    """Parse a date in the browser's time zone, in which the page displays times, or else in the shop's."""
-    text, zone_name = context.query_param(name), context.query_param("tz")
-    if text is None:
-        return None
-    zone = context.services.runtime.settings.zone
-    with suppress(KeyError, ValueError, OSError):  # the server does not know the browser's zone
-        zone = ZoneInfo(zone_name) if zone_name else zone
-    return start_of_day(parse_date(text, field=name) + timedelta(days=days_later), zone)
+    """Parse a date in the shop's time zone."""
+    text, zone = context.query_param(name), context.services.runtime.settings.zone
+    return start_of_day(parse_date(text, field=name) + timedelta(days=days_later), zone) if text else None
 
 
 def _one_of(context: RequestContext, name: str) -> str | None:

@@ -1,8 +1,9 @@
 """Jinja environment and static files. Output is HTML-escaped, and control characters are made visible."""
 
 import re
-from datetime import UTC, datetime
-from functools import cache
+from contextlib import suppress
+from datetime import datetime, tzinfo
+from functools import cache, partial
 from hashlib import sha256
 from importlib.resources import files
 from typing import Any
@@ -27,15 +28,15 @@ def _finalize(value: object) -> object:
     return value
 
 
-def time_element(value: datetime | str | None, *, seconds: bool = False) -> Markup:
-    """Render a `<time>` element in UTC. dashboard.js converts it to the browser's time zone."""
+def time_element(zone: tzinfo, value: datetime | str | None, *, seconds: bool = False) -> Markup:
+    """Render a `<time>` element in the shop's time zone. dashboard.js adds the browser's time as a tooltip."""
     if value is None:
         return Markup("")
     when = datetime.fromisoformat(value) if isinstance(value, str) else value
-    text = when.astimezone(UTC).strftime("%Y-%m-%d %H:%M:%S UTC" if seconds else "%Y-%m-%d %H:%M UTC")
-    return Markup('<time datetime="{}"{}>{}</time>').format(
-        when.isoformat(timespec="seconds"), " data-seconds" if seconds else "", text
-    )
+    with suppress(OverflowError):  # a deadline at the end of the year 9999
+        when = when.astimezone(zone)
+    text = when.strftime("%Y-%m-%d %H:%M:%S %Z" if seconds else "%Y-%m-%d %H:%M %Z")
+    return Markup('<time datetime="{}">{}</time>').format(when.isoformat(timespec="seconds"), text)
 
 
 def as_json(data: Any) -> str:  # noqa: ANN401 - arbitrary event data
@@ -56,7 +57,7 @@ def version(name: str) -> str:
 
 
 @cache
-def environment() -> Environment:
+def environment(zone: tzinfo) -> Environment:
     """Return the shared Jinja environment."""
     env = Environment(
         loader=PackageLoader(__package__),
@@ -67,7 +68,7 @@ def environment() -> Environment:
         lstrip_blocks=True,
     )
     env.filters |= {
-        "timestamp": time_element,
+        "timestamp": partial(time_element, zone),
         "duration": labels.format_duration,
         "as_json": as_json,
         "money": format_money,

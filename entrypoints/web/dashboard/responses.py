@@ -1,6 +1,7 @@
 """Convert view results to HTTP responses, with shared template variables and flash messages."""
 
 from dataclasses import dataclass
+from datetime import tzinfo
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, unquote
 
@@ -29,6 +30,7 @@ class ResponseBuilder:
 
     request: Request
     urls: MapAdapter
+    zone: tzinfo
     user: CurrentUser | None = None
     form_action: str = ""
 
@@ -67,7 +69,7 @@ class ResponseBuilder:
             "errors": {},
             **page.data,
         }
-        text = rendering.environment().get_template(page.template).render(data)
+        text = rendering.environment(self.zone).get_template(page.template).render(data)
         response = Response(text, page.status, mimetype="text/html")
         if flash:
             response.delete_cookie(FLASH_COOKIE)

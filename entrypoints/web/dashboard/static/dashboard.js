@@ -1,4 +1,4 @@
-// Optional dashboard enhancements: local times, form shortcuts, auto-refresh and bulk operation progress.
+// Optional dashboard enhancements: local time tooltips, form shortcuts, auto-refresh and bulk operation progress.
 "use strict";
 
 const REFRESH_INTERVAL_MS = 5000;
@@ -7,12 +7,11 @@ const BATCH_INTERVAL_MS = 1000; // gives the operator time to read the progress 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 const parseHtml = async (response) => new DOMParser().parseFromString(await response.text(), "text/html");
 
-function localizeTimes(root) {
+function addTimeTooltips(root) {
   for (const time of root.querySelectorAll("time[datetime]")) {
     const at = new Date(time.dateTime);
     if (Number.isNaN(at.getTime()) || time.title) continue;
-    time.title = time.textContent;
-    time.textContent = at.toLocaleString(undefined, { dateStyle: "medium", timeStyle: "seconds" in time.dataset ? "medium" : "short" });
+    time.title = at.toLocaleString(undefined, { dateStyle: "medium", timeStyle: "long" });
   }
 }
 
@@ -25,7 +24,7 @@ async function refresh(section) {
   const fresh = (await parseHtml(response)).getElementById(section.id);
   if (!fresh || isInUse(section)) return;
   section.replaceChildren(...fresh.childNodes);
-  localizeTimes(section);
+  addTimeTooltips(section);
 }
 
 async function autoRefresh(section) {
@@ -77,8 +76,7 @@ document.addEventListener("click", (event) => {
   if (event.detail > 1 && event.target.closest("form button")) event.preventDefault();
   if (event.target.closest("[data-print]")) window.print();
 });
-localizeTimes(document);
-for (const field of document.getElementsByName("tz")) field.value = Intl.DateTimeFormat().resolvedOptions().timeZone;
+addTimeTooltips(document);
 for (const button of document.querySelectorAll("[data-print]")) button.hidden = false;
 for (const form of document.querySelectorAll("form[data-bulk]")) runBulkOperation(form);
 for (const section of document.querySelectorAll("[data-live]")) autoRefresh(section);

@@ -227,13 +227,14 @@ def test_one_search_box_finds_orders_prefixes_and_skus(shop, database, admin):
     assert "No order ID or SKU matches" in admin.follow(admin.post("/search", {"search": "x" * 100}))
 
 
-def test_date_range_is_inclusive_and_applies_to_the_export(shop, database, admin):
+def test_date_range_is_inclusive_and_applies_to_the_export(shop, database, admin, make_dashboard):
     shop.place("%3D1")
     catch_up(database)
     shop.store.sql("UPDATE order_summary_v1 SET placed_at = '2026-03-01 23:30Z'")
     day = "from=2026-03-01&to=2026-03-01"
     assert "=1" in admin.page(f"/orders?{day}").text
-    assert "No matching orders" in admin.page(f"/orders?{day}&tz=Europe/Berlin").text
+    berlin = make_dashboard(time_zone="Europe/Berlin")
+    assert "No matching orders" in Browser(berlin).open_startup_link(berlin).page(f"/orders?{day}").text
     [_, row] = csv.reader(admin.get(f"/orders.csv?{day}").text.splitlines())
     assert (row[0], row[-3]) == ("'=1", "44.99")
     assert len(admin.get("/orders.csv?from=2026-03-02").text.splitlines()) == 1

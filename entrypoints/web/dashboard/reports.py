@@ -1,0 +1,37 @@
+"""The reports page and its CSV downloads."""
+
+from codecs import BOM_UTF8
+from collections.abc import Iterable, Sequence
+from itertools import chain
+
+from werkzeug import Response
+
+from orderwright.application.reports import REPORTS
+from orderwright.application.reports.period import Period
+from orderwright.application.support.csv_export import csv_chunks
+from orderwright.domain.errors import CommandRefused
+from orderwright.entrypoints.web.dashboard.forms import field_errors
+from orderwright.entrypoints.web.dashboard.request_context import Page, RequestContext
+
+
+def index(context: RequestContext) -> Page | Response:
+    """Show the form, or download the report that the `report` parameter names."""
+    runtime, name = context.services.runtime, context.query_param("report") or ""
+    zone, now = runtime.settings.zone, runtime.queries.now()
+    data = {"reports": REPORTS, "default": Period.parse(None, None, zone, now), "submitted": context.request.args}
+    try:
+        period = Period.parse(context.query_param("from"), context.query_param("to"), zone, now)
+    except CommandRefused as error:
+        return Page("reports.html", {**data, "errors": field_errors(error)}, 409)
+    if report := REPORTS.get(name):
+        rows = report.rows(runtime.queries.event_log, period)
+        return csv_download(f"{name}_{period.first}_{period.last}.csv", report.columns, rows)
+    return Page("reports.html", data, 404 if name else 200)
+
+
+def csv_download(filename: str, columns: Sequence[str], rows: Iterable[Iterable[object]]) -> Response:
+    """Stream rows as CSV, with the byte order mark that Excel needs to detect UTF-8."""
+    chunks = map(str.encode, csv_chunks(columns, rows))
+    first = BOM_UTF8 + next(chunks)  # read now, so that an early failure produces an error page
+    headers = {"Content-Disposition": f"attachment; filename={filename}"}
+    return Response(chain([first], chunks), mimetype="text/csv", headers=headers)
