@@ -1,20 +1,25 @@
 """Select the events up to a past time or position, for `--as-of` queries and reports."""
 
 import re
-import time
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta, tzinfo
+from typing import Protocol
 
+from orderwright.application.feed.reader import read_pages, type_names
+from orderwright.application.ports.event_feed import EventFeed, EventFilter
 from orderwright.application.ports.store import EventReader, RecordedEvent
 from orderwright.application.support.time_input import parse_time
-from orderwright.domain.errors import CommandRefused, StoreUnavailable
+from orderwright.domain.errors import CommandRefused
+from orderwright.domain.event import Event
 
 AsOf = int | datetime
 """An event position or a time. Both are inclusive."""
 
-PAGE_SIZE = 1000
-COMMIT_TIMEOUT_S = 30.0
-_POLL_S = 0.01
+
+class HistoryStore(EventReader, Protocol):
+    """An event reader that can also filter by type and time."""
+
+    def open_feed(self) -> EventFeed: ...
 
 
 def parse_as_of(text: str, zone: tzinfo, *, field: str) -> AsOf:
@@ -37,19 +42,13 @@ def includes(as_of: AsOf, recorded: RecordedEvent) -> bool:
     return recorded.position <= as_of if isinstance(as_of, int) else recorded.recorded_at <= as_of
 
 
-def committed_head(store: EventReader) -> int:
-    """Return the last position, after waiting for the transactions that may still commit earlier positions."""
-    head, deadline = store.head(), time.monotonic() + COMMIT_TIMEOUT_S
-    while store.low_water_mark() < head:
-        if time.monotonic() > deadline:
-            raise StoreUnavailable("an open transaction is delaying the latest events; run `orderwright doctor`")
-        time.sleep(_POLL_S)
-    return head
-
-
-def read_category(store: EventReader, category: str, up_to: int) -> Iterator[RecordedEvent]:
-    """Yield the events of one stream category in global order, reading one page at a time."""
-    after = 0
-    while page := store.read_all(after=after, up_to=up_to, limit=PAGE_SIZE, category=category):
-        yield from page
-        after = page[-1].position
+def read_history(
+    store: HistoryStore, types: Iterable[type[Event]], *, until: AsOf, since: datetime | None = None
+) -> Iterator[Sequence[RecordedEvent]]:
+    """Yield the committed events of these types in global order, in non-empty pages. Raises `StoreUnavailable`."""
+    matching = EventFilter(types=type_names(types), since=since, until=None if isinstance(until, int) else until)
+    for page in read_pages(store.open_feed(), matching):
+        if events := [recorded for recorded in page.events if includes(until, recorded)]:
+            yield events
+        if isinstance(until, int) and page.position >= until:
+            return

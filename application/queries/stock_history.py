@@ -2,36 +2,40 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from itertools import chain
+from typing import TYPE_CHECKING, get_args
 
-from orderwright.application.ports.store import EventReader
 from orderwright.application.projections.read_models import StockRow
-from orderwright.application.queries.history import AsOf, check_position, committed_head, includes, read_category
+from orderwright.application.queries.history import (
+    AsOf,
+    HistoryStore,
+    check_position,
+    read_history,
+)
 from orderwright.domain.keys import decode_id
-from orderwright.domain.stock import Ledger, StockAdjusted, StockReceived, StockShipped
+from orderwright.domain.stock import Ledger, StockAdjusted, StockEvent, StockReceived, StockShipped
 
 if TYPE_CHECKING:
     from datetime import datetime
 
-MOVEMENTS = {StockReceived: "received", StockShipped: "shipped", StockAdjusted: "adjusted"}
+MOVEMENTS: dict[type[StockEvent], str] = {StockReceived: "received", StockShipped: "shipped", StockAdjusted: "adjusted"}
 """The events that change the stock on hand, with the column that totals each."""
 
 
 def stock_as_of(
-    store: EventReader, as_of: AsOf, *, sku: str | None = None, warehouse: str | None = None
+    store: HistoryStore, as_of: AsOf, *, sku: str | None = None, warehouse: str | None = None
 ) -> Iterator[StockRow]:
     """Yield the levels at a time or position, sorted by warehouse and SKU. `sku` is encoded."""
     check_position(store, as_of)
-    head = committed_head(store)
     ledgers: defaultdict[tuple[str, str], Ledger] = defaultdict(Ledger)
     totals: Counter[tuple[tuple[str, str], str]] = Counter()
     updated: dict[tuple[str, str], datetime] = {}
-    for recorded in read_category(store, "stock", as_of if isinstance(as_of, int) else head):
+    for recorded in chain.from_iterable(read_history(store, get_args(StockEvent), until=as_of)):
         key = warehouse_and_sku(recorded.stream)
         if warehouse not in {None, key[0]} or sku not in {None, key[1]}:
             continue
         # The version check keeps each stream free of gaps if the database clock was set back.
-        if includes(as_of, recorded) and recorded.version == ledgers[key].version + 1:
+        if recorded.version == ledgers[key].version + 1:
             ledgers[key].apply(recorded.event)
             updated[key] = recorded.recorded_at
             if column := MOVEMENTS.get(type(recorded.event)):

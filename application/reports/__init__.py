@@ -3,8 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from orderwright.application.ports.store import EventReader
-from orderwright.application.queries.history import committed_head
+from orderwright.application.queries.history import HistoryStore
 from orderwright.application.reports.payments import PaymentRow, payment_rows
 from orderwright.application.reports.period import Period
 from orderwright.application.reports.shipments import ShipmentRow, shipment_rows
@@ -12,15 +11,11 @@ from orderwright.application.reports.stock import StockMovementRow, stock_rows
 
 
 class Report(NamedTuple):
-    """A report's columns and the function that reads its rows up to a position."""
+    """A report's columns and the function that streams its rows."""
 
     description: str
     columns: Sequence[str]
-    read: Callable[[EventReader, Period, int], Iterator[Sequence[object]]]
-
-    def rows(self, store: EventReader, period: Period) -> Iterator[Sequence[object]]:
-        """Stream the rows for all events that were committed before this call."""
-        return self.read(store, period, committed_head(store))
+    rows: Callable[[HistoryStore, Period], Iterator[Sequence[object]]]
 
 
 REPORTS: Mapping[str, Report] = {

@@ -8,17 +8,17 @@ from collections import defaultdict
 from collections.abc import Iterator
 from datetime import date
 from decimal import Decimal
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, get_args
 
-from orderwright.application.ports.store import EventReader, RecordedEvent
-from orderwright.application.queries.history import read_category
+from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.queries.history import HistoryStore, read_history
 from orderwright.application.reports.period import Period
 from orderwright.domain import payment as payments
 from orderwright.domain.amounts import major_units
 from orderwright.domain.keys import decode_id
 from orderwright.domain.payment import Payment
 
-_SOURCES = {
+_SOURCES: dict[type[Any], str] = {
     payments.Authorized: "checkout",
     payments.CapturedExternally: "provider",
     payments.RefundedExternally: "provider",
@@ -53,9 +53,9 @@ class _Movement(NamedTuple):
     charged_back: int = 0
 
 
-def payment_rows(store: EventReader, period: Period, up_to: int) -> Iterator[PaymentRow]:
+def payment_rows(store: HistoryStore, period: Period) -> Iterator[PaymentRow]:
     """Yield the period's rows, oldest first. Only the payments of one page of events are in memory."""
-    for page in period.pages(read_category(store, "payment", up_to)):
+    for page in read_history(store, get_args(payments.PaymentEvent), since=period.start, until=period.end):
         positions, rows = {recorded.position for recorded in page}, []
         states: defaultdict[str, Payment] = defaultdict(Payment)
         for recorded in store.read({recorded.stream: 0 for recorded in page}):

@@ -1,13 +1,10 @@
 """The range of days that a report covers."""
 
-from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from datetime import date, datetime, tzinfo
-from itertools import islice
+from datetime import date, datetime, timedelta, tzinfo
 
 from orderwright.application.ports.store import RecordedEvent
-from orderwright.application.queries.history import PAGE_SIZE
-from orderwright.application.support.time_input import parse_date
+from orderwright.application.support.time_input import parse_date, start_of_day
 from orderwright.domain.errors import CommandRefused
 
 
@@ -28,14 +25,17 @@ class Period:
             raise CommandRefused(f"{end} is before the start date {start}", field="to")
         return cls(start, end, zone)
 
+    @property
+    def start(self) -> datetime:
+        return start_of_day(self.first, self.zone)
+
+    @property
+    def end(self) -> datetime:
+        """The last microsecond of the period."""
+        return start_of_day(self.last + timedelta(days=1), self.zone) - timedelta.resolution
+
     def day_of(self, recorded: RecordedEvent) -> date:
         return recorded.recorded_at.astimezone(self.zone).date()
 
     def format_time(self, at: datetime) -> str:
         return at.astimezone(self.zone).isoformat(timespec="seconds")
-
-    def pages(self, events: Iterable[RecordedEvent]) -> Iterator[list[RecordedEvent]]:
-        """Yield the events that fall in the period, in pages."""
-        matching = (recorded for recorded in events if self.first <= self.day_of(recorded) <= self.last)
-        while page := list(islice(matching, PAGE_SIZE)):
-            yield page

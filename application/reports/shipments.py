@@ -5,8 +5,8 @@ from collections.abc import Iterator
 from datetime import date
 from typing import NamedTuple
 
-from orderwright.application.ports.store import EventReader, RecordedEvent
-from orderwright.application.queries.history import read_category
+from orderwright.application.ports.store import RecordedEvent
+from orderwright.application.queries.history import HistoryStore, read_history
 from orderwright.application.reports.period import Period
 from orderwright.domain.fulfillment import DECIDER, Fulfillment, HandedOver, SentAnyway
 from orderwright.domain.keys import decode_id
@@ -29,10 +29,9 @@ class ShipmentRow(NamedTuple):
     position: int
 
 
-def shipment_rows(store: EventReader, period: Period, up_to: int) -> Iterator[ShipmentRow]:
+def shipment_rows(store: HistoryStore, period: Period) -> Iterator[ShipmentRow]:
     """Yield the period's rows, oldest first. Only one page of parcels is in memory."""
-    events = read_category(store, "fulfillment", up_to)
-    for page in period.pages(recorded for recorded in events if isinstance(recorded.event, HandedOver | SentAnyway)):
+    for page in read_history(store, (HandedOver, SentAnyway), since=period.start, until=period.end):
         parcels: defaultdict[str, Fulfillment] = defaultdict(Fulfillment)
         for recorded in store.read({recorded.stream: 0 for recorded in page}):
             parcels[recorded.stream] = DECIDER.evolve(parcels[recorded.stream], recorded.event)

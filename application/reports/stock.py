@@ -2,10 +2,10 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator
+from itertools import chain
 from typing import NamedTuple
 
-from orderwright.application.ports.store import EventReader
-from orderwright.application.queries.history import read_category
+from orderwright.application.queries.history import HistoryStore, read_history
 from orderwright.application.queries.stock_history import MOVEMENTS, warehouse_and_sku
 from orderwright.application.reports.period import Period
 from orderwright.domain.keys import decode_id
@@ -23,17 +23,15 @@ class StockMovementRow(NamedTuple):
     closing: int = 0
 
 
-def stock_rows(store: EventReader, period: Period, up_to: int) -> Iterator[StockMovementRow]:
+def stock_rows(store: HistoryStore, period: Period) -> Iterator[StockMovementRow]:
     """Yield the rows sorted by warehouse and SKU. Memory grows with the number of SKUs, not events."""
     totals: defaultdict[str, Counter[str]] = defaultdict(Counter)
-    for recorded in read_category(store, "stock", up_to):
-        column = MOVEMENTS.get(type(recorded.event))
-        if column is None or (day := period.day_of(recorded)) > period.last:
-            continue
+    for recorded in chain.from_iterable(read_history(store, MOVEMENTS, until=period.end)):
+        column = MOVEMENTS[type(recorded.event)]
         row, quantity = totals[recorded.stream], recorded.event.quantity
         change = -quantity if column == "shipped" else quantity
         row["closing"] += change
-        if day < period.first:
+        if period.day_of(recorded) < period.first:
             row["opening"] += change
         else:
             row[column] += quantity

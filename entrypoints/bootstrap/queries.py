@@ -5,7 +5,6 @@ from datetime import datetime
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from orderwright.application.ports.store import EventReader
 from orderwright.application.settings.model import Settings
 from orderwright.application.support.ttl_cache import TtlCache
 from orderwright.entrypoints.bootstrap.breakers import BreakerFactory
@@ -20,6 +19,7 @@ if TYPE_CHECKING:
     from orderwright.application.queries.attention import AttentionQuery
     from orderwright.application.queries.audit_log import AuditLogQuery
     from orderwright.application.queries.dead_letter_detail import DeadLetterQuery
+    from orderwright.application.queries.history import HistoryStore
     from orderwright.application.queries.jobs import JobQuery
     from orderwright.application.queries.order_detail import OrderDetailQuery
     from orderwright.application.queries.order_list import OrderListQuery
@@ -141,7 +141,7 @@ class Queries:
         return ReconciliationQuery(store=self._storage.store(), bindings=self._storage.store().payment_bindings)
 
     @property
-    def event_log(self) -> EventReader:
+    def event_log(self) -> "HistoryStore":
         """Read-only access to the events."""
         return self._storage.store()
 

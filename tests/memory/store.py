@@ -14,6 +14,7 @@ from orderwright.application.support.randomness import default_rng
 from orderwright.domain.errors import Poison
 from orderwright.infrastructure.serialization import codec
 from tests.memory.append_results import StoreLookups, compute_results
+from tests.memory.event_feed import MemoryFeed
 from tests.memory.event_log import EventLog
 from tests.memory.job_queue import MemoryJobQueue
 from tests.memory.stock import MemoryStock
@@ -68,6 +69,9 @@ class MemoryStore(MemoryJobQueue):
     def low_water_mark(self) -> int:
         with self._changes.atomic():
             return self._log.last_position()
+
+    def open_feed(self) -> MemoryFeed:
+        return MemoryFeed(self)
 
     def head(self) -> int:
         return self.low_water_mark()

@@ -4,7 +4,6 @@ from random import Random
 
 import pytest
 
-from orderwright.application.queries import history
 from orderwright.application.queries.stock_history import stock_as_of
 from orderwright.application.settings.model import load
 from orderwright.domain import stock
@@ -25,7 +24,7 @@ def queries(database):
 
 @pytest.mark.parametrize("seed", range(3))
 def test_as_of_equals_the_fold_of_the_truncated_history(database, queries, monkeypatch, seed):
-    monkeypatch.setattr(history, "PAGE_SIZE", 20)
+    monkeypatch.setattr("orderwright.infrastructure.postgres.event_feed.PAGE_SIZE", 20)
     generated, rng = generate_history(seed, 60).finish(), Random(seed)
     store_events(database, generated.appended)
     events = queries.event_log.read_all(after=0, limit=100_000)
@@ -61,7 +60,7 @@ def test_past_stock_equals_what_the_projection_showed_then(database, queries):
 
 
 def test_an_open_transaction_causes_an_error_instead_of_an_incomplete_result(shop, queries, monkeypatch):
-    monkeypatch.setattr(history, "COMMIT_TIMEOUT_S", 0)
+    monkeypatch.setattr("orderwright.application.feed.reader.COMMIT_TIMEOUT_S", 0)
     with shop.store.transaction() as transaction:
         transaction.append([new_order_request("slow", shop.store)])
         shop.receive("cup")
